@@ -20,9 +20,9 @@ from typing import TYPE_CHECKING, Literal
 import msgspec
 
 from nonsuch.errors import LocalError
-from nonsuch.fleets.message_counts import REPORT_SECONDS, Passed
+from nonsuch.fleets.message_counts import REPORT_SECONDS, MessageCounter
 from nonsuch.fleets.random_payments import SENDER, Payment
-from nonsuch.scenarios.plans import Member, Members, Plan
+from nonsuch.scenarios.plans import Member, MemberFactory, Plan
 from nonsuch.text.formatting import plural
 from nonsuch.web import fleet
 from nonsuch.web.fleet import Fleet, UnknownNode, Unsupported
@@ -39,14 +39,13 @@ CLIENT = "client"
 
 NAMES_SHOWN = 12
 
-
-Life = Literal["up", "frozen", "dead"]
+NodeStatus = Literal["up", "frozen", "dead"]
 
 Meanwhile = Callable[[], Awaitable[None]]
 """Work of the caller that is done while a fleet starts."""
 
 
-async def _nothing() -> None:
+async def _do_nothing() -> None:
     pass
 
 
@@ -61,7 +60,7 @@ def refusals_ignored() -> Iterator[None]:
         pass
 
 
-class Controlled(Fleet, ABC):
+class ControlledFleet(Fleet, ABC):
     """A fleet that can be controlled. Use it in one event loop only.
 
     A network's own class names its `plan`, and adds the actions that only it has.
@@ -80,9 +79,9 @@ class Controlled(Fleet, ABC):
         about: About,
         clock: Callable[[], float],
         *,
-        coming: Members,
+        coming: MemberFactory,
         folder: Path,
-        passed: Passed,
+        passed: MessageCounter,
         hear: Callable[[Observation], None] | None = None,
         shown: bool = True,
     ) -> None:
@@ -93,12 +92,12 @@ class Controlled(Fleet, ABC):
         self.is_shown = shown
         self._folder = folder
         self._clock = clock
-        self._hear = hear
+        self._listener = hear
         self._acting = asyncio.Lock()
-        self._coming = coming
-        self._passed = passed
+        self._member_source = coming
+        self._message_counter = passed
         self._members: dict[str, Member] = {}
-        self._lives: dict[str, Life] = {}
+        self._node_states: dict[str, NodeStatus] = {}
         self.liars: set[str] = set()
         self._cut: set[str] = set()
         self._loss = 0.0
@@ -120,9 +119,9 @@ class Controlled(Fleet, ABC):
         from nonsuch.fleets.recordings import Recordings
 
         def show(on: bool) -> None:
-            self._describe(recording=on)
+            self._update_about(recording=on)
 
-        return Recordings(self.feed, self._folder, self._present, self.tell, show)
+        return Recordings(self.feed, self._folder, self._state_facts, self.tell, show)
 
     @property
     def members(self) -> list[Member]:
@@ -132,7 +131,7 @@ class Controlled(Fleet, ABC):
     @property
     def running(self) -> set[str]:
         """Names of the nodes that run and are not frozen."""
-        return {name for name, life in self._lives.items() if life == "up"}
+        return {name for name, life in self._node_states.items() if life == "up"}
 
     def observe(self, observation: Observation) -> None:
         """Pass on an observation."""
@@ -140,8 +139,8 @@ class Controlled(Fleet, ABC):
             return  # The nodes end because the fleet ends: that is no event of the network.
         if self.is_shown:
             self.feed.observe(observation)
-        if self._hear is not None:
-            self._hear(observation)
+        if self._listener is not None:
+            self._listener(observation)
 
     def tell(self, fact: object) -> None:
         """Report a fact about the fleet itself."""
@@ -211,7 +210,7 @@ class Controlled(Fleet, ABC):
     def _unsupported(self, what: str) -> Unsupported:
         return Unsupported(f"{self.kind} cannot {what}")
 
-    async def start(self, meanwhile: Meanwhile = _nothing) -> None:
+    async def start(self, meanwhile: Meanwhile = _do_nothing) -> None:
         """Start all members. Raises `LocalError` if that fails.
 
         The fleet awaits `meanwhile` once, if possible while it would wait for its first process.
@@ -225,26 +224,26 @@ class Controlled(Fleet, ABC):
     async def begin(self, member: Member) -> None:
         """Start a new node. Raises `LocalError` if that fails."""
         self._members[member.name] = member
-        await self._begin(member.name, lies=False, again=False)
+        await self._start_node(member.name, lies=False, again=False)
 
-    async def _begin(self, name: str, *, lies: bool, again: bool) -> None:
-        started = _started(self._members[name], lies=lies, again=again)
+    async def _start_node(self, name: str, *, lies: bool, again: bool) -> None:
+        started = _start_fact(self._members[name], lies=lies, again=again)
         self.tell(msgspec.structs.replace(started, counted=self.plan.counts_hashes))
-        self._lives[name] = "up"
+        self._node_states[name] = "up"
         (self.liars.add if lies else self.liars.discard)(name)
         try:
             await self._do_begin(name, lies=lies)
         except LocalError as error:
-            self._ended(name, str(error))
+            self._on_node_ended(name, str(error))
             raise
-        self._repeat_cut(name)
+        self._emit_cut_again(name)
 
-    def _ended(self, name: str, why: str) -> None:
+    def _on_node_ended(self, name: str, why: str) -> None:
         """Note that a node has ended by itself."""
-        self._lives[name] = "dead"
+        self._node_states[name] = "dead"
         self.tell(fleet.ProcessEnded(name, why))
 
-    def _repeat_cut(self, name: str) -> None:
+    def _emit_cut_again(self, name: str) -> None:
         """Report again that a node is cut off, after it was started or thawed."""
         if name in self._cut:
             self.tell(fleet.NodeCut(name))
@@ -252,8 +251,8 @@ class Controlled(Fleet, ABC):
     async def kill(self, name: str) -> str:
         """See `Fleet`."""
         async with self._acting:
-            self._living(name)
-            self._lives[name] = "dead"
+            self._require_running(name)
+            self._node_states[name] = "dead"
             # Report it first, since the other nodes notice at once.
             self.tell(fleet.ProcessKilled(name))
             await self._do_kill(name)
@@ -262,44 +261,44 @@ class Controlled(Fleet, ABC):
     async def freeze(self, name: str) -> str:
         """See `Fleet`."""
         async with self._acting:
-            if self._living(name) == "frozen":
+            if self._require_running(name) == "frozen":
                 raise LocalError(f"{name} is frozen already")
             self._do_freeze(name)
-            self._lives[name] = "frozen"
+            self._node_states[name] = "frozen"
             self.tell(fleet.ProcessFrozen(name))
         return f"{name} was frozen."
 
     async def thaw(self, name: str) -> str:
         """See `Fleet`."""
         async with self._acting:
-            if self._living(name) != "frozen":
+            if self._require_running(name) != "frozen":
                 raise LocalError(f"{name} is not frozen")
             self._do_thaw(name)
-            self._lives[name] = "up"
+            self._node_states[name] = "up"
             self.tell(fleet.ProcessThawed(name))
-            self._repeat_cut(name)
+            self._emit_cut_again(name)
         return f"{name} was resumed."
 
     async def restart(self, name: str) -> str:
         """See `Fleet`."""
         async with self._acting:
-            self._life(name)
-            await self._begin(name, lies=False, again=True)
+            self._node_state(name)
+            await self._start_node(name, lies=False, again=True)
         return f"{name} was restarted."
 
     async def lie(self, name: str) -> str:
         """See `Fleet`."""
         async with self._acting:
-            self._life(name)
+            self._node_state(name)
             if name in self.liars:
                 raise LocalError(f"{name} cheats already; restart it, and it is honest again")
             if self._members[name].role != self._about.liar:
-                raise Unsupported(f"{name} cannot cheat: {self._who_can_lie()}")
-            await self._begin(name, lies=True, again=True)
+                raise Unsupported(f"{name} cannot cheat: {self._possible_liars_text()}")
+            await self._start_node(name, lies=True, again=True)
             self.tell(fleet.LiesTold(name, self.plan.lie))
         return f"{name} was restarted, and cheats: {self.plan.lie}."
 
-    def _who_can_lie(self) -> str:
+    def _possible_liars_text(self) -> str:
         liar = self._about.liar
         return f"in {self.kind}, only nodes of the kind {liar} can" if liar else "no node here can"
 
@@ -317,7 +316,7 @@ class Controlled(Fleet, ABC):
     async def mend(self, name: str) -> str:
         """See `Fleet`."""
         async with self._acting:
-            self._life(name)
+            self._node_state(name)
             if name not in self._cut:
                 raise LocalError(f"{name} is not cut off")
             self._check_awake(name)
@@ -326,34 +325,33 @@ class Controlled(Fleet, ABC):
             self.tell(fleet.NodeMended(name))
         return f"{name} can reach the others again."
 
-    def _next(self, role: str) -> Member:
+    def _next_member(self, role: str) -> Member:
         if role != self.plan.role:
             raise LocalError(f"{self.kind} cannot have another {role}")
-        if self._count(role) >= self.nodes_max:
+        if self._member_count(role) >= self.nodes_max:
             raise LocalError(f"the limit of {self.nodes_max:,} nodes is reached")
-        if self._coming.is_full():
+        if self._member_source.is_full():
             raise Unsupported(
-                f"all {self._coming.came} miners that know each other were started:"
+                f"all {self._member_source.created} miners that know each other were started:"
                 " start the network with a higher --nodes"
             )
-        return self._coming.next()
+        return self._member_source.next()
 
-    def _count(self, role: str) -> int:
-        return sum(each.role == role for each in self._members.values())
+    def _member_count(self, role: str) -> int:
+        return sum(member.role == role for member in self._members.values())
 
     async def add(self, role: str) -> str:
         """See `Fleet`."""
-        return f"{await self._add(role)} was started."
+        return f"{await self._add_node(role)} was started."
 
-    async def _add(self, role: str) -> str:
-        """Start one more node, and return its name."""
+    async def _add_node(self, role: str) -> str:
         async with self._acting:
-            member = await self._prepare(self._next(role))
-            self._describe(title=self._title(self._count(role) + 1))
+            member = await self._prepare(self._next_member(role))
+            self._update_about(title=self._title(self._member_count(role) + 1))
             await self.begin(member)
             if self._cut:
                 self._do_isolate(self._cut)
-            self._describe(full=self._coming.is_full())
+            self._update_about(full=self._member_source.is_full())
             self.tell(fleet.Asked(f"{member.name} was added."))
         return member.name
 
@@ -391,29 +389,29 @@ class Controlled(Fleet, ABC):
 
     def receivers(self) -> list[str]:
         """Nodes that can take a transaction. Raises `LocalError` if there is none."""
-        lives = self._lives.items()
+        lives = self._node_states.items()
         receivers = [name for name, life in lives if life == "up" and name != self.plan.hub]
         if not receivers:
             raise LocalError(f"no {self.plan.noun} is running: restart one")
         return receivers
 
-    def _life(self, name: str) -> Life:
+    def _node_state(self, name: str) -> NodeStatus:
         if name not in self._members:
             names = list(self._members)
             more = f" and {len(names) - NAMES_SHOWN} more" if len(names) > NAMES_SHOWN else ""
-            known = ", ".join(names[:NAMES_SHOWN])
-            raise UnknownNode(f"there is no node {name[:80]!r}; the nodes are {known}{more}")
-        return self._lives[name]
+            listed = ", ".join(names[:NAMES_SHOWN])
+            raise UnknownNode(f"there is no node {name[:80]!r}; the nodes are {listed}{more}")
+        return self._node_states[name]
 
-    def _living(self, name: str) -> Life:
-        life = self._life(name)
+    def _require_running(self, name: str) -> NodeStatus:
+        life = self._node_state(name)
         if life == "dead":
             raise LocalError(f"{name} is not running: restart it first")
         return life
 
     def _check_awake(self, name: str) -> None:
         """Raise `LocalError` if a node is dead or frozen: its links make no difference then."""
-        if self._living(name) == "frozen":
+        if self._require_running(name) == "frozen":
             raise LocalError(f"{name} is frozen: resume (thaw) it first")
 
     async def record(self, *, on: bool) -> str:
@@ -426,11 +424,10 @@ class Controlled(Fleet, ABC):
 
     # Reports.
 
-    def _present(self) -> Iterator[object]:
-        """Facts that describe the present state of each node."""
+    def _state_facts(self) -> Iterator[object]:
         for member in self._members.values():
-            life = self._lives[member.name]
-            yield _started(member, lies=member.name in self.liars)
+            life = self._node_states[member.name]
+            yield _start_fact(member, lies=member.name in self.liars)
             if member.name in self._cut:
                 yield fleet.NodeCut(member.name)
             if life == "dead":
@@ -440,15 +437,15 @@ class Controlled(Fleet, ABC):
         if self._loss:
             yield fleet.LossSet(self._loss)
 
-    async def _report_passed(self) -> None:
+    async def _emit_message_counts(self) -> None:
         """Report the messages between nodes from now on, while they are shown or recorded."""
         while True:
-            fact = self._passed.report(self._clock())
+            fact = self._message_counter.report(self._clock())
             if fact is not None and fact.seconds > 0 and (self.feed.clients or self.feed.listener):
                 self.tell(fact)
             await asyncio.sleep(REPORT_SECONDS)
 
-    def _describe(self, **changed: str | float | None) -> None:
+    def _update_about(self, **changed: str | float | None) -> None:
         """Change these fields of the description, also for browsers."""
         self._about = msgspec.structs.replace(self._about, **changed)
         if self.is_shown:
@@ -461,7 +458,7 @@ class Controlled(Fleet, ABC):
             await self.recordings.close()
 
 
-def _started(member: Member, *, lies: bool, again: bool = False) -> fleet.ProcessStarted:
+def _start_fact(member: Member, *, lies: bool, again: bool = False) -> fleet.ProcessStarted:
     return fleet.ProcessStarted(
         member.name,
         member.role,

@@ -20,7 +20,7 @@ from nonsuch.errors import LocalError
 from nonsuch.sim.world import World
 from nonsuch.web.feed import Feed
 from nonsuch.web.observations import Observation
-from nonsuch.web.recording import FORMAT, VERSION, Header, Recording
+from nonsuch.web.recording import FORMAT, VERSION, Recording, RecordingHeader
 from nonsuch.web.rows import About
 from nonsuch.web.timeline import Describe, Timeline
 
@@ -36,7 +36,7 @@ STEP_SECONDS_MAX = 300
 """Virtual time in which a step must find an event: ten times the longest usual block interval."""
 
 
-class History(Timeline):
+class SimulationHistory(Timeline):
     """The past of a world, from now on. Give it each observation after the feed has got it."""
 
     noun = "simulation"
@@ -50,7 +50,7 @@ class History(Timeline):
         self._checkpoint_bytes = 0
         self._bytes_at_checkpoint = 0
         describe(begin=world.seconds)
-        recording = Recording(Header(FORMAT, VERSION, about().network, "", world.seconds))
+        recording = Recording(RecordingHeader(FORMAT, VERSION, about().network, "", world.seconds))
         super().__init__(recording, feed, feed.picture, about, describe)
         feed.present, feed.clock = feed.picture, lambda: self.at
 
@@ -59,10 +59,10 @@ class History(Timeline):
     @property
     def at(self) -> float:
         """See `Timeline`."""
-        return super().at if self._about().past else self._end
+        return super().at if self._about().past else self._end_time
 
     @property
-    def _end(self) -> float:
+    def _end_time(self) -> float:
         return self._world.seconds
 
     async def hold(self) -> None:
@@ -76,34 +76,33 @@ class History(Timeline):
             raise self._failure
         self.changed.clear()
 
-    async def _play_due(self) -> None:
+    async def _show_due_observations(self) -> None:
         if self._about().past:  # A request may have returned to the present meanwhile.
-            await super()._play_due()
+            await super()._show_due_observations()
 
-    def _reach_end(self) -> None:
-        """Show the present again."""
+    def _on_end_reached(self) -> None:
         if self._about().past:
-            self._change(past=False, end=None)
-            self._show(self._newest)
+            self._change_clock(past=False, end=None)
+            self._show_picture(self._newest)
 
-    async def _seek(self, at: float) -> None:
-        if at >= self._end:
-            self._reach_end()
+    async def _rebuild_picture_at(self, at: float) -> None:
+        if at >= self._end_time:
+            self._on_end_reached()
         elif not all(self._checkpoints.values()):
             raise LocalError(
                 "this simulation cannot go back: pickle cannot copy its network's picture"
             )
         else:
-            self._set(at)
-            self._change(past=True, end=self._end)
-            await super()._seek(at)
+            self._set_clock(at)
+            self._change_clock(past=True, end=self._end_time)
+            await super()._rebuild_picture_at(at)
 
-    async def _step(self) -> bool:
-        if self._about().past and await super()._step():
+    async def _step_to_next_event(self) -> bool:
+        if self._about().past and await super()._step_to_next_event():
             return True
         events = self._newest.events
         for _ in range(STEP_SECONDS_MAX):
-            if self._run_second(lambda: self._newest.events != events):
+            if self._run_one_second(lambda: self._newest.events != events):
                 return True
             await asyncio.sleep(0)
             if not self._about().paused:  # A click on Play has come meanwhile.
@@ -113,7 +112,7 @@ class History(Timeline):
             " give the network work, or restart a node"
         )
 
-    def _run_second(self, has_happened: Callable[[], bool]) -> bool:
+    def _run_one_second(self, has_happened: Callable[[], bool]) -> bool:
         """Run the world for a second, or to the end of the microsecond of an event."""
         if self._failure is not None:
             raise self._failure
@@ -138,34 +137,34 @@ class History(Timeline):
         self._recording.append(observation.at, msgspec.json.encode(observation))
         self._scanned += 1
         if self._is_checkpoint_due():
-            self._keep()
+            self._save_checkpoint()
         elif self.size > HISTORY_BYTES_MAX:
-            self._limit_memory()
+            self._prune_checkpoints()
 
     def _is_checkpoint_due(self) -> bool:
         added = self._recording.size - self._bytes_at_checkpoint
         return super()._is_checkpoint_due() or added * PARTS_MIN > HISTORY_BYTES_MAX
 
-    def _keep(self) -> None:
+    def _save_checkpoint(self) -> None:
         self._bytes_at_checkpoint = self._recording.size
         try:
-            super()._keep()
+            super()._save_checkpoint()
         except (pickle.PicklingError, TypeError, AttributeError):
             self._checkpoints[self._scanned] = b""  # The picture of a plug-in must still run.
 
-    def _limit_memory(self) -> None:
+    def _prune_checkpoints(self) -> None:
         self._checkpoint_bytes = sum(map(len, self._checkpoints.values()))
         # While the past is shown, the world waits, and the numbers of observations must stay.
         while (
             self.size > HISTORY_BYTES_MAX and len(self._checkpoints) > 1 and not self._about().past
         ):
-            self._forget_oldest()
+            self._drop_oldest_checkpoint()
 
-    def _forget_oldest(self) -> None:
-        (_, oldest), *others = self._checkpoints.items()
-        count = others[0][0]
-        self._checkpoints = {number - count: picture for number, picture in others}
+    def _drop_oldest_checkpoint(self) -> None:
+        (_, oldest), *later = self._checkpoints.items()
+        count = later[0][0]
+        self._checkpoints = {number - count: picture for number, picture in later}
         self._checkpoint_bytes -= len(oldest)
         self._bytes_at_checkpoint -= self._recording.forget(count)
         self._scanned -= count
-        self._describe(begin=self._recording.begin)
+        self._update_about(begin=self._recording.begin)

@@ -1,7 +1,7 @@
 """What a network of processes needs on this machine: a folder, ports, and links between nodes.
 
-In a network with `--control`, nodes reach each other through relays, which can cut links and lose
-datagrams. Otherwise they reach each other directly, except where relays are needed for names.
+In a network with `--control`, nodes reach each other through proxies, which can cut links and lose
+datagrams. Otherwise they reach each other directly, except where proxies are needed for names.
 """
 
 from __future__ import annotations
@@ -14,14 +14,14 @@ from zlib import crc32
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import Recent
-from nonsuch.errors import KernelUnavailable, LocalError, os_errors_told
-from nonsuch.fleets.message_counts import Passed
-from nonsuch.live.sockets.proxies import Relays
+from nonsuch.basics.bounded_dict import BoundedDict
+from nonsuch.errors import KernelUnavailable, LocalError, as_local_error
+from nonsuch.fleets.message_counts import MessageCounter
+from nonsuch.live.sockets.proxies import Proxies
 from nonsuch.search.machine import default_threads
 from nonsuch.system.durable_files import first_bytes, write_common, write_private
 from nonsuch.system.open_files import OPEN_FILES_MODEST, open_files_max
-from nonsuch.system.sockets import held_port, reserved
+from nonsuch.system.sockets import held_port, reserve_port
 from nonsuch.text.addresses import PORT_MAX
 from nonsuch.web.fleet import Unsupported
 from nonsuch.work.target import Target
@@ -53,12 +53,12 @@ def hash_rate(*, double: bool) -> float:
     return measured.rates[measured.best]
 
 
-KEPT_BYTES_MAX = 2**16
-KEPT = "network.json"
+TARGET_FILE_BYTES_MAX = 2**16
+TARGET_FILE = "network.json"
 """File with the target of a folder's chains. The next network in the folder must use the same."""
 
 
-class _Kept(msgspec.Struct, frozen=True):
+class _SavedTarget(msgspec.Struct, frozen=True):
     """`target` is a decimal number in text, since it is too large for a JSON number.
 
     Earlier releases wrote no checksum.
@@ -75,7 +75,7 @@ class _Kept(msgspec.Struct, frozen=True):
 
     def wanted_checksum(self) -> int:
         """The checksum of the other fields."""
-        return crc32(f"{KEPT} {self.network} {self.target}".encode())
+        return crc32(f"{TARGET_FILE} {self.network} {self.target}".encode())
 
 
 class LocalHost:
@@ -87,8 +87,8 @@ class LocalHost:
     the nodes use UDP, otherwise TCP.
 
     `token` is empty if the network has none. `moved` are ports that were wanted, but taken. A hub
-    that knows its callers only by their addresses needs relays to `name_callers`, also without
-    `control`. `passed` counts what the relays pass on.
+    that knows its callers only by their addresses needs proxies to `name_callers`, also without
+    `control`. `passed` counts what the proxies pass on.
     """
 
     def __init__(
@@ -111,18 +111,18 @@ class LocalHost:
         self.device = device
         self.rng = rng
         self.control = control
-        self.passed = Passed()
-        self.is_relayed = control or name_callers
-        self.relays = Relays(rng, self._calls, self.passed.add)
+        self.passed = MessageCounter()
+        self.has_proxies = control or name_callers
+        self.proxies = Proxies(rng, self._remember_caller, self.passed.add)
         self.token = token
         self.moved: list[int] = []
         self._port = port
         self._datagrams = datagrams
-        self._held: list[socket.socket] = []
+        self._reserved: list[socket.socket] = []
         self._ports: dict[str, int] = {}
-        self._relay_ports: dict[tuple[str, str], int] = {}
+        self._proxy_ports: dict[tuple[str, str], int] = {}
         self._names: dict[str, str] = {}
-        self._callers: Recent[str, str] = Recent(CALLERS_MAX)
+        self._callers: BoundedDict[str, str] = BoundedDict(CALLERS_MAX)
 
     def file(self, name: str) -> Path:
         """The path of a file in the network's folder."""
@@ -131,7 +131,7 @@ class LocalHost:
     def write(self, name: str, data: bytes) -> Path:
         """Write a file that each start of the network writes again, and return its path."""
         path = self.file(name)
-        with os_errors_told(f"cannot write {path}"):
+        with as_local_error(f"cannot write {path}"):
             write_common(path, data)
         return path
 
@@ -140,39 +140,39 @@ class LocalHost:
 
         Raises `LocalError` if the folder belongs to another kind of network.
         """
-        path = self.file(KEPT)
+        path = self.file(TARGET_FILE)
         try:
             if not path.exists():
-                kept = _Kept(network, str(Target.from_work(max(1, work)).value))
-                kept = msgspec.structs.replace(kept, checksum=kept.wanted_checksum())
-                write_private(path, msgspec.json.encode(kept))
-            kept = msgspec.json.decode(first_bytes(path, KEPT_BYTES_MAX), type=_Kept)
-            target = Target(int(kept.target))
+                saved = _SavedTarget(network, str(Target.from_work(max(1, work)).value))
+                saved = msgspec.structs.replace(saved, checksum=saved.wanted_checksum())
+                write_private(path, msgspec.json.encode(saved))
+            saved = msgspec.json.decode(first_bytes(path, TARGET_FILE_BYTES_MAX), type=_SavedTarget)
+            target = Target(int(saved.target))
         except OSError as error:
             raise LocalError(f"cannot use {path}: {error.strerror}") from None
         except (ValueError, RecursionError) as error:  # Also those of msgspec, and `LocalError`.
             raise LocalError(
                 f"{path} is damaged: {error}; restore a copy, or give another --data folder"
             ) from None
-        if kept.network != network:
-            raise LocalError(f"{self.folder} holds a {kept.network} network: give another folder")
+        if saved.network != network:
+            raise LocalError(f"{self.folder} holds a {saved.network} network: give another folder")
         return target
 
     def port(self, name: str) -> int:
         """The port of this node, chosen at the first call. Raises `LocalError` if none is free."""
         if name not in self._ports:
-            self._ports[name] = port = self._next_port()
+            self._ports[name] = port = self._reserve_next_port()
             self._names[f"{HOST}:{port}"] = name
         return self._ports[name]
 
-    def _next_port(self) -> int:
+    def _reserve_next_port(self) -> int:
         if not self._port:
-            with os_errors_told(f"cannot get a port on {HOST}"):
-                self._held.append(held_port(HOST))
-            return int(self._held[-1].getsockname()[1])
+            with as_local_error(f"cannot get a port on {HOST}"):
+                self._reserved.append(held_port(HOST))
+            return int(self._reserved[-1].getsockname()[1])
         for port in range(self._port, min(self._port + PORTS_TRIED_MAX, PORT_MAX + 1)):
             try:
-                self._held.append(reserved(HOST, port))
+                self._reserved.append(reserve_port(HOST, port))
             except OSError:
                 self.moved.append(port)
                 continue
@@ -180,29 +180,29 @@ class LocalHost:
             return port
         raise LocalError(f"ports {self._port} to {self._port + PORTS_TRIED_MAX - 1} are taken")
 
-    async def port_to(self, one: str, another: str) -> int:
-        """The port at which `one` reaches `another`."""
-        if not self.is_relayed:
-            return self.port(another)
-        if (one, another) not in self._relay_ports:
-            await self._relay(one, another)
-        return self._relay_ports[one, another]
+    async def port_to(self, caller: str, callee: str) -> int:
+        """The port at which `caller` reaches `callee`."""
+        if not self.has_proxies:
+            return self.port(callee)
+        if (caller, callee) not in self._proxy_ports:
+            await self._create_proxy(caller, callee)
+        return self._proxy_ports[caller, callee]
 
-    async def _relay(self, one: str, another: str) -> None:
-        """Create the relay: for datagrams in both directions, for TCP only for calls by `one`."""
+    async def _create_proxy(self, caller: str, callee: str) -> None:
+        """Create the proxy: for datagrams in both directions, for TCP only from `caller`."""
         if self._datagrams:
-            ports = await self.relays.join(one, self.port(one), another, self.port(another))
+            ports = await self.proxies.join(caller, self.port(caller), callee, self.port(callee))
         else:
-            ports = [await self.relays.connect(one, another, self.port(another))]
-        for port, ends in zip(ports, ((one, another), (another, one)), strict=False):
-            self._relay_ports[ends] = port
+            ports = [await self.proxies.connect(caller, callee, self.port(callee))]
+        for port, ends in zip(ports, ((caller, callee), (callee, caller)), strict=False):
+            self._proxy_ports[ends] = port
             self._names[f"{HOST}:{port}"] = ends[1]
 
     def forget(self, name: str) -> None:
-        """Free the relays through which a dead node has called others."""
-        self.relays.forget(name)
-        for ends in [ends for ends in self._relay_ports if ends[0] == name]:
-            del self._names[f"{HOST}:{self._relay_ports.pop(ends)}"]
+        """Free the proxies through which a dead node has called others."""
+        self.proxies.forget(name)
+        for ends in [ends for ends in self._proxy_ports if ends[0] == name]:
+            del self._names[f"{HOST}:{self._proxy_ports.pop(ends)}"]
 
     def name_of(self, address: str) -> str | None:
         """The name of the node that listens at this address or has called from it."""
@@ -210,17 +210,17 @@ class LocalHost:
 
     def with_names(self, text: str) -> str:
         """A node's text, with names in place of the addresses of other nodes."""
-        return _ADDRESS.sub(lambda found: self.name_of(found[0]) or found[0], text)
+        return _ADDRESS.sub(lambda match: self.name_of(match[0]) or match[0], text)
 
-    def _calls(self, name: str, address: str) -> None:
+    def _remember_caller(self, name: str, address: str) -> None:
         """Note a caller's address. The system reuses ports, so the last caller counts."""
         self._callers[address] = name
 
-    def links(self) -> Relays:
+    def links(self) -> Proxies:
         """The links between the nodes. Raises `Unsupported` if they cannot be controlled."""
         if not self.control:
             raise Unsupported(UNCONTROLLED)
-        return self.relays
+        return self.proxies
 
     def hash_rates(self, nodes: int, *, double: bool = False) -> tuple[float, float]:
         """Estimated hashes a second of `nodes` nodes together, and of each, on an idle machine.
@@ -232,7 +232,7 @@ class LocalHost:
         return total, total / max(1, nodes)
 
     async def close(self) -> None:
-        """Close all relays and reserved ports."""
-        for held in self._held:
-            held.close()
-        await self.relays.close()
+        """Close all proxies and reserved ports."""
+        for reservation in self._reserved:
+            reservation.close()
+        await self.proxies.close()

@@ -30,7 +30,7 @@ from nonsuch.system.signals import interrupt_postponed
 from nonsuch.tally import HashesCounted
 from nonsuch.text.drawing import Drawing
 from nonsuch.text.formatting import format_duration
-from nonsuch.text.tables import Rows, markup
+from nonsuch.text.tables import Rows, escape_markup
 from nonsuch.web.actions import NAME_CHARACTERS_MAX, UPTO_MAX
 from nonsuch.web.fleet import SENDER
 from nonsuch.web.observations import Observation, event_name
@@ -105,29 +105,29 @@ class Simulation:
     ) -> None:
         self._facts = deque[Observation](maxlen=FACTS_MAX)
         self._fact_count = 0
-        kind = SimulatedFleet.of(_text(network, "the network's name"))
-        rates = kind.usual_rate or RATE if rate is None else _rates(rate)
+        kind = SimulatedFleet.of(_validate_text(network, "the network's name"))
+        rates = kind.usual_rate or RATE if rate is None else _validate_rates(rate)
         # A fleet of another package may have an `__init__` without this parameter.
-        chosen = {} if interval is None else {"interval": _interval(interval)}
+        options = {} if interval is None else {"interval": _validate_interval(interval)}
         self._fleet = kind(
-            _count(nodes, rates),
-            seed=_seed(seed),
+            _node_count(nodes, rates),
+            seed=_validate_seed(seed),
             control=False,
             speed=SPEED,
             recordings=Path(),
             traffic=traffic,
-            hear=self._hear,
+            hear=self._on_observation,
             rate=rates,
-            delay=None if delay is None else _amount(delay, "the delay"),
-            **chosen,
+            delay=None if delay is None else _validate_amount(delay, "the delay"),
+            **options,
         )
         self._picture = self._fleet.feed.picture
         self._fleet.feed.close()  # It would set timers in a notebook's event loop.
-        _done(self._fleet.start())
-        self._advance(0)
-        self._warn()
+        _run_sync(self._fleet.start())
+        self._advance_to(0)
+        self._issue_warnings()
 
-    def _hear(self, observation: Observation) -> None:
+    def _on_observation(self, observation: Observation) -> None:
         if observation.fact != event_name(HashesCounted):  # No log of a node has these.
             self._facts.append(observation)
             self._fact_count += 1
@@ -142,19 +142,19 @@ class Simulation:
 
         After an interrupt, the simulation can go on from the time that it has reached.
         """
-        until = round(self.seconds + _amount(seconds, "the time"), 6)
+        until = round(self.seconds + _validate_amount(seconds, "the time"), 6)
         while True:
-            self._advance(min(until, self.seconds + SLICE_SECONDS))
+            self._advance_to(min(until, self.seconds + SLICE_SECONDS))
             if self.seconds >= until:
-                self._warn()
+                self._issue_warnings()
                 return self.summary()
 
-    def _advance(self, until: float) -> None:
+    def _advance_to(self, until: float) -> None:
         with interrupt_postponed():  # Otherwise a core could be left with half an event.
             self._fleet.advance(until)
             self._picture.take()  # It remembers its changes until then.
 
-    def _warn(self) -> None:
+    def _issue_warnings(self) -> None:
         while self._fleet.warnings:
             warnings.warn(self._fleet.warnings.popleft(), stacklevel=3)
 
@@ -162,43 +162,44 @@ class Simulation:
 
     def kill(self, name: str) -> str:
         """End a node at once. It loses all that it has not written to its disk."""
-        return _done(self._fleet.kill(_text(name, "a node's name")))
+        return _run_sync(self._fleet.kill(_validate_text(name, "a node's name")))
 
     def restart(self, name: str) -> str:
         """Start a node again, as an honest one."""
-        return _done(self._fleet.restart(_text(name, "a node's name")))
+        return _run_sync(self._fleet.restart(_validate_text(name, "a node's name")))
 
     def freeze(self, name: str) -> str:
         """Stop a node without ending it. Its connections stay open."""
-        return _done(self._fleet.freeze(_text(name, "a node's name")))
+        return _run_sync(self._fleet.freeze(_validate_text(name, "a node's name")))
 
     def thaw(self, name: str) -> str:
         """Let a frozen node continue."""
-        return _done(self._fleet.thaw(_text(name, "a node's name")))
+        return _run_sync(self._fleet.thaw(_validate_text(name, "a node's name")))
 
     def cut(self, name: str) -> str:
         """Cut a node off from all others. It goes on alone."""
-        return _done(self._fleet.cut(_text(name, "a node's name")))
+        return _run_sync(self._fleet.cut(_validate_text(name, "a node's name")))
 
     def mend(self, name: str) -> str:
         """Reconnect a node after `cut`."""
-        return _done(self._fleet.mend(_text(name, "a node's name")))
+        return _run_sync(self._fleet.mend(_validate_text(name, "a node's name")))
 
     def lie(self, name: str) -> str:
         """Restart a node as one that cheats."""
-        return _done(self._fleet.lie(_text(name, "a node's name")))
+        return _run_sync(self._fleet.lie(_validate_text(name, "a node's name")))
 
     def lose(self, share: float) -> str:
         """Lose this share of all messages from now on, from 0 to 1. Only datagrams get lost."""
-        return _done(self._fleet.lose(_amount(share, "the share of lost messages", most=1)))
+        share = _validate_amount(share, "the share of lost messages", most=1)
+        return _run_sync(self._fleet.lose(share))
 
     def heal(self) -> str:
         """Restore all links, and lose no more messages."""
-        return _done(self._fleet.heal())
+        return _run_sync(self._fleet.heal())
 
     def add(self) -> str:
         """Start one more miner or peer."""
-        return _done(self._fleet.add(self._fleet.plan.role))
+        return _run_sync(self._fleet.add(self._fleet.plan.role))
 
     def submit(self, text: str, upto: int | None = None, *, zeros: int | None = None) -> str:
         """Give a pool a job: the lowest hash of the nonces 0 to `upto`.
@@ -207,13 +208,13 @@ class Simulation:
         is optional.
         """
         last = None if upto is None else whole_number_within(upto, "upto", 0, UPTO_MAX)
-        message = _text(text, "the text")
+        message = _validate_text(text, "the text")
         if zeros is not None:
             digits = whole_number_within(zeros, "zeros", 1, ZERO_DIGITS_MAX)
-            return _done(self._fleet.submit_target(message, digits, last))
+            return _run_sync(self._fleet.submit_target(message, digits, last))
         if last is None:
             raise LocalError("a job needs upto or zeros, as in submit(text, upto=10_000)")
-        return _done(self._fleet.submit(message, last))
+        return _run_sync(self._fleet.submit(message, last))
 
     def pause(self, job: str) -> str:
         """Pause the pool's job with this id; `table("jobs")` has the ids.
@@ -231,11 +232,11 @@ class Simulation:
         return self._change_job(self._fleet.cancel_job, job)
 
     def _change_job(self, action: Callable[[str], Coroutine[object, None, str]], job: str) -> str:
-        name = _text(job, "a job's id")
+        name = _validate_text(job, "a job's id")
         if not 1 <= len(name) <= NAME_CHARACTERS_MAX:
-            raise LocalError(f'there is no job {_shown(name)}: table("jobs") has the ids')
+            raise LocalError(f'there is no job {_quote(name)}: table("jobs") has the ids')
         with interrupt_postponed():
-            return _done(action(name))
+            return _run_sync(action(name))
 
     def transact(self, text: str, *, to: str | None = None, sender: str = SENDER) -> str:
         """Send a transaction to a peer, or to every node of a race.
@@ -245,11 +246,11 @@ class Simulation:
         `to` is the name of the peer; by default it is a random one. `transactions` follows the
         transaction, unless it has another `sender`, such as `"abcd1234"`.
         """
-        text = _text(text, "the text")
+        text = _validate_text(text, "the text")
         if to is None and sender == SENDER:
-            return _done(self._fleet.transact(text))
-        name = None if to is None else _text(to, "a node's name")
-        return _done(self._fleet.transact_at(name, _text(sender, "the sender"), text))
+            return _run_sync(self._fleet.transact(text))
+        name = None if to is None else _validate_text(to, "a node's name")
+        return _run_sync(self._fleet.transact_at(name, _validate_text(sender, "the sender"), text))
 
     # What has happened.
 
@@ -263,11 +264,11 @@ class Simulation:
 
         By default it shows the newest heights, or the newest job.
         """
-        if drawing := self._drawn(which):
+        if drawing := self._drawing_of(which):
             return drawing
         raise LocalError(f"{self._fleet.kind} has no picture: use nodes(), facts() or table()")
 
-    def _drawn(self, which: range | str | None) -> Drawing | None:
+    def _drawing_of(self, which: range | str | None) -> Drawing | None:
         self._picture.part.settle()
         svg = self._picture.part.drawn(self._title, which)
         return Drawing(svg) if svg else None
@@ -278,14 +279,14 @@ class Simulation:
         A row has the time `at`, the `node`, the kind as `fact`, and the event's own fields. Events
         about your actions have the node `""`.
         """
-        kind = None if kind is None else _text(kind, "the kind of event")
-        found = [each for each in self._facts if kind in (None, each.fact)]
-        if kind is not None and not found and not self._picture.knows(kind):
-            kinds = ", ".join(sorted({repr(each.fact) for each in self._facts}))
-            raise LocalError(f"there is no log event {_shown(kind)}; so far there are {kinds}")
+        kind = None if kind is None else _validate_text(kind, "the kind of event")
+        facts = [fact for fact in self._facts if kind in (None, fact.fact)]
+        if kind is not None and not facts and not self._picture.knows(kind):
+            kinds = ", ".join(sorted({repr(fact.fact) for fact in self._facts}))
+            raise LocalError(f"there is no log event {_quote(kind)}; so far there are {kinds}")
         if self._fact_count > len(self._facts):
             warnings.warn(f"only the newest {len(self._facts):,} log events are kept", stacklevel=2)
-        return Rows(map(_row_of, found))
+        return Rows(map(_fact_row, facts))
 
     def nodes(self) -> Rows[object]:
         """A row for each node. It has `mined` blocks, of which the best chain has `kept` some.
@@ -293,7 +294,7 @@ class Simulation:
         These are its `share` of that chain; its hash rate lets it expect `share_expected`. In a
         race, `mined` counts a node's proofs, and `kept` its wins.
         """
-        return self._rows("nodes", NODE_COLUMNS)
+        return self._table_rows("nodes", NODE_COLUMNS)
 
     def blocks(self) -> Rows[object]:
         """A row for each block of the tree. It is `best` if most running nodes have it as theirs.
@@ -301,7 +302,7 @@ class Simulation:
         `seen` nodes have got it: half of all after `t50` seconds, and nine in ten after `t90`.
         The `data` of a peer's block has a line for each transaction.
         """
-        rows = self._rows("blocks", BLOCK_COLUMNS)
+        rows = self._table_rows("blocks", BLOCK_COLUMNS)
         for row in rows:
             if isinstance(nonce := row["nonce"], str):  # A browser gets a large one as text.
                 row["nonce"] = int(nonce)
@@ -313,24 +314,24 @@ class Simulation:
         Its `state` is "waiting", "passed on", "in a block", "confirmed" (that block is on the best
         chain), "back in the mempool" or "refused". `table("mempools")` has a row for each peer.
         """
-        return self._rows("transactions")
+        return self._table_rows("transactions")
 
     def table(self, name: str) -> Rows[object]:
         """A table of the dashboard, such as a pool's `"jobs"`, or `"told"` with its sentences."""
-        return self._rows(_text(name, "a table's name"))
+        return self._table_rows(_validate_text(name, "a table's name"))
 
-    def _rows(self, name: str, columns: Sequence[str] = ()) -> Rows[object]:
+    def _table_rows(self, name: str, columns: Sequence[str] = ()) -> Rows[object]:
         self._picture.part.settle()
-        tables = {each.name: each for each in self._picture.tables}
+        tables = {table.name: table for table in self._picture.tables}
         if name not in tables:
             raise LocalError(
-                f"{self._fleet.kind} has no table {_shown(name)}: give table() one of"
+                f"{self._fleet.kind} has no table {_quote(name)}: give table() one of"
                 f" {', '.join(map(repr, tables))}"
             )
         table = tables[name]
         if 1 < table.rows_max <= len(table.rows):
-            told = f"the table {name!r} keeps only its newest {table.rows_max:,} rows: see facts()"
-            warnings.warn(told, stacklevel=3)
+            text = f"the table {name!r} keeps only its newest {table.rows_max:,} rows: see facts()"
+            warnings.warn(text, stacklevel=3)
         rows = map(msgspec.to_builtins, table.rows.values())
         return Rows({key: row[key] for key in columns or row} for row in rows)
 
@@ -350,18 +351,19 @@ class Simulation:
         return f"<{self._title}. {self.summary()}>"
 
     def _repr_html_(self) -> str:
-        if drawing := self._drawn(None):
+        if drawing := self._drawing_of(None):
             return drawing._repr_html_()
-        return f"<p>{markup(self._title)}. {markup(self.summary())}</p>{self.nodes()._repr_html_()}"
+        title, summary = escape_markup(self._title), escape_markup(self.summary())
+        return f"<p>{title}. {summary}</p>{self.nodes()._repr_html_()}"
 
 
-def _row_of(fact: Observation) -> dict[str, object]:
+def _fact_row(fact: Observation) -> dict[str, object]:
     """A fact as a row. Its own fields cannot replace the three columns that all rows have."""
     row: dict[str, object] = {"at": fact.at, "node": fact.node, "fact": fact.fact}
-    return row | {f"fact_{key}" if key in row else key: each for key, each in fact.values.items()}
+    return row | {f"fact_{key}" if key in row else key: value for key, value in fact.values.items()}
 
 
-def _done(action: Coroutine[object, None, T]) -> T:
+def _run_sync(action: Coroutine[object, None, T]) -> T:
     """The result of an action that does not wait."""
     try:
         action.send(None)
@@ -372,50 +374,48 @@ def _done(action: Coroutine[object, None, T]) -> T:
     raise LocalError("this network's action waits for an event loop: use `nonsuch up --sim`")
 
 
-def _shown(value: object) -> str:
+def _quote(value: object) -> str:
     return shown(value) if isinstance(value, int) else f"{value!r:.80}"
 
 
-def _amount(value: object, what: str, least: float = 0, most: float = AMOUNT_MAX) -> float:
-    """A caller's number as a plain `float`."""
+def _validate_amount(value: object, what: str, least: float = 0, most: float = AMOUNT_MAX) -> float:
     number = cast("float", plain_number(value)) if isinstance(value, numbers.Real) else math.nan
     if not least <= number <= most:
         limit = f"most {most:g}" if number > most else f"least {least:g}"
-        raise LocalError(f"{what} must be a number of at {limit}, not {_shown(value)}")
+        raise LocalError(f"{what} must be a number of at {limit}, not {_quote(value)}")
     return float(number)
 
 
-def _interval(value: object) -> float:
-    return _amount(value, "the interval", INTERVAL_SECONDS_MIN, INTERVAL_SECONDS_MAX)
+def _validate_interval(value: object) -> float:
+    return _validate_amount(value, "the interval", INTERVAL_SECONDS_MIN, INTERVAL_SECONDS_MAX)
 
 
-def _seed(value: object) -> int:
+def _validate_seed(value: object) -> int:
     seed = whole_number(value, "the seed")
     if seed.bit_length() > SEED_BITS_MAX:
         raise LocalError(f"the seed may have at most {SEED_BITS_MAX} bits, but is {shown(seed)}")
     return seed
 
 
-def _rates(value: object) -> float | list[float]:
+def _validate_rates(value: object) -> float | list[float]:
     """A caller's average hash rate, or the rate of each node."""
     if isinstance(value, Mapping | set):
-        raise LocalError(f"the rates must be a list in the order of the nodes, not {_shown(value)}")
-    is_one = isinstance(value, str | bytes) or getattr(value, "ndim", None) == 0
-    if is_one or not isinstance(value, Iterable):
-        return _amount(value, "the rate", least=1)
-    rates = [_amount(each, "each rate") for each in islice(value, NODES_MAX + 1)]
+        raise LocalError(f"the rates must be a list in the order of the nodes, not {_quote(value)}")
+    is_scalar = isinstance(value, str | bytes) or getattr(value, "ndim", None) == 0
+    if is_scalar or not isinstance(value, Iterable):
+        return _validate_amount(value, "the rate", least=1)
+    rates = [_validate_amount(rate, "each rate") for rate in islice(value, NODES_MAX + 1)]
     if not 1 <= len(rates) <= NODES_MAX:
         raise LocalError(f"the list must have 1 to {NODES_MAX:,} rates, one for each node")
     if math.fsum(rates) < len(rates):
         raise LocalError(
             f"the rates are hashes per second, and their average must be at least 1:"
-            f" in place of {_shown(rates)}, write numbers such as [51, 49]"
+            f" in place of {_quote(rates)}, write numbers such as [51, 49]"
         )
     return rates
 
 
-def _count(nodes: object, rates: float | list[float]) -> int:
-    """The number of nodes, which a list of rates gives too."""
+def _node_count(nodes: object, rates: float | list[float]) -> int:
     usual = len(rates) if isinstance(rates, list) else NODES
     count = usual if nodes is None else whole_number(nodes, "nodes")
     if isinstance(rates, list) and count != usual:
@@ -423,9 +423,9 @@ def _count(nodes: object, rates: float | list[float]) -> int:
     return count
 
 
-def _text(value: object, what: str) -> str:
+def _validate_text(value: object, what: str) -> str:
     """A caller's text as a plain `str`: msgspec refuses that of NumPy."""
     if not isinstance(value, str):
-        raise LocalError(f"{what} must be a str, not {_shown(value)}")
+        raise LocalError(f"{what} must be a str, not {_quote(value)}")
     check_text(value, what)
     return str(value)

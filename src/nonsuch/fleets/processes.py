@@ -2,7 +2,7 @@
 
 Each node is a child process that runs the same command as a person would. Its output is observed
 line by line. Its files are in the network's folder, so that a killed node continues where it was.
-With `--control`, nodes call each other through relays; the relays' addresses are replaced by names
+With `--control`, nodes call each other through proxies, whose addresses are replaced by names
 before people read them.
 """
 
@@ -21,23 +21,23 @@ import msgspec
 
 from nonsuch import registry
 from nonsuch.errors import LocalError
-from nonsuch.fleets.base import Controlled, Meanwhile, refusals_ignored
+from nonsuch.fleets.base import ControlledFleet, Meanwhile, refusals_ignored
 from nonsuch.fleets.localhost import HOST, LocalHost, hash_rate
 from nonsuch.fleets.random_payments import payment
 from nonsuch.live.child_processes import Child, Children
 from nonsuch.live.driver import Node
 from nonsuch.protocols.tokens import TOKEN_VARIABLE
 from nonsuch.reporting import Fact
-from nonsuch.scenarios.plans import Member, Members, Plan
+from nonsuch.scenarios.plans import Member, MemberFactory, Plan
 from nonsuch.subprocesses.interpreters import command_of
-from nonsuch.system.processes import ending_of
+from nonsuch.system.processes import describe_exit
 from nonsuch.system.timers import timeout
 from nonsuch.tally import COUNT_VARIABLE, HashesCounted
 from nonsuch.text.program_name import program
 from nonsuch.web.observations import LINE, Observation, event_name, observed_line
 from nonsuch.web.rows import About
 
-__all__ = ["Arguments", "Demonstrated", "Order", "Ports", "ProcessFleet", "at"]
+__all__ = ["Arguments", "Demonstrated", "LiarOrder", "Ports", "ProcessFleet", "at"]
 
 LIAR = command_of("nonsuch.fleets.liar")
 
@@ -46,7 +46,6 @@ NODES_MAX = 64
 
 SPARE_MEMBERS = 4
 """Members that may be added later to a network of datagrams, where each must know all others."""
-
 
 LISTENING_SECONDS = 30.0
 """How long a node's start, or a transaction, is delayed until the nodes that it needs listen."""
@@ -57,18 +56,17 @@ END_SECONDS = 1.2
 ERROR_PREFIX = "nonsuch: "
 """The beginning of a line with which a command says why it fails."""
 
-WORDS_MAX = 200
+LAST_LINE_CHARACTERS_MAX = 200
 """Characters to show of a node's last output."""
 
-_NAMED = ("address", "agent", "peer", "why")
+_ADDRESS_FIELDS = ("address", "agent", "peer", "why")
 """Fields that may contain another node's address."""
-
 
 Arguments = tuple[str, ...]
 Ports = Sequence[int]
 """The ports at which a member reaches the nodes that it calls."""
 
-Tell = Callable[[object], None]
+EmitFact = Callable[[object], None]
 
 
 def at(port: int) -> str:
@@ -76,7 +74,7 @@ def at(port: int) -> str:
     return f"{HOST}:{port}"
 
 
-class Order(msgspec.Struct, frozen=True):
+class LiarOrder(msgspec.Struct, frozen=True):
     """What a lying member knows: its `port`, the `ports` that it calls, and the `target` in digits.
 
     The order is part of a command line, which other users of the machine can read. So it holds no
@@ -107,7 +105,7 @@ class NodeProcess(NamedTuple):
     lying: Child | None = None
 
 
-class ProcessFleet(Controlled):
+class ProcessFleet(ControlledFleet):
     """A fleet of processes. Call `start`, then `run`, then `close`.
 
     A network's own class has a `plan` and the method `arguments`. In it, `threads` are the options
@@ -115,7 +113,7 @@ class ProcessFleet(Controlled):
     as often as the plan says, both on a laptop and on a server.
 
     Recordings without a given path go to `recordings`. With `traffic`, jobs or transactions are
-    generated. For `shown` see `Controlled`.
+    generated. For `shown` see `ControlledFleet`.
     """
 
     nodes_max = NODES_MAX
@@ -135,7 +133,7 @@ class ProcessFleet(Controlled):
     uses: ClassVar[tuple[str, ...]] = ()
     """Options of `nonsuch up` that only some networks use: "device" and "token_file"."""
 
-    liar: ClassVar[Callable[[Order, Tell], Node] | None] = None
+    liar: ClassVar[Callable[[LiarOrder, EmitFact], Node] | None] = None
     """Makes a lying member in its own process. The second argument logs a fact."""
 
     def __init__(
@@ -158,7 +156,7 @@ class ProcessFleet(Controlled):
             traffic_seconds=plan.traffic.real if traffic else 0.0,
         )
         spare = SPARE_MEMBERS if host.control else 0
-        coming = Members(plan, nodes, host.rng, spare)
+        coming = MemberFactory(plan, nodes, host.rng, spare)
         super().__init__(
             about,
             time.time,
@@ -173,12 +171,14 @@ class ProcessFleet(Controlled):
         self.threads = "--threads", str(host.threads)
         self.target = ""
         self.total_rate = self.rate = 0.0
-        self._describe(title=self._title(nodes))
+        self._update_about(title=self._title(nodes))
         self._processes: dict[str, NodeProcess] = {}
-        self._children = Children(self._hear_line, self._died, end_seconds=END_SECONDS)
+        self._children = Children(
+            self._on_output_line, self._on_process_exit, end_seconds=END_SECONDS
+        )
         self._last_lines: dict[str, str] = {}
         self._listening: dict[str, asyncio.Event] = {}
-        self._begun: set[str] = set()
+        self._started: set[str] = set()
         self._failed_starts: dict[str, str] = {}
         self._replaced: set[str] = set()
         self._failed = asyncio.Event()
@@ -234,9 +234,9 @@ class ProcessFleet(Controlled):
         members = await self.first_members()
         # If no member waits for the first one, its early start would only delay `meanwhile`.
         early = 1 if members[-1].calls and not self.plan.datagrams else 0
-        await self._begin_all(members[:early])
+        await self._start_members(members[:early])
         await meanwhile()
-        await self._begin_all(members[early:])
+        await self._start_members(members[early:])
 
     async def first_members(self) -> list[Member]:
         """Choose the target, and the ports and command lines of the members at the start."""
@@ -247,50 +247,49 @@ class ProcessFleet(Controlled):
             self.target = str(host.target(plan.network, work).value)
         if plan.hub:
             host.port(plan.hub)  # The first port, which others expect.
-        for name in self._coming.planned if self.members_listen else ():
+        for name in self._member_source.planned if self.members_listen else ():
             host.port(name)
-        members = [*plan.first, *(self._coming.next() for _ in range(self._nodes))]
+        members = [*plan.first, *(self._member_source.next() for _ in range(self._nodes))]
         return [await self._prepare(member) for member in members]
 
-    async def _begin_all(self, members: Iterable[Member]) -> None:
+    async def _start_members(self, members: Iterable[Member]) -> None:
         for member in members:
             if not self.plan.datagrams:
                 await self.wait_for(member.calls)
             if self._failed.is_set():
-                raise self._failure()
+                raise self._failure_error()
             await self.begin(member)
 
     async def _prepare(self, member: Member) -> Member:
         name, host, is_member = member.name, self.host, member.role == self.plan.role
-        ports = tuple([await host.port_to(name, each) for each in member.calls])
+        ports = tuple([await host.port_to(name, callee) for callee in member.calls])
         variables = {TOKEN_VARIABLE: host.token}  # Other users could read it on a command line.
         if self.plan.counts_hashes:
             variables[COUNT_VARIABLE] = "1"
-        child, lying = replace(self._child(member, ports), variables=variables), None
+        child, lying = replace(self._honest_process(member, ports), variables=variables), None
         port = host.port(name) if self.members_listen or not is_member else 0
         if is_member and self._about.liar:
             shared = host.threads, self.rate, self.target, TOKEN_VARIABLE
-            order = Order(self.plan.network, name, port, ports, *shared)
+            order = LiarOrder(self.plan.network, name, port, ports, *shared)
             lying = Child(name, (msgspec.json.encode(order).decode(),), LIAR, variables=variables)
         member = member._replace(address=at(port) if port else "")
         self._processes[name] = NodeProcess(member, child, lying)
         self._listening[name] = asyncio.Event()
         return member
 
-    def _child(self, member: Member, ports: Ports) -> Child:
-        """The process of an honest member."""
+    def _honest_process(self, member: Member, ports: Ports) -> Child:
         reads = self.hub_reads and member.name == self.plan.hub
         return Child(member.name, (*self.arguments(member, ports), "--json"), reads=reads)
 
-    def _forget(self, name: str) -> None:
+    def _forget_member(self, name: str) -> None:
         """Forget a dead member, so that another one can be added."""
         self._children.forget(name)
         self.host.forget(name)
-        for known in (self._members, self._lives, self._processes, self._listening):
-            del known[name]
+        for by_name in (self._members, self._node_states, self._processes, self._listening):
+            del by_name[name]
         for texts in (self._last_lines, self._failed_starts):
             texts.pop(name, None)
-        for names in (self._begun, self._cut, self.liars):
+        for names in (self._started, self._cut, self.liars):
             names.discard(name)
 
     async def wait_for(self, names: Iterable[str]) -> None:
@@ -306,35 +305,34 @@ class ProcessFleet(Controlled):
 
         Raises `LocalError` if no useful node could start, or all have ended for good.
         """
-        tasks: list[asyncio.Future[object]] = [
-            asyncio.ensure_future(each) for each in (self._work(), self._failed.wait())
-        ]
-        if self.host.is_relayed:
-            tasks.append(asyncio.ensure_future(self._report_passed()))
+        waiters = self._generate_traffic(), self._failed.wait()
+        tasks: list[asyncio.Future[object]] = [asyncio.ensure_future(waiter) for waiter in waiters]
+        if self.host.has_proxies:
+            tasks.append(asyncio.ensure_future(self._emit_message_counts()))
         try:
             await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             if self._failed.is_set():
-                raise self._failure()
+                raise self._failure_error()
             await tasks[0]
         finally:
             for task in tasks:
                 task.cancel()
 
-    async def _work(self) -> Literal[True]:
+    async def _generate_traffic(self) -> Literal[True]:
         if self._about.traffic_seconds:
             await self.give_work(self._about.traffic_seconds)
         return await asyncio.Event().wait()
 
     @property
     def remarks(self) -> list[str]:
-        """See `Controlled`."""
-        taken = [f"port {port} is taken: the next free port is used" for port in self.host.moved]
+        """See `ControlledFleet`."""
+        moved = [f"port {port} is taken: the next free port is used" for port in self.host.moved]
         others, name = "only commands on this machine can join", self.plan.network
         if name in registry.find(name).commands:
             others += f"; `{program()} {name}` runs a network for others"
         seconds = self._about.traffic_seconds
         work = self.work_given(seconds) if seconds else ""
-        return [*taken, *filter(None, (self.how_to_join(), others, work))]
+        return [*moved, *filter(None, (self.how_to_join(), others, work))]
 
     async def close(self) -> None:
         """End all processes, then close everything else."""
@@ -345,64 +343,64 @@ class ProcessFleet(Controlled):
 
     # Output of the nodes.
 
-    def _hear_line(self, name: str, line: str) -> None:
+    def _on_output_line(self, name: str, line: str) -> None:
         observation = observed_line(line, name, time.time())
         if name in self._replaced and observation.fact == event_name(HashesCounted):
             return  # The picture already shows the next process, which would keep this rate.
         if observation.fact == LINE:
             self._last_lines[name] = line
         else:
-            self._hear_fact(name, observation)
+            self._on_node_fact(name, observation)
         self.observe(observation)
 
-    def _hear_fact(self, name: str, observation: Observation) -> None:
+    def _on_node_fact(self, name: str, observation: Observation) -> None:
         listens = observation.fact in self.listening
         if listens:
-            self.host.relays.open(name)
+            self.host.proxies.open(name)
             self._listening[name].set()
         else:
-            self._name_addresses(observation.values)
+            self._replace_addresses(observation.values)
         if listens or name != self.plan.hub:
-            self._begun.add(name)
+            self._started.add(name)
 
-    def _name_addresses(self, values: dict[str, object]) -> None:
-        for field in _NAMED:
+    def _replace_addresses(self, values: dict[str, object]) -> None:
+        for field in _ADDRESS_FIELDS:
             text = values.get(field)
             if isinstance(text, str):
                 values[field] = self.host.with_names(text)
 
-    def _let_go(self, name: str) -> None:
+    def _mark_unreachable(self, name: str) -> None:
         """A node has ended: no other node reaches it, and nothing waits until it listens."""
-        self.host.relays.shut(name)
+        self.host.proxies.shut(name)
         self._listening[name].set()
 
-    def _died(self, name: str, status: int) -> None:
-        self._let_go(name)
-        if self._lives[name] == "dead":
+    def _on_process_exit(self, name: str, status: int) -> None:
+        self._mark_unreachable(name)
+        if self._node_states[name] == "dead":
             return
-        words = self._last_lines.pop(name, "")
-        text = f"killed by {ending_of(status)}" if status < 0 else ending_of(status)
-        self._ended(name, f"{text} ({words[:WORDS_MAX]})" if words else text)
-        if name not in self._begun:
-            self._failed_starts[name] = words[:WORDS_MAX].removeprefix(ERROR_PREFIX) or text
-            if self._is_useless():
+        last_line = self._last_lines.pop(name, "")[:LAST_LINE_CHARACTERS_MAX]
+        text = f"killed by {describe_exit(status)}" if status < 0 else describe_exit(status)
+        self._on_node_ended(name, f"{text} ({last_line})" if last_line else text)
+        if name not in self._started:
+            self._failed_starts[name] = last_line.removeprefix(ERROR_PREFIX) or text
+            if self._has_start_failed():
                 self._failed.set()
-        if self._has_ended():
+        if self._have_all_exited():
             self._failed.set()
 
-    def _has_ended(self) -> bool:
+    def _have_all_exited(self) -> bool:
         """Whether all processes have ended, and no dashboard can start them again."""
-        lives = {self._lives.get(name) for name in self._processes}
+        lives = {self._node_states.get(name) for name in self._processes}
         return lives == {"dead"} and not self._about.control
 
-    def _is_useless(self) -> bool:
+    def _has_start_failed(self) -> bool:
         """Whether the network cannot work: its hub could not start, or no other node could."""
         needed = {member.name for member in self.plan.first}
         failed = self._failed_starts.keys()
         return bool(needed & failed) or failed >= self._processes.keys() - needed
 
-    def _failure(self) -> LocalError:
-        if self._has_ended() and not self._is_useless():
+    def _failure_error(self) -> LocalError:
+        if self._have_all_exited() and not self._has_start_failed():
             return LocalError("all nodes have exited; the lines above say why")
         for member in self.plan.first:
             if member.name in self._failed_starts:
@@ -414,7 +412,7 @@ class ProcessFleet(Controlled):
 
     async def _do_begin(self, name: str, *, lies: bool) -> None:
         process = self._processes[name]
-        self.host.relays.shut(name)
+        self.host.proxies.shut(name)
         if name in self._children.running:
             self._replaced.add(name)
             await self._children.stop(name)
@@ -427,14 +425,14 @@ class ProcessFleet(Controlled):
         try:
             await self._children.start(child)
         except BaseException:
-            self._let_go(name)
+            self._mark_unreachable(name)
             raise
 
     async def _do_kill(self, name: str) -> None:
-        # First, or another node might reach the relay once more, and report a second loss.
-        self.host.relays.shut(name)
+        # First, or another node might reach the proxy once more, and report a second loss.
+        self.host.proxies.shut(name)
         await self._children.kill(name)
-        self._let_go(name)  # Until its end it may have said that it listens, which opens the relay.
+        self._mark_unreachable(name)  # It may have said that it listens, which opens the proxy.
 
     def _do_freeze(self, name: str) -> None:
         self._children.freeze(name)

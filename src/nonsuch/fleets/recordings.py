@@ -20,7 +20,7 @@ from nonsuch.web.recording import Recorder
 class Recordings:
     """Records all observations of a feed. `paths` are the files of all recordings so far.
 
-    Each recording starts with the facts of `present()`, so that its replay is complete. `tell` gets
+    Each recording starts with `state_facts()`, so that its replay is complete. `emit` gets
     a fact if a recording fails, and `show` gets whether one is running.
     """
 
@@ -28,13 +28,13 @@ class Recordings:
         self,
         feed: Feed,
         folder: Path,
-        present: Callable[[], Iterable[object]],
-        tell: Callable[[object], None],
+        state_facts: Callable[[], Iterable[object]],
+        emit: Callable[[object], None],
         show: Callable[[bool], None],
     ) -> None:
         self.paths: list[Path] = []
         self._feed, self._folder = feed, folder
-        self._present, self._tell, self._show = present, tell, show
+        self._state_facts, self._emit, self._show = state_facts, emit, show
         self._recorder: Recorder | None = None
         self._closing: asyncio.Future[None] | None = None
 
@@ -46,9 +46,9 @@ class Recordings:
         name = f"nonsuch-{about.network}-{time.strftime('%Y-%m-%d-%H%M%S')}.recording"
         path = (path or self._folder / name).absolute()
         recorder = Recorder(
-            path, about.network, about.title, now, virtual=about.virtual, failed=self._failed
+            path, about.network, about.title, now, virtual=about.virtual, failed=self._on_failure
         )
-        for fact in self._present():
+        for fact in self._state_facts():
             recorder.add(observed_fact(fact, "", now))
         self._recorder, self._feed.listener = recorder, recorder.add
         self.paths.append(path)
@@ -64,12 +64,11 @@ class Recordings:
         self._show(False)
         return f"{recorder.observations:,} observations were recorded to {recorder.path}."
 
-    def _failed(self, text: str) -> None:
-        """Stop a recording that cannot be written, and say so."""
+    def _on_failure(self, text: str) -> None:
         if self._recorder is not None:  # Otherwise it is being closed.
             self._closing = asyncio.ensure_future(self._recorder.close())
         self._recorder = self._feed.listener = None
-        self._tell(Asked(f"{text[:1].upper()}{text[1:]}. What was written can be read."))
+        self._emit(Asked(f"{text[:1].upper()}{text[1:]}. What was written can be read."))
         self._show(False)
 
     async def close(self) -> None:

@@ -25,20 +25,20 @@ from typing import ClassVar
 
 from nonsuch import registry
 from nonsuch.errors import LocalError, shown
-from nonsuch.fleets.base import CLIENT, Controlled, Meanwhile, refusals_ignored
-from nonsuch.fleets.history import SPEED_MAX, History
-from nonsuch.fleets.message_counts import Passed
+from nonsuch.fleets.base import CLIENT, ControlledFleet, Meanwhile, refusals_ignored
+from nonsuch.fleets.history import SPEED_MAX, SimulationHistory
+from nonsuch.fleets.message_counts import MessageCounter
 from nonsuch.fleets.random_payments import Payment, payment
-from nonsuch.fleets.user_node import OwnNode
+from nonsuch.fleets.user_node import UserNode
 from nonsuch.node import DEADLINE_SECONDS_MAX, Connected, Core, Disconnected, Event, Received
-from nonsuch.scenarios.plans import Member, Members
+from nonsuch.scenarios.plans import Member, MemberFactory
 from nonsuch.sim.network import LAN, Conditions
 from nonsuch.sim.world import Ranks, Told, World
 from nonsuch.tally import HashesCounted
 from nonsuch.web.fleet import ProcessReady
 from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.rows import About
-from nonsuch.web.timeline import checked_speed
+from nonsuch.web.timeline import validate_speed
 from nonsuch.work.target import Target
 
 __all__ = ["SimulatedFleet"]
@@ -78,7 +78,7 @@ BEHIND_SECONDS = 0.5
 MEASURED_SECONDS = 3.0
 """Real time between two reports of the speed."""
 
-TRUE_SHARE = 0.9
+SPEED_SHARE_MIN = 0.9
 """The speed counts as reached if it is at least this share of the requested one."""
 
 ADVANCED_SECONDS = 0.5
@@ -87,7 +87,6 @@ ADVANCED_SECONDS = 0.5
 CHUNK_NONCES = 64
 """Nonces that are hashed together. In a large network, a machine tries only some dozens before the
 next block comes."""
-
 
 BUSY_NODES = 20
 """With more nodes than this, each sends its heartbeats less often."""
@@ -99,7 +98,7 @@ RESTART_SECONDS = 0.1
 """Virtual time that a node needs to start again. Meanwhile a hub sees its old connection end; it
 would otherwise take the new one for a second node with the same name."""
 
-OWN_MEMBER = 2
+USER_MEMBER = 2
 """The member that runs a person's own node. The first one may have to make the first block."""
 
 SPARE_MIN = 4
@@ -112,7 +111,7 @@ LOSS_MAX = 0.999
 """Largest loss: the simulator's network needs a probability below 1."""
 
 
-class _World(World):
+class _CountingWorld(World):
     """A world that counts the messages between its nodes.
 
     It has no trace, which would take time and is not used here.
@@ -133,7 +132,7 @@ class _World(World):
             checks=False,
             advanced_seconds=advanced_seconds,
         )
-        self.passed = Passed()
+        self.passed = MessageCounter()
         self._callers: dict[tuple[str, int], str] = {}
 
     def note(self, name: str, what: object) -> None:
@@ -152,7 +151,7 @@ class _World(World):
         super().deliver(name, event)
 
 
-class SimulatedFleet(Controlled):
+class SimulatedFleet(ControlledFleet):
     """A fleet in a simulation with this seed. Call `start`, then `run`, then `close`.
 
     A network's own class has a `plan` and the method `core`. In it, `world` is the simulation,
@@ -192,7 +191,7 @@ class SimulatedFleet(Controlled):
         interval: float | None = None,
     ) -> None:
         plan = self.plan
-        checked_speed(speed, SPEED_MAX)
+        validate_speed(speed, SPEED_MAX)
         if not 1 <= nodes <= NODES_MAX:
             raise LocalError(f"a simulation can have 1 to {NODES_MAX:,} nodes, not {shown(nodes)}")
         self.interval = interval or plan.block.virtual
@@ -209,10 +208,10 @@ class SimulatedFleet(Controlled):
         self.nodes = nodes
         conditions = WAN if plan.mesh else LAN
         if delay is not None:
-            # Not random: of the copies that nodes repeat and relay, the fastest would win.
+            # Not random: of the copies that nodes repeat and forward, the fastest would win.
             conditions = Conditions(delay_seconds_min=delay, delay_seconds_mean=delay)
-        self.world = _World(seed, conditions, self.hear, self.less_often(ADVANCED_SECONDS))
-        coming = Members(plan, nodes, self.world.rng, spare=max(SPARE_MIN, nodes // 10))
+        self.world = _CountingWorld(seed, conditions, self.hear, self.less_often(ADVANCED_SECONDS))
+        coming = MemberFactory(plan, nodes, self.world.rng, spare=max(SPARE_MIN, nodes // 10))
         super().__init__(
             about,
             lambda: self.world.seconds,
@@ -225,29 +224,28 @@ class SimulatedFleet(Controlled):
         self._delay = delay or 0.0
         self._speed = speed
         self._rates = rate if isinstance(rate, Sequence) else None
-        self.hashes = self._hashes(rate)
+        self.hashes = self._total_hash_rate(rate)
         self.warnings = deque[str](maxlen=WARNINGS_MAX)
-        self._check_pace(interval)
+        self._validate_pace(interval)
         self.target = Target.from_work(max(2, int(self.hashes * self.interval)))
         self._scale = 1.0
-        self._own: OwnNode | None = None
-        self._history: History | None = None
+        self._user_node: UserNode | None = None
+        self._history: SimulationHistory | None = None
         self._clients: dict[str, Callable[[], Core]] = {}
-        self._describe(title=self._title(nodes))
-        self._known: set[str] = set()
-        self._step = min(1.0, speed * SLICE_SECONDS)
+        self._update_about(title=self._title(nodes))
+        self._machines: set[str] = set()
+        self._slice_seconds = min(1.0, speed * SLICE_SECONDS)
 
     def _traffic_seconds(self, interval: float | None) -> float:
         """The time between two jobs or transactions, if the user has chosen this block interval."""
         return self.plan.traffic.virtual
 
-    def _hashes(self, rate: float | Sequence[float] | None) -> float:
-        """The hash rate of all members together."""
+    def _total_hash_rate(self, rate: float | Sequence[float] | None) -> float:
         if rate is None:
             return self.nodes * self.usual_rate or min(self.nodes * RATE_MAX, HASHES / self._speed)
         return math.fsum(rate) if isinstance(rate, Sequence) else self.nodes * rate
 
-    def _check_pace(self, interval: float | None) -> None:
+    def _validate_pace(self, interval: float | None) -> None:
         """Refuse what cannot be simulated, and warn of a delay that is too long for the cores."""
         if interval and not self.plan.block.virtual:
             raise LocalError(f"{self.kind} has no blocks: leave out the interval")
@@ -272,7 +270,7 @@ class SimulatedFleet(Controlled):
         """The class of the network with this name. Raises `LocalError` for an unknown name."""
         network = registry.find(name)
         if not network.simulated:
-            names = ", ".join(name for name, each in registry.networks() if each.simulated)
+            names = ", ".join(name for name, network in registry.networks() if network.simulated)
             raise LocalError(f"{name[:80]!r} has no simulation: choose from {names}")
         return network.load_class(network.simulated, SimulatedFleet)  # type: ignore[type-abstract]
 
@@ -297,16 +295,16 @@ class SimulatedFleet(Controlled):
         """A timeout: `seconds`, or more if the user has chosen a long delay."""
         return min(max(seconds, TIMEOUT_DELAYS * self._delay), DEADLINE_SECONDS_MAX)
 
-    def hear(self, told: Told) -> None:
+    def hear(self, emitted: Told) -> None:
         """Called for each fact that a core reports."""
-        name = CLIENT if told.node in self._clients else told.node
-        self.observe(observed_fact(told.fact, name, told.seconds))
+        name = CLIENT if emitted.node in self._clients else emitted.node
+        self.observe(observed_fact(emitted.fact, name, emitted.seconds))
 
     def start_client(self, name: str, dials: str, factory: Callable[[], Core]) -> None:
         """Start a client that connects to the node `dials`, on the machine of this name."""
-        known = name in self._clients
+        exists = name in self._clients
         self._clients[name] = factory
-        if known:
+        if exists:
             self.world.restart(name, keep_disk=False)
         else:
             self.world.add(name, lambda: self._clients[name](), dials=dials)
@@ -342,44 +340,44 @@ class SimulatedFleet(Controlled):
     # Starting and running.
 
     def use_own(self, path: Path) -> None:
-        """Before `start`: let a member run the class `Node` of this file. See `fleets/user_node.py`."""
-        self._own = OwnNode(path, self.plan.name(min(OWN_MEMBER, self.nodes)))
-        self._describe(title=self._title(self.nodes))
+        """Before `start`: let a member run the class `Node` of this file. See `user_node.py`."""
+        self._user_node = UserNode(path, self.plan.name(min(USER_MEMBER, self.nodes)))
+        self._update_about(title=self._title(self.nodes))
 
     def _title(self, nodes: int) -> str:
-        own = "" if self._own is None else f"; {self._own.name} runs {self._own.file}"
+        node = self._user_node
+        own = "" if node is None else f"; {node.name} runs {node.file}"
         return f"{super()._title(nodes)}, seed {self._seed}{own}"
 
     async def _start(self, meanwhile: Meanwhile) -> None:
         await meanwhile()
         self.prepare()
-        rates = self._rates or [self._draw_rate() for _ in range(self.nodes)]
+        rates = self._rates or [self._random_hash_rate() for _ in range(self.nodes)]
         self._scale = self.hashes / math.fsum(rates)  # `sum` rounds in another way since 3.12.
-        members = [self._coming.next()._replace(rate=rate * self._scale) for rate in rates]
+        members = [self._member_source.next()._replace(rate=rate * self._scale) for rate in rates]
         for member in (*self.plan.first, *members):
             await self.begin(member)
         if self._about.traffic_seconds:
-            self._give_work()
+            self._generate_traffic()
 
-    def _draw_rate(self) -> float:
+    def _random_hash_rate(self) -> float:
         if self._rates:
             return self.hashes / self.nodes
         return self.world.rng.lognormvariate(0.0, self.rate_spread)
 
     async def run(self) -> None:
         """Let virtual time pass until cancelled."""
-        reporting = asyncio.ensure_future(self._report_passed())
+        reporting = asyncio.ensure_future(self._emit_message_counts())
         try:
             while True:
                 if self._history is not None:
                     await self._history.hold()
-                await self._run_at(self._about.asked_speed)
+                await self._run_at_speed(self._about.asked_speed)
         finally:
             reporting.cancel()
 
-    async def _run_at(self, speed: float) -> None:
-        """Let virtual time pass at this speed, until a person moves the clock."""
-        measuring = asyncio.ensure_future(self._measure(speed))
+    async def _run_at_speed(self, speed: float) -> None:
+        measuring = asyncio.ensure_future(self._measure_speed(speed))
         clock = asyncio.get_running_loop().time
         origin, began = self.world.seconds, clock()
         try:
@@ -398,49 +396,50 @@ class SimulatedFleet(Controlled):
     def _run_slice(self, due: float, clock: Callable[[], float]) -> None:
         """Run one slice. Its virtual time depends on how fast the last ones were."""
         begin = clock()
-        until = min(due, self.world.seconds + self._step)
+        until = min(due, self.world.seconds + self._slice_seconds)
         self.advance(until)
         took = max(clock() - begin, 1e-6)
         change = min(2.0, max(0.5, SLICE_SECONDS / took))
-        self._step = max(STEP_SECONDS_MIN, min(self._step * change, self._about.asked_speed))
+        seconds = min(self._slice_seconds * change, self._about.asked_speed)
+        self._slice_seconds = max(STEP_SECONDS_MIN, seconds)
 
     def advance(self, until: float) -> None:
         """Run the simulation up to this virtual time."""
         self.world.run(until)
         self.world.facts.clear()
 
-    async def _measure(self, asked: float) -> None:
+    async def _measure_speed(self, requested: float) -> None:
         """Report the real speed if it is lower than requested."""
         clock = asyncio.get_running_loop().time
         while True:
             virtual, real = self.world.seconds, clock()
             await asyncio.sleep(MEASURED_SECONDS)
             speed = (self.world.seconds - virtual) / (clock() - real)
-            speed = asked if speed > TRUE_SHARE * asked else float(f"{speed:.2g}")
+            speed = requested if speed > SPEED_SHARE_MIN * requested else float(f"{speed:.2g}")
             if speed != self._about.speed:
-                self._describe(speed=speed)
+                self._update_about(speed=speed)
 
     # The clock.
 
     def keep_history(self) -> None:
         """Keep the past from now on, and let people move the clock."""
-        self._history = History(self.world, self.feed, self.about, self._describe)
+        self._history = SimulationHistory(self.world, self.feed, self.about, self._update_about)
 
     def observe(self, observation: Observation) -> None:
-        """See `Controlled`."""
+        """See `ControlledFleet`."""
         super().observe(observation)
         if self._history is not None:
             self._history.add(observation)
 
     async def replay(self, at: float | None, paused: bool | None, speed: float | None) -> str:
         """See `Fleet`."""
-        return await self._timeline().move(at, paused, speed)
+        return await self._require_history().move(at, paused, speed)
 
     async def step(self) -> str:
         """See `Fleet`."""
-        return await self._timeline().step()
+        return await self._require_history().step()
 
-    def _timeline(self) -> History:
+    def _require_history(self) -> SimulationHistory:
         if self._history is None:
             raise self._unsupported("move its clock if other machines can reach it: add --control")
         return self._history
@@ -448,35 +447,37 @@ class SimulatedFleet(Controlled):
     # Actions.
 
     async def _do_begin(self, name: str, *, lies: bool) -> None:
-        if name in self._known:
+        if name in self._machines:
             self.world.crash(name)
             self.advance(self.world.seconds + RESTART_SECONDS)
             self.world.restart(name)
         else:
-            self._known.add(name)
+            self._machines.add(name)
             self.add_machine(self._members[name])
         if self.plan.counts_hashes:
             # A page with blocks shows no single search, and a simulated machine's rate is known.
-            self.world.count_hashes(name, partial(self._counted, name), is_brief=self.interval > 0)
+            self.world.count_hashes(
+                name, partial(self._on_hashes_counted, name), is_brief=self.interval > 0
+            )
         if lies or name == self.plan.source:
             self.tell(ProcessReady(name))  # Such a core does not report this itself.
 
-    def _counted(self, name: str, fact: HashesCounted) -> None:
+    def _on_hashes_counted(self, name: str, fact: HashesCounted) -> None:
         self.observe(observed_fact(fact, name, self.world.seconds))
 
     def add_machine(self, member: Member) -> None:
         """Add a member's machine to the world, which starts it."""
         self.world.add(
             member.name,
-            partial(self._made, member),
+            partial(self._create_core, member),
             hash_rate=member.rate or 0.0,
             local=self.local(member),
             **self.plan.links(member.calls),
         )
 
-    def _made(self, member: Member) -> Core:
-        core, own = self.core(member), self._own
-        return own.around(core) if own is not None and member.name == own.name else core
+    def _create_core(self, member: Member) -> Core:
+        core, own = self.core(member), self._user_node
+        return own.wrap(core) if own is not None and member.name == own.name else core
 
     async def _do_kill(self, name: str) -> None:
         self.world.crash(name)
@@ -498,14 +499,14 @@ class SimulatedFleet(Controlled):
         network.conditions = replace(network.conditions, loss=min(share, LOSS_MAX))
 
     async def _prepare(self, member: Member) -> Member:
-        return member._replace(rate=self._draw_rate() * self._scale)
+        return member._replace(rate=self._random_hash_rate() * self._scale)
 
     async def pay(self, payment: Payment) -> str:
-        """See `Controlled`."""
+        """See `ControlledFleet`."""
         return self.send(payment)
 
-    def _give_work(self) -> None:
+    def _generate_traffic(self) -> None:
         seconds = self._about.traffic_seconds
         with refusals_ignored():
             seconds = self.give_work(seconds)
-        self.world.at(self.world.seconds + seconds, self._give_work)
+        self.world.at(self.world.seconds + seconds, self._generate_traffic)

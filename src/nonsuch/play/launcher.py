@@ -25,7 +25,7 @@ class Setting(NamedTuple):
     help: str
 
 
-class Show(NamedTuple):
+class Launched(NamedTuple):
     """A network or a study. `run` plays it, and its `settings` repeat it."""
 
     fleet: Fleet
@@ -35,8 +35,13 @@ class Show(NamedTuple):
     settings: Mapping[str, Setting]
 
 
-async def network_show(name: str, given: Mapping[str, str], own: Path | None) -> Show:
-    """Start a network as `up --sim --control` does. `own` is the file of a person's own node."""
+def with_query(usual: Mapping[str, Setting], query: Mapping[str, str]) -> dict[str, Setting]:
+    """The settings, with the values that the query has for them."""
+    return {key: old._replace(value=query.get(key, old.value)) for key, old in usual.items()}
+
+
+async def launch_network(name: str, query: Mapping[str, str], user_file: Path | None) -> Launched:
+    """Start a network as `up --sim --control` does. `user_file` has a person's own node."""
     from nonsuch.fleets.simulated import SimulatedFleet  # A study does not need it.
 
     kind = SimulatedFleet.of(name)
@@ -46,9 +51,9 @@ async def network_show(name: str, given: Mapping[str, str], own: Path | None) ->
         "seed": Setting("1", "The same seed gives the same events"),
         "speed": Setting(str(round(speed)), "Speed of virtual time, as a multiple of real time"),
     }
-    if unknown := given.keys() - usual.keys():
+    if unknown := query.keys() - usual.keys():
         raise LocalError(f"a network has no {min(unknown)[:80]!r}: choose from {', '.join(usual)}")
-    settings = {key: each._replace(value=given.get(key, each.value)) for key, each in usual.items()}
+    settings = with_query(usual, query)
     fleet = kind(
         parse_number(settings["nodes"].value, "nodes"),
         seed=parse_number(settings["seed"].value, "seed"),
@@ -56,8 +61,8 @@ async def network_show(name: str, given: Mapping[str, str], own: Path | None) ->
         recordings=Path(),
         control=True,
     )
-    if own is not None:
-        fleet.use_own(own)
+    if user_file is not None:
+        fleet.use_own(user_file)
     fleet.keep_history()
     await fleet.start()
-    return Show(fleet, fleet.feed, fleet.run, fleet.close, settings)
+    return Launched(fleet, fleet.feed, fleet.run, fleet.close, settings)

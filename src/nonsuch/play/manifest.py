@@ -14,13 +14,13 @@ LEFT_OUT = frozenset(
 )
 """A tab has no module with such a part in its name: these need a terminal, sockets or processes."""
 
-KEPT = frozenset(("nonsuch.search",))
+SHIPPED_ANYWAY = frozenset(("nonsuch.search",))
 """Except this one, which `import nonsuch` needs."""
 
 
 def is_shipped(module: str) -> bool:
     """Whether a tab has this module of the package."""
-    return module in KEPT or LEFT_OUT.isdisjoint(module.split("."))
+    return module in SHIPPED_ANYWAY or LEFT_OUT.isdisjoint(module.split("."))
 
 
 def menu() -> dict[str, dict[str, str]]:
@@ -37,5 +37,5 @@ def menu() -> dict[str, dict[str, str]]:
         networks[name] = network.load(network.plan, Plan).title
     return {
         "network": networks,
-        "study": {name: each.question for name, each in built_in().items()},
+        "study": {name: experiment.question for name, experiment in built_in().items()},
     }

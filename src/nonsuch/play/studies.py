@@ -6,13 +6,13 @@ import asyncio
 from collections.abc import Mapping
 from pathlib import Path
 
-from nonsuch.play.launcher import Setting, Show
+from nonsuch.play.launcher import Launched, Setting, with_query
 from nonsuch.study.experiment import Experiment
 from nonsuch.study.experiments import EXPERIMENTS
-from nonsuch.study.loading import find
+from nonsuch.study.loading import find_experiment
 from nonsuch.study.parameter_values import Given, check_name, points_of
-from nonsuch.study.runner import FIRST_RUNS, ONE_LOOK, Study
-from nonsuch.study.runs import Here, Job
+from nonsuch.study.runner import ANY_PRECISION, FIRST_RUNS, Study
+from nonsuch.study.runs import LocalRunner, PointJob
 from nonsuch.study.web.fleet import StudyFleet
 from nonsuch.text.quantities import parse_number, parse_quantity
 
@@ -22,7 +22,7 @@ REST_SECONDS = 0.06
 MINERS = 20
 """A click on a point plays each message between all miners: with 100, a tab needs half a minute."""
 
-_OWN = {
+_COMMON = {
     "precision": Setting(
         "", f"Half the width of the confidence intervals; without it, {FIRST_RUNS} runs"
     ),
@@ -30,30 +30,30 @@ _OWN = {
 }
 
 
-def study_show(name: str, given: Mapping[str, str], own: Path | None) -> Show:
-    """Prepare a study as `study --serve` does. With `own`, it is the class in that file."""
-    if own is None:
+def launch_study(name: str, query: Mapping[str, str], user_file: Path | None) -> Launched:
+    """Prepare a study as `study --serve` does. With `user_file`, it is the class in that file."""
+    if user_file is None:
         check_name(name, EXPERIMENTS, f"there is no experiment {name[:80]!r}")  # Never a file.
-    experiment = find(name if own is None else str(own))
-    usual = _few_points(experiment) | _OWN
-    for key in given if own is None else ():  # The person may have changed the parameters.
-        check_name(key, usual, f"{key[:80]!r} is no parameter of {name}")
-    settings = {key: each._replace(value=given.get(key, each.value)) for key, each in usual.items()}
-    values = {key: Given(each.value, key) for key, each in settings.items() if key not in _OWN}
-    jobs = [Job(experiment, point) for point in points_of(experiment, values)]
+    experiment = find_experiment(name if user_file is None else str(user_file))
+    defaults = _small_study_settings(experiment) | _COMMON
+    for key in query if user_file is None else ():  # The person may have changed the parameters.
+        check_name(key, defaults, f"{key[:80]!r} is no parameter of {name}")
+    settings = with_query(defaults, query)
+    values = {key: Given(settings[key].value, key) for key in settings if key not in _COMMON}
+    jobs = [PointJob(experiment, point) for point in points_of(experiment, values)]
     seed, precision = parse_number(settings["seed"].value, "seed"), settings["precision"].value
     unit = experiment.measures[0].unit
     study = Study(
-        jobs, parse_quantity(precision, "precision", unit) if precision else ONE_LOOK, seed
+        jobs, parse_quantity(precision, "precision", unit) if precision else ANY_PRECISION, seed
     )
-    fleet = StudyFleet(name if own is None else own.name, jobs, seed)
+    fleet = StudyFleet(name if user_file is None else user_file.name, jobs, seed)
 
     async def run() -> None:
         fleet.draw("The first run is being simulated …", {})
         try:
             await asyncio.sleep(REST_SECONDS)
-            for progress in study.play(Here(jobs)):
-                fleet.tell(progress)
+            for progress in study.play(LocalRunner(jobs)):
+                fleet.show_progress(progress)
                 await asyncio.sleep(REST_SECONDS)
                 await fleet.rest()
         except BaseException:
@@ -61,18 +61,19 @@ def study_show(name: str, given: Mapping[str, str], own: Path | None) -> Show:
             raise
         fleet.finish(study.results())
 
-    return Show(fleet, fleet.feed, run, fleet.close, settings)
+    return Launched(fleet, fleet.feed, run, fleet.close, settings)
 
 
-def _few_points(experiment: Experiment) -> dict[str, Setting]:
+def _small_study_settings(experiment: Experiment) -> dict[str, Setting]:
     """Three usual values of the parameter that has the most, and the middle one of the others."""
-    most = max(experiment.parameters, key=lambda each: len(each.usual), default=None)
+    most = max(experiment.parameters, key=lambda parameter: len(parameter.usual), default=None)
     settings = {}
-    for each in experiment.parameters:
-        first, middle, last = each.usual[0], each.usual[len(each.usual) // 2], each.usual[-1]
-        if each.name == "miners" and isinstance(middle, int):
+    for parameter in experiment.parameters:
+        usual = parameter.usual
+        first, middle, last = usual[0], usual[len(usual) // 2], usual[-1]
+        if parameter.name == "miners" and isinstance(middle, int):
             middle = min(middle, MINERS)
-        values = dict.fromkeys((first, middle, last) if each is most else (middle,))
+        values = dict.fromkeys((first, middle, last) if parameter is most else (middle,))
         texts = (value if isinstance(value, str) else f"{value:.15g}" for value in values)
-        settings[each.name] = Setting(",".join(texts), each.help)
+        settings[parameter.name] = Setting(",".join(texts), parameter.help)
     return settings

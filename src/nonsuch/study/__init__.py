@@ -3,9 +3,9 @@
 `run` simulates an experiment and returns its table. An experiment of your own is a subclass of
 `Experiment`, and an attack of your own is a subclass of `Strategy`.
 
-`engine` simulates a million blocks in some seconds: it computes what a node knows only when that
-node finds a block. `judge` simulates the same finds with the product's own miners, message by
-message, and both give the same parent for every block.
+`fast_engine` simulates a million blocks in some seconds: it computes what a node knows only when
+that node finds a block. `world_engine` simulates the same finds with the product's own miners,
+message by message, and both give the same parent for every block.
 """
 
 from __future__ import annotations

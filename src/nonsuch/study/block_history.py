@@ -49,7 +49,7 @@ class HistoryBlock(NamedTuple):
         return self.sent is None or self.sent > self.found
 
 
-class Report(NamedTuple):
+class MinerFact(NamedTuple):
     """A fact that a miner has reported."""
 
     seconds: float
@@ -57,7 +57,7 @@ class Report(NamedTuple):
     fact: object
 
 
-class History(NamedTuple):
+class RunHistory(NamedTuple):
     """The blocks of a history, and all that the miners have reported.
 
     `shares` has the part of the hash rate of each node. `plotters` are nodes with a strategy of
@@ -68,7 +68,7 @@ class History(NamedTuple):
     plotters: Collection[str]
     interval: float
     blocks: Sequence[HistoryBlock]
-    reports: Sequence[Report]
+    reports: Sequence[MinerFact]
     run: Run
 
 
@@ -79,43 +79,43 @@ def why_no_history(experiment: Experiment) -> str:
     return f"{experiment.name} has no history to show: its runs are computed without miners"
 
 
-def play_history(experiment: Experiment, point: Point, seed: int) -> History:
+def play_history(experiment: Experiment, point: Point, seed: int) -> RunHistory:
     """Play the beginning of a run. Raises `LocalError` if miners cannot play it."""
     if not isinstance(experiment, Played):
         raise LocalError(why_no_history(experiment))
     with seeded(seed):
-        return _history(experiment, point, seed)
+        return _simulate_history(experiment, point, seed)
 
 
-def _history(experiment: Played, point: Point, seed: int) -> History:
+def _simulate_history(experiment: Played, point: Point, seed: int) -> RunHistory:
     setup, loss = experiment.setup(point), point.number("loss")
     nodes = len(setup.weights)
-    _check_nodes(nodes, loss)
-    names, reports = _names(setup), list[Report]()
+    _validate_node_count(nodes, loss)
+    names, reports = _node_names(setup), list[MinerFact]()
 
-    def hear(seconds: float, node: int, fact: object) -> None:
+    def on_fact(seconds: float, node: int, fact: object) -> None:
         if isinstance(fact, Restored):  # All nodes begin with the first block.
             fact = GenesisSeen(fact.tip)
-        reports.append(Report(seconds, names[node], fact))
+        reports.append(MinerFact(seconds, names[node], fact))
 
     count = min(BLOCKS_MAX, max(BLOCKS_MIN, REPORTS // nodes))
-    blocks = play(setup, seed, count, shipped_miners(setup, loss, hear))
+    blocks = play(setup, seed, count, shipped_miners(setup, loss, on_fact))
     total = math.fsum(setup.weights)
-    return History(
+    return RunHistory(
         shares={name: weight / total for name, weight in zip(names, setup.weights, strict=True)},
         plotters=[names[node] for node in setup.strategies],
         interval=setup.interval,
-        blocks=_listed(blocks, names, reports),
+        blocks=_history_blocks(blocks, names, reports),
         reports=reports,
         run=experiment.measure(point, setup, blocks),
     )
 
 
-def _listed(
-    blocks: Blocks, names: Sequence[str], reports: Sequence[Report]
+def _history_blocks(
+    blocks: Blocks, names: Sequence[str], reports: Sequence[MinerFact]
 ) -> Sequence[HistoryBlock]:
     """All blocks but the first, in the order in which they were found."""
-    facts = [each.fact for each in reports]
+    facts = [report.fact for report in reports]
     ids = [next(fact.block for fact in facts if isinstance(fact, GenesisSeen))]
     ids += [fact.block for fact in facts if isinstance(fact, BlockMined)]
     best = set(blocks.best())
@@ -133,7 +133,7 @@ def _listed(
     ]
 
 
-def _check_nodes(nodes: int, loss: float) -> None:
+def _validate_node_count(nodes: int, loss: float) -> None:
     most = LOSSY_NODES_MAX if loss else NODES_MAX
     if nodes > most:
         lossy = " if messages are lost" if loss else ""
@@ -143,8 +143,7 @@ def _check_nodes(nodes: int, loss: float) -> None:
         )
 
 
-def _names(setup: Setup) -> Sequence[str]:
-    """The names of all nodes, as readers see them."""
+def _node_names(setup: Setup) -> Sequence[str]:
     if setup.names:
         return setup.names
     alone = len(setup.strategies) == 1

@@ -8,10 +8,10 @@ and every engine and every strategy can be compared under the same luck.
 from __future__ import annotations
 
 import math
-import random
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from itertools import accumulate
+from random import Random
 from typing import NamedTuple
 
 from nonsuch.errors import LocalError, takes_numbers
@@ -25,9 +25,9 @@ class Find(NamedTuple):
 
 
 @takes_numbers
-def stream(seed: int, name: str) -> random.Random:
+def stream(seed: int, name: str) -> Random:
     """The random numbers of one use. A new use does not change those of the others."""
-    return random.Random(f"{seed} {name}")
+    return Random(f"{seed} {name}")
 
 
 @takes_numbers
@@ -42,12 +42,12 @@ def finds(seed: int, blocks: int, interval: float, weights: Sequence[float]) -> 
         raise LocalError(f"the block interval is {interval} s, but it must be above 0")
     if not all(0 <= weight < math.inf for weight in weights) or not any(weights):
         raise LocalError("each hash rate must be at least 0, and one of them above 0")
-    return _drawn(stream(seed, "mining"), blocks, interval, list(accumulate(weights)))
+    return _draw_finds(stream(seed, "mining"), blocks, interval, list(accumulate(weights)))
 
 
-def _drawn(rng: random.Random, blocks: int, interval: float, upto: list[float]) -> Iterator[Find]:
-    now, lot, log, total = 0.0, rng.random, math.log, upto[-1]
+def _draw_finds(rng: Random, blocks: int, interval: float, upto: list[float]) -> Iterator[Find]:
+    now, draw, log, total = 0.0, rng.random, math.log, upto[-1]
     last = upto.index(total)  # Rounding must not choose a node behind it, whose weight is 0.
     for _ in range(blocks):
-        now -= interval * log(1.0 - lot())
-        yield Find(now, bisect_right(upto, lot() * total, 0, last))
+        now -= interval * log(1.0 - draw())
+        yield Find(now, bisect_right(upto, draw() * total, 0, last))

@@ -19,7 +19,7 @@ CANDIDATES_MAX = 4096
 """Blocks that may be a tip at the same time. There are more only if a block needs the time of so
 many block intervals to reach all nodes: no chain works like that."""
 
-FORGET_FROM = 64
+PRUNE_FROM = 64
 """If more blocks are kept as possible tips, they are looked through again."""
 
 
@@ -39,8 +39,8 @@ class Blocks:
         self._network = network
         self._horizon = network.horizon
         self._best = 0
-        self._shown: list[_Sending] = [(0, -math.inf, 0, 0, None)]
-        self._forget_from = FORGET_FROM
+        self._candidates: list[_Sending] = [(0, -math.inf, 0, 0, None)]
+        self._prune_from = PRUNE_FROM
         self._has_tips = has_tips
         self._reaches: dict[int, bool] = {}
 
@@ -52,8 +52,8 @@ class Blocks:
         """The best chain of sent blocks, first block first, without the genesis."""
         chain = array("i", [0]) * self.height[self._best]
         block = self._best
-        for place in reversed(range(len(chain))):
-            chain[place] = block
+        for index in reversed(range(len(chain))):
+            chain[index] = block
             block = self.parent[block]
         return chain
 
@@ -69,9 +69,9 @@ class Blocks:
 
     def tip(self, node: int, now: float) -> int:
         """The block that an honest node mines on. `now` is not before the last block."""
-        shown = self._shown
+        shown = self._candidates
         if len(shown) > 1 and shown[1][1] + self._horizon <= now:
-            shown = self._forget(now)
+            shown = self._prune_tip_candidates(now)
         if len(shown) == 1:
             return shown[0][2]
         tip, most, first = 0, -1, math.inf
@@ -102,10 +102,10 @@ class Blocks:
                 self._best = block
         if not self._has_tips:
             return
-        self._shown.append((height, now, block, sender, row))
-        if len(self._shown) > self._forget_from:
-            kept = len(self._forget(now))
-            self._forget_from = min(max(FORGET_FROM, 2 * kept), CANDIDATES_MAX)
+        self._candidates.append((height, now, block, sender, row))
+        if len(self._candidates) > self._prune_from:
+            count = len(self._prune_tip_candidates(now))
+            self._prune_from = min(max(PRUNE_FROM, 2 * count), CANDIDATES_MAX)
 
     def lacking(self, block: int, now: float) -> list[int]:
         """A block with those parents that some honest node may still lack, first block first."""
@@ -117,7 +117,7 @@ class Blocks:
     def are_passed_on(self, sender: int, to: Iterable[int] | None = None) -> bool:
         """Whether blocks that a node sends to its neighbours, or to some, reach an honest node."""
         if to is not None:
-            return any(each not in self._network.quiet for each in to)
+            return any(node not in self._network.quiet for node in to)
         if sender not in self._reaches:
             links = self._network.links(sender)
             self._reaches[sender] = self.are_passed_on(sender, [node for node, _ in links])
@@ -131,17 +131,17 @@ class Blocks:
         has_honest = len(self._network.quiet) < self._network.nodes
         return not has_honest or self.are_passed_on(sender, to)
 
-    def _forget(self, now: float) -> list[_Sending]:
+    def _prune_tip_candidates(self, now: float) -> list[_Sending]:
         """Drop blocks that can be no node's tip, because all nodes have a higher one."""
         horizon = self._horizon
-        known = max((each[0] for each in self._shown if each[1] + horizon <= now), default=0)
-        self._shown = [each for each in self._shown if each[0] >= known]
-        if len(self._shown) > CANDIDATES_MAX:
+        lowest = max((sent[0] for sent in self._candidates if sent[1] + horizon <= now), default=0)
+        self._candidates = [sent for sent in self._candidates if sent[0] >= lowest]
+        if len(self._candidates) > CANDIDATES_MAX:
             raise LocalError(
                 f"more than {CANDIDATES_MAX:,} blocks are on their way at the same time:"
                 " make the block interval longer or the delays shorter"
             )
-        return self._shown
+        return self._candidates
 
 
 _Sending = tuple[int, float, int, int, Sequence[float] | None]

@@ -16,48 +16,48 @@ from zlib import crc32
 
 import msgspec
 
-from nonsuch.errors import os_errors_told
+from nonsuch.errors import as_local_error
 from nonsuch.study.experiment import Run, Value
-from nonsuch.study.runs import Done, Job, Task, TimedRun
-from nonsuch.system.files import MOMENT_SECONDS, patiently, remove
+from nonsuch.study.runs import DoneRun, PointJob, RunTask, TimedRun
+from nonsuch.system.files import MOMENT_SECONDS, remove, retry_while_in_use
 
 NAME_CHARACTERS_MAX = 40
 
 
-class _Line(msgspec.Struct, frozen=True):
+class _SavedRun(msgspec.Struct, frozen=True):
     point: Mapping[str, Value]
     seed: int
     run: Run
     seconds: float
 
 
-def kept_path(folder: Path, jobs: Sequence[Job], seed: int, code: str) -> Path:
+def checkpoint_path(folder: Path, jobs: Sequence[PointJob], seed: int, code: str) -> Path:
     """The file for these points and this seed, played by this code."""
     name = jobs[0].experiment.name
-    stated = json.dumps([name, code, seed, *(job.point for job in jobs)])
+    identity = json.dumps([name, code, seed, *(job.point for job in jobs)])
     safe = "".join(c if c.isalnum() else "-" for c in name)[:NAME_CHARACTERS_MAX]
-    return folder / f"study-{safe}-{hashlib.sha256(stated.encode()).hexdigest()[:12]}.jsonl"
+    return folder / f"study-{safe}-{hashlib.sha256(identity.encode()).hexdigest()[:12]}.jsonl"
 
 
-class Kept:
+class Checkpoint:
     """The file with the results of a study. Use it in a `with` block."""
 
-    def __init__(self, path: Path, jobs: Sequence[Job]) -> None:
+    def __init__(self, path: Path, jobs: Sequence[PointJob]) -> None:
         self.path = path
         self._jobs = jobs
-        with os_errors_told(f"cannot write {path}"):
+        with as_local_error(f"cannot write {path}"):
             path.parent.mkdir(parents=True, exist_ok=True)
-            self._file = patiently(lambda: path.open("a+b"), path)
+            self._file = retry_while_in_use(lambda: path.open("a+b"), path)
         self.damaged = 0
         """The number of lines that have changed since they were written. They are left out."""
-        self.results = list(self._read())
+        self.results = list(self._read_results())
         """The results of an earlier start."""
-        self.found = len(self.results)
+        self.resumed = len(self.results)
         """The number of runs of an earlier start."""
-        self.count = self.found
+        self.count = self.resumed
         """The number of runs in the file."""
 
-    def __enter__(self) -> Kept:
+    def __enter__(self) -> Checkpoint:
         return self
 
     def __exit__(self, *_error: object) -> None:
@@ -65,29 +65,30 @@ class Kept:
         if not self.count:
             self.remove()
 
-    def _read(self) -> Iterator[Done]:
-        numbers = {_key(job.point): number for number, job in enumerate(self._jobs)}
+    def _read_results(self) -> Iterator[DoneRun]:
+        numbers = {_point_key(job.point): number for number, job in enumerate(self._jobs)}
         self._file.seek(0)
         content = self._file.read()
-        *lines, cut = content.split(b"\n")  # A crash can cut the last line.
+        *lines, partial_line = content.split(b"\n")  # A crash can cut the last line.
         for text in lines:
             checksum, _, result = text.partition(b" ")
-            if checksum != self._checksum(result):
+            if checksum != self._line_checksum(result):
                 self.damaged += 1
                 continue
-            line = msgspec.json.decode(result, type=_Line)
-            yield Task(numbers[_key(line.point)], line.seed), TimedRun(line.run, line.seconds)
-        if cut:
-            self._file.truncate(len(content) - len(cut))
+            line = msgspec.json.decode(result, type=_SavedRun)
+            task = RunTask(numbers[_point_key(line.point)], line.seed)
+            yield task, TimedRun(line.run, line.seconds)
+        if partial_line:
+            self._file.truncate(len(content) - len(partial_line))
 
-    def _checksum(self, result: bytes) -> bytes:
+    def _line_checksum(self, result: bytes) -> bytes:
         return b"%08x" % crc32(result, crc32(self.path.name.encode()))
 
-    def add(self, task: Task, played: TimedRun) -> None:
+    def add(self, task: RunTask, timed: TimedRun) -> None:
         """Write a result."""
-        line = _Line(self._jobs[task.job].point, task.seed, played.run, played.seconds)
+        line = _SavedRun(self._jobs[task.job].point, task.seed, timed.run, timed.seconds)
         result = msgspec.json.encode(line)
-        self._file.write(b"%s %s\n" % (self._checksum(result), result))
+        self._file.write(b"%s %s\n" % (self._line_checksum(result), result))
         self._file.flush()
         self.count += 1
 
@@ -98,5 +99,5 @@ class Kept:
             remove(self.path, MOMENT_SECONDS)
 
 
-def _key(point: Mapping[str, Value]) -> str:
+def _point_key(point: Mapping[str, Value]) -> str:
     return json.dumps(point, sort_keys=True)

@@ -24,8 +24,8 @@ from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import NamedTuple, TypeAlias, cast
 
 from nonsuch.errors import LocalError
-from nonsuch.study.code_hash import digest_of, is_ours, own_module
-from nonsuch.study.object_graph import CACHED, CODE, PARTS_MAX, PLAIN, inside, parts_of
+from nonsuch.study.code_hash import digest_of, is_our_module, user_module_of
+from nonsuch.study.object_graph import CACHED, CODE, PARTS_MAX, PLAIN, children_of, parts_of
 from nonsuch.study.seeding import NUMPY
 
 LIBRARY_PARTS_MAX = 10**5
@@ -39,10 +39,10 @@ _UNCOMPARED = (
 )
 """Modules that hold the state of a process, or that only inspect code or hand out the runs."""
 
-_OF_A_NOTEBOOK = ("_", "display", "exit", "get_ipython", "help", "input", "open", "print", "quit")
+_REPL_NAMES = ("_", "display", "exit", "get_ipython", "help", "input", "open", "print", "quit")
 """The built-in names that a notebook or a console may set."""
 
-State: TypeAlias = dict[str, dict[str, bytes | None]]
+ModuleDigests: TypeAlias = dict[str, dict[str, bytes | None]]
 """Digests by module, and by a path such as `Selfish.found`. None means: not compared."""
 
 
@@ -59,24 +59,25 @@ class Member(NamedTuple):
         return f"{name} is not as in its file: {advice}"
 
 
-def state_of(modules: Iterable[str]) -> State:
+def state_of(modules: Iterable[str]) -> ModuleDigests:
     """The state of those of these modules that this process has imported."""
     with warnings.catch_warnings(action="ignore"):  # Some objects warn if they are taken apart.
-        return {name: dict(_digests(name)) for name in modules if name in sys.modules}
+        return {name: dict(_member_digests(name)) for name in modules if name in sys.modules}
 
 
-def changes_to(state: State, used: Collection[Member] = ()) -> Iterator[Member]:
+def changes_to(state: ModuleDigests, used: Collection[Member] = ()) -> Iterator[Member]:
     """What a worker must watch. Raises `LocalError` if that is the reader's, or was `used`."""
     if used:
         raise LocalError(min(map(str, used)))
     for module, ours in state_of(state).items():
-        theirs, space = state[module], _space(sys.modules[module])
-        is_own = own_module(sys.modules[module]) and "@pytest_ar" not in space  # It rewrites code.
+        theirs, space = state[module], _vars_of(sys.modules[module])
+        # pytest rewrites code.
+        is_own = user_module_of(sys.modules[module]) and "@pytest_ar" not in space
         for path, digest in (theirs | ours).items():
             if digest is None or ours.get(path) == theirs.get(path):
                 continue
             first = path.partition(".")[0]  # A reload keeps code that the file no longer has.
-            is_old = first not in theirs and own_module(space.get(first)) == module
+            is_old = first not in theirs and user_module_of(space.get(first)) == module
             if is_own and not is_old and module != "__main__":
                 raise LocalError(str(Member(module, path, None)))
             yield Member(module, path, ours.get(path))
@@ -85,8 +86,8 @@ def changes_to(state: State, used: Collection[Member] = ()) -> Iterator[Member]:
 def watch(member: Member, note: Callable[[Member], object]) -> None:
     """In a worker: call `note` if any code asks for the member, in whatever way."""
     module, (*classes, name) = import_module(member.module), member.path.split(".")
-    owner = reduce(lambda place, name: _space(place).get(name), classes, cast("object", module))
-    is_there, value = name in _space(owner), _space(owner).get(name)
+    owner = reduce(lambda outer, name: _vars_of(outer).get(name), classes, cast("object", module))
+    is_there, value = name in _vars_of(owner), _vars_of(owner).get(name)
 
     class Key(str):  # Each lookup in a dict compares the name with the key.
         __slots__, __hash__ = (), str.__hash__
@@ -105,37 +106,40 @@ def watch(member: Member, note: Callable[[Member], object]) -> None:
 
     if isinstance(owner, type):
         type.__setattr__(owner, name, Attribute())
-    elif owner is module and (is_there or _digest(getattr(module, name, Key)) != member.digest):
+    elif owner is module and (is_there or _hash_value(getattr(module, name, Key)) != member.digest):
         vars(module)[Key(name)] = vars(module).pop(name, None)  # `getattr` makes lazy members.
 
 
-def _space(owner: object) -> Mapping[str, object]:
+def _vars_of(owner: object) -> Mapping[str, object]:
     return getattr(owner, "__dict__", {})
 
 
-def _digests(module: str, path: str = "", cls: object = None) -> Iterator[tuple[str, bytes | None]]:
+def _member_digests(
+    module: str, path: str = "", cls: object = None
+) -> Iterator[tuple[str, bytes | None]]:
     home = sys.modules.get(module)
     title = str(getattr(home, "__name__", module)).replace("__mp_main__", "__main__")
     if title != module or f"{module}.".startswith(_UNCOMPARED):  # `os.path` is a second name.
         return
-    is_own = bool(own_module(home)) or is_ours(module)
-    for name, value in [*_space(cls if path else home).items()]:
-        if not _is_compared(module, str(name), value, is_own=is_own):
+    is_own = bool(user_module_of(home)) or is_our_module(module)
+    for name, value in [*_vars_of(cls if path else home).items()]:
+        if not _is_member_compared(module, str(name), value, is_own=is_own):
             yield f"{path}{name}", None
         elif module == "__main__":  # A worker has nothing of it.
             yield name, b"%d" % os.getpid()
         elif module.startswith(("numpy.", "pandas.")) and type(value) in (dict, tuple):
-            yield path + name, b"".join(sorted(map(_digest, inside(value))))  # Filled from sets.
+            # They are filled from sets.
+            yield path + name, b"".join(sorted(map(_hash_value, children_of(value))))
         else:
-            yield path + name, _digest(value, PARTS_MAX - 1 if is_own else LIBRARY_PARTS_MAX)
+            yield path + name, _hash_value(value, PARTS_MAX - 1 if is_own else LIBRARY_PARTS_MAX)
             is_class = issubclass(type(value), type) and getattr(value, "__module__", "") == module
             if is_class and cast("type", value).__qualname__ == path + name:
-                yield from _digests(module, f"{path}{name}.", value)
+                yield from _member_digests(module, f"{path}{name}.", value)
 
 
-def _is_compared(module: str, name: str, value: object, *, is_own: bool) -> bool:
+def _is_member_compared(module: str, name: str, value: object, *, is_own: bool) -> bool:
     """Python's own notes, submodules and the caches of libraries are no settings."""
-    if module in ("builtins", "__main__") and (name in _OF_A_NOTEBOOK or name.startswith("__")):
+    if module in ("builtins", "__main__") and (name in _REPL_NAMES or name.startswith("__")):
         return False
     if issubclass(type(value), CODE):
         return not name.startswith("__annotate")
@@ -147,9 +151,9 @@ def _is_compared(module: str, name: str, value: object, *, is_own: bool) -> bool
     return is_own or type(value) in PLAIN or not (is_private or "cache" in name.lower())
 
 
-def _digest(value: object, parts_max: int = LIBRARY_PARTS_MAX) -> bytes:
+def _hash_value(value: object, parts_max: int = LIBRARY_PARTS_MAX) -> bytes:
     """A value that cannot be compared gets a digest that no other process has."""
-    parts = parts_of(io.IOBase if issubclass(type(value), io.IOBase) else value, _inside)
+    parts = parts_of(io.IOBase if issubclass(type(value), io.IOBase) else value, _compared_children)
     with contextlib.suppress(Exception):  # It calls the code of any object.
         digest = digest_of(islice(parts, parts_max))
         if not list(islice(parts, 1)):
@@ -157,12 +161,12 @@ def _digest(value: object, parts_max: int = LIBRARY_PARTS_MAX) -> bytes:
     return b"%d" % os.getpid()
 
 
-def _inside(part: object) -> Sequence[object]:
+def _compared_children(part: object) -> Sequence[object]:
     """A function is compared without its globals, which are members themselves."""
     if isinstance(part, FunctionType):
         code = part.__code__  # Only the reader's files are edited while a program runs.
         name = f"{part.__module__} {code.co_qualname}"
-        which = (name, code) if own_module(part) else f"{name} {code.co_firstlineno}"
+        which = (name, code) if user_module_of(part) else f"{name} {code.co_firstlineno}"
         values = part.__defaults__, part.__kwdefaults__, part.__closure__, vars(part)
         return (which, *values) if any(values) else (which,)
     if isinstance(part, BuiltinFunctionType):
@@ -171,4 +175,4 @@ def _inside(part: object) -> Sequence[object]:
         return [part.get(None) if isinstance(part, ContextVar) else vars(part)]
     is_generator = isinstance(part, Random) or str(type(part).__module__).startswith(NUMPY)
     always_differs = is_generator or isinstance(part, io.IOBase | type(os.environ))
-    return [type(part)] if always_differs else inside(part)
+    return [type(part)] if always_differs else children_of(part)

@@ -16,7 +16,7 @@ from pathlib import Path
 from types import ModuleType
 
 from nonsuch.study.experiment import Experiment
-from nonsuch.study.object_graph import CODE, PLAIN, inside, is_importable, parts_of
+from nonsuch.study.object_graph import CODE, PLAIN, children_of, is_importable, parts_of
 from nonsuch.study.seeding import global_generators
 from nonsuch.study.strategies import Strategy
 from nonsuch.version import __version__
@@ -34,9 +34,9 @@ def code_hash(experiment: Experiment | None = None) -> str:
     the packages in it, and the code that has no such file.
     """
     seeded = global_generators()  # Their present state has no effect on a run.
-    parts = list(parts_of(experiment, lambda part: () if id(part) in seeded else inside(part)))
-    code = [each for each in parts if isinstance(each, CODE)]
-    digest = hashlib.sha256(_package_digests() + _digests(_own_files(parts).values()))
+    parts = list(parts_of(experiment, lambda part: () if id(part) in seeded else children_of(part)))
+    code = [part for part in parts if isinstance(part, CODE)]
+    digest = hashlib.sha256(_package_digests() + _file_digests(_user_files(parts).values()))
     if not all(map(is_importable, code)):
         digest.update(digest_of(parts))
     return digest.hexdigest()[:DIGITS]
@@ -58,11 +58,11 @@ def program_text(code: str) -> str:
 @cache
 def _package_digests() -> bytes:
     """Those of the files that this process has loaded, even if an update replaces them later."""
-    return _digests(PACKAGE.rglob("*.py"))
+    return _file_digests(PACKAGE.rglob("*.py"))
 
 
-def _own_files(parts: Iterable[object]) -> dict[str, Path]:
-    names = {name for part in parts if (name := own_module(part))}
+def _user_files(parts: Iterable[object]) -> dict[str, Path]:
+    names = {name for part in parts if (name := user_module_of(part))}
     if not names:  # Asking a lazy module for its file would import it.
         return {}
     files = dict(_files_outside_package())
@@ -70,50 +70,50 @@ def _own_files(parts: Iterable[object]) -> dict[str, Path]:
     return {
         name: file
         for name, file in files.items()
-        if any(_belongs(name, file, folder) for folder in folders) and file.is_file()
+        if any(_is_module_in_folder(name, file, folder) for folder in folders) and file.is_file()
     }
 
 
-def own_module(part: object) -> str:
+def user_module_of(part: object) -> str:
     """The reader's module that a part is or comes from. A library such as NumPy is not one."""
     if not isinstance(part, (ModuleType, *CODE)):
         return ""
     name = part.__name__ if isinstance(part, ModuleType) else part.__module__
-    if is_ours(str(name)) or not (file := getattr(sys.modules.get(name), "__file__", None)):
+    if is_our_module(str(name)) or not (file := getattr(sys.modules.get(name), "__file__", None)):
         return ""
-    return "" if _is_library(file) and not _plays(part) else name
+    return "" if _is_library_file(file) and not _is_simulation_class(part) else name
 
 
-def _plays(part: object) -> bool:
+def _is_simulation_class(part: object) -> bool:
     return isinstance(part, type) and issubclass(part, Experiment | Strategy)
 
 
 @cache
-def _is_library(file: str) -> bool:
+def _is_library_file(file: str) -> bool:
     """Whether a file is installed, or in the standard library. Windows has a part in DLLs."""
     is_installed = {"site-packages", "dist-packages", "lib-dynload", "DLLs"} & {*Path(file).parts}
     return bool(is_installed) or Path(file).is_relative_to(Path(pickle.__file__).parent)
 
 
-def is_ours(module: str) -> bool:
+def is_our_module(module: str) -> bool:
     """Whether a module is in this package."""
     return module.partition(".")[0] == PACKAGE.name
 
 
 def _files_outside_package() -> Iterator[tuple[str, Path]]:
     for name, module in sys.modules.copy().items():
-        place = getattr(module, "__file__", None)
-        if isinstance(place, str) and not is_ours(name):
-            yield name, Path(place)
+        file = getattr(module, "__file__", None)
+        if isinstance(file, str) and not is_our_module(name):
+            yield name, Path(file)
 
 
-def _belongs(name: str, file: Path, folder: Path) -> bool:
+def _is_module_in_folder(name: str, file: Path, folder: Path) -> bool:
     """Whether a module is in the folder or its packages, and not in an environment there."""
     depth = name.count(".") + (file.stem == "__init__")
     return folder in file.parents[: depth + 1]
 
 
-def _digests(files: Iterable[Path]) -> bytes:
+def _file_digests(files: Iterable[Path]) -> bytes:
     """The same on every system: Windows sorts paths in another way, and Git may write CRLF."""
     contents = (file.read_bytes() for file in sorted(set(files), key=lambda file: file.parts))
-    return b"".join(hashlib.sha256(each.replace(b"\r\n", b"\n")).digest() for each in contents)
+    return b"".join(hashlib.sha256(data.replace(b"\r\n", b"\n")).digest() for data in contents)

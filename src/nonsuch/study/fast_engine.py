@@ -1,11 +1,11 @@
 """The block-level engine: it plays a plan of finds without playing every message.
 
 What a node knows is computed when that node finds a block, and not when it hears of one; see
-`blocks`. Only nodes with a strategy get events. So a block costs some microseconds, for any number
-of nodes.
+`blocks.py`. Only nodes with a strategy get events. So a block costs some microseconds, for any
+number of nodes.
 
 The result is exact if no message is lost, no node crashes, and each link has one fixed delay.
-Everything else is refused, and needs the other engine (`judge`).
+Everything else is refused, and needs `world_engine.py`.
 """
 
 from __future__ import annotations
@@ -62,35 +62,35 @@ def play(
 
     `strategies` are those of some nodes; all others are honest. They get random numbers from
     `seed`, and their `share` from `weights`, the hash rates that the plan was drawn with. `faults`
-    and `loss` are refused: only `judge.play` can simulate them.
+    and `loss` are refused: only `world_engine.play` can simulate them.
     """
     if loss or tuple(faults):
         raise LocalError(
             "this engine cannot simulate lost messages, or nodes that are down or cut off:"
             " use --engine world"
         )
-    history = _History(network, strategies, seed, weights)
-    blocks, events, hearers = history.blocks, history.events, history.hearers
+    history = _StrategyEvents(network, strategies, seed, weights)
+    blocks, events, receivers = history.blocks, history.events, history.receivers
     add, send, tip, order = blocks.add, blocks.send, blocks.tip, history.order
     nodes, never = network.nodes, math.inf
     for now, node in finds:
         if events and events[0][0] <= now:
-            history.run(now)
+            history.deliver_until(now)
         if node in strategies:
-            history.found(node, now)
+            history.on_block_found(node, now)
             continue
         if node >= nodes:
             raise LocalError(f"node {node} finds a block, but is not in this network")
         block = add(node, tip(node, now), now)
         send(block, node, now)
-        for hearer, column, known in hearers:
-            known.append(False)
+        for receiver, column, has_block in receivers:
+            has_block.append(False)
             if column[node] < never:
-                heappush(events, (now + column[node], next(order), hearer, block))
+                heappush(events, (now + column[node], next(order), receiver, block))
     return blocks
 
 
-class _History:
+class _StrategyEvents:
     """A history with the events of its strategies: blocks that reach them."""
 
     def __init__(
@@ -113,66 +113,66 @@ class _History:
         self.order = count()
         # One flag for each block: a set of their numbers would take 70 times the memory.
         self._known = {node: bytearray([True]) for node in strategies}
-        self.hearers = [
-            (node, self._network.column(node), known) for node, known in self._known.items()
+        self.receivers = [
+            (node, self._network.column(node), has_block) for node, has_block in self._known.items()
         ]
         self._views: dict[int, View] = {}
         for node, strategy in strategies.items():
             share = share_of(node, weights, network.nodes)
             rng = stream(seed, f"strategy {node}")
-            view = View(self.blocks, node, share, rng, partial(self._send, node))
+            view = View(self.blocks, node, share, rng, partial(self._send_blocks, node))
             self._views[node] = view
             strategy.begin(view)
 
-    def found(self, node: int, now: float) -> None:
+    def on_block_found(self, node: int, now: float) -> None:
         """A node with a strategy finds a block."""
         strategy = self._strategies[node]
-        self._check(node, strategy.tip)
+        self._require_known_block(node, strategy.tip)
         block = self.blocks.add(node, strategy.tip, now)
-        for other, known in self._known.items():
-            known.append(other == node)
+        for strategist, has_block in self._known.items():
+            has_block.append(strategist == node)
         self._views[node].now = now
         strategy.found(block)
 
-    def run(self, now: float) -> None:
-        """Tell the strategies of the blocks that have reached them up to now."""
+    def deliver_until(self, now: float) -> None:
+        """Notify the strategies of the blocks that have reached them up to now."""
         events = self.events
         while events and events[0][0] <= now:
             at, _, node, block = heappop(events)
-            known = self._known[node]
+            has_block = self._known[node]
             self._views[node].now = at
-            heard = self._strategies[node].heard
-            for each in self._unknown(known, block):
-                known[each] = True
-                heard(each)
+            notify = self._strategies[node].heard
+            for unseen in self._unknown_ancestry(has_block, block):
+                has_block[unseen] = True
+                notify(unseen)
 
-    def _check(self, node: int, block: int) -> None:
+    def _require_known_block(self, node: int, block: int) -> None:
         try:
-            known = block >= 0 and self._known[node][block] == 1
+            is_known = block >= 0 and self._known[node][block] == 1
         except (IndexError, TypeError):  # A strategy is the user's code, and may name anything.
-            known = False
-        check_known(node, block, known=known)
+            is_known = False
+        check_known(node, block, is_known=is_known)
 
-    def _unknown(self, known: bytearray, block: int) -> list[int]:
+    def _unknown_ancestry(self, has_block: bytearray, block: int) -> list[int]:
         """A block with the parents that a node does not know, first block first."""
         chain = []
-        while not known[block]:
+        while not has_block[block]:
             chain.append(block)
             block = self.blocks.parent[block]
         return chain[::-1]
 
-    def _send(self, sender: int, blocks: Iterable[int], to: Iterable[int] | None) -> None:
+    def _send_blocks(self, sender: int, blocks: Iterable[int], to: Iterable[int] | None) -> None:
         """Carry out `View.send`."""
         now = self._views[sender].now
-        chosen = None if to is None else list(to)
-        row = None if chosen is None else self._network.row_by(sender, chosen)
-        are_shown = self.blocks.are_shown(sender, chosen)
-        ways = self._network.row(sender) if row is None else row
+        receivers = None if to is None else list(to)
+        row = None if receivers is None else self._network.row_by(sender, receivers)
+        are_shown = self.blocks.are_shown(sender, receivers)
+        delays = self._network.row(sender) if row is None else row
         for block in blocks:
-            self._check(sender, block)
+            self._require_known_block(sender, block)
             if are_shown:
-                for each in self.blocks.lacking(block, now):
-                    self.blocks.send(each, sender, now, row)
+                for lacking in self.blocks.lacking(block, now):
+                    self.blocks.send(lacking, sender, now, row)
             for node in self._strategies:
-                if node != sender and now + ways[node] < math.inf:
-                    heappush(self.events, (now + ways[node], next(self.order), node, block))
+                if node != sender and now + delays[node] < math.inf:
+                    heappush(self.events, (now + delays[node], next(self.order), node, block))

@@ -20,7 +20,7 @@ from nonsuch.study.experiments import EXPERIMENTS
 from nonsuch.study.parameter_values import VALUES_MAX, Given, check_name
 from nonsuch.study.seeding import global_generator, global_generators, seeded
 from nonsuch.study.strategies import Strategy
-from nonsuch.text.user_scripts import MODULE, load_script, place_of
+from nonsuch.text.user_scripts import MODULE, line_suffix, load_script
 
 RUN_BLOCKS_MIN, RUN_BLOCKS_MAX = 1_000, 1_000_000
 """In a shorter run, its beginning and its end change the result. A run keeps all its blocks in
@@ -31,45 +31,45 @@ _log = logging.getLogger(__name__)
 
 def built_in() -> Mapping[str, Experiment]:
     """All built-in experiments, by name."""
-    return {name: _made(name) for name in EXPERIMENTS}
+    return {name: _create_built_in(name) for name in EXPERIMENTS}
 
 
-def find(name: str, folder: Path | None = None) -> Experiment:
+def find_experiment(name: str, folder: Path | None = None) -> Experiment:
     """The experiment with this name, or of `FILE.py:CLASS`, which is in `folder`.
 
     The class may be an experiment, or a strategy for an attacker in `selfish`.
     """
-    file, colon, chosen = name.rpartition(":") if ".py:" in name.lower() else (name, "", "")
+    file, colon, class_name = name.rpartition(":") if ".py:" in name.lower() else (name, "", "")
     if not file.lower().endswith(".py"):
         check_name(name, EXPERIMENTS, f"there is no experiment {name[:80]!r}")
-        return _made(name)
+        return _create_built_in(name)
     module = load_script((folder or Path()) / Path(file).expanduser())
     classes = {
-        each.__name__: each
-        for each in vars(module).values()
-        if inspect.isclass(each) and each.__module__ == MODULE and _is_usable(each)
+        member.__name__: member
+        for member in vars(module).values()
+        if inspect.isclass(member) and member.__module__ == MODULE and _is_usable_class(member)
     }
     if not colon and len(classes) == 1:
-        chosen = next(iter(classes))
-    if chosen not in classes:
-        choice = ", ".join(f"{file}:{each}" for each in classes)
+        class_name = next(iter(classes))
+    if class_name not in classes:
+        choice = ", ".join(f"{file}:{class_name}" for class_name in classes)
         raise LocalError(
             f"choose an experiment: {choice}"
             if choice
             else f"{file} has no class of Experiment or Strategy"
         )
-    return _experiment(classes[chosen])
+    return _experiment_from_class(classes[class_name])
 
 
-def _made(name: str) -> Experiment:
-    module, _, chosen = EXPERIMENTS[name].partition(":")
-    found: object = getattr(import_module(module), chosen)()
-    assert isinstance(found, Experiment)
-    return found
+def _create_built_in(name: str) -> Experiment:
+    module, _, class_name = EXPERIMENTS[name].partition(":")
+    experiment: object = getattr(import_module(module), class_name)()
+    assert isinstance(experiment, Experiment)
+    return experiment
 
 
-def _is_usable(found: type) -> bool:
-    return issubclass(found, Experiment | Strategy) and not inspect.isabstract(found)
+def _is_usable_class(cls: type) -> bool:
+    return issubclass(cls, Experiment | Strategy) and not inspect.isabstract(cls)
 
 
 def _warn_of_typos(strategy: type[Strategy]) -> None:
@@ -80,18 +80,18 @@ def _warn_of_typos(strategy: type[Strategy]) -> None:
             _log.warning("%s has no method %s: is %s meant?", strategy.__name__, name, close[0])
 
 
-def _experiment(found: type) -> Experiment:
-    if not issubclass(found, Experiment):
+def _experiment_from_class(cls: type) -> Experiment:
+    if not issubclass(cls, Experiment):
         from nonsuch.study.experiments.selfish import SelfishMining
 
-        assert issubclass(found, Strategy)
-        _warn_of_typos(found)
-        return SelfishMining(strategy=found)
+        assert issubclass(cls, Strategy)
+        _warn_of_typos(cls)
+        return SelfishMining(strategy=cls)
     try:
-        return found()
+        return cls()
     except Exception as error:
-        told = f"cannot make {found.__name__} without arguments{place_of(error)}: {error!r}"
-        raise LocalError(told) from error
+        problem = f"cannot make {cls.__name__} without arguments{line_suffix(error)}: {error!r}"
+        raise LocalError(problem) from error
 
 
 # What `run` takes.
@@ -100,12 +100,12 @@ def _experiment(found: type) -> Experiment:
 def experiment_of(chosen: Experiment | type[Experiment | Strategy] | str) -> Experiment:
     """The experiment that a name or a class stands for."""
     if isinstance(chosen, str):
-        return find(chosen)
+        return find_experiment(chosen)
     if isinstance(chosen, type) and issubclass(chosen, Experiment | Strategy):
-        return _experiment(chosen)
+        return _experiment_from_class(chosen)
     if isinstance(chosen, Strategy):
         raise LocalError(
-            f'an attack is no experiment: write run("selfish", strategy={_name_of(chosen)})'
+            f'an attack is no experiment: write run("selfish", strategy={_display_name(chosen)})'
         )
     if not isinstance(chosen, Experiment):
         raise LocalError(
@@ -131,24 +131,24 @@ def with_blocks(experiment: Experiment, blocks: object) -> Experiment:
     return experiment
 
 
-def with_own(
+def with_user_code(
     experiment: Experiment, values: Mapping[str, object]
 ) -> tuple[Experiment, dict[str, Given]]:
     """The values with names for the classes and objects among them, and an experiment for them."""
-    given = {name: Given(each, name) for name, each in values.items()}
+    settings = {name: Given(value, name) for name, value in values.items()}
     for parameter in experiment.parameters:
         value = values.get(parameter.name, "")
         if isinstance(parameter.usual[0], str) and not isinstance(value, str | Mapping):
-            named = _named(parameter, value)
-            given[parameter.name] = Given(named, parameter.name)
-            if makers := {str(each): each for each in named if isinstance(each, _Own)}:
+            named = _name_user_code(parameter, value)
+            settings[parameter.name] = Given(named, parameter.name)
+            if makers := {str(code): code for code in named if isinstance(code, _UserCode)}:
                 with seeded(0):  # It makes objects to check them, and these may draw numbers.
-                    experiment = _accepting(experiment, parameter, makers)
-    return experiment, given
+                    experiment = _with_makers(experiment, parameter, makers)
+    return experiment, settings
 
 
 @dataclass(frozen=True)
-class _Own:
+class _UserCode:
     """A class, a function or an object of the reader. Each call gives a new object."""
 
     name: str
@@ -158,7 +158,7 @@ class _Own:
         return self.name
 
     def __call__(self) -> object:
-        if callable(self.source) and not _is_player(self.source):
+        if callable(self.source) and not _is_strategy_or_rule(self.source):
             return self.source()
         shared = {key: global_generator(name) for key, name in global_generators().items()}
         return copy.deepcopy(self.source, shared)
@@ -166,37 +166,37 @@ class _Own:
     def check(self) -> None:
         """Raise `LocalError` if no object can be made."""
         try:
-            made = self()
+            instance = self()
         except Exception as error:
-            if _is_player(self.source):
-                told = f"cannot copy {self} for each run: {error}; give its class or a function"
-                raise LocalError(f"{told} that makes it") from error
+            if _is_strategy_or_rule(self.source):
+                problem = f"cannot copy {self} for each run: {error}; give its class or a function"
+                raise LocalError(f"{problem} that makes it") from error
             raise LocalError(f"cannot make {self} without arguments: {error!r}") from error
-        if isinstance(made, Strategy):
-            _warn_of_typos(type(made))
+        if isinstance(instance, Strategy):
+            _warn_of_typos(type(instance))
 
 
-def _is_player(value: object) -> bool:
+def _is_strategy_or_rule(value: object) -> bool:
     """Whether it is a strategy or a rule, and not the class of one."""
     return isinstance(value, Strategy) or hasattr(type(value), "next_target")
 
 
-def _named(parameter: Parameter, value: object) -> list[object]:
+def _name_user_code(parameter: Parameter, value: object) -> list[object]:
     """The values of a parameter, with a name of its own for each piece of code."""
     named = (
         list(itertools.islice(value, VALUES_MAX + 1)) if isinstance(value, Iterable) else [value]
     )
-    taken = {*parameter.choices, *(each for each in named if isinstance(each, str))}
-    for index, each in enumerate(named):
-        if callable(each) or _is_player(each):
-            first = _name_of(each)
+    taken = {*parameter.choices, *(word for word in named if isinstance(word, str))}
+    for index, item in enumerate(named):
+        if callable(item) or _is_strategy_or_rule(item):
+            first = _display_name(item)
             names = itertools.chain([first], (f"{first} {n}" for n in itertools.count(2)))
             taken.add(name := next(name for name in names if name not in taken))
-            named[index] = _Own(name, each)
+            named[index] = _UserCode(name, item)
     return named
 
 
-def _name_of(source: object) -> str:
+def _display_name(source: object) -> str:
     """`Patient` for a class. An object also has its numbers and words: `Patient(lead=3)`."""
     if isinstance(source, partial):
         arguments, source = source.keywords, source.func
@@ -204,22 +204,23 @@ def _name_of(source: object) -> str:
         arguments = {}
     else:
         usual = inspect.signature(type(source).__init__).parameters
-        found = {name: getattr(source, name, None) for name in usual}
-        arguments = {name: it for name, it in found.items() if _is_told(it, usual[name].default)}
-    told = ", ".join(f"{name}={it}" for name, it in arguments.items() if _is_told(it))
-    return getattr(source, "__name__", type(source).__name__) + f"({told})" * bool(told)
+        pairs = [(name, getattr(source, name, None)) for name in usual]
+        arguments = {key: arg for key, arg in pairs if _is_shown_in_name(arg, usual[key].default)}
+    listed = ", ".join(f"{name}={arg}" for name, arg in arguments.items() if _is_shown_in_name(arg))
+    return getattr(source, "__name__", type(source).__name__) + f"({listed})" * bool(listed)
 
 
-def _is_told(argument: object, default: object = None) -> bool:
+def _is_shown_in_name(argument: object, default: object = None) -> bool:
     return isinstance(argument, numbers.Real | str) and argument != default
 
 
-def _accepting(experiment: Experiment, parameter: Parameter, makers: dict[str, _Own]) -> Experiment:
-    """A copy of the experiment whose parameter also has these values."""
-    for own in makers.values():
-        own.check()
+def _with_makers(
+    experiment: Experiment, parameter: Parameter, makers: dict[str, _UserCode]
+) -> Experiment:
+    for maker in makers.values():
+        maker.check()
     experiment = copy.copy(experiment)
     experiment.accept(parameter.name, makers)
-    more = parameter._replace(choices=parameter.choices and (*parameter.choices, *makers))
-    experiment.parameters = tuple(more if it is parameter else it for it in experiment.parameters)
+    new = parameter._replace(choices=parameter.choices and (*parameter.choices, *makers))
+    experiment.parameters = tuple(new if old is parameter else old for old in experiment.parameters)
     return experiment

@@ -19,7 +19,7 @@ from nonsuch.study.block_schedule import stream
 
 NODES_MAX = 100_000
 
-KEPT_VALUES_MAX = 2**21
+CACHED_DELAYS_MAX = 2**21
 """Delays that are kept: 16 MiB. If more are needed, the oldest are computed again."""
 
 Links = list[list[tuple[int, float]]]
@@ -67,7 +67,7 @@ class Network(ABC):
         """The seconds that a block takes from this node to every node."""
         row = self._rows.get(node)
         if row is None:
-            if len(self._rows) * self.nodes >= KEPT_VALUES_MAX:
+            if len(self._rows) * self.nodes >= CACHED_DELAYS_MAX:
                 del self._rows[next(iter(self._rows))]
             row = self._rows[node] = self._row(node)
         return row
@@ -76,27 +76,27 @@ class Network(ABC):
         """The seconds to every node if this node sends a block to these neighbours only."""
         delays = dict(self.links(node))
         best = array("d", [math.inf]) * self.nodes
-        for each in first:
-            if each not in delays:
-                raise unlinked(node, each)
-            delay = delays[each]
-            best[each] = min(best[each], delay)
-            if each not in self.quiet:
-                best = array("d", map(min, best, (delay + way for way in self.row(each))))
+        for neighbour in first:
+            if neighbour not in delays:
+                raise no_link_error(node, neighbour)
+            delay = delays[neighbour]
+            best[neighbour] = min(best[neighbour], delay)
+            if neighbour not in self.quiet:
+                best = array("d", map(min, best, (delay + way for way in self.row(neighbour))))
         return best
 
     @staticmethod
     @takes_numbers
     def complete(nodes: int, delay: float) -> Network:
         """Every node is linked to every other, with the same delay in seconds."""
-        _check_delay(delay)
+        _validate_delay(delay)
 
         def row(node: int) -> Sequence[float]:
             delays = array("d", [delay]) * nodes
             delays[node] = 0.0
             return delays
 
-        return _Meshed(nodes, row, delay)
+        return _CompleteNetwork(nodes, row, delay)
 
     @staticmethod
     @takes_numbers
@@ -106,7 +106,7 @@ class Network(ABC):
         All miners are linked to each other. Node 0 hears their blocks at once. Its answer overtakes
         the block on the way to the first `gamma * miners` miners (rounded), and is late for others.
         """
-        _check_delay(delay)
+        _validate_delay(delay)
         if not 0 <= gamma <= 1:
             raise LocalError(f"gamma is {gamma}, but it must be from 0 to 1")
         soon = round(gamma * miners)
@@ -119,7 +119,7 @@ class Network(ABC):
             delays[0] = delays[node] = 0.0
             return delays
 
-        return _Meshed(miners + 1, row, 2 * delay)
+        return _CompleteNetwork(miners + 1, row, 2 * delay)
 
     @staticmethod
     @takes_numbers
@@ -137,19 +137,19 @@ class Network(ABC):
         The delay of a link is at least `floor` and on average `mean` seconds, and the same both
         ways. In addition, a block of `size` bytes takes `size / bandwidth` seconds on each link.
         """
-        _check_delay(floor)
+        _validate_delay(floor)
         if not floor <= mean < math.inf:
             raise LocalError(f"the mean delay is {mean} s, but it must be at least {floor} s")
         if size < 0 or not bandwidth > 0:
             raise LocalError(f"{size} bytes at {bandwidth} bytes a second cannot be sent")
         rng, least, rest = stream(seed, "links"), floor + size / bandwidth, mean - floor
-        known: Links = [[] for _ in range(nodes)]
-        for one, others in enumerate(neighbours(nodes, rng, links)):
-            for other in sorted(each for each in others if each > one):
+        adjacency: Links = [[] for _ in range(nodes)]
+        for node, peers in enumerate(neighbours(nodes, rng, links)):
+            for neighbour in sorted(peer for peer in peers if peer > node):
                 delay = least - rest * math.log(1.0 - rng.random())
-                known[one].append((other, delay))
-                known[other].append((one, delay))
-        return _Linked(known, known)
+                adjacency[node].append((neighbour, delay))
+                adjacency[neighbour].append((node, delay))
+        return _SparseNetwork(adjacency, adjacency)
 
     @staticmethod
     @takes_numbers
@@ -159,19 +159,19 @@ class Network(ABC):
         A link for which only one direction is given has the same delay in the other.
         """
         delays = {
-            (whole_number(one, "a node"), whole_number(other, "a node")): float(delay)
-            for (one, other), delay in delays.items()
+            (whole_number(start, "a node"), whole_number(end, "a node")): float(delay)
+            for (start, end), delay in delays.items()
         }
         out: Links = [[] for _ in range(nodes)]
         back: Links = [[] for _ in range(nodes)]
-        for one, other in dict.fromkeys((*delays, *((b, a) for a, b in delays))):
-            if one == other or not (0 <= one < nodes and 0 <= other < nodes):
-                raise LocalError(f"{one} to {other} is not a link between two of {nodes} nodes")
-            delay = delays[(one, other) if (one, other) in delays else (other, one)]
-            _check_delay(delay)
-            out[one].append((other, delay))
-            back[other].append((one, delay))
-        return _Linked(out, back)
+        for start, end in dict.fromkeys((*delays, *((b, a) for a, b in delays))):
+            if start == end or not (0 <= start < nodes and 0 <= end < nodes):
+                raise LocalError(f"{start} to {end} is not a link between two of {nodes} nodes")
+            delay = delays[(start, end) if (start, end) in delays else (end, start)]
+            _validate_delay(delay)
+            out[start].append((end, delay))
+            back[end].append((start, delay))
+        return _SparseNetwork(out, back)
 
     @staticmethod
     @takes_numbers
@@ -183,11 +183,11 @@ class Network(ABC):
         It must give 0 for the node itself. A direct way must not be longer than one through other
         nodes that pass blocks on. `horizon` is the longest way to such a node.
         """
-        _check_delay(horizon)
-        return _Meshed(nodes, function, horizon)
+        _validate_delay(horizon)
+        return _CompleteNetwork(nodes, function, horizon)
 
 
-class _Meshed(Network):
+class _CompleteNetwork(Network):
     """All nodes are linked, and the direct way is the shortest."""
 
     def __init__(
@@ -208,19 +208,19 @@ class _Meshed(Network):
 
     def links(self, node: int) -> Iterable[tuple[int, float]]:
         ways = enumerate(self.row(node))
-        return [(other, way) for other, way in ways if other != node and way < math.inf]
+        return [(neighbour, way) for neighbour, way in ways if neighbour != node and way < math.inf]
 
     def column(self, node: int) -> Sequence[float]:
-        return array("d", (self.row(each)[node] for each in range(self.nodes)))
+        return array("d", (self.row(sender)[node] for sender in range(self.nodes)))
 
     def with_quiet(self, nodes: Collection[int]) -> Network:
-        return _Meshed(self.nodes, self._function, self._horizon, frozenset(nodes))
+        return _CompleteNetwork(self.nodes, self._function, self._horizon, frozenset(nodes))
 
     def _row(self, node: int) -> Sequence[float]:
         return self._function(node)
 
 
-class _Linked(Network):
+class _SparseNetwork(Network):
     """Some nodes are linked. `back` has the links by their ends, `out` by their beginnings."""
 
     def __init__(self, out: Links, back: Links, quiet: frozenset[int] = frozenset()) -> None:
@@ -238,7 +238,7 @@ class _Linked(Network):
         ways = self.row(first), self.column(first)
         if any(way[node] == math.inf for way in ways for node in passing):
             return math.inf
-        longest = [max(each for each in way if each < math.inf) for way in ways]
+        longest = [max(delay for delay in way if delay < math.inf) for way in ways]
         direct = [delay for node in self.quiet for _, delay in self._out[node]]
         return math.fsum((*longest, max(direct, default=0.0)))
 
@@ -246,16 +246,16 @@ class _Linked(Network):
         return self._out[node]
 
     def column(self, node: int) -> Sequence[float]:
-        return _shortest(self._back, node, self.quiet)
+        return _shortest_delays(self._back, node, self.quiet)
 
     def with_quiet(self, nodes: Collection[int]) -> Network:
-        return _Linked(self._out, self._back, frozenset(nodes))
+        return _SparseNetwork(self._out, self._back, frozenset(nodes))
 
     def _row(self, node: int) -> Sequence[float]:
-        return _shortest(self._out, node, self.quiet)
+        return _shortest_delays(self._out, node, self.quiet)
 
 
-def _shortest(links: Links, source: int, quiet: frozenset[int]) -> Sequence[float]:
+def _shortest_delays(links: Links, source: int, quiet: frozenset[int]) -> Sequence[float]:
     """The shortest way from `source` to every node (Dijkstra), not through a quiet one."""
     ways = [math.inf] * len(links)
     ways[source] = 0.0
@@ -264,19 +264,19 @@ def _shortest(links: Links, source: int, quiet: frozenset[int]) -> Sequence[floa
         way, node = heappop(heap)
         if way > ways[node] or (node in quiet and node != source):
             continue
-        for other, delay in links[node]:
+        for neighbour, delay in links[node]:
             longer = way + delay
-            if longer < ways[other]:
-                ways[other] = longer
-                heappush(heap, (longer, other))
+            if longer < ways[neighbour]:
+                ways[neighbour] = longer
+                heappush(heap, (longer, neighbour))
     return array("d", ways)
 
 
-def unlinked(node: int, other: int) -> LocalError:
+def no_link_error(node: int, receiver: int) -> LocalError:
     """What to raise if a node should send something to a node that is no neighbour."""
-    return LocalError(f"node {node} has no link to node {other}")
+    return LocalError(f"node {node} has no link to node {receiver}")
 
 
-def _check_delay(seconds: float) -> None:
+def _validate_delay(seconds: float) -> None:
     if not 0 <= seconds < math.inf:
         raise LocalError(f"the delay is {seconds} s, but it must be at least 0 s and finite")

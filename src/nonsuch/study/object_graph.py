@@ -30,27 +30,27 @@ def is_importable(code: object) -> bool:
     """Whether another process finds this class or function by its name."""
     home: object = sys.modules.get(getattr(code, "__module__", ""))
     names = getattr(code, "__qualname__", "").split(".")
-    found = reduce(lambda place, name: getattr(place, name, None), names, home)
-    return found is code and home is not sys.modules["__main__"]
+    resolved = reduce(lambda owner, name: getattr(owner, name, None), names, home)
+    return resolved is code and home is not sys.modules["__main__"]
 
 
-def inside(part: object) -> Sequence[object]:
+def children_of(part: object) -> Sequence[object]:
     """What is directly in an object."""
     if isinstance(part, CODE):
         name = getattr(part, "__qualname__", "")
-        return [name, part.__module__] if is_importable(part) else [name, *_inside_code(part)]
+        return [name, part.__module__] if is_importable(part) else [name, *_code_children(part)]
     if isinstance(part, CodeType):
         return part.co_code, part.co_consts, part.co_names, part.co_varnames, part.co_exceptiontable
     if isinstance(part, ModuleType):
         return [part.__name__]
     try:
-        return _state(part)
+        return _state_children(part)
     except Exception:  # noqa: BLE001 (a lock or a file has no state that could be copied)
         return ()
 
 
 def parts_of(
-    whole: object, inside: Callable[[object], Sequence[object]] = inside
+    whole: object, inside: Callable[[object], Sequence[object]] = children_of
 ) -> Iterator[object]:
     """An object and all that it uses, in a fixed order. Importable code has only its name."""
     todo = [whole]
@@ -70,9 +70,9 @@ def parts_of(
             todo += (*inner, len(inner))
 
 
-def _inside_code(code: object) -> Sequence[object]:
+def _code_children(code: object) -> Sequence[object]:
     if isinstance(code, type):
-        return code.__bases__, {name: it for name, it in vars(code).items() if name not in _NO_CODE}
+        return code.__bases__, {key: obj for key, obj in vars(code).items() if key not in _NO_CODE}
     if isinstance(code, FunctionType):
         names = code.__globals__
         used = {name: names[name] for name in globals_in(code.__code__) if name in names}
@@ -83,13 +83,13 @@ def _inside_code(code: object) -> Sequence[object]:
 
 def globals_in(code: CodeType) -> Iterator[str]:
     """The global names that a function uses, also in the functions in it."""
-    yield from (each.argval for each in dis.get_instructions(code) if each.opname in _LOADS)
+    yield from (op.argval for op in dis.get_instructions(code) if op.opname in _LOADS)
     for inner in code.co_consts:
         if isinstance(inner, CodeType):
             yield from globals_in(inner)
 
 
-def _state(part: object) -> Sequence[object]:
+def _state_children(part: object) -> Sequence[object]:
     match part:
         case list() | tuple() if type(part) in (list, tuple):
             return part
@@ -106,5 +106,5 @@ def _state(part: object) -> Sequence[object]:
         case cached_property():
             return [part.func]
         case _:  # As pickle takes it apart.
-            reduced = copyreg.dispatch_table.get(type(part), lambda it: it.__reduce_ex__(4))(part)
-            return [list(each) if isinstance(each, Iterator) else each for each in reduced]
+            reduced = copyreg.dispatch_table.get(type(part), lambda obj: obj.__reduce_ex__(4))(part)
+            return [list(item) if isinstance(item, Iterator) else item for item in reduced]

@@ -92,7 +92,7 @@ def lead_lengths(share: float) -> Iterator[float]:
         chance *= share * (1 - share) * (4 * blocks - 2) / (blocks + 1)
 
 
-class _Values(NamedTuple):
+class _Gains(NamedTuple):
     """The best gains of an attack just after an honest block, at one length of the public branch.
 
     `behind` has them by the number of blocks that the attacker lacks, from 0 on. Beyond its end the
@@ -118,7 +118,7 @@ class _Attack:
         self._share = share
         self._gamma = gamma
         self._lead = _LongLead(share, gamma)
-        self._first = _Values((), 0.0)
+        self._first = _Gains((), 0.0)
         self._extras: list[float] = []
         """What waiting gains more than publishing, in a race with a lead of one block. The list
         begins at the length of the public branch after the present one, and lacks the last 0s."""
@@ -130,31 +130,32 @@ class _Attack:
         """The best gain of one attack, from the moment at which all miners have the same tip."""
         gain = math.inf
         for _ in range(SWEEPS_MAX):
-            before, gain = gain, self._sweep(price)
+            before, gain = gain, self._sweep_all_states(price)
             if abs(gain - before) < NEGLIGIBLE:
                 break
         return gain
 
-    def _sweep(self, price: float) -> float:
+    def _sweep_all_states(self, price: float) -> float:
         self._resets = self._lead.after_resets(self._extras)
         self._extras, self.decisions = [], []
-        values = _Values((), -LONGEST * price)
+        values = _Gains((), -LONGEST * price)
         for public in range(LONGEST - 1, 0, -1):
-            values = self._decide(public, values, price)
+            values = self._best_values_at(public, values, price)
         self._first = values
         # Without a public branch, the attacker can hide its first block, but there is no race.
-        publishes, waits = 1 - price, self._ahead(0, values, price)[0]
+        publishes, waits = 1 - price, self._gains_with_lead(0, values, price)[0]
         self.decisions.append(Decision(0, waits > publishes, hides_in_race=False))
         return self._share * max(publishes, waits) + (1 - self._share) * values.at(1)
 
-    def _decide(self, public: int, longer: _Values, price: float) -> _Values:
+    def _best_values_at(self, public: int, longer: _Gains, price: float) -> _Gains:
         """The values at one length of the public branch, from those at the next length."""
         share, honest = self._share, 1 - self._share
         publishes, lost = (public + 1) * (1 - price), -public * price
-        waits, races = self._ahead(public, longer, price)
+        waits, races = self._gains_with_lead(public, longer, price)
         if races > publishes or self._extras:
             self._extras.insert(0, max(0.0, races - publishes))
-        behind = [share * max(publishes, races) + honest * self._raced(public, 1, longer, price)]
+        raced = self._race_gain(public, 1, longer, price)
+        behind = [share * max(publishes, races) + honest * raced]
         gain = share * max(publishes, waits) + honest * longer.at(1)  # It has caught up: no race.
         while len(behind) <= public:
             gain = share * gain + honest * longer.at(len(behind) + 1)
@@ -162,21 +163,21 @@ class _Attack:
                 break
             behind.append(gain)
         self.decisions.append(Decision(len(behind) - 1, waits > publishes, races > publishes))
-        return _Values(behind, lost)
+        return _Gains(behind, lost)
 
-    def _ahead(self, public: int, longer: _Values, price: float) -> tuple[float, float]:
+    def _gains_with_lead(self, public: int, longer: _Gains, price: float) -> tuple[float, float]:
         """The gains of waiting with a lead of one block: without a race, and with one."""
         share, honest = self._share, 1 - self._share
         publishes = (public + self._lead.honest_blocks + 1) * (1 - price)
-        kept = self._lead.without_reset(self._extras)
-        waits = publishes + kept + self._resets[0]
-        races = publishes + (1 - self._gamma) * kept + self._resets[1]
+        no_reset = self._lead.without_reset(self._extras)
+        waits = publishes + no_reset + self._resets[0]
+        races = publishes + (1 - self._gamma) * no_reset + self._resets[1]
         return (
             share * waits + honest * longer.at(0),
-            share * races + honest * self._raced(public, 0, longer, price),
+            share * races + honest * self._race_gain(public, 0, longer, price),
         )
 
-    def _raced(self, public: int, behind: int, longer: _Values, price: float) -> float:
+    def _race_gain(self, public: int, behind: int, longer: _Gains, price: float) -> float:
         """The gain if an honest block ends a race, after which the attacker is `behind`."""
         won = public * (1 - price) + self._first.at(behind)
         return self._gamma * won + (1 - self._gamma) * longer.at(behind)
@@ -192,13 +193,13 @@ class _LongLead:
     def __init__(self, share: float, gamma: float) -> None:
         honest = 1 - share
         self.honest_blocks = honest / (honest - share)
-        self._kept: list[float] = []
+        self._no_reset_chances: list[float] = []
         self._resets: tuple[list[float], list[float]] = [], []
         at_least, no_reset = 1.0, 1.0
         for exactly in islice(lead_lengths(share), LONGEST):
             if at_least * no_reset < NEGLIGIBLE:
                 break
-            self._kept.append(exactly * no_reset)
+            self._no_reset_chances.append(exactly * no_reset)
             self._resets[0].append(gamma * no_reset * (at_least - exactly))
             self._resets[1].append(gamma * no_reset * at_least)
             at_least -= exactly
@@ -206,9 +207,9 @@ class _LongLead:
 
     def without_reset(self, extras: Iterable[float]) -> float:
         """The expected extra from cases in which no honest block after the first is a reset."""
-        return math.fsum(map(mul, self._kept, extras))
+        return math.fsum(map(mul, self._no_reset_chances, extras))
 
     def after_resets(self, extras: Sequence[float]) -> tuple[float, float]:
         """The same from cases with a reset: if the time begins without a race, and with one."""
-        without, in_race = (math.fsum(map(mul, each, extras)) for each in self._resets)
+        without, in_race = (math.fsum(map(mul, chances, extras)) for chances in self._resets)
         return without, in_race

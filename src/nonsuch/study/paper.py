@@ -31,10 +31,10 @@ class Number(NamedTuple):
     exact: float | None = None
 
 
-class Part(NamedTuple):
-    """A table or a figure. `place` says where the paper has it, and `title` what it shows."""
+class Exhibit(NamedTuple):
+    """A table or a figure. `location` says where the paper has it, and `title` what it shows."""
 
-    place: str
+    location: str
     title: str
     numbers: Sequence[Number]
 
@@ -49,20 +49,20 @@ class Paper(NamedTuple):
     source: str
     experiment: Experiment
     precision: float
-    parts: Sequence[Part]
+    parts: Sequence[Exhibit]
     differences: Sequence[str]
     has_figure: bool = False
 
     def point(self, number: Number) -> Point:
         """The point that plays a number."""
-        given = {name: Given(value, name) for name, value in number.values.items()}
-        (point,) = points_of(self.experiment, given)
+        values = {name: Given(value, name) for name, value in number.values.items()}
+        (point,) = points_of(self.experiment, values)
         return point
 
     def points(self) -> list[Point]:
         """All points that are played, each of them once."""
-        numbers = (each for part in self.parts for each in part.numbers if each.exact is None)
-        return list({_key(point): point for point in map(self.point, numbers)}.values())
+        numbers = (number for part in self.parts for number in part.numbers if number.exact is None)
+        return list({_point_key(point): point for point in map(self.point, numbers)}.values())
 
 
 class Comparison(NamedTuple):
@@ -80,19 +80,19 @@ class Comparison(NamedTuple):
 def find_paper(name: str) -> Paper:
     """The paper with this name."""
     check_name(name, PAPERS, f"there is no paper {name[:80]!r}")
-    found: object = import_module(f"nonsuch.study.papers.{name}").paper()
-    assert isinstance(found, Paper)
-    return found
+    paper: object = import_module(f"nonsuch.study.papers.{name}").paper()
+    assert isinstance(paper, Paper)
+    return paper
 
 
-def compared(paper: Paper, part: Part, results: Sequence[Result]) -> list[Comparison]:
+def comparisons_of(paper: Paper, part: Exhibit, results: Sequence[Result]) -> list[Comparison]:
     """The numbers of a part, each with its result."""
-    by_point = {_key(each.point): each for each in results}
+    by_point = {_point_key(result.point): result for result in results}
 
     def entry(number: Number) -> Entry:
-        return next(entries_of([by_point[_key(paper.point(number))]]))
+        return next(entries_of([by_point[_point_key(paper.point(number))]]))
 
-    return [Comparison(each, entry(each) if each.exact is None else None) for each in part.numbers]
+    return [Comparison(row, entry(row) if row.exact is None else None) for row in part.numbers]
 
 
 def paper_rows(paper: Paper, results: Sequence[Result]) -> list[dict[str, Cell]]:
@@ -101,21 +101,21 @@ def paper_rows(paper: Paper, results: Sequence[Result]) -> list[dict[str, Cell]]
     return [
         {
             "paper": paper.name,
-            "place": part.place,
+            "place": part.location,
             "label": number.label,
             "published": float(number.published) if number.published else None,
             "published_upper": float(number.upper) if number.upper else None,
             "formula": None if number.formula is None else rounded(number.formula, FORMULA_DIGITS),
-            **(row_of(entry) if entry else {**empty, **_unplayed(part, number)}),
+            **(row_of(entry) if entry else {**empty, **_exact_value_cells(part, number)}),
         }
         for part in paper.parts
-        for number, entry in compared(paper, part, results)
+        for number, entry in comparisons_of(paper, part, results)
     ]
 
 
-def _unplayed(part: Part, number: Number) -> dict[str, Cell]:
+def _exact_value_cells(part: Exhibit, number: Number) -> dict[str, Cell]:
     return {**number.values, "measure": part.title, "theory": number.exact}
 
 
-def _key(point: Point) -> tuple[Value, ...]:
+def _point_key(point: Point) -> tuple[Value, ...]:
     return tuple(point.values())

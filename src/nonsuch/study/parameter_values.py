@@ -41,38 +41,38 @@ class Given(NamedTuple):
     where: str
 
 
-def points_of(experiment: Experiment, given: Mapping[str, Given]) -> list[Point]:
+def points_of(experiment: Experiment, settings: Mapping[str, Given]) -> list[Point]:
     """Every combination of the values of all parameters, the last parameter changing first."""
     names = [parameter.name for parameter in experiment.parameters]
-    for name, each in given.items():
-        check_name(name, names, f"{each.where} is no parameter of {experiment.name}")
+    for name, setting in settings.items():
+        check_name(name, names, f"{setting.where} is no parameter of {experiment.name}")
     values = [
-        values_of(parameter, given[parameter.name]) if parameter.name in given else parameter.usual
-        for parameter in experiment.parameters
+        values_of(param, settings[param.name]) if param.name in settings else param.usual
+        for param in experiment.parameters
     ]
-    _check_count(math.prod(map(len, values)))
-    combinations = (Point(zip(names, each, strict=True)) for each in itertools.product(*values))
-    meant = (point for each in combinations for point in experiment.points_for(each))
+    _validate_point_count(math.prod(map(len, values)))
+    combinations = (Point(zip(names, row, strict=True)) for row in itertools.product(*values))
+    meant = (point for combination in combinations for point in experiment.points_for(combination))
     points = list({tuple(point.values()): point for point in meant}.values())
-    _check_count(len(points))
+    _validate_point_count(len(points))
     for point in points:
         experiment.check(point)
     return points
 
 
-def _check_count(points: int) -> None:
+def _validate_point_count(points: int) -> None:
     if points > POINTS_MAX:
         raise LocalError(f"{points:,} points are too many: choose fewer than {POINTS_MAX:,} values")
 
 
-def varied(points: Sequence[Point]) -> list[str]:
+def varying(points: Sequence[Point]) -> list[str]:
     """The parameters that have several values in these points."""
     return [name for name in points[0] if len({point[name] for point in points}) > 1]
 
 
-def chosen(experiment: Experiment, point: Point) -> list[Parameter]:
+def chosen_parameters(experiment: Experiment, point: Point) -> list[Parameter]:
     """The parameters that do not have their only usual value."""
-    return [each for each in experiment.parameters if each.usual != (point[each.name],)]
+    return [param for param in experiment.parameters if param.usual != (point[param.name],)]
 
 
 def value_text(value: Value) -> str:
@@ -80,69 +80,69 @@ def value_text(value: Value) -> str:
     return value if isinstance(value, str) else f"{value:,.6g}"
 
 
-def check_name(name: str, known: Iterable[str], unknown: str) -> None:
+def check_name(name: str, names: Iterable[str], unknown: str) -> None:
     """Raise `LocalError` for a name that is not known. `unknown` begins the message."""
-    known = list(known)
-    if name in known:
+    names = list(names)
+    if name in names:
         return
-    close = difflib.get_close_matches(name.lower(), known, 1)
-    advice = f"did you mean {close[0]}?" if close else f"choose from {', '.join(known)}"
+    close = difflib.get_close_matches(name.lower(), names, 1)
+    advice = f"did you mean {close[0]}?" if close else f"choose from {', '.join(names)}"
     raise LocalError(f"{unknown}: {advice}")
 
 
-def values_of(parameter: Parameter, given: Given) -> tuple[Value, ...]:
+def values_of(parameter: Parameter, setting: Given) -> tuple[Value, ...]:
     """The values that were given for a parameter, each of them once."""
-    several = _several(parameter, given.value, given.where)
+    parsed = _parse_values(parameter, setting.value, setting.where)
     try:
-        values = list(itertools.islice(several, VALUES_MAX + 1))
+        values = list(itertools.islice(parsed, VALUES_MAX + 1))
     except LocalError as error:
-        if not (fraction := re.fullmatch(r"0,([1-9]\d{0,9})", _typed(given))):
+        if not (fraction := re.fullmatch(r"0,([1-9]\d{0,9})", _single_text_of(setting))):
             raise
         raise LocalError(f"{error}; a comma separates two values: write 0.{fraction[1]}") from None
     if not values:
-        raise LocalError(f"{given.where}: give at least one value")
+        raise LocalError(f"{setting.where}: give at least one value")
     if len(values) > VALUES_MAX:
-        raise LocalError(f"{given.where} has too many values: choose fewer than {POINTS_MAX:,}")
+        raise LocalError(f"{setting.where} has too many values: choose fewer than {POINTS_MAX:,}")
     return tuple(dict.fromkeys(values))
 
 
-def _typed(given: Given) -> str:
+def _single_text_of(setting: Given) -> str:
     """Its text, if it is one; an option has a list with a text for each time that it was typed."""
-    match given.value:
+    match setting.value:
         case str(text) | [str(text)]:
             return text
         case _:
             return ""
 
 
-def _several(parameter: Parameter, given: object, where: str) -> Iterable[Value]:
-    if isinstance(given, str):
-        _check_units(parameter, given, where)
-        for part in given.split(","):
-            yield from _span_or_value(parameter, part, where)
-    elif isinstance(given, Mapping):
-        if set(given) != RANGE_KEYS:
+def _parse_values(parameter: Parameter, raw: object, where: str) -> Iterable[Value]:
+    if isinstance(raw, str):
+        _reject_ambiguous_units(parameter, raw, where)
+        for part in raw.split(","):
+            yield from _parse_range_or_value(parameter, part, where)
+    elif isinstance(raw, Mapping):
+        if set(raw) != RANGE_KEYS:
             raise LocalError(f"{where}: write a range as {{ from = 0, to = 1, step = 0.25 }}")
-        yield from _span(parameter, given["from"], given["to"], given["step"], where)
-    elif isinstance(given, Iterable):
-        for each in given:
-            if isinstance(each, str):
-                yield from _several(parameter, each, where)
+        yield from _range_values(parameter, raw["from"], raw["to"], raw["step"], where)
+    elif isinstance(raw, Iterable):
+        for item in raw:
+            if isinstance(item, str):
+                yield from _parse_values(parameter, item, where)
             else:
-                yield _value(parameter, each, where)
+                yield _parse_value(parameter, item, where)
     else:
-        yield _value(parameter, given, where)
+        yield _parse_value(parameter, raw, where)
 
 
-def _check_units(parameter: Parameter, text: str, where: str) -> None:
+def _reject_ambiguous_units(parameter: Parameter, text: str, where: str) -> None:
     """Raise `LocalError` for `1,500 ms`: that could be 1500 ms, 1 s and 500 ms, or 1 and 500 ms.
 
     A 0 needs no unit. Shares and percentages cannot be confused, since no share is above 1.
     """
     *others, last = text.split(",")
     unit = unit_in(last)
-    others = [each for each in others if each.strip() != "0"]
-    if unit in ("", "%") or not others or any(unit_in(each) or ":" in each for each in others):
+    others = [part for part in others if part.strip() != "0"]
+    if unit in ("", "%") or not others or any(unit_in(part) or ":" in part for part in others):
         return
     if unit != parameter.unit or _GROUPS.match(text):
         raise LocalError(
@@ -151,44 +151,45 @@ def _check_units(parameter: Parameter, text: str, where: str) -> None:
         )
 
 
-def _span_or_value(parameter: Parameter, part: str, where: str) -> Iterable[Value]:
+def _parse_range_or_value(parameter: Parameter, part: str, where: str) -> Iterable[Value]:
     ends = part.split(":")
     if len(ends) == 1 or parameter.choices:
-        return [_value(parameter, part, where)]
+        return [_parse_value(parameter, part, where)]
     if len(ends) != 3:
         raise LocalError(f"{where}: write a range as FROM:TO:STEP, such as 0:1:0.25, not {part!r}")
     start, end, step = ends
-    return _span(parameter, start, end, step, where)
+    return _range_values(parameter, start, end, step, where)
 
 
-def _span(
+def _range_values(
     parameter: Parameter, start: object, end: object, step: object, where: str
 ) -> Iterable[Value]:
     """The values from `start` to `end`, both included. Decimals make 0.1 + 0.2 equal to 0.3."""
     free = parameter._replace(least=None, most=None)  # A step may be below the least value.
-    first, last, width = (Decimal(repr(_number(free, each, where))) for each in (start, end, step))
+    limits = (_parse_in_bounds(free, raw, where) for raw in (start, end, step))
+    first, last, width = (Decimal(repr(limit)) for limit in limits)
     if width <= 0 or last < first:
         raise LocalError(f"{where}: a range goes up, by a step above 0")
     if (last - first) / width > POINTS_MAX:
         raise LocalError(f"{where}: the range has over {POINTS_MAX:,} values: use a wider step")
     steps = range(int((last - first) / width) + 1)
-    return [_value(parameter, float(first + width * each), where) for each in steps]
+    return [_parse_value(parameter, float(first + width * index), where) for index in steps]
 
 
-def _value(parameter: Parameter, given: object, where: str) -> Value:
+def _parse_value(parameter: Parameter, raw: object, where: str) -> Value:
     if not isinstance(parameter.usual[0], str):
-        return _number(parameter, given, where)
-    if isinstance(given, int):
-        given = shown(given)
-    word = given.strip() if isinstance(given, str) else str(given)
+        return _parse_in_bounds(parameter, raw, where)
+    if isinstance(raw, int):
+        raw = shown(raw)
+    word = raw.strip() if isinstance(raw, str) else str(raw)
     check_text(word, where)
     if parameter.choices and word not in parameter.choices:
         raise LocalError(f"{where}: choose from {', '.join(parameter.choices)}, not {word[:40]!r}")
     return word
 
 
-def _number(parameter: Parameter, given: object, where: str) -> int | float:
-    number = _read_number(parameter, given, where)
+def _parse_in_bounds(parameter: Parameter, raw: object, where: str) -> int | float:
+    number = _parse_finite_number(parameter, raw, where)
     if isinstance(parameter.usual[0], int):
         if number != int(number):
             raise LocalError(f"{where} must be a whole number, not {number:g}")
@@ -205,9 +206,9 @@ def _number(parameter: Parameter, given: object, where: str) -> int | float:
     return number
 
 
-def _read_number(parameter: Parameter, given: object, where: str) -> int | float:
-    if isinstance(given, str):
-        text = given.strip()
+def _parse_finite_number(parameter: Parameter, raw: object, where: str) -> int | float:
+    if isinstance(raw, str):
+        text = raw.strip()
         if re.match(r"0\d", text):
             raise LocalError(
                 f"{where}: a comma separates two values; write 1000 or 1e3, not 1,000, and 0.001,"
@@ -220,16 +221,14 @@ def _read_number(parameter: Parameter, given: object, where: str) -> int | float
         if isinstance(parameter.usual[0], int) and not parameter.unit:
             return parse_number(text, where)
         return parse_quantity(text, where, parameter.unit)
-    if isinstance(given, bool) or not isinstance(given, numbers.Real):
-        raise LocalError(f"{where} must be a number, not {given!r:.60}")
-    whole = (
-        int(given.numerator) // int(given.denominator) if isinstance(given, numbers.Rational) else 0
-    )
+    if isinstance(raw, bool) or not isinstance(raw, numbers.Real):
+        raise LocalError(f"{where} must be a number, not {raw!r:.60}")
+    whole = int(raw.numerator) // int(raw.denominator) if isinstance(raw, numbers.Rational) else 0
     if abs(whole) > sys.float_info.max:
         check_bounds(whole, where, parameter.least, parameter.most)
         raise LocalError(f"{where} is too large: choose less than 1e308, not {shown(whole)}")
-    if isinstance(given, numbers.Integral):
-        return int(given)
-    if not math.isfinite(given):
-        raise LocalError(f"{where} must be a finite number, not {given}")
-    return float(given)
+    if isinstance(raw, numbers.Integral):
+        return int(raw)
+    if not math.isfinite(raw):
+        raise LocalError(f"{where} must be a finite number, not {raw}")
+    return float(raw)

@@ -15,24 +15,24 @@ from typing import TYPE_CHECKING, NamedTuple, cast
 from nonsuch.errors import LocalError, plain_number, shown, whole_number
 from nonsuch.study.code_hash import code_hash
 from nonsuch.study.experiment import Experiment, Run
-from nonsuch.study.loading import experiment_of, with_blocks, with_own
+from nonsuch.study.loading import experiment_of, with_blocks, with_user_code
 from nonsuch.study.parameter_values import points_of
 from nonsuch.study.reports.results import Results
-from nonsuch.study.runs import Here, Job, Task, TimedRun
+from nonsuch.study.runs import LocalRunner, PointJob, RunTask, TimedRun
 from nonsuch.study.strategies import Strategy
 from nonsuch.study.table import Result, best_estimate, check_columns
 from nonsuch.text.formatting import format_duration, plural
-from nonsuch.text.progress_bars import State, observer_of
+from nonsuch.text.progress_bars import BarState, observer_of
 
 if TYPE_CHECKING:
-    from nonsuch.study.checkpoint import Kept
-    from nonsuch.study.workers import Workers
+    from nonsuch.study.checkpoint import Checkpoint
+    from nonsuch.study.workers import ParallelRunner
 
 FIRST_RUNS = 10
 RUNS_MAX = FIRST_RUNS * 2**14
 """A point that is still not precise enough after these runs stays as it is: they take two days."""
 
-ONE_LOOK = math.inf
+ANY_PRECISION = math.inf
 """With this precision, each point gets the first ten runs."""
 
 EMPTY_RUNS_MAX = 80
@@ -73,9 +73,9 @@ class Progress(NamedTuple):
             return f"first runs of {points} · at least {left} left"
         return f"{self.done} of {points} · widest ± {self.widest:.2g} · about {left} left"
 
-    def state(self) -> State:
+    def state(self) -> BarState:
         """What a bar shows. It can go back, if a point needs more runs than it seemed to."""
-        return State(self.runs / max(1, self.runs + self.runs_left), self.told)
+        return BarState(self.runs / max(1, self.runs + self.runs_left), self.told)
 
     def summary(self) -> str:
         """What a bar says at the end."""
@@ -109,24 +109,24 @@ def run(
     experiment = experiment_of(experiment)
     if blocks is not None:
         experiment = with_blocks(experiment, blocks)
-    if progress is not None and any(each.name == "progress" for each in experiment.parameters):
+    if progress is not None and any(param.name == "progress" for param in experiment.parameters):
         values["progress"], progress = progress, None  # The experiment's own parameter comes first.
-    experiment, given = with_own(experiment, values)
-    points = points_of(experiment, given)
+    experiment, chosen = with_user_code(experiment, values)
+    points = points_of(experiment, chosen)
     check_columns(experiment, points)
-    jobs = [Job(experiment, point) for point in points]
+    jobs = [PointJob(experiment, point) for point in points]
     with observer_of(progress, Progress.state, Progress.summary) as observe:
         results = play(jobs, precision=precision, seed=seed, processes=processes, observe=observe)
     return Results.of(results)
 
 
 def play(
-    jobs: Sequence[Job],
+    jobs: Sequence[PointJob],
     *,
     precision: float | None = None,
     seed: int = 1,
     processes: int | None = None,
-    record: Kept | None = None,
+    checkpoint: Checkpoint | None = None,
     observe: Callable[[Progress], None] | None = None,
 ) -> list[Result]:
     """Play all jobs until they are precise enough. `observe` is called after each run.
@@ -134,13 +134,13 @@ def play(
     Without `precision`, each experiment has its own.
     """
     # A browser's tab imports this file too, and has no processes.
-    from nonsuch.study.workers import default_processes, open_players
+    from nonsuch.study.workers import default_processes, open_runner
 
     study = Study(jobs, plain_number(precision), whole_number(seed, "the seed"))
     processes = whole_number(processes or default_processes(), "processes")
     processes = min(processes, FIRST_RUNS * len(jobs))
-    with open_players(jobs, processes) as players:
-        for progress in study.play(players, record):
+    with open_runner(jobs, processes) as runner:
+        for progress in study.play(runner, checkpoint):
             if observe is not None:
                 observe(progress)
     return study.results()
@@ -149,29 +149,31 @@ def play(
 class Study:
     """All points, and which run is next. Raises `LocalError` for an invalid precision or seed."""
 
-    def __init__(self, jobs: Sequence[Job], precision: float | None, seed: int) -> None:
-        if precision is not None and not _is_positive(precision):
-            told = shown(precision) if isinstance(precision, int) else f"{precision!r:.60}"
-            raise LocalError(f"the precision must be above 0, such as 0.002, not {told}")
+    def __init__(self, jobs: Sequence[PointJob], precision: float | None, seed: int) -> None:
+        if precision is not None and not _is_positive_number(precision):
+            quoted = shown(precision) if isinstance(precision, int) else f"{precision!r:.60}"
+            raise LocalError(f"the precision must be above 0, such as 0.002, not {quoted}")
         if not 0 <= seed <= SEED_MAX:
             raise LocalError(f"the seed must lie between 0 and {SEED_MAX:,}, not {shown(seed)}")
         self._seed = seed
         self._code = code_hash(jobs[0].experiment)  # Now: the reader may edit files meanwhile.
         self._states = [
-            _State(job, precision or job.experiment.precision_at(job.point)) for job in jobs
+            _PointRuns(job, precision or job.experiment.precision_at(job.point)) for job in jobs
         ]
 
-    def play(self, players: Here | Workers, record: Kept | None = None) -> Iterator[Progress]:
+    def play(
+        self, runner: LocalRunner | ParallelRunner, checkpoint: Checkpoint | None = None
+    ) -> Iterator[Progress]:
         """Play until all points are precise enough, and yield after each run."""
-        for task, played in () if record is None else record.results:
-            self._add(task, played)
-        for task, played in players.play(self._next_task):
-            self._add(task, played)
-            if record is not None:
-                record.add(task, played)
-            yield self._progress(players.places)
+        for task, played in () if checkpoint is None else checkpoint.results:
+            self._add_run(task, played)
+        for task, played in runner.play(self._next_task):
+            self._add_run(task, played)
+            if checkpoint is not None:
+                checkpoint.add(task, played)
+            yield self._current_progress(runner.concurrency)
 
-    def _next_task(self) -> Task | None:
+    def _next_task(self) -> RunTask | None:
         """The next run of the point that has the fewest; None if all points are precise enough.
 
         If all runs that are needed next are being played, this is one that may be needed later.
@@ -179,27 +181,25 @@ class Study:
         unfinished = [number for number, state in enumerate(self._states) if not state.is_done]
         if not unfinished:
             return None
-        number = min(unfinished, key=lambda number: (self._states[number].order(), number))
-        return Task(number, seed_of(self._seed, self._states[number].begin()))
+        number = min(unfinished, key=lambda number: (self._states[number].priority(), number))
+        return RunTask(number, seed_of(self._seed, self._states[number].take_next_index()))
 
-    def _add(self, task: Task, played: TimedRun) -> None:
-        """Take a result in."""
+    def _add_run(self, task: RunTask, played: TimedRun) -> None:
         self._states[task.job].add(task.seed % SEED_STRIDE, played)
 
-    def _progress(self, places: int) -> Progress:
-        """How far all points are."""
+    def _current_progress(self, slots: int) -> Progress:
         unfinished = [state for state in self._states if not state.is_done]
-        widths = [each.half_width for each in unfinished if each.half_width is not None]
-        runs = sum(each.runs for each in self._states)
-        mean = math.fsum(each.seconds for each in self._states) / max(1, runs)
-        seconds = math.fsum(each.runs_left * (each.run_seconds or mean) for each in unfinished)
+        widths = [state.half_width for state in unfinished if state.half_width is not None]
+        runs = sum(state.runs for state in self._states)
+        mean = math.fsum(state.seconds for state in self._states) / max(1, runs)
+        seconds = math.fsum(state.runs_left * (state.run_seconds or mean) for state in unfinished)
         return Progress(
             done=len(self._states) - len(unfinished),
             points=len(self._states),
             runs=runs,
             widest=max(widths) if unfinished and len(widths) == len(unfinished) else None,
-            runs_left=sum(each.runs_left for each in unfinished),
-            seconds_left=seconds / places,
+            runs_left=sum(state.runs_left for state in unfinished),
+            seconds_left=seconds / slots,
             known=lambda: [state.known for state in self._states],
         )
 
@@ -208,14 +208,14 @@ class Study:
         return [Result(*state.job, self._seed, state.counted, self._code) for state in self._states]
 
 
-def _is_positive(value: object) -> bool:
+def _is_positive_number(value: object) -> bool:
     return isinstance(value, Real) and cast("float", value) > 0
 
 
-class _State:
+class _PointRuns:
     """The runs of one point."""
 
-    def __init__(self, job: Job, precision: float) -> None:
+    def __init__(self, job: PointJob, precision: float) -> None:
         self.job = job
         self.is_done = False
         self.half_width: float | None = None
@@ -239,11 +239,11 @@ class _State:
         """All runs that are there, in the order of their seeds."""
         return [self._runs[index] for index in sorted(self._runs)]
 
-    def order(self) -> tuple[bool, int]:
+    def priority(self) -> tuple[bool, int]:
         """What to compare to find the point whose turn it is."""
         return self._next >= self._wanted, self._next
 
-    def begin(self) -> int:
+    def take_next_index(self) -> int:
         """The index of the next run that is not there yet."""
         while self._next in self._runs:
             self._next += 1
@@ -257,13 +257,13 @@ class _State:
         while self._complete in self._runs:
             self._complete += 1
             if self._complete == self._wanted and not self.is_done:
-                self._look()
+                self._review_precision()
 
-    def _look(self) -> None:
-        found = best_estimate(self.counted, self.job.experiment.measures[0])
-        self.half_width = None if found is None else found.half_width
+    def _review_precision(self) -> None:
+        estimate = best_estimate(self.counted, self.job.experiment.measures[0])
+        self.half_width = None if estimate is None else estimate.half_width
         enough = self.half_width is not None and self.half_width <= self._precision
-        if enough or self._wanted >= (EMPTY_RUNS_MAX if found is None else RUNS_MAX):
+        if enough or self._wanted >= (EMPTY_RUNS_MAX if estimate is None else RUNS_MAX):
             self.is_done = True
         else:
             self._wanted *= 2

@@ -13,14 +13,14 @@ from nonsuch.study.seeding import seeded
 from nonsuch.text.user_scripts import Mistake, mistake_of
 
 
-class Job(NamedTuple):
+class PointJob(NamedTuple):
     """An experiment and one of its points."""
 
     experiment: Experiment
     point: Point
 
 
-class Task(NamedTuple):
+class RunTask(NamedTuple):
     """A run to play: the number of its job, and its seed."""
 
     job: int
@@ -34,38 +34,38 @@ class TimedRun(NamedTuple):
     seconds: float
 
 
-Done: TypeAlias = tuple[Task, TimedRun]
-NextTask: TypeAlias = Callable[[], Task | None]
-Sent: TypeAlias = TimedRun | Mistake
+DoneRun: TypeAlias = tuple[RunTask, TimedRun]
+NextTask: TypeAlias = Callable[[], RunTask | None]
+Outcome: TypeAlias = TimedRun | Mistake
 
 
-class Here:
+class LocalRunner:
     """Plays runs in this process."""
 
-    places = 1
+    concurrency = 1
 
-    def __init__(self, jobs: Sequence[Job]) -> None:
+    def __init__(self, jobs: Sequence[PointJob]) -> None:
         self._jobs = jobs
 
-    def play(self, next_task: NextTask) -> Iterator[Done]:
+    def play(self, next_task: NextTask) -> Iterator[DoneRun]:
         """Play tasks, one after the other, until none is left."""
         while task := next_task():
-            yield task, checked(play_task(self._jobs, task))
+            yield task, unwrap_run(play_task(self._jobs, task))
 
 
-def play_task(jobs: Sequence[Job], task: Task) -> Sent:
+def play_task(jobs: Sequence[PointJob], task: RunTask) -> Outcome:
     """Play a run. Any exception of the experiment becomes a mistake with its seed and line."""
     (experiment, point), begun = jobs[task.job], time.perf_counter()
     try:
         with seeded(task.seed):
             run = experiment.run(point, task.seed)
-        return TimedRun(_normalized(run, experiment), time.perf_counter() - begun)
+        return TimedRun(_normalize_run(run, experiment), time.perf_counter() - begun)
     except Exception as error:  # noqa: BLE001
-        found = mistake_of(error)
-        return found._replace(text=f"seed {task.seed}{point.told}: {found.text}")
+        mistake = mistake_of(error)
+        return mistake._replace(text=f"seed {task.seed}{point.told}: {mistake.text}")
 
 
-def _normalized(run: Run, experiment: Experiment) -> Run:
+def _normalize_run(run: Run, experiment: Experiment) -> Run:
     """The run with the measures of the experiment, in their order, and with plain numbers."""
     if not isinstance(run, Run):
         raise LocalError(f"{experiment.name}.run must return a Run, not {run!r:.60}")
@@ -74,7 +74,7 @@ def _normalized(run: Run, experiment: Experiment) -> Run:
         raise LocalError(f"the run has no measure {missing[0]!r}")
     measures = {name: run.measures[name] for name in names}
     for name, ratio in measures.items():
-        if not _is_ratio(ratio):
+        if not _is_finite_ratio(ratio):
             raise LocalError(
                 f"the measure {name!r} must be a Ratio of two finite numbers, such as"
                 f" Ratio(3, 10), not {ratio!r:.60}"
@@ -84,12 +84,12 @@ def _normalized(run: Run, experiment: Experiment) -> Run:
     return Run(plain, plain_number(run.blocks), luck)
 
 
-def _is_ratio(measured: object) -> bool:
+def _is_finite_ratio(measured: object) -> bool:
     return isinstance(measured, Ratio) and all(map(math.isfinite, measured))
 
 
-def checked(sent: Sent) -> TimedRun:
+def unwrap_run(outcome: Outcome) -> TimedRun:
     """The run that `play_task` gave. Raises `LocalError` if that was a mistake."""
-    if isinstance(sent, Mistake):
-        raise LocalError(str(sent))
-    return sent
+    if isinstance(outcome, Mistake):
+        raise LocalError(str(outcome))
+    return outcome

@@ -20,10 +20,10 @@ from nonsuch.study.block_schedule import stream
 
 NUMPY = "numpy.random"
 
-TURN_SECONDS = 60.0
+LOCK_SECONDS = 60.0
 """How long a run waits for that of another thread, which may in turn be waiting for it."""
 
-_turn = threading.RLock()
+_generator_lock = threading.RLock()
 """Threads share the generators, and the dashboard simulates a history while the study goes on."""
 
 _log = logging.getLogger(__name__)
@@ -50,8 +50,8 @@ def seeded(seed: int, use: str = "run") -> Iterator[None]:
             undo.callback(module.set_state, module.get_state(legacy=False))
             module.seed([rng.getrandbits(32) for _ in range(4)])
 
-        if _turn.acquire(timeout=TURN_SECONDS):
-            undo.callback(_turn.release)
+        if _generator_lock.acquire(timeout=LOCK_SECONDS):
+            undo.callback(_generator_lock.release)
         else:
             _log.warning("two threads simulate at once: random.random() may not repeat its numbers")
         undo.callback(random.setstate, random.getstate())

@@ -9,7 +9,7 @@ import math
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from nonsuch.basics.confidence_intervals import NORMAL_95, wilson
+from nonsuch.basics.confidence_intervals import NORMAL_95, wilson_interval
 from nonsuch.study.experiment import Luck, Ratio, Theory
 
 FEW = 10
@@ -36,7 +36,7 @@ class Estimate(NamedTuple):
 
     def times(self, scale: int) -> Estimate:
         """The same estimate in a unit that is `scale` times smaller."""
-        value, low, high, error = (each * scale for each in self[:4])
+        value, low, high, error = (number * scale for number in self[:4])
         return Estimate(value, low, high, error, self.freedom, self.tries, scale)
 
 
@@ -45,16 +45,16 @@ def estimate(ratios: Sequence[Ratio]) -> Estimate | None:
 
     Each run is one observation, so what happens within a run may depend on itself.
     """
-    part, whole = math.fsum(each.part for each in ratios), math.fsum(each.whole for each in ratios)
+    part, whole = math.fsum(run.part for run in ratios), math.fsum(run.whole for run in ratios)
     if whole <= 0 or len(ratios) < 2:
         return None
     value, runs = part / whole, len(ratios)
-    tries = round(whole) if _counts(ratios) else 0
+    tries = round(whole) if _are_success_counts(ratios) else 0
     if tries and min(part, tries - part) < FEW:
-        return _few(round(part), tries)
-    squares = math.fsum((each.part - value * each.whole) ** 2 for each in ratios)
+        return _wilson_estimate(round(part), tries)
+    squares = math.fsum((ratio.part - value * ratio.whole) ** 2 for ratio in ratios)
     error = math.sqrt(squares * runs / (runs - 1)) / whole
-    return _with_interval(value, error, runs - 1, tries)
+    return _student_estimate(value, error, runs - 1, tries)
 
 
 def corrected(ratios: Sequence[Ratio], lucks: Sequence[Luck]) -> Estimate | None:
@@ -66,18 +66,18 @@ def corrected(ratios: Sequence[Ratio], lucks: Sequence[Luck]) -> Estimate | None
     raw, runs = estimate(ratios), len(ratios)
     if raw is None or runs < 4 or len(lucks) != runs or math.isinf(raw.freedom):
         return None
-    luck = [each.found - each.expected for each in lucks]
+    luck = [run.found - run.expected for run in lucks]
     luck_mean = math.fsum(luck) / runs
-    spread = math.fsum((each - luck_mean) ** 2 for each in luck)
+    spread = math.fsum((excess - luck_mean) ** 2 for excess in luck)
     if spread <= 0:
         return None
-    rests = [each.part - raw.value * each.whole for each in ratios]  # Their mean is 0.
+    rests = [ratio.part - raw.value * ratio.whole for ratio in ratios]  # Their mean is 0.
     pairs = list(zip(luck, rests, strict=True))
-    slope = math.fsum((each - luck_mean) * rest for each, rest in pairs) / spread
-    squares = math.fsum((rest - slope * (each - luck_mean)) ** 2 for each, rest in pairs)
-    whole_mean = math.fsum(each.whole for each in ratios) / runs
+    slope = math.fsum((excess - luck_mean) * rest for excess, rest in pairs) / spread
+    squares = math.fsum((rest - slope * (excess - luck_mean)) ** 2 for excess, rest in pairs)
+    whole_mean = math.fsum(ratio.whole for ratio in ratios) / runs
     error = math.sqrt(squares / (runs - 2) * (1 / runs + luck_mean**2 / spread)) / whole_mean
-    return _with_interval(raw.value - slope * luck_mean / whole_mean, error, runs - 2)
+    return _student_estimate(raw.value - slope * luck_mean / whole_mean, error, runs - 2)
 
 
 def distance(measured: Estimate, theory: Theory) -> float | None:
@@ -101,24 +101,24 @@ def distance(measured: Estimate, theory: Theory) -> float | None:
     is_impossible = measured.tries > 0 and theory.value in (0, measured.scale)
     if error == 0 or is_impossible:  # One case is enough.
         return math.copysign(math.inf, difference)
-    return _normal(difference / error, measured.freedom)
+    return _student_to_normal(difference / error, measured.freedom)
 
 
-def _counts(ratios: Sequence[Ratio]) -> bool:
+def _are_success_counts(ratios: Sequence[Ratio]) -> bool:
     return all(
-        isinstance(each.part, int) and isinstance(each.whole, int) and 0 <= each.part <= each.whole
-        for each in ratios
+        isinstance(run.part, int) and isinstance(run.whole, int) and 0 <= run.part <= run.whole
+        for run in ratios
     )
 
 
-def _few(successes: int, tries: int) -> Estimate:
-    low, high = wilson(successes, tries)
+def _wilson_estimate(successes: int, tries: int) -> Estimate:
+    low, high = wilson_interval(successes, tries)
     error = (high - low) / 2 / NORMAL_95
     return Estimate(successes / tries, low, high, error, math.inf, tries)
 
 
-def _with_interval(value: float, error: float, freedom: int, tries: int = 0) -> Estimate:
-    half = _student(NORMAL_95, freedom) * error
+def _student_estimate(value: float, error: float, freedom: int, tries: int = 0) -> Estimate:
+    half = _normal_to_student(NORMAL_95, freedom) * error
     return Estimate(value, value - half, value + half, error, freedom, tries)
 
 
@@ -126,16 +126,16 @@ def _with_interval(value: float, error: float, freedom: int, tries: int = 0) -> 
 # eight degrees of freedom or more, the third digit is right.
 
 
-def _scale(freedom: float) -> float:
+def _wallace_factor(freedom: float) -> float:
     return (8 * freedom + 3) / (8 * freedom + 1)
 
 
-def _student(z: float, freedom: float) -> float:
-    return math.sqrt(freedom * math.expm1((z * _scale(freedom)) ** 2 / freedom))
+def _normal_to_student(z: float, freedom: float) -> float:
+    return math.sqrt(freedom * math.expm1((z * _wallace_factor(freedom)) ** 2 / freedom))
 
 
-def _normal(t: float, freedom: float) -> float:
+def _student_to_normal(t: float, freedom: float) -> float:
     if math.isinf(freedom):
         return t
-    size = math.sqrt(freedom * math.log1p(t * t / freedom)) / _scale(freedom)
+    size = math.sqrt(freedom * math.log1p(t * t / freedom)) / _wallace_factor(freedom)
     return math.copysign(size, t)

@@ -13,7 +13,7 @@ from nonsuch.networks.gossip.facts import BlockAccepted, BlockMined
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.node import Checked, Connected, Disconnected, Effect, Emit, Event, Send
 from nonsuch.study.blocks import Blocks
-from nonsuch.study.network import Network, unlinked
+from nonsuch.study.network import Network, no_link_error
 from nonsuch.study.strategies import Strategy, View, check_known
 
 OTHERS = -1
@@ -23,7 +23,7 @@ SPREAD_SECONDS = 60.0
 """After this time, honest miners have a block that one of them has. Its parents are not sent."""
 
 
-class Register:
+class BlockNumbers:
     """The numbers by which strategies call blocks. The first is 0, and the others follow it."""
 
     def __init__(self, blocks: Blocks) -> None:
@@ -59,7 +59,7 @@ class StrategicMiner(Checked):
         self,
         miner: Miner,
         strategy: Strategy,
-        register: Register | None = None,
+        register: BlockNumbers | None = None,
         *,
         me: int = 0,
         share: float = 0.0,
@@ -70,14 +70,14 @@ class StrategicMiner(Checked):
         self.strategy = strategy
         if register is None:
             network = Network.complete(2, SPREAD_SECONDS).with_quiet([me])
-            register = Register(Blocks(network, has_tips=False))
+            register = BlockNumbers(Blocks(network, has_tips=False))
         self._register = register
         self._nodes = {} if nodes is None else nodes
         self._peers: dict[int, int] = {}
-        self._shown: dict[int, int] = {}
+        self._last_sent: dict[int, int] = {}
         self._out: list[Effect] = []
         self._mines_on = -1
-        self._view = View(register.blocks, me, share, rng or random.Random(0), self._send)
+        self._view = View(register.blocks, me, share, rng or random.Random(0), self._send_blocks)
 
     def handle(self, event: Event, now: float) -> list[Effect]:
         """Take one event; see `nonsuch.node`."""
@@ -86,16 +86,16 @@ class StrategicMiner(Checked):
         elif isinstance(event, Disconnected):
             self._peers = {node: peer for node, peer in self._peers.items() if peer != event.peer}
         effects = self.miner.handle(event, now)
-        if self._mines_on < 0 and not self._begin():
+        if self._mines_on < 0 and not self._start_strategy():
             return effects
         effects = [effect for effect in effects if not isinstance(effect, Send)]
         self._view.now = now
         for effect in tuple(effects):
             if isinstance(effect, Emit):
-                self._tell(effect.fact, now)
+                self._notify_strategy(effect.fact, now)
         if self.strategy.tip != self._mines_on:
             self._mines_on = self.strategy.tip
-            self._check_known(self._mines_on)
+            self._require_known_block(self._mines_on)
             effects += self.miner.mine_on(self._register.ids[self._mines_on], now)
         sent, self._out = self._out, []
         return effects + sent
@@ -108,7 +108,7 @@ class StrategicMiner(Checked):
         """Assert every invariant."""
         self.miner.check_invariants()
 
-    def _begin(self) -> bool:
+    def _start_strategy(self) -> bool:
         tip = self.miner.tree.tip
         if tip is None:
             return False
@@ -117,8 +117,7 @@ class StrategicMiner(Checked):
         self._mines_on = 0
         return True
 
-    def _tell(self, fact: object, now: float) -> None:
-        """Tell the strategy of a block that has joined the tree."""
+    def _notify_strategy(self, fact: object, now: float) -> None:
         match fact:
             case BlockMined(block=block, parent=parent):
                 ids = bytes.fromhex(block), bytes.fromhex(parent)
@@ -132,39 +131,38 @@ class StrategicMiner(Checked):
             case _:
                 pass
 
-    def _send(self, blocks: Iterable[int], to: Iterable[int] | None) -> None:
+    def _send_blocks(self, blocks: Iterable[int], to: Iterable[int] | None) -> None:
         """Carry out `View.send`."""
         register, now = self._register.blocks, self._view.now
-        chosen = list(self._peers if to is None else to)
-        are_shown = register.are_shown(self._view.me, chosen)
+        receivers = list(self._peers if to is None else to)
+        are_shown = register.are_shown(self._view.me, receivers)
         for block in blocks:
-            self._check_known(block)
+            self._require_known_block(block)
             lacking = register.lacking(block, now)
-            for node in chosen:
+            for node in receivers:
                 alone = not register.are_passed_on(self._view.me, [node])
-                self._show(node, self._since_shown(node, block) if alone else lacking)
+                self._send_to_node(node, self._unsent_ancestry(node, block) if alone else lacking)
             if are_shown:
-                for each in lacking:
-                    register.send(each, self._view.me, now)
+                for missing in lacking:
+                    register.send(missing, self._view.me, now)
 
-    def _check_known(self, block: int) -> None:
+    def _require_known_block(self, block: int) -> None:
         ids = self._register.ids
-        known = 0 <= block < len(ids) and ids[block] in self.miner.tree
-        check_known(self._view.me, block, known=known)
+        is_known = 0 <= block < len(ids) and ids[block] in self.miner.tree
+        check_known(self._view.me, block, is_known=is_known)
 
-    def _show(self, node: int, blocks: list[int]) -> None:
-        """Send blocks to one neighbour."""
+    def _send_to_node(self, node: int, blocks: list[int]) -> None:
         if node not in self._peers:
-            raise unlinked(self._view.me, node)
+            raise no_link_error(self._view.me, node)
         peer, tree = self._peers[node], self.miner.tree
-        entries = (tree.entry(self._register.ids[each]) for each in blocks)
-        self._out += [Send(peer, each.block.announcement) for each in entries if each]
+        entries = (tree.entry(self._register.ids[block]) for block in blocks)
+        self._out += [Send(peer, entry.block.announcement) for entry in entries if entry]
 
-    def _since_shown(self, node: int, block: int) -> list[int]:
+    def _unsent_ancestry(self, node: int, block: int) -> list[int]:
         """A block with all its parents that a neighbour without honest neighbours was not sent."""
-        known = self._view.common(block, self._shown.get(node, 0))
-        self._shown[node], chain = block, []
-        while block != known:
+        common = self._view.common(block, self._last_sent.get(node, 0))
+        self._last_sent[node], chain = block, []
+        while block != common:
             chain.append(block)
             block = self._view.parent(block)
         return chain[::-1]

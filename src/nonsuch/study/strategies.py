@@ -1,9 +1,9 @@
 """Strategies: what a miner does that does not follow the rules.
 
-A strategy decides which block its node mines on (`tip`), and when it sends which blocks. It is told
-of each block that its node finds, and of each block of others that reaches it. An attack is a class
-of some fifteen lines; `Selfish` is an example. The same object can drive a gossip miner, see
-`nonsuch.study.world_engine`.
+A strategy decides which block its node mines on (`tip`), and when it sends which blocks. It is
+notified of each block that its node finds, and of each block of others that reaches it. An attack
+is a class of some fifteen lines; `Selfish` is an example. The same object can drive a gossip miner,
+see `nonsuch.study.world_engine`.
 """
 
 from __future__ import annotations
@@ -55,9 +55,9 @@ class View:
         self._sender(blocks, to)
 
 
-def check_known(node: int, block: int, *, known: bool) -> None:
+def check_known(node: int, block: int, *, is_known: bool) -> None:
     """Raise `LocalError` if the strategy of a node names a block that the node does not know."""
-    if not known:
+    if not is_known:
         raise LocalError(
             f"the strategy of node {node} uses block {block}, which that node does not know:"
             " use the numbers that `found` and `heard` got, or 0"
@@ -104,7 +104,7 @@ class Selfish(Strategy):
         self.tip = block
         self.hidden.append(block)
         if self.races:  # Two equal blocks are public. Mine is now followed by another one.
-            self._show(len(self.hidden))
+            self._publish_hidden(len(self.hidden))
 
     def heard(self, block: int) -> None:
         """See `Strategy`."""
@@ -116,13 +116,12 @@ class Selfish(Strategy):
         if lead < 0:
             self.tip, self.hidden, self.races = block, [], False
         elif lead == 1:
-            self._show(len(self.hidden))
+            self._publish_hidden(len(self.hidden))
         else:
-            self._show(1)
+            self._publish_hidden(1)
             self.races = lead == 0
 
-    def _show(self, count: int) -> None:
-        """Send the first hidden blocks."""
+    def _publish_hidden(self, count: int) -> None:
         self.view.send(self.hidden[:count])
         del self.hidden[:count]
         if not self.hidden:
@@ -155,8 +154,8 @@ class Stubborn(Selfish):
         """See `Strategy`."""
         self.tip = block
         self.hidden.append(block)
-        if self._ahead() == 1 and (self._trails or (self.races and not self.fork)):
-            self._show_over(1)
+        if self._lead_in_blocks() == 1 and (self._trails or (self.races and not self.fork)):
+            self._publish_to_lead(1)
             self._trails = False
 
     def heard(self, block: int) -> None:
@@ -164,28 +163,28 @@ class Stubborn(Selfish):
         if self.view.height(block) <= self.view.height(self.public):
             return
         self.public = block
-        ahead = self._ahead()
-        self._trails = -self.trail <= ahead < 0 and not self._is_public()
+        ahead = self._lead_in_blocks()
+        self._trails = -self.trail <= ahead < 0 and not self._is_tip_public()
         if self._trails:
             self.races = False
         elif ahead < 0:
             self.tip, self.hidden, self.races = block, [], False
         else:
-            self._show_over(ahead if ahead == 1 and not self.lead else 0)
+            self._publish_to_lead(ahead if ahead == 1 and not self.lead else 0)
             self.races = ahead == 0
 
-    def _ahead(self) -> int:
+    def _lead_in_blocks(self) -> int:
         return self.view.height(self.tip) - self.view.height(self.public)
 
-    def _is_public(self) -> bool:
+    def _is_tip_public(self) -> bool:
         """Whether the public chain has the tip: then the attacker has nothing to lose."""
         return self.view.common(self.tip, self.public) == self.tip
 
-    def _show_over(self, over: int) -> None:
+    def _publish_to_lead(self, over: int) -> None:
         """Send the hidden blocks up to the public height, and `over` more."""
         upto = self.view.height(self.public) + over
-        self.view.send([each for each in self.hidden if self.view.height(each) <= upto])
-        self.hidden = [each for each in self.hidden if self.view.height(each) > upto]
+        self.view.send([block for block in self.hidden if self.view.height(block) <= upto])
+        self.hidden = [block for block in self.hidden if self.view.height(block) > upto]
         if over:
             self.public, self.races = self.tip, False
 
@@ -211,7 +210,7 @@ class Optimal(Stubborn):
         """See `Strategy`."""
         self.tip = block
         self.hidden.append(block)
-        self._decide()
+        self._apply_policy()
 
     def heard(self, block: int) -> None:
         """See `Strategy`."""
@@ -219,11 +218,11 @@ class Optimal(Stubborn):
             return
         self.public, self.races = block, self.view.height(block) <= self.view.height(self.tip)
         if self.races:
-            self._show_over(0)
-        self._decide()
+            self._publish_to_lead(0)
+        self._apply_policy()
 
-    def _decide(self) -> None:
-        view, ahead = self.view, self._ahead()
+    def _apply_policy(self) -> None:
+        view, ahead = self.view, self._lead_in_blocks()
         if ahead > 1:
             return
         fork = view.common(self.tip, self.public)
@@ -231,7 +230,7 @@ class Optimal(Stubborn):
         if ahead < -decision.trail:
             self.tip, self.hidden = self.public, []
         elif ahead == 1 and not (decision.hides_in_race if self.races else decision.hides):
-            self._show_over(1)
+            self._publish_to_lead(1)
 
 
 class DoubleSpend(Strategy):
@@ -265,20 +264,20 @@ class DoubleSpend(Strategy):
         """See `Strategy`."""
         super().begin(view)
         self.tries = self.won = 0
-        self._start(0)
+        self._restart_attack(0)
 
     @property
     def is_open(self) -> bool:
         """Whether the attacker has a secret block, and so has begun an attack."""
         return self.tip != self.fork
 
-    def _start(self, block: int) -> None:
+    def _restart_attack(self, block: int) -> None:
         self.tip = self.public = self.fork = block
 
     def found(self, block: int) -> None:
         """See `Strategy`."""
         self.tip = block
-        self._look()
+        self._end_attack_if_decided()
 
     def heard(self, block: int) -> None:
         """See `Strategy`."""
@@ -286,11 +285,11 @@ class DoubleSpend(Strategy):
             return
         self.public = block
         if self.is_open:
-            self._look()
+            self._end_attack_if_decided()
         else:  # There is no secret block yet, and so no payment.
-            self._start(block)
+            self._restart_attack(block)
 
-    def _look(self) -> None:
+    def _end_attack_if_decided(self) -> None:
         height = self.view.height
         theirs = height(self.public) - height(self.fork)
         ours = height(self.tip) - height(self.fork)
@@ -298,7 +297,7 @@ class DoubleSpend(Strategy):
             self.tries += 1
             self.won += 1
             self.view.send([self.tip])
-            self._start(self.tip)
+            self._restart_attack(self.tip)
         elif theirs - ours >= self.give_up or 0 < self.horizon <= theirs:
             self.tries += 1
-            self._start(self.public)
+            self._restart_attack(self.public)

@@ -13,7 +13,7 @@ from nonsuch.study.code_hash import program_text
 from nonsuch.study.experiment import Experiment, Measure, Point, Run, Theory, Value
 from nonsuch.study.statistics import Estimate, corrected, distance, estimate
 from nonsuch.text.tables import columns_of
-from nonsuch.text.user_scripts import failure
+from nonsuch.text.user_scripts import describe_mistake
 from nonsuch.version import __version__
 
 ESTIMATES = ("value", "low", "high", "corrected", "corrected_low", "corrected_high")
@@ -71,7 +71,7 @@ def origins_of(entries: Sequence[Entry]) -> list[str]:
 
 def remarks_of(entries: Sequence[Entry]) -> list[str]:
     """The lines of the experiment's remarks on these points, each of them once."""
-    remarks = (each.result.experiment.remark_on(each.result.point) for each in entries)
+    remarks = (entry.result.experiment.remark_on(entry.result.point) for entry in entries)
     return list(dict.fromkeys(line for remark in remarks for line in remark.splitlines()))
 
 
@@ -79,7 +79,7 @@ def check_columns(experiment: Experiment, points: Sequence[Point]) -> None:
     """Raise `LocalError` for what would make the table fail after hours of work."""
     if not experiment.measures:
         raise LocalError(f"{experiment.name} has no measures: list what its runs return")
-    if taken := set(COLUMNS) & {each.name for each in experiment.parameters}:
+    if taken := set(COLUMNS) & {parameter.name for parameter in experiment.parameters}:
         raise LocalError(f"a parameter cannot be called {min(taken)!r}: the table has that column")
     for point in points:
         theories_of(experiment, point)
@@ -90,7 +90,9 @@ def theories_of(experiment: Experiment, point: Point) -> Mapping[str, Theory]:
     try:
         theories = experiment.theory(point)
     except Exception as error:
-        raise LocalError(f"theory of {experiment.name}{point.told}: {failure(error)}") from error
+        raise LocalError(
+            f"theory of {experiment.name}{point.told}: {describe_mistake(error)}"
+        ) from error
     for name, theory in theories.items():
         if not isinstance(theory, Theory):
             raise LocalError(f"theory of {name!r} must be a Theory(…), not {theory!r:.60}")
@@ -99,15 +101,16 @@ def theories_of(experiment: Experiment, point: Point) -> Mapping[str, Theory]:
 
 def best_estimate(runs: Sequence[Run], measure: Measure) -> Estimate | None:
     """The estimate of a measure, corrected for luck if the runs know their luck."""
-    value, better = _estimates(runs, measure)
+    value, better = _both_estimates(runs, measure)
     return better or value
 
 
-def _estimates(runs: Sequence[Run], measure: Measure) -> tuple[Estimate | None, Estimate | None]:
-    """The estimate in the unit of the measure, and the same corrected for luck."""
-    ratios = [each.measures[measure.name] for each in runs]
+def _both_estimates(
+    runs: Sequence[Run], measure: Measure
+) -> tuple[Estimate | None, Estimate | None]:
+    ratios = [run.measures[measure.name] for run in runs]
     value = estimate(ratios)
-    better = corrected(ratios, [each.luck for each in runs if each.luck is not None])
+    better = corrected(ratios, [run.luck for run in runs if run.luck is not None])
     return value and value.times(measure.scale), better and better.times(measure.scale)
 
 
@@ -116,7 +119,7 @@ def entries_of(results: Sequence[Result]) -> Iterator[Entry]:
     for result in results:
         theories = theories_of(result.experiment, result.point)
         for measure in result.experiment.measures:
-            value, better = _estimates(result.runs, measure)
+            value, better = _both_estimates(result.runs, measure)
             theory, best = theories.get(measure.name), better or value
             z = None if theory is None or best is None else distance(best, theory)
             yield Entry(result, measure, value, better, theory, z)
@@ -126,7 +129,7 @@ def row_of(entry: Entry) -> dict[str, Cell]:
     """A row of the table."""
     result, theory = entry.result, entry.theory
     remark = result.experiment.remark_on(result.point)
-    intervals = *_interval(entry.value), *_interval(entry.corrected)
+    intervals = *_interval_cells(entry.value), *_interval_cells(entry.corrected)
     return {
         **result.point,
         "measure": entry.measure.name,
@@ -135,7 +138,7 @@ def row_of(entry: Entry) -> dict[str, Cell]:
         "z": None if entry.z is None else round(entry.z, 2) + 0.0,
         "note": "; ".join(filter(None, (note_of(theory), *remark.splitlines()))),
         "runs": len(result.runs),
-        "blocks": sum(each.blocks for each in result.runs),
+        "blocks": sum(run.blocks for run in result.runs),
         **origin_of(result),
     }
 
@@ -155,7 +158,7 @@ def note_of(theory: Theory | None) -> str:
     return ": ".join(filter(None, (meant, theory.why)))
 
 
-def _interval(estimated: Estimate | None) -> tuple[Cell, Cell, Cell]:
+def _interval_cells(estimated: Estimate | None) -> tuple[Cell, Cell, Cell]:
     if estimated is None:
         return None, None, None
     return rounded(estimated.value), rounded(estimated.low), rounded(estimated.high)
@@ -175,18 +178,18 @@ def csv_text(rows: Sequence[Mapping[str, Cell]]) -> str:
     return text.getvalue()
 
 
-def estimate_text(found: Estimate | None) -> str:
+def estimate_text(mean: Estimate | None) -> str:
     """A value and its interval, with two digits of uncertainty: `0.3361 ± 0.0019`."""
-    if found is None:
+    if mean is None:
         return ""
-    if math.isinf(found.freedom):  # The interval is not symmetrical.
-        digits = max(2, _decimals(found.half_width)) if found.low > 0.9 else 2  # Not "1 to 1".
-        return f"{found.value:.{digits}g} ({found.low:.{digits}g} to {found.high:.{digits}g})"
-    decimals = _decimals(found.half_width)
-    return f"{found.value:z,.{decimals}f} ± {found.half_width:,.{decimals}f}"
+    if math.isinf(mean.freedom):  # The interval is not symmetrical.
+        digits = max(2, _decimals_for(mean.half_width)) if mean.low > 0.9 else 2  # Not "1 to 1".
+        return f"{mean.value:.{digits}g} ({mean.low:.{digits}g} to {mean.high:.{digits}g})"
+    decimals = _decimals_for(mean.half_width)
+    return f"{mean.value:z,.{decimals}f} ± {mean.half_width:,.{decimals}f}"
 
 
-def _decimals(half_width: float) -> int:
+def _decimals_for(half_width: float) -> int:
     return 4 if half_width < ROUNDING else min(12, max(0, 1 - math.floor(math.log10(half_width))))
 
 
@@ -195,10 +198,10 @@ def theory_text(entry: Entry, decimals: int = 0) -> str:
     theory, best = entry.theory, entry.best
     if theory is None or not theory.holds:
         return ""
-    return f"{_BOUNDS[theory.bound]}{_theory_value(theory, best, decimals)}"
+    return f"{_BOUNDS[theory.bound]}{_format_theory_value(theory, best, decimals)}"
 
 
-def _theory_value(theory: Theory, best: Estimate | None, decimals: int) -> str:
+def _format_theory_value(theory: Theory, best: Estimate | None, decimals: int) -> str:
     if best is not None and not math.isinf(best.freedom):
-        return f"{theory.value:,.{max(decimals, _decimals(best.half_width))}f}"
+        return f"{theory.value:,.{max(decimals, _decimals_for(best.half_width))}f}"
     return f"{theory.value:,.{decimals}f}" if decimals else f"{theory.value:.3g}"

@@ -28,9 +28,9 @@ def stale(miners: float, delay: float) -> float:
     two miners and for infinitely many. Otherwise it is exact to the third power of `delay`, and
     simulations of 60 million blocks differ by at most 0.0001 up to a delay of 2.
     """
-    one = 1 / miners
-    damping = (1 + delay) ** 2 * (1 + one * delay * (1.5 + 0.35 * delay))
-    return (1 - one) * (delay / (1 + delay) - one * (1 - 2 * one) * delay**3 / 6 / damping)
+    share = 1 / miners
+    damping = (1 + delay) ** 2 * (1 + share * delay * (1.5 + 0.35 * delay))
+    return (1 - share) * (delay / (1 + delay) - share * (1 - 2 * share) * delay**3 / 6 / damping)
 
 
 @takes_numbers
@@ -98,8 +98,8 @@ def reorganisations(share: float, gamma: float, depth: int, miners: float) -> fl
     first = (gamma * stays + (1 - gamma) ** depth) * math.fsum(lengths)
     later = wins * stays * math.fsum(more * chance for more, chance in enumerate(lengths))
     races = share * honest * (share + honest * wins) if depth == 1 else 0.0
-    found = honest + 3 * share * honest + share**2 * (1 + 2 * honest / (honest - share))
-    return (races + share**2 * (first + later)) / found
+    all_blocks = honest + 3 * share * honest + share**2 * (1 + 2 * honest / (honest - share))
+    return (races + share**2 * (first + later)) / all_blocks
 
 
 @lru_cache(maxsize=1_000)
@@ -123,9 +123,9 @@ def double_spend(share: float, confirmations: int) -> float:
         return 1.0
     honest, total = 1 - share, 0.0
     won, lost = honest**confirmations, share**confirmations
-    for found in range(confirmations + 1):
+    for own in range(confirmations + 1):
         total += won - lost
-        ways = (found + confirmations) / (found + 1)
+        ways = (own + confirmations) / (own + 1)
         won, lost = won * ways * share, lost * ways * honest
     return max(0.0, 1 - total)
 
@@ -138,13 +138,14 @@ def double_spend_within(share: float, confirmations: int, horizon: int) -> float
     distribution. If they are fewer than the confirmations, it must still gain the difference.
     """
     chance, fails = (1 - share) ** confirmations, []
-    for found in range(confirmations):
-        fails.append(chance * (1 - _gains(share, confirmations - found, horizon - confirmations)))
-        chance *= share * (found + confirmations) / (found + 1)
+    for own in range(confirmations):
+        gains = _chance_to_gain(share, confirmations - own, horizon - confirmations)
+        fails.append(chance * (1 - gains))
+        chance *= share * (own + confirmations) / (own + 1)
     return max(0.0, 1 - math.fsum(fails))
 
 
-def _gains(share: float, gap: int, blocks: int) -> float:
+def _chance_to_gain(share: float, gap: int, blocks: int) -> float:
     """The chance to gain `gap` blocks on the others before these have found `blocks`.
 
     By the ballot theorem, gap / n * comb(n, k) orders of n = gap + 2k blocks gain it with the last.
@@ -167,13 +168,13 @@ def nakamoto(share: float, confirmations: int) -> float:
         return 1.0
     ahead = share / (1 - share)
     counts = poisson(confirmations * ahead)[: confirmations + 1]
-    fails = (chance * (1 - ahead ** (confirmations - found)) for found, chance in enumerate(counts))
+    fails = (chance * (1 - ahead ** (confirmations - own)) for own, chance in enumerate(counts))
     return max(0.0, 1 - math.fsum(fails))
 
 
 def confirmations_for(chance: Callable[[float, int], float], share: float, risk: float) -> int:
     """The least number of confirmations at which `chance` is below `risk`; `share` is below 0.5."""
-    return next(each for each in count(1) if chance(share, each) < risk)
+    return next(blocks for blocks in count(1) if chance(share, blocks) < risk)
 
 
 # Counts of blocks.
@@ -198,16 +199,16 @@ def both_find(one: float, other: float) -> float:
 
     This is the number of blocks that are lost if two parts of a network reconnect.
     """
-    return math.fsum(a * b for a, b in zip(_at_least(one), _at_least(other), strict=False))
+    return math.fsum(a * b for a, b in zip(_poisson_tail(one), _poisson_tail(other), strict=False))
 
 
 @takes_numbers
 def chance_longer(one: float, other: float) -> float:
     """The chance that the first part finds more blocks than the other."""
-    return math.fsum(a * b for a, b in zip(_at_least(one), poisson(other), strict=False))
+    return math.fsum(a * b for a, b in zip(_poisson_tail(one), poisson(other), strict=False))
 
 
-def _at_least(mean: float) -> list[float]:
+def _poisson_tail(mean: float) -> list[float]:
     """The chances of at least 1, 2, 3, … blocks."""
     return list(accumulate(reversed(poisson(mean)[1:])))[::-1]
 

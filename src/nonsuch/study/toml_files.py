@@ -15,9 +15,9 @@ from typing import NamedTuple
 
 from nonsuch.errors import LocalError
 from nonsuch.study.experiment import Experiment
-from nonsuch.study.loading import find
+from nonsuch.study.loading import find_experiment
 from nonsuch.study.parameter_values import Given, check_name
-from nonsuch.text.encodings import read_text, saved_here
+from nonsuch.text.encodings import ansi_guess, read_text
 
 FILE_BYTES_MAX = 2**20
 """A larger file is not a statement of a study."""
@@ -46,7 +46,7 @@ TABLES = ("vary", "network")
 """Both have values of parameters. Which one a parameter is in makes no difference."""
 
 
-class Statement(NamedTuple):
+class StudyFile(NamedTuple):
     """What a file asks for."""
 
     experiment: Experiment
@@ -55,25 +55,25 @@ class Statement(NamedTuple):
     seed: Given | None = None
 
 
-def is_statement(name: str) -> bool:
+def is_study_file(name: str) -> bool:
     """Whether this names such a file, and not an experiment."""
     return name.lower().endswith(".toml")
 
 
-def read_statement(path: Path) -> Statement:
+def read_study_file(path: Path) -> StudyFile:
     """Read a file, and find its experiment. A path in it begins at the folder of the file."""
-    text = read_text(path, FILE_BYTES_MAX, saved_here(str(path))).replace("\r", "\n")
-    _check_sizes(path.name, text)
+    text = read_text(path, FILE_BYTES_MAX, ansi_guess(str(path))).replace("\r", "\n")
+    _validate_toml_limits(path.name, text)
     try:
         content: dict[str, object] = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
-        raise LocalError(f"{path} is not valid TOML: {error}{_advice(error, text)}") from None
-    where = _Places(path.name, text)
+        raise LocalError(f"{path} is not valid TOML: {error}{_syntax_hint(error, text)}") from None
+    where = _KeyLocator(path.name, text)
     name = content.get("experiment")
     if "experiment" in content and not isinstance(name, str):
         raise LocalError(f'{where("experiment")} must be a name in quotes, such as "selfish"')
-    experiment = find(name, path.parent) if isinstance(name, str) else None
-    parameters = [] if experiment is None else [each.name for each in experiment.parameters]
+    experiment = find_experiment(name, path.parent) if isinstance(name, str) else None
+    parameters = [] if experiment is None else [param.name for param in experiment.parameters]
     for key in content:
         if key in parameters and key not in TABLES:
             raise LocalError(f"{where(key)} is a parameter: write it below the line [vary]")
@@ -81,15 +81,15 @@ def read_statement(path: Path) -> Statement:
     if experiment is None:
         raise LocalError(f'{path.name} must say which experiment: experiment = "selfish"')
     precision, seed = (
-        Given(content[each], where(each)) if each in content else None for each in SETTINGS[1:]
+        Given(content[key], where(key)) if key in content else None for key in SETTINGS[1:]
     )
-    return Statement(experiment, _values(content, where, parameters), precision, seed)
+    return StudyFile(experiment, _parameter_values(content, where, parameters), precision, seed)
 
 
-def _check_sizes(file: str, text: str) -> None:
+def _validate_toml_limits(file: str, text: str) -> None:
     """Raise `LocalError` for what is too deep or too long to parse, outside of strings."""
     depth = 0
-    bare = _TEXTS.sub(lambda found: "\n" * found[0].count("\n"), text)
+    bare = _TEXTS.sub(lambda match: "\n" * match[0].count("\n"), text)
     for number, line in enumerate(bare.split("\n"), 1):
         for bracket in re.findall(r"[][{}]", line):
             depth += 1 if bracket in "[{" else -1
@@ -110,10 +110,9 @@ def _check_sizes(file: str, text: str) -> None:
             )
 
 
-def _values(
-    content: Mapping[str, object], where: _Places, parameters: Collection[str]
+def _parameter_values(
+    content: Mapping[str, object], where: _KeyLocator, parameters: Collection[str]
 ) -> Mapping[str, Given]:
-    """The values of parameters, from both tables."""
     values: dict[str, Given] = {}
     for table in TABLES:
         stated = content.get(table, {})
@@ -128,10 +127,10 @@ def _values(
     return values
 
 
-def _advice(error: tomllib.TOMLDecodeError, text: str) -> str:
+def _syntax_hint(error: tomllib.TOMLDecodeError, text: str) -> str:
     """How to correct what word processors and decimal commas do to a line."""
-    place = re.search(r"at line (\d+)", str(error))
-    line = text.split("\n")[int(place[1]) - 1].partition("#")[0] if place else ""
+    match = re.search(r"at line (\d+)", str(error))
+    line = text.split("\n")[int(match[1]) - 1].partition("#")[0] if match else ""
     if re.search("[“”„‘’«»]", line):
         return '. Write straight quotes: "selfish"'
     if re.search(r"\d,\d{3}\b", line):
@@ -145,7 +144,7 @@ def _advice(error: tomllib.TOMLDecodeError, text: str) -> str:
     return ""
 
 
-class _Places:
+class _KeyLocator:
     """Says where a key is: `selfish.toml, line 6: gamma`. `tomllib` does not keep the lines."""
 
     def __init__(self, file: str, text: str) -> None:

@@ -13,15 +13,15 @@ from typing import NamedTuple
 from nonsuch.study import fast_engine, world_engine
 from nonsuch.study.block_schedule import finds, stream
 from nonsuch.study.experiment import Experiment, Measure, Parameter, Point, Ratio, Run, Theory
-from nonsuch.study.loading import find
+from nonsuch.study.loading import find_experiment
 from nonsuch.study.network import Network
 from nonsuch.study.parameter_values import Given, points_of
-from nonsuch.study.runner import ONE_LOOK, Progress, play
-from nonsuch.study.runs import Job
+from nonsuch.study.runner import ANY_PRECISION, Progress, play
+from nonsuch.study.runs import PointJob
 from nonsuch.study.strategies import DoubleSpend, Selfish, Strategy, Stubborn
 from nonsuch.study.table import Entry, entries_of
 
-OFF = 4.0
+Z_MAX = 4.0
 """A right simulator is this far from theory in one of 16,000 rows."""
 
 BLOCKS = 600
@@ -88,12 +88,12 @@ class Agreement(Experiment):
         weights = [nodes / 3, *(rng.random() for _ in range(nodes - 1))]
         plan = list(finds(seed, BLOCKS, 1.0, weights))
         make = STRATEGIES[point.word("strategy")]
-        fast, judged = (
-            each(plan, network, {} if make is None else {0: make()}, seed=seed, weights=weights)
-            for each in (fast_engine.play, world_engine.play)
+        fast, world = (
+            engine(plan, network, {} if make is None else {0: make()}, seed=seed, weights=weights)
+            for engine in (fast_engine.play, world_engine.play)
         )
-        pairs = zip(fast.parent, judged.parent, strict=True)
-        differences = sum(one != other for one, other in pairs)
+        pairs = zip(fast.parent, world.parent, strict=True)
+        differences = sum(ours != theirs for ours, theirs in pairs)
         return Run({"differences": Ratio(differences, BLOCKS)}, BLOCKS)
 
     def theory(self, point: Point) -> Mapping[str, Theory]:
@@ -109,23 +109,23 @@ def verify(
     observe: Callable[[Progress], None] = lambda _progress: None,
 ) -> list[Entry]:
     """Play all checks, or only the quick ones. The result has the rows that theory can judge."""
-    jobs = list(_jobs(CHECKS, quick=quick))
-    results = play(jobs, precision=ONE_LOOK, seed=seed, processes=processes, observe=observe)
+    jobs = list(_points_to_check(CHECKS, quick=quick))
+    results = play(jobs, precision=ANY_PRECISION, seed=seed, processes=processes, observe=observe)
     return [entry for entry in entries_of(results) if entry.theory and entry.theory.can_judge]
 
 
 def is_wrong(entry: Entry) -> bool:
     """Whether a row cannot be chance, or the simulator gave no number for it."""
-    return entry.z is None or abs(entry.z) > OFF
+    return entry.z is None or abs(entry.z) > Z_MAX
 
 
-def _jobs(checks: Sequence[_Check], *, quick: bool) -> Iterator[Job]:
+def _points_to_check(checks: Sequence[_Check], *, quick: bool) -> Iterator[PointJob]:
     agreement = Agreement()
     for point in points_of(agreement, {}):
-        yield Job(agreement, point)
+        yield PointJob(agreement, point)
     for check in checks:
         if check.quick or not quick:
-            experiment = find(check.experiment)
-            given = {name: Given(value, name) for name, value in check.values.items()}
-            for point in points_of(experiment, given):
-                yield Job(experiment, point)
+            experiment = find_experiment(check.experiment)
+            values = {name: Given(value, name) for name, value in check.values.items()}
+            for point in points_of(experiment, values):
+                yield PointJob(experiment, point)

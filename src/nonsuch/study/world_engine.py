@@ -1,4 +1,4 @@
-"""The same histories as `engine`, played by the product's own miners, message by message.
+"""The same histories as `fast_engine.py`, played by the product's own miners, message by message.
 
 `play` takes the same plan, network and strategies as the block-level engine, and gives the same
 parent for every block. So it is the judge of that engine. It also plays what the other one cannot:
@@ -14,7 +14,7 @@ import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.gossip.messages import NONCE_SIZE, ROOT, Announcement, Block
+from nonsuch.networks.gossip.messages import NONCE_SIZE, ROOT, Announcement, GossipBlock
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.node import Core
@@ -23,7 +23,7 @@ from nonsuch.study.block_schedule import Find, stream
 from nonsuch.study.blocks import Blocks
 from nonsuch.study.fast_engine import HONEST, check_nodes, share_of
 from nonsuch.study.network import Network
-from nonsuch.study.strategic_miner import Register, StrategicMiner
+from nonsuch.study.strategic_miner import BlockNumbers, StrategicMiner
 from nonsuch.study.strategies import Strategy
 from nonsuch.work.target import Target
 
@@ -40,8 +40,7 @@ ECHO_SECONDS = 60.0
 """With faults, miners repeat their tips, so that others learn what they have missed. Real miners do
 so every second, which takes long to play."""
 
-
-ANSWERED = 2
+SETTLE_HORIZONS = 2
 """After this number of longest ways, the last block has reached all nodes, and so have the blocks
 that an attacker sends as its answer."""
 
@@ -58,7 +57,7 @@ def play(
     echo_seconds: float = ECHO_SECONDS,
     hear: Callable[[float, int, object], None] | None = None,
 ) -> Blocks:
-    """Play a history with gossip miners. The first arguments are those of `engine.play`.
+    """Play a history with gossip miners. The first arguments are those of `fast_engine.play`.
 
     `loss` is the probability that a message is lost. A node that is down finds nothing. If there
     are faults or losses, the miners repeat their tips every `echo_seconds`. `hear` gets all facts
@@ -70,7 +69,7 @@ def play(
         raise LocalError("a node with a strategy cannot be down: it would forget its plans")
     has_faults = bool(faults) or loss > 0
     network = network.with_quiet(strategies)
-    register = Register(Blocks(network, has_tips=False))
+    register = BlockNumbers(Blocks(network, has_tips=False))
     names = {f"n{node}": node for node in range(network.nodes)}
 
     def make(node: int) -> Core:
@@ -82,12 +81,12 @@ def play(
         share, rng = share_of(node, weights, network.nodes), stream(seed, f"strategy {node}")
         return StrategicMiner(miner, strategy, register, me=node, share=share, rng=rng, nodes=names)
 
-    register.begin(Block.of(GENESIS, 1).id)
+    register.begin(GossipBlock.of(GENESIS, 1).id)
     sealed = SealedWorld(
         make,
         [list(network.links(node)) for node in range(network.nodes)],
         records=(GENESIS,),
-        same=None if has_faults else _content,
+        same=None if has_faults else _announcement_key,
         faults=faults,
         loss=loss,
         rng=stream(seed, "loss"),
@@ -95,13 +94,13 @@ def play(
     )
     for now, node in finds:
         if sealed.find(node, now) and node not in strategies:
-            _note(register, sealed.core(node), node, now)
+            _register_mined_block(register, sealed.core(node), node, now)
     if hear is not None and network.horizon < math.inf:
-        sealed.run(sealed.now + ANSWERED * network.horizon)
+        sealed.run(sealed.now + SETTLE_HORIZONS * network.horizon)
     return register.blocks
 
 
-def _note(register: Register, core: Core, finder: int, now: float) -> None:
+def _register_mined_block(register: BlockNumbers, core: Core, finder: int, now: float) -> None:
     """Note the block that an honest miner has found and sent: it is its tip."""
     assert isinstance(core, Miner)
     assert core.tree.tip is not None
@@ -109,7 +108,7 @@ def _note(register: Register, core: Core, finder: int, now: float) -> None:
     register.blocks.send(register.add(block.id, block.parent, finder, now), finder, now)
 
 
-def _content(message: object) -> bytes:
+def _announcement_key(message: object) -> bytes:
     """What names a block here: each has another nonce."""
     assert isinstance(message, Announcement)
     return message.p_o_w

@@ -63,7 +63,7 @@ POLICY = (
 WORKER_POLICY = f"{POLICY}; script-src 'self' 'wasm-unsafe-eval'"
 """For the workers that mine: they may also run WebAssembly, which this server generates."""
 
-_ASKING_PAGE = """<!doctype html>
+_LOGIN_PAGE = """<!doctype html>
 <html lang="en">
 <head>
 <meta charset="utf-8">
@@ -90,12 +90,12 @@ _ASKING_PAGE = """<!doctype html>
 """
 """For a browser without the token."""
 
-_ASKING_FILES = frozenset({"/icon.svg", "/style.css", "/mine/mine.css"})
+_LOGIN_FILES = frozenset({"/icon.svg", "/style.css", "/mine/mine.css"})
 """The files of this page. Every copy of the package has them, so they need no token."""
 
 _WRONG = '<p class="notice" role="alert">This {name} is wrong. {advice}</p>\n'
 
-_ASKED = {
+_LOGIN_TEXTS = {
     "token": (
         "Token of this dashboard",
         'type="password" autocomplete="current-password"',
@@ -119,10 +119,10 @@ the variable <code>NONSUCH_TOKEN</code>.</li>
 people find it."""
 
 
-def _asking_page(name: str, *, is_wrong: bool) -> str:
-    label, attributes, advice, where = _ASKED[name]
+def _login_page(name: str, *, is_wrong: bool) -> str:
+    label, attributes, advice, where = _LOGIN_TEXTS[name]
     wrong = _WRONG.format(name=name, advice=advice) if is_wrong else ""
-    return _ASKING_PAGE.format(
+    return _LOGIN_PAGE.format(
         wrong=wrong, label=label, name=name, attributes=attributes, where=where
     )
 
@@ -142,17 +142,16 @@ _HEADERS = {
 class _Refusal(Exception):
     """The request is refused with this answer."""
 
-    def __init__(self, answer: Response) -> None:
+    def __init__(self, response: Response) -> None:
         super().__init__()
-        self.answer = answer
+        self.response = response
 
 
-def _told(status: HTTPStatus, text: str, headers: dict[str, str] | None = None) -> _Refusal:
-    """A refusal with a sentence."""
+def _refusal(status: HTTPStatus, text: str, headers: dict[str, str] | None = None) -> _Refusal:
     return _Refusal(JSONResponse({"text": f"{text[:1].upper()}{text[1:]}."}, status, headers))
 
 
-def _header(request: Request, name: str) -> str:
+def _get_header(request: Request, name: str) -> str:
     """The value of this header; empty if it is missing or occurs more than once."""
     values = request.headers.getlist(name)
     return values[0].strip() if len(values) == 1 else ""
@@ -164,7 +163,7 @@ def _cookie_names(request: Request) -> tuple[str, str]:
     return f"nonsuch-{port}", f"nonsuch-mining-{port}"
 
 
-def _is_for_mining(path: str) -> bool:
+def _is_mining_path(path: str) -> bool:
     """Whether a page that mines needs this: its own routes, and scripts and styles."""
     if f"{path}/".startswith(("/mine/", "/api/mining/")):
         return True
@@ -180,95 +179,95 @@ class Guard:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Check a request; then refuse it or pass it on."""
-        request, answer = Request(scope), _with_headers(send)
+        request, respond = Request(scope), _with_security_headers(send)
         try:
-            self._check(request, scope["path"])
+            self._validate_request(request, scope["path"])
             scope = {**scope, HAS_TOKEN: self._has_token(request)}
             if request.method == "POST":
-                receive = _received_again(await _body(request, receive), receive)
+                receive = _replay_body(await _read_body(request, receive), receive)
         except _Refusal as refusal:
-            refusal.answer.headers["connection"] = "close"  # The rest of the request is not read.
-            await refusal.answer(scope, receive, answer)
+            refusal.response.headers["connection"] = "close"  # The rest of the request is not read.
+            await refusal.response(scope, receive, respond)
             return
         if request.method == "HEAD":  # The server leaves out the body.
             scope = {**scope, "method": "GET"}
-        await self._app(scope, receive, answer)
+        await self._app(scope, receive, respond)
 
-    def _check(self, request: Request, path: str) -> None:
+    def _validate_request(self, request: Request, path: str) -> None:
         """Check everything but the body. Raises `_Refusal`."""
-        self._check_name(request)
+        self._validate_host(request)
         if request.method not in ("GET", "HEAD", "POST"):
             text = f"the method {request.method} is not supported: use GET, HEAD or POST"
-            raise _told(HTTPStatus.METHOD_NOT_ALLOWED, text, {"allow": "GET, HEAD, POST"})
+            raise _refusal(HTTPStatus.METHOD_NOT_ALLOWED, text, {"allow": "GET, HEAD, POST"})
         if self.access.token:
-            self._check_token(request, path)
+            self._require_token(request, path)
         if request.method == "POST":
-            self._check_origin(request)
-            _check_form(request)
+            self._validate_origin(request)
+            _require_json_headers(request)
         elif request.method == "HEAD" and path.startswith(STREAMS):
             text = "the stream supports GET only, not HEAD"
-            raise _told(HTTPStatus.METHOD_NOT_ALLOWED, text, {"allow": "GET"})
+            raise _refusal(HTTPStatus.METHOD_NOT_ALLOWED, text, {"allow": "GET"})
 
-    def _check_name(self, request: Request) -> None:
-        name = host_name(_header(request, "host"))
+    def _validate_host(self, request: Request) -> None:
+        name = host_name(_get_header(request, "host"))
         if not name or not self.access.has_name(name):
-            raise _told(
+            raise _refusal(
                 HTTPStatus.MISDIRECTED_REQUEST,
                 f"the host name {name[:80]!r} is not allowed: use the address that the dashboard"
                 " printed when it started, or add the name with --alias",
             )
 
-    def _check_origin(self, request: Request) -> None:
+    def _validate_origin(self, request: Request) -> None:
         """Check the Origin header of requests that change something. Programs need not send one."""
         if "origin" not in request.headers:
             return
-        origin = _header(request, "origin").lower()
+        origin = _get_header(request, "origin").lower()
         scheme, _, host = origin.partition("://")
         # A proxy may have replaced the Host header, so the proxy's names are valid too.
-        ours = (_header(request, "host").lower(), *self.access.names)
+        ours = (_get_header(request, "host").lower(), *self.access.names)
         if scheme not in ("http", "https") or host not in ours:
-            raise _told(
+            raise _refusal(
                 HTTPStatus.FORBIDDEN,
                 f"a page of {origin[:80]!r} may not change anything here;"
                 " if a proxy is in front of this dashboard, let it keep the Host header",
             )
 
-    def _check_token(self, request: Request, path: str) -> None:
+    def _require_token(self, request: Request, path: str) -> None:
         access = self.access
         if request.method == "GET":
-            self._take_secret(request, path)
+            self._redirect_with_cookie(request, path)
         if self._has_token(request):
             return
-        if request.method != "POST" and (access.is_open or path in _ASKING_FILES):
+        if request.method != "POST" and (access.is_open or path in _LOGIN_FILES):
             return
-        if access.is_open and _is_for_mining(path):
+        if access.is_open and _is_mining_path(path):
             return
         key_cookie = request.cookies.get(_cookie_names(request)[1], "")
-        if _is_for_mining(path) and access.is_mining_key(key_cookie):
+        if _is_mining_path(path) and access.is_mining_key(key_cookie):
             return
         headers = {"www-authenticate": 'Bearer realm="nonsuch"'}
-        if request.method == "GET" and "text/html" in _header(request, "accept"):
+        if request.method == "GET" and "text/html" in _get_header(request, "accept"):
             name = "key" if path == "/mine" else "token"
-            page = _asking_page(name, is_wrong=name in request.query_params)
+            page = _login_page(name, is_wrong=name in request.query_params)
             raise _Refusal(HTMLResponse(page, HTTPStatus.UNAUTHORIZED, headers))
         text = (
             "this dashboard needs its token: open it once with ?token=…, or send the header"
             " Authorization: Bearer …"
         )
-        raise _told(HTTPStatus.UNAUTHORIZED, text, headers)
+        raise _refusal(HTTPStatus.UNAUTHORIZED, text, headers)
 
     def _has_token(self, request: Request) -> bool:
         """Whether the request has the token, or its cookie; true if no token is set."""
         access = self.access
         if not access.token:
             return True
-        scheme, _, token = _header(request, "authorization").partition(" ")
+        scheme, _, token = _get_header(request, "authorization").partition(" ")
         if scheme.lower() == "bearer" and access.is_token(token.strip()):
             return True
         cookie = request.cookies.get(_cookie_names(request)[0], "")
         return hmac.compare_digest(cookie.encode(errors="replace"), access.cookie.encode())
 
-    def _take_secret(self, request: Request, path: str) -> None:
+    def _redirect_with_cookie(self, request: Request, path: str) -> None:
         """Exchange a correct token or key in the address for a cookie, and redirect without it.
 
         People may type one of them where the other belongs. A key leads to the page that mines.
@@ -276,40 +275,40 @@ class Guard:
         access, query = self.access, request.query_params
         token_cookie, key_cookie = _cookie_names(request)
         typed = [query[name] for name in ("token", "key") if name in query]
-        kept = [each for each in query.multi_items() if each[0] not in ("token", "key")]
+        rest = [pair for pair in query.multi_items() if pair[0] not in ("token", "key")]
         if any(map(access.is_token, typed)):
             cookie = f"{token_cookie}={access.cookie}"
             if access.is_open and path == "/" and CONTROL not in query:
-                kept.append((CONTROL, ""))
+                rest.append((CONTROL, ""))
         elif any(map(access.is_mining_key, typed)):
             cookie = f"{key_cookie}={access.mining_key}"
-            path = path if _is_for_mining(path) else "/mine"
+            path = path if _is_mining_path(path) else "/mine"
         else:
             return
-        where = "/" + quote(path.lstrip("/")) + (f"?{urlencode(kept)}" if kept else "")
+        location = "/" + quote(path.lstrip("/")) + (f"?{urlencode(rest)}" if rest else "")
         cookie += f"; Path=/; Max-Age={COOKIE_SECONDS}; HttpOnly; SameSite=Lax"
-        if _header(request, "x-forwarded-proto") == "https":
+        if _get_header(request, "x-forwarded-proto") == "https":
             cookie += "; Secure"  # The browser uses TLS to a proxy, so never send it without.
-        headers = {"location": where, "set-cookie": cookie}
-        raise _told(HTTPStatus.SEE_OTHER, "the token was accepted", headers)
+        headers = {"location": location, "set-cookie": cookie}
+        raise _refusal(HTTPStatus.SEE_OTHER, "the token was accepted", headers)
 
 
-def _check_form(request: Request) -> None:
+def _require_json_headers(request: Request) -> None:
     """Check what pages of another origin cannot send without permission. Raises `_Refusal`."""
-    if _header(request, "x-nonsuch") != "1":
+    if _get_header(request, "x-nonsuch") != "1":
         text = "requests that change something need the header X-Nonsuch: 1"
-        raise _told(HTTPStatus.FORBIDDEN, text)
-    kind = _header(request, "content-type").partition(";")[0].strip().lower()
+        raise _refusal(HTTPStatus.FORBIDDEN, text)
+    kind = _get_header(request, "content-type").partition(";")[0].strip().lower()
     if kind != "application/json":
         text = "the body must be JSON, with the header Content-Type: application/json"
-        raise _told(HTTPStatus.UNSUPPORTED_MEDIA_TYPE, text)
+        raise _refusal(HTTPStatus.UNSUPPORTED_MEDIA_TYPE, text)
 
 
-async def _body(request: Request, receive: Receive) -> bytes:
+async def _read_body(request: Request, receive: Receive) -> bytes:
     """The request body. Raises `_Refusal` if it is too long or takes too much time."""
     too_long = f"the body may have at most {BODY_BYTES_MAX:,} bytes"
-    if int(_header(request, "content-length") or 0) > BODY_BYTES_MAX:  # The server checks it.
-        raise _told(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, too_long)
+    if int(_get_header(request, "content-length") or 0) > BODY_BYTES_MAX:  # The server checks it.
+        raise _refusal(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, too_long)
     body = bytearray()
     try:
         async with timeout(BODY_SECONDS):
@@ -318,15 +317,15 @@ async def _body(request: Request, receive: Receive) -> bytes:
                 message = await receive()
                 body += message.get("body", b"")
                 if len(body) > BODY_BYTES_MAX:
-                    raise _told(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, too_long)
+                    raise _refusal(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, too_long)
                 is_whole = not message.get("more_body", False)
     except TimeoutError:
         text = f"the body did not come within {BODY_SECONDS:g} s"
-        raise _told(HTTPStatus.REQUEST_TIMEOUT, text) from None
+        raise _refusal(HTTPStatus.REQUEST_TIMEOUT, text) from None
     return bytes(body)
 
 
-def _received_again(body: bytes, receive: Receive) -> Receive:
+def _replay_body(body: bytes, receive: Receive) -> Receive:
     """A `receive` that gives the body, which was read already, and then what follows."""
     waiting = [body]
 
@@ -338,14 +337,13 @@ def _received_again(body: bytes, receive: Receive) -> Receive:
     return again
 
 
-def _with_headers(send: Send) -> Send:
-    """A `send` that adds our headers."""
+def _with_security_headers(send: Send) -> Send:
 
-    async def answer(message: Message) -> None:
+    async def send_with_headers(message: Message) -> None:
         if message["type"] == "http.response.start":
             headers = MutableHeaders(scope=message)
             for name, value in _HEADERS.items():
                 headers.setdefault(name, value)
         await send(message)
 
-    return answer
+    return send_with_headers

@@ -46,8 +46,8 @@ class Access(msgspec.Struct, frozen=True):
     is_open: bool = False
 
     def __post_init__(self) -> None:
-        force_setattr(self, "names", tuple(map(_as_browsers_write, self.names)))
-        reached = [each for each in (self.host, *self.names) if not is_loopback(each)]
+        force_setattr(self, "names", tuple(map(_normalize_host_name, self.names)))
+        reached = [name for name in (self.host, *self.names) if not is_loopback(name)]
         if reached and not self.token:
             if advice := own_name_advice(self.host):
                 raise LocalError(advice)
@@ -69,7 +69,7 @@ class Access(msgspec.Struct, frozen=True):
             return True
         if is_loopback(self.host):
             return name in LOOPBACK_NAMES
-        if self.host in ANY_ADDRESS and (name in LOOPBACK_NAMES or _address(name) is not None):
+        if self.host in ANY_ADDRESS and (name in LOOPBACK_NAMES or _parse_ip(name) is not None):
             return True
         own = socket.gethostname().lower()
         return name in (own, f"{own.partition('.')[0]}.local")  # the latter by multicast DNS
@@ -101,9 +101,9 @@ def host_name(header: str) -> str:
     return header.partition(":")[0].lower().removesuffix(".")
 
 
-def _as_browsers_write(name: str) -> str:
+def _normalize_host_name(name: str) -> str:
     """A host name as browsers send it. Raises `LocalError` if it is invalid."""
-    if (address := _address(name)) is not None:
+    if (address := _parse_ip(name)) is not None:
         return str(address)
     try:
         written = name.encode("idna").decode().lower().removesuffix(".")
@@ -117,7 +117,7 @@ def _as_browsers_write(name: str) -> str:
     return written
 
 
-def _address(name: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
+def _parse_ip(name: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
     try:
         return ipaddress.ip_address(name)
     except ValueError:

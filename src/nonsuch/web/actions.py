@@ -38,7 +38,7 @@ Name = Annotated[str, Meta(min_length=1, max_length=NAME_CHARACTERS_MAX)]
 Upto = Annotated[int, Meta(ge=0, extra_json_schema={"maximum": UPTO_MAX})]
 
 
-class Invalid(LocalError):
+class BadRequest(LocalError):
     """A request lacks a field of its action, or has an invalid one."""
 
 
@@ -49,7 +49,7 @@ class InThePast(LocalError):
 # Requests.
 
 
-class Wish(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class ApiRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A request. It must have exactly these fields, with these types."""
 
     def __post_init__(self) -> None:
@@ -57,29 +57,29 @@ class Wish(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             if isinstance(value, str):
                 check_text(value, name)
                 if (length := len(value.encode())) > MESSAGE_BYTES_MAX:
-                    raise Invalid(f"{name}: at most {MESSAGE_BYTES_MAX:,} bytes, not {length:,}")
+                    raise BadRequest(f"{name}: at most {MESSAGE_BYTES_MAX:,} bytes, not {length:,}")
 
 
-class OnNode(Wish, frozen=True):
+class OnNode(ApiRequest, frozen=True):
     """A node, and the method of `Fleet` to call with it. Both are parts of the path."""
 
     name: Name
     action: Literal["kill", "freeze", "thaw", "restart", "lie", "cut", "mend"]
 
 
-class NewNode(Wish, frozen=True):
+class NewNode(ApiRequest, frozen=True):
     """A request to add a node."""
 
     role: Name
 
 
-class Loss(Wish, frozen=True):
+class Loss(ApiRequest, frozen=True):
     """The share of all messages to lose, from 0 to 1."""
 
     share: Annotated[float, Meta(ge=0, le=1)]
 
 
-class NewJob(Wish, frozen=True):
+class NewJob(ApiRequest, frozen=True):
     """A job for the pool. `upto` is its last nonce."""
 
     message: Text
@@ -87,10 +87,10 @@ class NewJob(Wish, frozen=True):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        _check_upto(self.upto)
+        _validate_upto(self.upto)
 
 
-class NewTargetJob(Wish, frozen=True):
+class NewTargetJob(ApiRequest, frozen=True):
     """A job for the first hash that begins with `zeros` hex zeros. `upto` limits its nonces."""
 
     message: Text
@@ -99,27 +99,27 @@ class NewTargetJob(Wish, frozen=True):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        _check_upto(self.upto or 0)
+        _validate_upto(self.upto or 0)
 
 
-def _check_upto(upto: int) -> None:
+def _validate_upto(upto: int) -> None:
     if upto > UPTO_MAX:  # msgspec has no bounds above 2**63.
-        raise Invalid(f"upto: at most {UPTO_MAX:,}, not {shown(upto)}")
+        raise BadRequest(f"upto: at most {UPTO_MAX:,}, not {shown(upto)}")
 
 
-class OnJob(Wish, frozen=True):
+class OnJob(ApiRequest, frozen=True):
     """The id of a job. It is not part of the path, because it may have any characters."""
 
     job: Name
 
 
-class Transaction(Wish, frozen=True):
+class Transaction(ApiRequest, frozen=True):
     """The text of a transaction."""
 
     text: Text
 
 
-class PeerTransaction(Wish, frozen=True):
+class PeerTransaction(ApiRequest, frozen=True):
     """A transaction for the peer `node`, or for any. The page follows those of the usual sender."""
 
     text: Text
@@ -127,7 +127,7 @@ class PeerTransaction(Wish, frozen=True):
     sender: Name = SENDER
 
 
-class Directed(Wish, frozen=True):
+class Directed(ApiRequest, frozen=True):
     """What a contest should do, the person whom it should mute, and the task that should begin."""
 
     to: Direction
@@ -135,13 +135,13 @@ class Directed(Wish, frozen=True):
     task: int = 0
 
 
-class Switch(Wish, frozen=True):
+class Switch(ApiRequest, frozen=True):
     """On or off."""
 
     on: bool
 
 
-class Clock(Wish, frozen=True):
+class Clock(ApiRequest, frozen=True):
     """Changes to the clock of a replay or a simulation. Missing fields stay as they are.
 
     `at` is the time to show. In a simulation, a time that has not passed yet means the present.
@@ -152,7 +152,7 @@ class Clock(Wish, frozen=True):
     speed: Number | None = None
 
 
-class ChosenRun(Wish, frozen=True):
+class ChosenRun(ApiRequest, frozen=True):
     """A point of a study, and one of its runs. Both are counted from 0."""
 
     point: Annotated[int, Meta(ge=0)]
@@ -165,12 +165,12 @@ class ChosenRun(Wish, frozen=True):
 class Action(NamedTuple):
     """What is at a path. `name` and `summary` are those in the description of the API.
 
-    `call` gets the fleet and the `wish`. Only an action that `changes` the network needs control.
+    `call` gets the fleet and the `request`. Only if it `changes` the network does it need control.
     """
 
     name: str
     summary: str
-    wish: type[Wish] | None
+    request: type[ApiRequest] | None
     call: Callable[[Fleet, Any], Awaitable[str]]  # type: ignore[explicit-any]
     changes: bool = True
 
@@ -182,11 +182,11 @@ ACTIONS = {
         "act",
         "Kill, freeze, resume, restart, cut off or reconnect a node, or make it cheat.",
         OnNode,
-        lambda fleet, wish: getattr(fleet, wish.action)(wish.name),
+        lambda fleet, body: getattr(fleet, body.action)(body.name),
     ),
-    "/api/nodes": Action("add", "Add a node.", NewNode, lambda fleet, wish: fleet.add(wish.role)),
+    "/api/nodes": Action("add", "Add a node.", NewNode, lambda fleet, body: fleet.add(body.role)),
     "/api/loss": Action(
-        "lose", "Lose a share of all messages.", Loss, lambda fleet, wish: fleet.lose(wish.share)
+        "lose", "Lose a share of all messages.", Loss, lambda fleet, body: fleet.lose(body.share)
     ),
     "/api/heal": Action(
         "heal", "Restore all links, and lose no more messages.", None, lambda fleet, _: fleet.heal()
@@ -195,34 +195,34 @@ ACTIONS = {
         "submit",
         "Submit a job to the pool.",
         NewJob,
-        lambda fleet, wish: fleet.submit(wish.message, wish.upto),
+        lambda fleet, body: fleet.submit(body.message, body.upto),
     ),
     "/api/jobs/target": Action(
         "search",
         "Submit a job with a target to the pool.",
         NewTargetJob,
-        lambda fleet, wish: fleet.submit_target(wish.message, wish.zeros, wish.upto),
+        lambda fleet, body: fleet.submit_target(body.message, body.zeros, body.upto),
     ),
     "/api/jobs/pause": Action(
-        "pause", "Pause a job of the pool.", OnJob, lambda fleet, wish: fleet.pause_job(wish.job)
+        "pause", "Pause a job of the pool.", OnJob, lambda fleet, body: fleet.pause_job(body.job)
     ),
     "/api/jobs/resume": Action(
-        "resume", "Resume a paused job.", OnJob, lambda fleet, wish: fleet.resume_job(wish.job)
+        "resume", "Resume a paused job.", OnJob, lambda fleet, body: fleet.resume_job(body.job)
     ),
     "/api/jobs/cancel": Action(
-        "cancel", "Cancel a job of the pool.", OnJob, lambda fleet, wish: fleet.cancel_job(wish.job)
+        "cancel", "Cancel a job of the pool.", OnJob, lambda fleet, body: fleet.cancel_job(body.job)
     ),
     "/api/transactions": Action(
         "transact",
         "Send a transaction.",
         Transaction,
-        lambda fleet, wish: fleet.transact(wish.text),
+        lambda fleet, body: fleet.transact(body.text),
     ),
     "/api/mempool": Action(
         "transact_at",
         "Send a transaction to one peer, or as another sender.",
         PeerTransaction,
-        lambda fleet, wish: fleet.transact_at(wish.node, wish.sender, wish.text),
+        lambda fleet, body: fleet.transact_at(body.node, body.sender, body.text),
     ),
     "/api/reorganise": Action(
         "reorganise",
@@ -234,19 +234,19 @@ ACTIONS = {
         "direct",
         "Begin, pause or finish a contest, go on to another task or round, or mute a person.",
         Directed,
-        lambda fleet, wish: fleet.direct(
-            wish.to, str(wish.task) if wish.to == "task" else wish.person
+        lambda fleet, body: fleet.direct(
+            body.to, str(body.task) if body.to == "task" else body.person
         ),
     ),
     "/api/recording": Action(
-        "record", "Begin or end a recording.", Switch, lambda fleet, wish: fleet.record(on=wish.on)
+        "record", "Begin or end a recording.", Switch, lambda fleet, body: fleet.record(on=body.on)
     ),
     "/api/replay": Action(
         "replay",
         "Pause a replay or a simulation, or set its speed or the time to show. This does not change"
         " its events.",
         Clock,
-        lambda fleet, wish: fleet.replay(wish.at, wish.paused, wish.speed),
+        lambda fleet, body: fleet.replay(body.at, body.paused, body.speed),
         changes=False,
     ),
     "/api/replay/step": Action(
@@ -260,7 +260,7 @@ ACTIONS = {
         "play",
         "Simulate a run of a study, and show its blocks. This changes only what is shown.",
         ChosenRun,
-        lambda fleet, wish: fleet.play(wish.point, wish.run),
+        lambda fleet, body: fleet.play(body.point, body.run),
         changes=False,
     ),
 }
@@ -274,13 +274,13 @@ _STATUSES: dict[type[BaseException], HTTPStatus] = {
     Unsupported: HTTPStatus.CONFLICT,
     JobOver: HTTPStatus.CONFLICT,
     InThePast: HTTPStatus.CONFLICT,
-    Invalid: HTTPStatus.UNPROCESSABLE_ENTITY,
+    BadRequest: HTTPStatus.UNPROCESSABLE_ENTITY,
     TooManyClients: HTTPStatus.SERVICE_UNAVAILABLE,
 }
 
 
 def status_of(error: BaseException) -> HTTPStatus:
-    """The status of the answer that tells a `LocalError`."""
+    """The status of the response that reports a `LocalError`."""
     return _STATUSES.get(type(error), HTTPStatus.BAD_REQUEST)
 
 
@@ -300,29 +300,29 @@ async def perform(fleet: Fleet, path: str, body: bytes, *, control: bool) -> str
         )
     if action.changes and fleet.about().past:
         raise InThePast("The page shows the past, which cannot be changed: click “Now” first.")
-    done = await action.call(fleet, action.wish and _wish(action.wish, node, body))
-    return f"{done} {PAUSED}" if action.changes and fleet.about().paused else done
+    text = await action.call(fleet, action.request and _parse_request(action.request, node, body))
+    return f"{text} {PAUSED}" if action.changes and fleet.about().paused else text
 
 
-def _wish(kind: type[Wish], node: re.Match[str] | None, body: bytes) -> Wish:
+def _parse_request(kind: type[ApiRequest], node: re.Match[str] | None, body: bytes) -> ApiRequest:
     try:
-        return _converted(node.groupdict() if node else _parsed(body), kind)
+        return _convert_fields(node.groupdict() if node else _parse_json_body(body), kind)
     except LocalError as error:
-        raise Invalid(f"{error}.{'' if node else _wanted(kind)}") from None
+        raise BadRequest(f"{error}.{'' if node else _expected_fields_text(kind)}") from None
 
 
-def _parsed(body: bytes) -> object:
+def _parse_json_body(body: bytes) -> object:
     """The JSON of a body. Unlike msgspec, `json` also reads UTF-16 and a byte-order mark."""
     try:
         return json.loads(body)
     except json.JSONDecodeError as error:
-        place = f"is not JSON: the error is at character {error.pos}" if body else "is empty"
-        raise Invalid(f"The body {place}") from None
+        problem = f"is not JSON: the error is at character {error.pos}" if body else "is empty"
+        raise BadRequest(f"The body {problem}") from None
     except (ValueError, RecursionError):
-        raise Invalid("The body is not JSON") from None
+        raise BadRequest("The body is not JSON") from None
 
 
-_PLAINER = {
+_REWRITES = {
     r"Object missing required field `(\w+)`": r"\1 is missing",
     r"(?s)Object contains unknown field `(.{0,80}).*`": r"There is no field \1",
     r"Expected `object`, got .*": "The body is JSON, but not an object",
@@ -332,18 +332,18 @@ _PLAINER = {
 """The messages of msgspec, and the same with the field first."""
 
 
-def _converted(fields: object, kind: type[Wish]) -> Wish:
+def _convert_fields(fields: object, kind: type[ApiRequest]) -> ApiRequest:
     try:
         return msgspec.convert(fields, kind)
     except UnicodeEncodeError:
-        raise Invalid("The body has half of a surrogate pair") from None
+        raise BadRequest("The body has half of a surrogate pair") from None
     except msgspec.ValidationError as error:
-        found = ((re.fullmatch(theirs, str(error)), ours) for theirs, ours in _PLAINER.items())
-        text = next((each.expand(ours) for each, ours in found if each), str(error))
-        raise Invalid(text) from None
+        matches = ((re.fullmatch(theirs, str(error)), ours) for theirs, ours in _REWRITES.items())
+        text = next((match.expand(ours) for match, ours in matches if match), str(error))
+        raise BadRequest(text) from None
 
 
-def _wanted(kind: type[Wish]) -> str:
+def _expected_fields_text(kind: type[ApiRequest]) -> str:
     *names, last = (f'"{name}"' for name in kind.__struct_fields__)
     fields = f"{', '.join(names)} and {last}" if names else last
     return f" Send a JSON object with {fields}; /api/openapi.json describes it."

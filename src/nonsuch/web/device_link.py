@@ -70,7 +70,7 @@ def qr_code(link: str) -> bytes:
     return image.getvalue()
 
 
-class Links:
+class DeviceLinks:
     """Makes the links. `known` is set by the command: it returns the link to a page by its name."""
 
     def __init__(self, access: Access, *, has_mining: bool) -> None:
@@ -92,20 +92,20 @@ class Links:
         return link_to(page, url, self._access)
 
 
-def add_links(app: Starlette, links: Links) -> None:
+def add_links(app: Starlette, links: DeviceLinks) -> None:
     """Add the routes. They are no part of the described API."""
 
-    def wanted(request: Request) -> Invitation:
+    def invitation_for(request: Request) -> Invitation:
         # In older versions of Starlette, the Host header can change `request.url.path`.
         is_to_mine = request.scope["path"].startswith("/api/invitation")
         page = MINING_PAGE if is_to_mine else request.query_params.get("page", "")
         return links.to(page, request)
 
     async def link(request: Request) -> Response:
-        return Response(msgspec.json.encode(wanted(request)), media_type="application/json")
+        return Response(msgspec.json.encode(invitation_for(request)), media_type="application/json")
 
     async def code(request: Request) -> Response:
-        return Response(qr_code(wanted(request).link), media_type=TYPES[".svg"])
+        return Response(qr_code(invitation_for(request).link), media_type=TYPES[".svg"])
 
     for path in ("/api/link", "/api/invitation"):
         app.add_route(path, link)

@@ -15,24 +15,23 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
-from nonsuch.live.httpserver import Connection
-from nonsuch.web.feed import Client
+from nonsuch.live.httpserver import BodyWriter
+from nonsuch.web.feed import FeedClient
 
 Abort = Callable[[], object]
+Join = Callable[[Abort], FeedClient]
 
 
-class Stream(Response):
+class EventStream(Response):
     """The messages of a new client as server-sent events, until the client or the server ends them.
 
     `join` gets what ends the client's connection, and returns the client. `leave` gets the client
     when its stream has ended.
     """
 
-    def __init__(
-        self, request: Request, join: Callable[[Abort], Client], leave: Callable[[Client], None]
-    ) -> None:
+    def __init__(self, request: Request, join: Join, leave: Callable[[FeedClient], None]) -> None:
         super().__init__()
-        self._connection: Connection = request.state.connection
+        self._connection: BodyWriter = request.state.connection
         self._connection.has_chunks = request.scope["http_version"] == "1.1"
         self._leave = leave
         self._client = join(self._connection.abort)
@@ -40,7 +39,7 @@ class Stream(Response):
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Send the head, then queued messages as fast as the client reads."""
         client, connection = self._client, self._connection
-        watching = asyncio.ensure_future(self._watch(receive))
+        watching = asyncio.ensure_future(self._wait_for_disconnect(receive))
         try:
             headers = [
                 (b"content-type", b"text/event-stream; charset=utf-8"),
@@ -48,7 +47,7 @@ class Stream(Response):
             ]
             await send({"type": "http.response.start", "status": 200, "headers": headers})
             client.write_to(connection)
-            while await client.waits():
+            while await client.wait_for_message():
                 await connection.drain()
                 if data := client.take():
                     connection.write(data)
@@ -59,8 +58,7 @@ class Stream(Response):
             with contextlib.suppress(asyncio.CancelledError):
                 await watching
 
-    async def _watch(self, receive: Receive) -> None:
-        """Wait until the client disconnects."""
+    async def _wait_for_disconnect(self, receive: Receive) -> None:
         while (await receive())["type"] != "http.disconnect":
             pass
         self._client.close()

@@ -50,7 +50,7 @@ class TooManyClients(LocalError):
     """The limit of clients is reached."""
 
 
-class _Message(msgspec.Struct, frozen=True, omit_defaults=True):
+class _FeedMessage(msgspec.Struct, frozen=True, omit_defaults=True):
     """Message number `n` of the feed; see `nonsuch.web.rows` for its rows."""
 
     n: int
@@ -71,19 +71,19 @@ class Writable(Protocol):
         """Write a message, without waiting."""
 
 
-class Client:
+class FeedClient:
     """One client of the stream, with its queue.
 
     `dropped` is called once if the client is too slow. It must end the connection.
     """
 
-    __slots__ = ("_dropped", "_queue", "_to", "_waiter", "is_over")
+    __slots__ = ("_connection", "_dropped", "_queue", "_waiter", "is_over")
 
     def __init__(self, dropped: Callable[[], object]) -> None:
         self._queue: deque[bytes] = deque()
         self._waiter: asyncio.Future[None] | None = None
         self._dropped = dropped
-        self._to: Writable | None = None
+        self._connection: Writable | None = None
         self.is_over = False
 
     def __len__(self) -> int:
@@ -91,9 +91,9 @@ class Client:
 
     def write_to(self, connection: Writable) -> None:
         """Write messages to this connection from now on; queue them only while it is not ready."""
-        self._to = connection
+        self._connection = connection
 
-    async def waits(self) -> bool:
+    async def wait_for_message(self) -> bool:
         """Wait until something is queued. Returns False if the stream has ended."""
         while not self._queue and not self.is_over:
             self._waiter = asyncio.get_running_loop().create_future()
@@ -110,15 +110,15 @@ class Client:
         """Send or queue a message. If too many are queued, drop the client."""
         if self.is_over:
             return
-        if self._to is not None and not self._queue and self._to.is_ready:
-            self._to.write(message)
+        if self._connection is not None and not self._queue and self._connection.is_ready:
+            self._connection.write(message)
             return
         if len(self._queue) >= CLIENT_MESSAGES_MAX:
             self.close()
             self._dropped()
             return
         self._queue.append(message)
-        self._wake()
+        self._wake_waiter()
 
     def reset(self, message: bytes) -> None:
         """Replace all queued messages by this reset."""
@@ -129,9 +129,9 @@ class Client:
         """End the stream and discard what is queued."""
         self.is_over = True
         self._queue.clear()
-        self._wake()
+        self._wake_waiter()
 
-    def _wake(self) -> None:
+    def _wake_waiter(self) -> None:
         if self._waiter is not None and not self._waiter.done():
             self._waiter.set_result(None)
 
@@ -159,14 +159,14 @@ class Feed:
         self.public: Feed | None = None
         self.dropped = 0
         self.clock = clock
-        self._clients: dict[Client, None] = {}
+        self._clients: dict[FeedClient, None] = {}
         self._clients_max = clients_max
         self._number = 0
         self._whole: bytes | None = None
         self._whole_at = 0.0
         self._timer: asyncio.TimerHandle | None = None
         self._flushed_at = 0.0
-        self._heart: asyncio.TimerHandle | None = None
+        self._heartbeat_timer: asyncio.TimerHandle | None = None
         self._over = False
 
     @property
@@ -205,21 +205,21 @@ class Feed:
 
     # Output.
 
-    def join(self, dropped: Callable[[], object] = lambda: None) -> Client:
+    def join(self, dropped: Callable[[], object] = lambda: None) -> FeedClient:
         """Add a client. Raises `TooManyClients`, or `LocalError` if the dashboard is stopping."""
         if self._over:
             raise LocalError("this dashboard is stopping")
         if len(self._clients) >= self._clients_max:
             raise TooManyClients(f"the limit of {self._clients_max} clients is reached: try later")
         self.watched.set()
-        client = Client(dropped)
+        client = FeedClient(dropped)
         self._clients[client] = None
         client.put(as_event(self.whole()))
-        if self._heart is None:
-            self._beat_later(asyncio.get_running_loop())
+        if self._heartbeat_timer is None:
+            self._schedule_heartbeat(asyncio.get_running_loop())
         return client
 
-    def leave(self, client: Client) -> None:
+    def leave(self, client: FeedClient) -> None:
         """Remove a client."""
         client.close()
         self._clients.pop(client, None)
@@ -229,7 +229,7 @@ class Feed:
         self._over = True
         if self.public is not None:
             self.public.close()
-        for timer in (self._timer, self._heart):
+        for timer in (self._timer, self._heartbeat_timer):
             if timer is not None:
                 timer.cancel()
         for client in list(self._clients):
@@ -244,9 +244,9 @@ class Feed:
             except RuntimeError:
                 return  # A `Simulation` has no event loop, and reads the picture itself.
             when = max(loop.time(), self._flushed_at + PATCH_SECONDS)
-            self._timer = loop.call_at(when, self._flush, loop)
+            self._timer = loop.call_at(when, self._send_patch, loop)
 
-    def _flush(self, loop: asyncio.AbstractEventLoop) -> None:
+    def _send_patch(self, loop: asyncio.AbstractEventLoop) -> None:
         self._timer = None
         self._flushed_at = loop.time()
         changes = self.picture.take()
@@ -254,12 +254,12 @@ class Feed:
             self._number += 1
             self._whole = None
             if self._clients:
-                message = _Message(self._number, self.at, set=changes.set, drop=changes.drop)
+                message = _FeedMessage(self._number, self.at, set=changes.set, drop=changes.drop)
                 event = as_event(msgspec.json.encode(message))
-                self._send(event)
+                self._broadcast(event)
                 self._flushed_at += len(event) / PATCH_BYTES_A_SECOND_MAX
 
-    def _send(self, message: bytes) -> None:
+    def _broadcast(self, message: bytes) -> None:
         for client in list(self._clients):
             client.put(message)
             if client.is_over:
@@ -274,20 +274,20 @@ class Feed:
         at = self.at
         if self._whole is None or at > self._whole_at + WHOLE_SECONDS:
             self._whole_at = at
-            message = _Message(self._number, at, reset=True, set=self.picture.whole())
+            message = _FeedMessage(self._number, at, reset=True, set=self.picture.whole())
             self._whole = msgspec.json.encode(message)
         return self._whole
 
-    def _beat_later(self, loop: asyncio.AbstractEventLoop) -> None:
-        self._heart = loop.call_later(HEARTBEAT_SECONDS, self._beat, loop)
+    def _schedule_heartbeat(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._heartbeat_timer = loop.call_later(HEARTBEAT_SECONDS, self._send_heartbeat, loop)
 
-    def _beat(self, loop: asyncio.AbstractEventLoop) -> None:
+    def _send_heartbeat(self, loop: asyncio.AbstractEventLoop) -> None:
         """Send a heartbeat to clients that got no message lately."""
-        self._heart = None
+        self._heartbeat_timer = None
         if self._clients:
             if self._flushed_at <= loop.time() - HEARTBEAT_SECONDS:
-                self._send(HEARTBEAT)
-            self._beat_later(loop)
+                self._broadcast(HEARTBEAT)
+            self._schedule_heartbeat(loop)
 
 
 def as_event(data: bytes) -> bytes:

@@ -6,8 +6,8 @@ import errno
 import socket
 
 from nonsuch.errors import LocalError
-from nonsuch.live.sockets.listeners import on_all
-from nonsuch.system.sockets import REUSE, bound
+from nonsuch.live.sockets.listeners import bind_to_all
+from nonsuch.system.sockets import REUSE, bound_socket
 from nonsuch.text.addresses import PORT_MAX
 
 PORTS_TRIED_MAX = 50
@@ -23,20 +23,22 @@ def listen(host: str, port: int) -> socket.socket:
     Raises `LocalError` if no port is free, or if the host is not an address of this machine.
     """
     last = min(PORT_MAX, port + PORTS_TRIED_MAX) if port else 0
-    for each in range(port, last + 1):
+    for candidate in range(port, last + 1):
         try:
-            return _bound(host, each)
+            return _listening_socket(host, candidate)
         except OSError as error:
             if error.errno != errno.EADDRINUSE:
-                raise LocalError(f"cannot listen on {host}:{each}: {error.strerror}") from None
+                raise LocalError(f"cannot listen on {host}:{candidate}: {error.strerror}") from None
     raise LocalError(f"ports {port} to {last} of {host} are taken: choose another port")
 
 
-def _bound(host: str, port: int) -> socket.socket:
+def _listening_socket(host: str, port: int) -> socket.socket:
     family, kind, _, _, address = socket.getaddrinfo(
         host or None, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
     )[0]
-    listener = on_all(host, port) if host == "::" else bound(family, kind, address, *REUSE)
+    listener = (
+        bind_to_all(host, port) if host == "::" else bound_socket(family, kind, address, *REUSE)
+    )
     try:
         listener.listen(BACKLOG)  # Without this, another process could take the port as well.
     except OSError:

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 Labels = str | tuple[str, ...]
 
-Report = Callable[[str], object]
+AddressReport = Callable[[str], object]
 """Describes what a node knows of an address, or everything without one, in fields for JSON.
 
 Raises `LocalError` if the address is invalid."""
@@ -54,25 +54,25 @@ class Statistics(Collector):
             name = f"{statistics.metrics_prefix}_{_NAMES.get(field, field)}"
             for mark in getattr(hint, "__metadata__", ()):
                 if isinstance(mark, Gauge | Counter):
-                    yield _metric(name, mark, getattr(statistics, field))
+                    yield _to_metric(name, mark, getattr(statistics, field))
 
 
-def _metric(name: str, mark: Gauge | Counter, value: float | Mapping[Labels, float]) -> Metric:
+def _to_metric(name: str, mark: Gauge | Counter, value: float | Mapping[Labels, float]) -> Metric:
     family = GaugeMetricFamily if isinstance(mark, Gauge) else CounterMetricFamily
     if not isinstance(value, Mapping):
         return family(name, mark.description, value)
     numbers = family(name, mark.description, labels=mark.labels)
-    for labels, number in sorted({_shown(key): each for key, each in value.items()}.items()):
+    for labels, number in sorted({_escape_labels(key): value[key] for key in value}.items()):
         numbers.add_metric(labels, number)
     return numbers
 
 
-def _shown(labels: Labels) -> tuple[str, ...]:
+def _escape_labels(labels: Labels) -> tuple[str, ...]:
     """Miners choose their names, and people read metrics in a terminal."""
     return tuple(map(escape_controls, [labels] if isinstance(labels, str) else labels))
 
 
-def _registry(statistics: Callable[[], Measured]) -> prometheus_client.CollectorRegistry:
+def _create_registry(statistics: Callable[[], Measured]) -> prometheus_client.CollectorRegistry:
     registry = prometheus_client.CollectorRegistry()
     registry.register(Statistics(statistics))
     return registry
@@ -90,28 +90,28 @@ def _health_route(statistics: Callable[[], Measured]) -> Route:
     return Route(HEALTH_PATH, answer)
 
 
-def _report_route(report: Report) -> Route:
+def _report_route(report: AddressReport) -> Route:
     # Starlette calls it in the event loop because it is `async`. Only there the core may be read.
     async def answer(request: Request) -> Response:
         try:
-            found, status = report(request.query_params.get("address", "")), HTTPStatus.OK
+            fields, status = report(request.query_params.get("address", "")), HTTPStatus.OK
         except LocalError as error:
-            found, status = {"error": str(error)}, HTTPStatus.NOT_FOUND
-        text = escape_controls(msgspec.json.encode(found).decode())
+            fields, status = {"error": str(error)}, HTTPStatus.NOT_FOUND
+        text = escape_controls(msgspec.json.encode(fields).decode())
         return Response(text, status, media_type="application/json")
 
     return Route(REPORT_PATH, answer)
 
 
-async def served(
-    statistics: Callable[[], Measured], host: str, port: int, report: Report | None = None
+async def serve_metrics(
+    statistics: Callable[[], Measured], host: str, port: int, report: AddressReport | None = None
 ) -> HttpServer:
     """Serve the metrics of a node, and its health. Raises `OSError` if the port is not available.
 
     With `report`, the server also has JSON at `REPORT_PATH`.
     """
     routes = [_health_route(statistics), *([] if report is None else [_report_route(report)])]
-    metrics = Mount("/", prometheus_client.make_asgi_app(_registry(statistics)))
+    metrics = Mount("/", prometheus_client.make_asgi_app(_create_registry(statistics)))
     server = HttpServer(Starlette(routes=[*routes, metrics]))
     await server.listen(host, port)
     return server
@@ -119,7 +119,7 @@ async def served(
 
 # A dashboard.
 
-_EACH = ("node",)
+_NODE = ("node",)
 
 
 class _Counts(msgspec.Struct, frozen=True):
@@ -134,14 +134,14 @@ class _Counts(msgspec.Struct, frozen=True):
     observations_unreadable: Annotated[int, Counter("Log events with invalid values")]
     facts: Annotated[Mapping[str, int], Counter("Log events observed", ("fact",))]
     nodes: Annotated[Mapping[tuple[str, str], int], Gauge("Nodes, by state", ("role", "state"))]
-    node_rate: Annotated[Mapping[str, float], Gauge("Hashes per second", _EACH)]
-    node_height: Annotated[Mapping[str, int], Gauge("Height of the tip", _EACH)]
-    node_mined: Annotated[Mapping[str, int], Gauge("Blocks found", _EACH)]
-    node_kept: Annotated[Mapping[str, int], Gauge("Blocks found that are on the best chain", _EACH)]
+    node_rate: Annotated[Mapping[str, float], Gauge("Hashes per second", _NODE)]
+    node_height: Annotated[Mapping[str, int], Gauge("Height of the tip", _NODE)]
+    node_mined: Annotated[Mapping[str, int], Gauge("Blocks found", _NODE)]
+    node_kept: Annotated[Mapping[str, int], Gauge("Blocks found that are on the best chain", _NODE)]
     rows: Annotated[Mapping[str, int], Gauge("Rows of each table", ("table",))]
 
 
-def _counted(feed: Feed) -> _Counts:
+def _dashboard_counts(feed: Feed) -> _Counts:
     picture = feed.present or feed.picture  # A counter must not go back.
     nodes = picture.board.nodes.rows
     return _Counts(
@@ -160,4 +160,4 @@ def _counted(feed: Feed) -> _Counts:
 
 def metrics_text(feed: Feed) -> bytes:
     """The metrics of the picture, in the format `CONTENT_TYPE_LATEST`."""
-    return prometheus_client.generate_latest(_registry(lambda: _counted(feed)))
+    return prometheus_client.generate_latest(_create_registry(lambda: _dashboard_counts(feed)))

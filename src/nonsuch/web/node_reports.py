@@ -62,7 +62,7 @@ class NodesSeen(msgspec.Struct, frozen=True):
 
     @classmethod
     def by(cls, nodes: Iterable[NodeSeen]) -> NodesSeen:
-        """The report of these nodes. One without a name has its address in its place.
+        """The report of these nodes. One without a name has its address instead.
 
         Several may have one name: the dashboard numbers them (`Board.caller`).
         """

@@ -46,11 +46,11 @@ class Observation(msgspec.Struct, frozen=True):
 
 def event_name(kind: type) -> str:
     """The name of a fact in words: `miner joined` for `MinerJoined`."""
-    return _words(kind.__name__)
+    return _camel_case_to_words(kind.__name__)
 
 
 @lru_cache(maxsize=1024)
-def _words(name: str) -> str:
+def _camel_case_to_words(name: str) -> str:
     return re.sub(r"(?<!^)(?=[A-Z])", " ", name).lower()
 
 
@@ -60,15 +60,15 @@ def values_of(fact: object, digits: int = MICROSECONDS) -> dict[str, object]:
     If that leaves less than two digits of a small number, it keeps three.
     """
     return {
-        name: _rounded(value, digits) if isinstance(value, float) else value
-        for name, value in _fields(fact, bytes).items()
+        name: _round_keeping_small(value, digits) if isinstance(value, float) else value
+        for name, value in _fields_as_dict(fact, bytes).items()
     }
 
 
-def _fields(fact: object, *kept: type) -> dict[str, object]:
-    """The fields of any object, in which values of the `kept` types stay as they are."""
+def _fields_as_dict(fact: object, *builtin_types: type) -> dict[str, object]:
+    """The fields of any object, in which values of the `builtin_types` types stay as they are."""
     with suppress(TypeError, ValueError, RecursionError):
-        values = msgspec.to_builtins(fact, builtin_types=kept, enc_hook=text_of)
+        values = msgspec.to_builtins(fact, builtin_types=builtin_types, enc_hook=text_of)
         if isinstance(values, dict) and all(isinstance(name, str) for name in values):
             return values
     return {"text": text_of(fact)}
@@ -82,14 +82,14 @@ def text_of(value: object) -> str:
         return f"<{type(value).__name__}>"
 
 
-def _rounded(value: float, digits: int) -> float:
+def _round_keeping_small(value: float, digits: int) -> float:
     """A difficulty on regtest is 0.00000000047, which would become 0."""
     return round(value, digits) if abs(value) >= 10 ** (1 - digits) else float(f"{value:.3g}")
 
 
 def observed_fact(fact: object, node: str, at: float) -> Observation:
     """The observation of a typed fact at `at`."""
-    values = _fields(fact)
+    values = _fields_as_dict(fact)
     try:
         msgspec.json.encode(values)  # Recordings and `--json` need that.
     except (TypeError, ValueError):
@@ -104,13 +104,13 @@ def observed_line(line: str, node: str, now: float) -> Observation:
     """The observation of a line that a process wrote and that was read at `now`."""
     if line.startswith("{") and len(line) <= FACT_CHARACTERS_MAX:
         try:
-            return _read(_decoder.decode(line), node)
+            return _observation_from_json(_decoder.decode(line), node)
         except (ValueError, OverflowError, RecursionError):
             pass  # Other text may begin with a brace too.
     return Observation(now, node, LINE, {"text": line[:TEXT_CHARACTERS_MAX]})
 
 
-def _read(values: dict[str, object], node: str) -> Observation:
+def _observation_from_json(values: dict[str, object], node: str) -> Observation:
     """Read a fact from the values of a JSON line. Raises `ValueError` if they are not one."""
     event, timestamp = values.pop("event", None), values.pop("timestamp", None)
     if not isinstance(event, str) or not isinstance(timestamp, str) or len(values) > VALUES_MAX:

@@ -40,7 +40,7 @@ class _Operation(NamedTuple):
     text: str
     content: dict[str, object]
     errors: tuple[int, ...] = ()
-    wish: type[actions.Wish] | None = None
+    request: type[actions.ApiRequest] | None = None
 
 
 _INFO = {
@@ -52,12 +52,11 @@ _INFO = {
 _REF = "#/components/schemas/{name}"
 
 
-def _json(name: str) -> dict[str, object]:
-    """Describe a body that is JSON of this type."""
+def _json_content(name: str) -> dict[str, object]:
     return {"application/json": {"schema": {"$ref": _REF.format(name=name)}}}
 
 
-_SENTENCE = _json("Sentence")
+_SENTENCE = _json_content("Sentence")
 _UNTYPED: dict[str, object] = {"application/json": {"schema": {}}}
 _ACTION_ERRORS = (400, 403, 404, 409, 422)
 
@@ -68,7 +67,7 @@ _OPERATIONS = (
         "picture",
         "Every row of every table, as it is now.\n\n"
         "Without the token, or with `?public`, a contest gives only what its projector shows.",
-        _json("PictureMessage"),
+        _json_content("PictureMessage"),
     ),
     _Operation(
         "get",
@@ -91,11 +90,11 @@ _OPERATIONS = (
         "/api/access",
         "allowed",
         "Whether requests from here may change anything. Everybody may read an open dashboard.",
-        _json("Allowed"),
+        _json_content("Allowed"),
     ),
     *(
         _Operation(
-            "post", path, action.name, action.summary, _SENTENCE, _ACTION_ERRORS, action.wish
+            "post", path, action.name, action.summary, _SENTENCE, _ACTION_ERRORS, action.request
         )
         for path, action in actions.ACTIONS.items()
     ),
@@ -107,18 +106,18 @@ def description(network: str) -> dict[str, object]:
     """The whole document, for a dashboard that shows this network."""
     paths: dict[str, dict[str, object]] = {}
     for operation in _OPERATIONS:
-        paths.setdefault(operation.path, {})[operation.method] = _described(operation)
-    wishes = [each.wish for each in _OPERATIONS if each.wish]
+        paths.setdefault(operation.path, {})[operation.method] = _describe_operation(operation)
+    requests = [operation.request for operation in _OPERATIONS if operation.request]
     _, answers = msgspec.json.schema_components([Allowed, Sentence])
     # In one call, msgspec would rename `Sentence` if a plug-in has a row with the same name.
     _, others = msgspec.json.schema_components(
-        [_picture_message(network), *wishes], ref_template=_REF
+        [_picture_message_type(network), *requests], ref_template=_REF
     )
     components = {"schemas": answers | others}
     return {"openapi": "3.1.0", "info": _INFO, "paths": paths, "components": components}
 
 
-def _described(operation: _Operation) -> dict[str, object]:
+def _describe_operation(operation: _Operation) -> dict[str, object]:
     answers = {"200": {"description": "Successful Response", "content": operation.content}}
     for status in operation.errors:
         answers[str(status)] = {"description": HTTPStatus(status).phrase, "content": _SENTENCE}
@@ -126,23 +125,24 @@ def _described(operation: _Operation) -> dict[str, object]:
         "summary": operation.name.title(),
         "description": operation.text,
         "operationId": re.sub(r"\W", "_", f"{operation.name}{operation.path}_{operation.method}"),
-        **_request(operation.wish),
+        **_describe_request(operation.request),
         "responses": answers,
     }
 
 
-def _request(wish: type[actions.Wish] | None) -> dict[str, object]:
+def _describe_request(request: type[actions.ApiRequest] | None) -> dict[str, object]:
     """Describe what an action takes: a body, the parts of its path, or nothing."""
-    if wish is not actions.OnNode:
-        return {"requestBody": {"required": True, "content": _json(wish.__name__)}} if wish else {}
-    fields = msgspec.structs.fields(wish)
-    parts = ({"name": each.name, "schema": msgspec.json.schema(each.type)} for each in fields)
-    return {"parameters": [{"in": "path", "required": True, **each} for each in parts]}
+    if request is not actions.OnNode:
+        content = request and _json_content(request.__name__)
+        return {"requestBody": {"required": True, "content": content}} if request else {}
+    fields = msgspec.structs.fields(request)
+    parts = ({"name": field.name, "schema": msgspec.json.schema(field.type)} for field in fields)
+    return {"parameters": [{"in": "path", "required": True, **part} for part in parts]}
 
 
-def _picture_message(network: str) -> type[msgspec.Struct]:
+def _picture_message_type(network: str) -> type[msgspec.Struct]:
     """The type of a message with the whole picture, for built-in networks and this one."""
-    pictures = [Picture(rows.About(each)) for each in (*registry.BUILT_IN, "study", network)]
+    pictures = [Picture(rows.About(name)) for name in (*registry.BUILT_IN, "study", network)]
     kinds = {table.name: table.kind for picture in pictures for table in picture.tables}
     tables = msgspec.defstruct(
         "Tables",

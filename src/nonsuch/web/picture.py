@@ -95,7 +95,7 @@ class Picture:
             self.facts["others" if name != LINE else LINE] += 1
             return
         self.facts[name] += 1
-        sentences, seen = self.board.sentences.count, self._seen()
+        sentences, seen = self.board.sentences.count, self._visible_event_count()
         try:
             handler.take(observation)
         except msgspec.ValidationError as error:
@@ -103,14 +103,13 @@ class Picture:
             if name not in self._invalid:
                 self._invalid.add(name)
                 logging.getLogger(__name__).info("an invalid fact %r is left out: %s", name, error)
-        if self._seen() != seen and name != _MESSAGES:
+        if self._visible_event_count() != seen and name != _MESSAGES:
             self.events += 1
             for number in range(sentences, self.board.sentences.count):
-                if sentence := self.board.told.get(str(number + 1)):
+                if sentence := self.board.sentence_rows.get(str(number + 1)):
                     self.board.marks.add_if_trouble(sentence)
 
-    def _seen(self) -> int:
-        """A number that grows with each event."""
+    def _visible_event_count(self) -> int:
         new_rows = sum([table.new_rows for table in self._watched])
         return new_rows + self.board.sentences.reports + self.board.links.arrivals
 

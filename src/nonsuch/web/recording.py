@@ -34,10 +34,10 @@ from typing import BinaryIO
 import msgspec
 
 from nonsuch import registry
-from nonsuch.errors import LocalError, os_errors_told
+from nonsuch.errors import LocalError, as_local_error
 from nonsuch.system.durable_files import discard
 from nonsuch.system.files import sync
-from nonsuch.system.permissions import create_private, private_folder
+from nonsuch.system.permissions import create_private, ensure_private_folder
 from nonsuch.text.encodings import declared_encoding
 from nonsuch.web.observations import FACT_CHARACTERS_MAX, Observation
 
@@ -63,10 +63,10 @@ GZIP = b"\x1f\x8b"
 COMPRESSION = 6
 
 LINE_OVERHEAD_BYTES = 64
-"""Memory for a line besides its text: Python's object, its place in a list, and its time."""
+"""Memory for a line besides its text: Python's object, its entry in a list, and its time."""
 
 
-class Header(msgspec.Struct, frozen=True):
+class RecordingHeader(msgspec.Struct, frozen=True):
     """The first line of a recording."""
 
     format: str
@@ -106,12 +106,12 @@ class Recorder:
         self._over = False
         self._writing: asyncio.Task[None] | None = None
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="nonsuch-recording")
-        header = Header(FORMAT, VERSION, network, title, started, virtual)
-        self._file = _created(path)
+        header = RecordingHeader(FORMAT, VERSION, network, title, started, virtual)
+        self._file = _create_recording_file(path)
         try:
-            self._write([self._encoder.encode(header)])
+            self._write_gzip_member([self._encoder.encode(header)])
         except OSError as error:
-            self._close()
+            self._close_file()
             discard(path)  # Otherwise the next attempt would find a recording there.
             raise LocalError(f"cannot record to {path}: {error.strerror}") from None
 
@@ -124,35 +124,35 @@ class Recorder:
         self._bytes += len(line) + 1
         self.observations += 1
         if len(self._lines) > LINES_WAITING_MAX:
-            self._end("the disk is too slow")
+            self._abort_recording("the disk is too slow")
         elif self._bytes > BYTES_MAX:
-            self._end("it has reached its largest size")
+            self._abort_recording("it has reached its largest size")
         elif self._writing is None:
-            self._writing = asyncio.ensure_future(self._write_often())
+            self._writing = asyncio.ensure_future(self._write_periodically())
 
-    async def _write_often(self) -> None:
+    async def _write_periodically(self) -> None:
         """Write what is waiting each second, until nothing is."""
         try:
             while self._lines:
                 await asyncio.sleep(WRITE_SECONDS)
                 lines, self._lines = self._lines, []
-                await self._in_thread(partial(self._write, lines))
+                await self._run_in_writer_thread(partial(self._write_gzip_member, lines))
         except OSError as error:
-            self._end(f"{error.strerror}")
+            self._abort_recording(f"{error.strerror}")
         finally:
             self._writing = None
 
-    async def _in_thread(self, work: Callable[[], None]) -> None:
+    async def _run_in_writer_thread(self, work: Callable[[], None]) -> None:
         await asyncio.get_running_loop().run_in_executor(self._thread, work)
 
-    def _write(self, lines: list[bytes]) -> None:
+    def _write_gzip_member(self, lines: list[bytes]) -> None:
         status = os.fstat(self._file.fileno())  # If it was only moved, it goes on there.
         if not status.st_nlink or status.st_size != self._file.tell():
             raise OSError(errno.ESTALE, "another program has deleted, replaced or changed the file")
         self._file.write(gzip.compress(b"".join(line + b"\n" for line in lines), COMPRESSION))
         self._file.flush()
 
-    def _end(self, why: str) -> None:
+    def _abort_recording(self, why: str) -> None:
         if not self._over:
             self._over = True
             self._lines = []
@@ -165,24 +165,24 @@ class Recorder:
             self._writing.cancel()
         try:
             if self._lines and not was_over:
-                await self._in_thread(partial(self._write, self._lines))
+                await self._run_in_writer_thread(partial(self._write_gzip_member, self._lines))
         except OSError as error:
             self._failed(f"the end of the recording {self.path} was not written: {error.strerror}")
         finally:
-            await self._in_thread(self._close)
+            await self._run_in_writer_thread(self._close_file)
             self._thread.shutdown()
 
-    def _close(self) -> None:
+    def _close_file(self) -> None:
         with contextlib.suppress(OSError):  # The error was reported before.
-            self._write([])
+            self._write_gzip_member([])
             sync(self._file.fileno())
         with contextlib.suppress(OSError):
             self._file.close()
 
 
-def _created(path: Path) -> BinaryIO:
+def _create_recording_file(path: Path) -> BinaryIO:
     try:
-        private_folder(path.parent)
+        ensure_private_folder(path.parent)
         return create_private(path)
     except OSError as error:
         if path.is_file():
@@ -199,7 +199,7 @@ class Recording:
     `damage` is a sentence about what could not be read, or empty.
     """
 
-    def __init__(self, header: Header) -> None:
+    def __init__(self, header: RecordingHeader) -> None:
         self.header = header
         self.begin = header.started
         self.size = 0
@@ -245,13 +245,13 @@ def read_recording(path: Path, *, bytes_max: int = BYTES_MAX) -> Recording:
 
     Raises `LocalError` if the file cannot be opened, is not a recording, or needs a newer version.
     """
-    with os_errors_told(f"cannot read {path}", path), path.open("rb") as file:
-        return _read(path, _Lines(file, bytes_max))
+    with as_local_error(f"cannot read {path}", path), path.open("rb") as file:
+        return _parse_recording(path, _Lines(file, bytes_max))
 
 
-def _read(path: Path, source: _Lines) -> Recording:
+def _parse_recording(path: Path, source: _Lines) -> Recording:
     lines = iter(source)
-    recording = Recording(_header(path, next(lines, b"")))
+    recording = Recording(_parse_header(path, next(lines, b"")))
     unreadable = 0
     for number, line in enumerate(lines):
         if number > 3 * len(recording) + SKIPPED_LINES_MAX:
@@ -266,16 +266,16 @@ def _read(path: Path, source: _Lines) -> Recording:
     if unreadable:
         damage.append(f"{unreadable} of its lines are not observations")
     if damage:
-        told = " and ".join(damage)
-        recording.damage = f"{path} {told}; the {len(recording):,} observations before are used"
+        problems = " and ".join(damage)
+        recording.damage = f"{path} {problems}; the {len(recording):,} observations before are used"
         if unreadable and not source.damage:
-            recording.damage = f"{path}: {told}; the other {len(recording):,} are used"
+            recording.damage = f"{path}: {problems}; the other {len(recording):,} are used"
     return recording
 
 
-def _header(path: Path, line: bytes) -> Header:
+def _parse_header(path: Path, line: bytes) -> RecordingHeader:
     try:
-        header = msgspec.json.decode(line, type=Header)
+        header = msgspec.json.decode(line, type=RecordingHeader)
     except (ValueError, RecursionError):
         advice = ": it is a zip archive, so unpack it first" if line.startswith(ZIP) else ""
         raise LocalError(f"{path} is not a recording of nonsuch{advice}") from None
@@ -304,7 +304,7 @@ class _Lines:
 
     def __iter__(self) -> Iterator[bytes]:
         try:
-            for line in self._read():
+            for line in self._read_raw_lines():
                 self._left -= len(line)  # The limit does not depend on the compression.
                 if self._left < 0:
                     self.damage = "is larger than the limit for recordings"
@@ -319,11 +319,11 @@ class _Lines:
         except zlib.error:
             self.damage = "has a damaged part"
 
-    def _read(self) -> Iterator[bytes]:
+    def _read_raw_lines(self) -> Iterator[bytes]:
         """The lines in UTF-8. One that is too long is cut."""
         begin = self._file.peek(len(GZIP))
         if begin.startswith(GZIP):
-            unpacked = BufferedReader(_Unpacked(self._file))
+            unpacked = BufferedReader(_GzipReader(self._file))
             yield from iter(partial(unpacked.readline, LINE_BYTES_MAX), b"")
             return
         with TextIOWrapper(self._file, declared_encoding(begin), "replace", newline="\n") as text:
@@ -341,14 +341,14 @@ UNCHECKED_BYTES_MAX = 2**26
 _GZIP_WINDOW_BITS = 16 + zlib.MAX_WBITS
 
 
-class _Unpacked(RawIOBase):
+class _GzipReader(RawIOBase):
     """The unpacked text of a gzip file.
 
     Where the file is damaged, `readinto` raises `zlib.error`; where it is cut, `EOFError`.
     """
 
     def __init__(self, file: BinaryIO) -> None:
-        self._texts = _texts(file)
+        self._texts = _decompress_members(file)
         self._text = memoryview(b"")
 
     def readable(self) -> bool:
@@ -367,15 +367,14 @@ class _Unpacked(RawIOBase):
         return len(taken)
 
 
-def _texts(file: BinaryIO) -> Iterator[bytes]:
-    """The text in pieces."""
+def _decompress_members(file: BinaryIO) -> Iterator[bytes]:
     members, lines, size, rest = 0, 0, 0, b""
     while rest := (rest or file.read(PIECE_BYTES)).lstrip(b"\0"):  # A crash can leave zeros.
         members, size, waiting = members + 1, 0, []
         unpacker = zlib.decompressobj(_GZIP_WINDOW_BITS)
         while not unpacker.eof:
             piece, rest = rest or file.read(PIECE_BYTES), b""
-            text, damage = _unpacked(unpacker, piece)
+            text, damage = _decompress_piece(unpacker, piece)
             size += len(text)
             waiting.append(text)
             if members == 1:
@@ -393,7 +392,7 @@ def _texts(file: BinaryIO) -> Iterator[bytes]:
         raise EOFError
 
 
-def _unpacked(unpacker: zlib._Decompress, piece: bytes) -> tuple[bytes, zlib.error | None]:
+def _decompress_piece(unpacker: zlib._Decompress, piece: bytes) -> tuple[bytes, zlib.error | None]:
     """What this piece has, up to the damage if there is one."""
     again = unpacker.copy()
     try:

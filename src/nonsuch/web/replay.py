@@ -9,7 +9,7 @@ from nonsuch.web.fleet import Fleet
 from nonsuch.web.picture import Picture
 from nonsuch.web.recording import Recording
 from nonsuch.web.rows import About
-from nonsuch.web.timeline import SPEED_MAX, SPEED_MIN, Timeline, checked_speed
+from nonsuch.web.timeline import SPEED_MAX, SPEED_MIN, Timeline, validate_speed
 
 __all__ = ["SPEED_MAX", "SPEED_MIN", "Replay"]
 
@@ -34,7 +34,7 @@ class Replay(Fleet):
             network=header.network,
             title=header.title,
             virtual=header.virtual,
-            speed=checked_speed(speed),
+            speed=validate_speed(speed),
             asked_speed=speed,
             started=header.started,
             replay=True,
@@ -45,7 +45,7 @@ class Replay(Fleet):
         super().__init__(about)
         self._recording = recording
         self.feed = Feed(Picture(about), clock=lambda: self.at) if feed is None else feed
-        self._timeline = Timeline(recording, self.feed, Picture(about), self.about, self._describe)
+        self._timeline = Timeline(recording, self.feed, Picture(about), self.about, self._set_about)
 
     @property
     def at(self) -> float:
@@ -57,7 +57,7 @@ class Replay(Fleet):
         await self.feed.watched.wait()
         await self._timeline.play()
 
-    def _describe(self, **changed: float | None) -> None:
+    def _set_about(self, **changed: float | None) -> None:
         self._about = msgspec.structs.replace(self._about, **changed)
         self.feed.describe(self._about)
 

@@ -18,7 +18,7 @@ from pathlib import Path, PurePosixPath
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
-from nonsuch.errors import os_errors_told
+from nonsuch.errors import as_local_error
 from nonsuch.web.access_control import POLICY, WORKER_POLICY
 
 PAGE = Path(__file__).with_name("page")
@@ -55,7 +55,7 @@ def policy_for(page: bytes) -> str:
     return f"{POLICY}; script-src 'self' {sources}" if sources else POLICY
 
 
-def told(text: str, status: HTTPStatus) -> Response:
+def text_response(text: str, status: HTTPStatus) -> Response:
     """A sentence for the reader: what was done, or what was wrong."""
     return JSONResponse({"text": text}, status)
 
@@ -88,9 +88,8 @@ class File:
         return Response(self.body, headers=headers)
 
 
-def _read(folder: Path) -> dict[str, bytes]:
-    """The files of a folder that can be served, by their names."""
-    with os_errors_told(f"cannot read the page in {folder}"):
+def _read_page_files(folder: Path) -> dict[str, bytes]:
+    with as_local_error(f"cannot read the page in {folder}"):
         paths = (path for path in folder.rglob("*") if path.suffix in TYPES and path.is_file())
         return {path.relative_to(folder).as_posix(): path.read_bytes() for path in paths}
 
@@ -117,19 +116,20 @@ class Page:
         self._network = network
         self._view_folder = view
         self._served = served or {}
-        self._known = f'data-network="{escape(network)}" data-program="{escape(program)}"'
-        self._files = {name: self._file(name, body) for name, body in _read(folder).items()}
+        self._html_attributes = f'data-network="{escape(network)}" data-program="{escape(program)}"'
+        bodies = _read_page_files(folder)
+        self._files = {name: self._create_file(name, body) for name, body in bodies.items()}
 
     @functools.cached_property
-    def _view(self) -> dict[str, File]:
+    def _view_files(self) -> dict[str, File]:
         folder = self._view_folder
-        bodies = {"view.css": b""} | (_read(folder) if folder else {"view.js": _NO_VIEW})
-        return {name: self._file(name, body) for name, body in bodies.items()}
+        bodies = {"view.css": b""} | (_read_page_files(folder) if folder else {"view.js": _NO_VIEW})
+        return {name: self._create_file(name, body) for name, body in bodies.items()}
 
-    def _file(self, name: str, body: bytes) -> File:
+    def _create_file(self, name: str, body: bytes) -> File:
         suffix = PurePosixPath(name).suffix
         if suffix == ".html":  # `program.js` and `views.js` read it there.
-            body = body.replace(b"<html ", f"<html {self._known} ".encode(), 1)
+            body = body.replace(b"<html ", f"<html {self._html_attributes} ".encode(), 1)
         kind = TYPES.get(suffix, TYPES[".txt"])
         return File(body, kind, WORKER_POLICY if name == _WORKER else POLICY)
 
@@ -137,10 +137,12 @@ class Page:
         """The file with this name, or the page at this address."""
         if name in self._served and name not in self._files:
             path = self._served[name]
-            with os_errors_told(f"cannot read {path}"):
-                self._files[name] = self._file(path.name, path.read_bytes())
+            with as_local_error(f"cannot read {path}"):
+                self._files[name] = self._create_file(path.name, path.read_bytes())
         own = name.removeprefix(f"networks/{self._network}/")
-        return self._files.get(self._pages.get(name, name)) if own == name else self._view.get(own)
+        if own != name:
+            return self._view_files.get(own)
+        return self._files.get(self._pages.get(name, name))
 
     def answer(self, name: str, request: Request) -> Response:
         """The same as an answer."""

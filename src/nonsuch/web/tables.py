@@ -137,5 +137,5 @@ class Single(Table[R]):
 
 def tables_of(*owners: object) -> tuple[Table[msgspec.Struct], ...]:
     """The tables that these objects have as attributes, in their order."""
-    attributes = (each for owner in owners for each in vars(owner).values())
-    return tuple(each for each in attributes if isinstance(each, Table))
+    attributes = (value for owner in owners for value in vars(owner).values())
+    return tuple(value for value in attributes if isinstance(value, Table))

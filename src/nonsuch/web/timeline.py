@@ -66,7 +66,7 @@ class Timeline:
     ) -> None:
         self.changed = asyncio.Event()
         self._recording, self._feed, self._newest = recording, feed, newest
-        self._about, self._describe = about, describe
+        self._about, self._update_about = about, describe
         self._origin = self._position = recording.begin
         self._set_at: float | None = None
         self._shown = 0  # observations in the feed's picture
@@ -75,7 +75,7 @@ class Timeline:
         self._wanted: float | None = None
         self._distance = CHECKPOINT_OBSERVATIONS
         self._checkpoints: dict[int, bytes] = {}
-        self._keep()
+        self._save_checkpoint()
 
     # The clock.
 
@@ -86,25 +86,24 @@ class Timeline:
         if about.paused or self._set_at is None:
             return self._position
         elapsed = asyncio.get_running_loop().time() - self._set_at
-        return min(self._end, self._position + elapsed * about.speed)
+        return min(self._end_time, self._position + elapsed * about.speed)
 
     @property
-    def _end(self) -> float:
+    def _end_time(self) -> float:
         return self._recording.end
 
-    def _set(self, at: float) -> None:
-        """Set the clock."""
-        self._position = min(max(at, self._recording.begin), self._end)
+    def _set_clock(self, at: float) -> None:
+        self._position = min(max(at, self._recording.begin), self._end_time)
         self._set_at = asyncio.get_running_loop().time()
 
-    def _change(self, **changed: float | None) -> None:
+    def _change_clock(self, **changed: float | None) -> None:
         """Change the state of the clock. This also sends its time to all browsers."""
-        self._describe(**changed)
+        self._update_about(**changed)
         self.changed.set()
 
     async def play(self) -> None:
         """Play until cancelled."""
-        self._set(self._position)
+        self._set_clock(self._position)
         while True:
             await self._play_and_wait()
 
@@ -112,31 +111,31 @@ class Timeline:
         """Show all observations that are due, and wait for the next one or for a request."""
         self.changed.clear()
         async with self._moving:
-            await self._scan(self._scanned + SLICE_OBSERVATIONS)
+            await self._advance_newest_picture(self._scanned + SLICE_OBSERVATIONS)
             if not self._about().paused:
-                await self._play_due()
+                await self._show_due_observations()
         with contextlib.suppress(TimeoutError):
             # Not `wait_for`: before Python 3.12 it may swallow a cancellation.
-            async with asyncio.timeout(self._seconds_left()):
+            async with asyncio.timeout(self._seconds_until_work()):
                 await self.changed.wait()
 
-    async def _play_due(self) -> None:
+    async def _show_due_observations(self) -> None:
         await self._show_up_to(bisect_right(self._recording.times, self.at))
-        if self._shown == len(self._recording) and self.at >= self._end:
-            self._reach_end()
+        if self._shown == len(self._recording) and self.at >= self._end_time:
+            self._on_end_reached()
 
-    def _reach_end(self) -> None:
-        self._set(self._end)
-        self._change(paused=True)
+    def _on_end_reached(self) -> None:
+        self._set_clock(self._end_time)
+        self._change_clock(paused=True)
 
-    def _seconds_left(self) -> float | None:
+    def _seconds_until_work(self) -> float | None:
         """Real time until there is work again; None if only a request can bring some."""
         about, times = self._about(), self._recording.times
         if self._scanned < len(times):
             return 0.0
         if about.paused:
             return None
-        due = times[self._shown] if self._shown < len(times) else self._end
+        due = times[self._shown] if self._shown < len(times) else self._end_time
         return max(WAIT_SECONDS_MIN, (due - self.at) / about.speed)
 
     # Requests.
@@ -144,39 +143,39 @@ class Timeline:
     async def move(self, at: float | None, paused: bool | None, speed: float | None) -> str:
         """Set the time, pause, or set the speed. Raises `LocalError` for invalid values."""
         about = self._about()
-        speed = about.asked_speed if speed is None else checked_speed(speed, self.speed_max)
+        speed = about.asked_speed if speed is None else validate_speed(speed, self.speed_max)
         if at is not None and not math.isfinite(at):
             raise LocalError(f"a time in the {self.noun} must be a number of seconds, not {at}")
-        self._set(self.at)
+        self._set_clock(self.at)
         paused = about.paused if paused is None else paused
-        self._change(paused=paused, speed=speed, asked_speed=speed)
+        self._change_clock(paused=paused, speed=speed, asked_speed=speed)
         if at is not None:
             await self.seek(at)
-        return self._state()
+        return self._clock_sentence()
 
     async def step(self) -> str:
         """Pause, and go to the next event that people see (`Picture.events`)."""
         await self.move(None, True, None)
         async with self._moving:
             try:
-                await self._step()
+                await self._step_to_next_event()
             finally:
-                self._change()
-        return self._state()
+                self._change_clock()
+        return self._clock_sentence()
 
-    async def _step(self) -> bool:
+    async def _step_to_next_event(self) -> bool:
         """Show observations up to the next event. Returns False if the end comes first."""
         picture, times = self._feed.picture, self._recording.times
         events = picture.events
         while self._shown < len(times):
-            self._set(times[self._shown])
+            self._set_clock(times[self._shown])
             await self._show_up_to(bisect_right(times, times[self._shown]))
             if picture.events != events:
                 return True
-        self._reach_end()
+        self._on_end_reached()
         return False
 
-    def _state(self) -> str:
+    def _clock_sentence(self) -> str:
         about = self._about()
         state = "is paused" if about.paused else f"runs at speed {about.speed:g}"
         shown = f"{self.noun} shows the past and" if about.past else self.noun
@@ -192,12 +191,12 @@ class Timeline:
         async with self._moving:
             wanted, self._wanted = self._wanted, None
             if wanted is not None:
-                await self._seek(max(wanted, self._recording.begin))
+                await self._rebuild_picture_at(max(wanted, self._recording.begin))
         self.changed.set()
 
-    async def _seek(self, at: float) -> None:
+    async def _rebuild_picture_at(self, at: float) -> None:
         stop = bisect_right(self._recording.times, at)
-        await self._scan(stop)
+        await self._advance_newest_picture(stop)
         start = max(number for number in self._checkpoints if number <= stop)
         picture = pickle.loads(self._checkpoints[start])
         assert isinstance(picture, Picture)
@@ -207,12 +206,12 @@ class Timeline:
             await asyncio.sleep(0)
         picture.board.marks.follow(self._newest.board.marks)
         self._shown = stop
-        self._set(at)
-        self._show(picture)
+        self._set_clock(at)
+        self._show_picture(picture)
 
     # Pictures.
 
-    def _show(self, picture: Picture) -> None:
+    def _show_picture(self, picture: Picture) -> None:
         picture.describe(self._about())
         self._feed.show(picture)
 
@@ -225,20 +224,20 @@ class Timeline:
 
     async def _show_up_to(self, stop: int) -> None:
         """Add the observations before number `stop` to the picture that is shown."""
-        await self._scan(stop)
+        await self._advance_newest_picture(stop)
         while self._shown < stop:
             self._shown = self._fold_slice(self._feed.picture, self._shown, stop)
             self._feed.send_changes()
             await asyncio.sleep(0)
 
-    async def _scan(self, stop: int) -> None:
+    async def _advance_newest_picture(self, stop: int) -> None:
         """Add the observations before number `stop` to the newest picture, and show its marks."""
         stop = min(stop, len(self._recording))
         while self._scanned < stop:
             self._scanned = self._fold_slice(self._newest, self._scanned, stop)
             self._newest.take()
             if self._is_checkpoint_due():
-                self._keep()
+                self._save_checkpoint()
             self._feed.picture.board.marks.follow(self._newest.board.marks)
             self._feed.send_changes()
             await asyncio.sleep(0)
@@ -248,19 +247,18 @@ class Timeline:
     def _is_checkpoint_due(self) -> bool:
         return self._scanned >= next(reversed(self._checkpoints)) + self._distance
 
-    def _keep(self) -> None:
-        """Make a checkpoint of the newest picture."""
+    def _save_checkpoint(self) -> None:
         self._checkpoints[self._scanned] = pickle.dumps(self._newest, pickle.HIGHEST_PROTOCOL)
-        self._limit_memory()
+        self._prune_checkpoints()
 
-    def _limit_memory(self) -> None:
+    def _prune_checkpoints(self) -> None:
         if len(self._checkpoints) > CHECKPOINTS_MAX:
             self._distance *= 2
             for number in list(self._checkpoints)[1::2]:
                 del self._checkpoints[number]
 
 
-def checked_speed(speed: float, speed_max: float = SPEED_MAX) -> float:
+def validate_speed(speed: float, speed_max: float = SPEED_MAX) -> float:
     """The speed of a clock. Raises `LocalError` if it is out of range."""
     if not SPEED_MIN <= speed <= speed_max:
         raise LocalError(

@@ -14,15 +14,15 @@ import typer
 from nonsuch import LocalError
 from nonsuch.cli import EXIT_NO, options
 from nonsuch.cli.access import read_token
-from nonsuch.cli.dashboards import Aliases, DashboardPort, Dashboards, Host, Say
+from nonsuch.cli.dashboards import Aliases, DashboardPort, DashboardServer, Host, Printer
 from nonsuch.cli.inputs import check_processes
 from nonsuch.cli.options import argument, flag, option
 from nonsuch.cli.terminal import errors, output, print_result
 from nonsuch.live.run import run_until_signal
-from nonsuch.search.engines.background_loop import Loop
+from nonsuch.search.engines.background_loop import BackgroundLoop
 from nonsuch.study.block_history import play_history
-from nonsuch.study.checkpoint import Kept, kept_path
-from nonsuch.study.cli.arguments import Plan, planned, planned_paper, single_point, split
+from nonsuch.study.checkpoint import Checkpoint, checkpoint_path
+from nonsuch.study.cli.arguments import StudyPlan, plan_paper, plan_study, single_point, split_words
 from nonsuch.study.cli.output import Outputs
 from nonsuch.study.cli.tables import (
     checks_table,
@@ -38,9 +38,9 @@ from nonsuch.study.papers import PAPERS
 from nonsuch.study.parameter_values import Given
 from nonsuch.study.reports.report import study_report
 from nonsuch.study.runner import SEED_MAX, SEED_STRIDE, Progress, play
-from nonsuch.study.runs import Job
+from nonsuch.study.runs import PointJob
 from nonsuch.study.table import Result, row_of
-from nonsuch.study.verify import OFF, is_wrong
+from nonsuch.study.verify import Z_MAX, is_wrong
 from nonsuch.study.verify import verify as verify_all
 from nonsuch.system.durable_files import state_folder
 from nonsuch.system.interruptible_waits import result_of
@@ -111,64 +111,65 @@ def study(
 
     Example: nonsuch study selfish --attacker 0.25,0.33 --gamma 0:1:0.25 --plot selfish.svg
     """
-    name, given = split([] if experiment is None else [experiment, *context.args])
+    name, values = split_words([] if experiment is None else [experiment, *context.args])
     options.refuse_useless(context, {} if serve else UNSERVED)
     options.refuse_useless(context, {} if history is None else UNPLAYED)
     check_processes(processes)
     if verify or quick:
         options.refuse_useless(context, UNVERIFIED)
-        _check_unnamed(f"{'--verify' if verify else '--quick'} checks all experiments", name, given)
+        why = f"{'--verify' if verify else '--quick'} checks all experiments"
+        _reject_experiment(why, name, values)
         seed = 1 if seed is None else seed
-        return _verify(quick=quick, seed=seed, processes=processes, json=json)
+        return _run_verification(quick=quick, seed=seed, processes=processes, json=json)
     outputs = Outputs(out, plot, json)
     if paper is not None:
         options.refuse_useless(context, UNCOMPARED)
-        _check_unnamed("--paper simulates the points of its paper", name, given)
-        _play_paper(find_paper(paper), precision, seed, processes, outputs)
+        _reject_experiment("--paper simulates the points of its paper", name, values)
+        _reproduce_paper(find_paper(paper), precision, seed, processes, outputs)
         return 0
     if name is None:
-        if given or serve or history is not None:
+        if values or serve or history is not None:
             raise LocalError("say which experiment, such as nonsuch study selfish")
-        _list(json=json)
+        _list_experiments(json=json)
         return 0
-    plan = planned(name, given, precision, seed)
+    plan = plan_study(name, values, precision, seed)
     outputs.check(plan)
-    finish = partial(outputs.give, plan, study_report)
+    finish = partial(outputs.write, plan, study_report)
     if history is not None:
         plan = single_point(plan, history)
     if not serve:
         if history is not None:
             _print_history(plan.jobs[0], history, json=json)
         else:
-            _play(plan, processes, finish)
+            _run_study(plan, processes, finish)
         return 0
     access = Access(host, tuple(alias or ()), read_token(token_file))
-    dashboards = Dashboards(access, port, Say(json=json))
-    with _page(name, plan, dashboards, history) as page:
+    dashboards = DashboardServer(access, port, Printer(json=json))
+    with _serve_dashboard(name, plan, dashboards, history) as page:
         if history is None:
-            _play(plan, processes, finish, page)
-        run_until_signal(partial(_offer_to_stop, Say(json=json)))
+            _run_study(plan, processes, finish, page)
+        run_until_signal(partial(_wait_for_ctrl_c, Printer(json=json)))
     return 0
 
 
-def _check_unnamed(why: str, name: str | None, given: Mapping[str, Given]) -> None:
-    if name is not None or given:
+def _reject_experiment(why: str, name: str | None, values: Mapping[str, Given]) -> None:
+    if name is not None or values:
         raise LocalError(f"{why}: leave out the name and parameters")
 
 
-def _play_paper(
+def _reproduce_paper(
     paper: Paper, precision: str | None, seed: int | None, processes: int | None, outputs: Outputs
 ) -> None:
     if outputs.plot is not None and not paper.has_figure:
         raise LocalError(f"{paper.name} has tables and no figure to draw: use --out, not --plot")
-    plan = planned_paper(paper, precision, seed)
+    plan = plan_paper(paper, precision, seed)
     outputs.check(plan)
-    _play(plan, processes, partial(outputs.give, plan, partial(paper_report, paper)))
+    _run_study(plan, processes, partial(outputs.write, plan, partial(paper_report, paper)))
 
 
 @contextlib.contextmanager
-def _page(
-    name: str, plan: Plan, dashboards: Dashboards, history: int | None
+def _serve_dashboard(
+    name: str, plan: StudyPlan, dashboards: DashboardServer, history: int | None
 ) -> Iterator[StudyFleet]:
     """Serve the page of a study. With `history`, it shows the run of that seed.
 
@@ -177,7 +178,7 @@ def _page(
     """
     from nonsuch.study.web.fleet import StudyFleet  # It imports much.
 
-    with contextlib.closing(Loop("nonsuch-dashboard")) as loop:
+    with contextlib.closing(BackgroundLoop("nonsuch-dashboard")) as loop:
         fleet = StudyFleet(name, plan.jobs, plan.seed, loop.call)
         served = result_of(loop.start(dashboards.serve(fleet.feed, fleet)))
         try:
@@ -189,26 +190,23 @@ def _page(
             result_of(loop.start(served.close()))
 
 
-async def _offer_to_stop(say: Say) -> None:
+async def _wait_for_ctrl_c(say: Printer) -> None:
     """Wait for ever. The signal that ends it is handled from here on."""
     say("Ctrl-C stops the dashboard")
     await asyncio.Event().wait()
 
 
-# One run, and the dashboard.
+def _print_history(job: PointJob, seed: int, *, json: bool) -> None:
+    history = play_history(job.experiment, job.point, seed)
+    blocks = [block._asdict() for block in history.blocks]
+    print_result(blocks, lambda: output.print(history_table(history)), json=json)
 
 
-def _print_history(job: Job, seed: int, *, json: bool) -> None:
-    played = play_history(job.experiment, job.point, seed)
-    blocks = [each._asdict() for each in played.blocks]
-    print_result(blocks, lambda: output.print(history_table(played)), json=json)
-
-
-def _list(*, json: bool) -> None:
+def _list_experiments(*, json: bool) -> None:
     experiments = built_in().values()
 
-    def tell() -> None:
-        output.print(names_table({each.name: each.question for each in experiments}))
+    def print_text() -> None:
+        output.print(names_table({entry.name: entry.question for entry in experiments}))
         output.print(
             f"\n`{program()} study NAME` simulates one; with --help it shows its parameters."
         )
@@ -217,30 +215,27 @@ def _list(*, json: bool) -> None:
         output.print(f"\n`{program()} study --paper NAME` simulates the numbers of such a paper.")
         output.print(f"\n{program_text(code_hash())}")
 
-    print_result([description_of(each) for each in experiments], tell, json=json)
+    print_result([description_of(experiment) for experiment in experiments], print_text, json=json)
 
 
-def _verify(*, quick: bool, seed: int, processes: int | None, json: bool) -> int:
+def _run_verification(*, quick: bool, seed: int, processes: int | None, json: bool) -> int:
     with command_bar(Progress.state, "starting") as observe:
         entries = verify_all(quick=quick, seed=seed, processes=processes, observe=observe)
     wrong = sum(map(is_wrong, entries))
-    right = f"none is more than {OFF:g} standard deviations from theory"
+    right = f"none is more than {Z_MAX:g} standard deviations from theory"
 
-    def tell() -> None:
+    def print_text() -> None:
         output.print(checks_table(entries))
         output.print(f"\n{len(entries)} rows, {f'{wrong} of them wrong' if wrong else right}")
         output.print(entries[0].result.origin)
 
-    rows = [{"experiment": each.result.experiment.name, **row_of(each)} for each in entries]
-    print_result(rows, tell, json=json)
+    rows = [{"experiment": entry.result.experiment.name, **row_of(entry)} for entry in entries]
+    print_result(rows, print_text, json=json)
     return EXIT_NO if wrong else 0
 
 
-# Playing.
-
-
-def _play(
-    plan: Plan,
+def _run_study(
+    plan: StudyPlan,
     processes: int | None,
     finish: Callable[[Sequence[Result]], None],
     page: StudyFleet | None = None,
@@ -249,50 +244,50 @@ def _play(
 
     So hours of work are not lost if, for example, the disk has no room for the table.
     """
-    with _kept(plan) as kept:
+    with _open_checkpoint(plan) as checkpoint:
         with command_bar(Progress.state, "starting") as show:
 
-            def observe(now: Progress) -> None:
-                show(now)
+            def observe(progress: Progress) -> None:
+                show(progress)
                 if page is not None:
-                    page.tell(now)
+                    page.show_progress(progress)
 
             results = play(
                 plan.jobs,
                 precision=plan.precision,
                 seed=plan.seed,
                 processes=processes,
-                record=kept,
+                checkpoint=checkpoint,
                 observe=observe,
             )
         if page is not None:
             page.finish(results)
         finish(results)
-        if kept is not None:
-            kept.remove()
+        if checkpoint is not None:
+            checkpoint.remove()
 
 
 @contextlib.contextmanager
-def _kept(plan: Plan) -> Iterator[Kept | None]:
-    """The file with the results of an interrupted start; None if there is no place for it."""
+def _open_checkpoint(plan: StudyPlan) -> Iterator[Checkpoint | None]:
+    """The file with the results of an interrupted start; None if it cannot be written."""
     folder = state_folder()
     try:
-        path = kept_path(folder, plan.jobs, plan.seed, code_hash(plan.jobs[0].experiment))
-        opened = Kept(path, plan.jobs)
+        path = checkpoint_path(folder, plan.jobs, plan.seed, code_hash(plan.jobs[0].experiment))
+        opened = Checkpoint(path, plan.jobs)
     except LocalError as error:
         errors.print(f"nonsuch: {error}; if you stop this study, it cannot resume", dim=True)
         yield None
         return
-    with opened as kept:
-        if kept.damaged:
-            lines = f"{plural(kept.damaged, 'line')} of {kept.path}"
+    with opened as checkpoint:
+        if checkpoint.damaged:
+            lines = f"{plural(checkpoint.damaged, 'line')} of {checkpoint.path}"
             errors.print(f"nonsuch: {lines} changed on the disk; simulating those runs again")
-        if kept.found:
-            errors.print(f"nonsuch: resuming after {plural(kept.found, 'run')}", dim=True)
+        if checkpoint.resumed:
+            errors.print(f"nonsuch: resuming after {plural(checkpoint.resumed, 'run')}", dim=True)
         try:
-            yield kept
+            yield checkpoint
         except KeyboardInterrupt:
-            if kept.count:
-                runs = plural(kept.count, "run")
+            if checkpoint.count:
+                runs = plural(checkpoint.count, "run")
                 errors.print(f"nonsuch: kept {runs}; the same command resumes from there")
             raise

@@ -5,13 +5,13 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Mapping, Sequence
 
-from nonsuch.study.block_history import History
+from nonsuch.study.block_history import RunHistory
 from nonsuch.study.experiment import Experiment, Value
-from nonsuch.study.paper import Comparison, Number, Paper, Part, compared, paper_rows
-from nonsuch.study.parameter_values import chosen, value_text
+from nonsuch.study.paper import Comparison, Exhibit, Number, Paper, comparisons_of, paper_rows
+from nonsuch.study.parameter_values import chosen_parameters, value_text
 from nonsuch.study.reports.report import (
     UNWRITTEN,
-    Report,
+    StudyReport,
     distance_text,
     notes_of,
     parameters_of,
@@ -23,7 +23,7 @@ from nonsuch.study.verify import is_wrong
 from nonsuch.text.encodings import escape_controls
 from nonsuch.text.formatting import format_count
 from nonsuch.text.program_name import option_of
-from nonsuch.text.tables import Table, aligned
+from nonsuch.text.tables import Table, align_columns
 
 HELP_WIDTH = 78
 OPTION_WIDTH = 22
@@ -40,28 +40,26 @@ def checks_table(entries: Sequence[Entry]) -> str:
     lines = [["experiment", "point", "measure", "measured", "theory", "z", ""]]
     for entry in entries:
         result, measure = entry.result, titled(entry.measure)
-        cells = [result.experiment.name, _point(result), measure, estimate_text(entry.best)]
+        cells = [result.experiment.name, _format_point(result), measure, estimate_text(entry.best)]
         mark = "wrong" if is_wrong(entry) else ""
         lines.append([*cells, theory_text(entry), distance_text(entry), mark])
-    return aligned(lines)
+    return align_columns(lines)
 
 
-def _point(result: Result) -> str:
-    """The parameters that do not have their only usual value."""
-    return ", ".join(
-        setting_text(result.point, each) for each in chosen(result.experiment, result.point)
-    )
+def _format_point(result: Result) -> str:
+    chosen = chosen_parameters(result.experiment, result.point)
+    return ", ".join(setting_text(result.point, parameter) for parameter in chosen)
 
 
-def history_table(history: History) -> str:
+def history_table(history: RunHistory) -> str:
     """The blocks of a run, in the order in which they were found."""
     lines = [["found, s", "height", "block", "parent", "finder", "chain", "secret for, s"]]
-    for each in history.blocks:
-        secret = "to the end" if each.sent is None else f"{each.sent - each.found:,.1f}"
-        place = [f"{each.height:,}", each.block[:ID_DIGITS], each.parent[:ID_DIGITS]]
-        fate = ["best" if each.best else "stale", secret if each.was_secret else ""]
-        lines.append([f"{each.found:,.1f}", *place, each.finder, *fate])
-    return aligned(lines)
+    for block in history.blocks:
+        secret = "to the end" if block.sent is None else f"{block.sent - block.found:,.1f}"
+        position = [f"{block.height:,}", block.block[:ID_DIGITS], block.parent[:ID_DIGITS]]
+        fate = ["best" if block.best else "stale", secret if block.was_secret else ""]
+        lines.append([f"{block.found:,.1f}", *position, block.finder, *fate])
+    return align_columns(lines)
 
 
 def names_table(texts: Mapping[str, str]) -> str:
@@ -75,20 +73,20 @@ def description_of(experiment: Experiment) -> dict[str, object]:
         "name": experiment.name,
         "question": experiment.question,
         "precision": experiment.precision,
-        "parameters": [each._asdict() for each in experiment.parameters],
-        "measures": [each._asdict() for each in experiment.measures],
+        "parameters": [parameter._asdict() for parameter in experiment.parameters],
+        "measures": [measure._asdict() for measure in experiment.measures],
     }
 
 
 def parameters_table(experiment: Experiment) -> str:
     """The parameters of an experiment, as the help shows options."""
     lines = [f"Parameters of {experiment.name}:"]
-    for each in experiment.parameters:
-        option = f"  {option_of(each.name)}"
-        usual = ",".join(_plain(value) for value in each.usual)
-        choice = f": {', '.join(each.choices)}" if each.choices else ""
-        unit = f", in {each.unit}" if each.unit not in UNWRITTEN else ""
-        text = f"{option.ljust(OPTION_WIDTH - 1)} {each.help}{choice}{unit}  [default: {usual}]"
+    for parameter in experiment.parameters:
+        option = f"  {option_of(parameter.name)}".ljust(OPTION_WIDTH - 1)
+        usual = ",".join(_format_option_value(value) for value in parameter.usual)
+        choice = f": {', '.join(parameter.choices)}" if parameter.choices else ""
+        unit = f", in {parameter.unit}" if parameter.unit not in UNWRITTEN else ""
+        text = f"{option} {parameter.help}{choice}{unit}  [default: {usual}]"
         indent = " " * OPTION_WIDTH
         lines.append(
             textwrap.fill(text, HELP_WIDTH, subsequent_indent=indent, break_on_hyphens=False)
@@ -96,49 +94,49 @@ def parameters_table(experiment: Experiment) -> str:
     return escape_controls("\n".join(lines))
 
 
-def _plain(value: Value) -> str:
-    """A value as an option takes it in a list."""
+def _format_option_value(value: Value) -> str:
     return value if isinstance(value, str) else f"{value:.6g}"
 
 
-def paper_report(paper: Paper, results: Sequence[Result]) -> Report:
+def paper_report(paper: Paper, results: Sequence[Result]) -> StudyReport:
     """A table for each part of the paper, after its source and before the differences."""
-    tables = [_table(paper, part, compared(paper, part, results)) for part in paper.parts]
-    differences = [_wrapped(f"- {each}", "  ") for each in paper.differences]
+    tables = [_part_table(paper, part, results) for part in paper.parts]
+    differences = [_wrap_text(f"- {text}", "  ") for text in paper.differences]
     after = "\n".join(["What differs:", *differences])
-    return Report(paper_rows(paper, results), tables, [_wrapped(paper.source)], [after])
+    return StudyReport(paper_rows(paper, results), tables, [_wrap_text(paper.source)], [after])
 
 
-def _table(paper: Paper, part: Part, comparisons: Sequence[Comparison]) -> Table:
+def _part_table(paper: Paper, part: Exhibit, results: Sequence[Result]) -> Table:
     """Columns that are empty in all rows are left out."""
-    parameters, same = parameters_of(paper.experiment, [each.point for each in comparisons])
+    comparisons = comparisons_of(paper, part, results)
+    parameters, same = parameters_of(paper.experiment, [row.point for row in comparisons])
     titles = ["", *map(titled, parameters), "published", "formula", "measured", "theory", "z"]
     lines = [[*titles, "runs"]]
-    for each in comparisons:
-        values = [value_text(each.point[parameter.name]) for parameter in parameters]
-        number = each.number
-        lines.append([number.label, *values, _published(number), _formula(number), *_ours(each)])
+    for row in comparisons:
+        values = [value_text(row.point[parameter.name]) for parameter in parameters]
+        cited = _published_text(row.number), _formula_text(row.number)
+        lines.append([row.number.label, *values, *cited, *_measured_cells(row)])
     columns = [column for column in zip(*lines, strict=True) if any(column[1:])]
-    notes = notes_of([each.entry for each in comparisons if each.entry is not None])
-    head = [f"{part.place[:1].upper()}{part.place[1:]}: {part.title}", *same]
+    notes = notes_of([row.entry for row in comparisons if row.entry is not None])
+    head = [f"{part.location[:1].upper()}{part.location[1:]}: {part.title}", *same]
     return Table(head, list(zip(*columns, strict=True)), notes)
 
 
-def _published(number: Number) -> str:
+def _published_text(number: Number) -> str:
     if number.published and number.upper:
         return f"{number.published} to {number.upper}"
     return f"< {number.upper}" if number.upper else number.published
 
 
-def _formula(number: Number) -> str:
+def _formula_text(number: Number) -> str:
     """With the digits of the published number, so that a reader sees whether both are equal."""
     decimals = len(number.published.partition(".")[2]) if number.published else DECIMALS
     return "" if number.formula is None else f"{number.formula:.{decimals}f}"
 
 
-def _ours(comparison: Comparison) -> tuple[str, ...]:
+def _measured_cells(row: Comparison) -> tuple[str, ...]:
     """The measured value, that of theory, their distance, and the runs."""
-    number, entry = comparison
+    number, entry = row
     if entry is None:
         return "", f"{number.exact:g}", "", ""
     decimals = len(number.published.partition(".")[2])
@@ -146,7 +144,7 @@ def _ours(comparison: Comparison) -> tuple[str, ...]:
     return estimate_text(entry.best), theory_text(entry, decimals), distance_text(entry), runs
 
 
-def _wrapped(text: str, indent: str = "") -> str:
+def _wrap_text(text: str, indent: str = "") -> str:
     return textwrap.fill(
         text, HELP_WIDTH, subsequent_indent=indent, break_on_hyphens=False, break_long_words=False
     )

@@ -48,10 +48,10 @@ class Depth(SelfishMining):
 
     def measure(self, point: Point, setup: Setup, blocks: Blocks) -> Run:
         """See `Played`."""
-        least, found = point.count("depth"), len(blocks) - 1
+        least, mined = point.count("depth"), len(blocks) - 1
         deep = sum(depth >= least for depth in reorganisations(blocks))
         lucky = luck(blocks, point.number("attacker"), 0)
-        return Run({REORGANISATIONS.name: Ratio(deep, found)}, found, lucky)
+        return Run({REORGANISATIONS.name: Ratio(deep, mined)}, mined, lucky)
 
     def formulas(self, point: Point) -> Mapping[str, Theory]:
         """See `Played`."""
@@ -59,8 +59,8 @@ class Depth(SelfishMining):
             case "selfish":
                 share, miners = point.number("attacker"), point.count("miners")
                 gamma, depth = hearing_first(point), point.count("depth")
-                each = theory.reorganisations(share, gamma, depth, miners)
-                return {REORGANISATIONS.name: Theory(each * REORGANISATIONS.scale)}
+                rate = theory.reorganisations(share, gamma, depth, miners)
+                return {REORGANISATIONS.name: Theory(rate * REORGANISATIONS.scale)}
             case "honest":
                 return {REORGANISATIONS.name: Theory(0.0)}
             case _:

@@ -94,13 +94,13 @@ class Difficulty(Experiment):
 
     def run(self, point: Point, seed: int) -> Run:
         """See `Experiment`."""
-        rule, hoppers, rng = point.word("rule"), _hoppers(point), stream(seed, "mining")
-        own = cast("Retarget", self._own_rules[rule]()) if rule in self._own_rules else None
-        chain = RuleChain(own or rule, hoppers, lambda: -math.log(1.0 - rng.random()))
+        rule, hoppers, rng = point.word("rule"), _hoppers_at(point), stream(seed, "mining")
+        user_rule = cast("Retarget", self._own_rules[rule]()) if rule in self._own_rules else None
+        chain = RuleChain(user_rule or rule, hoppers, lambda: -math.log(1.0 - rng.random()))
         chain.extend(PERIOD)
         steady = chain.extend(STEADY_PERIODS * PERIOD)
         after = chain.extend(AFTER_PERIODS * PERIOD, point.number("step"))
-        mean = None if hoppers.hash_rate or own else ruletheory.mean_difficulty(rule)
+        mean = None if hoppers.hash_rate or user_rule else ruletheory.mean_difficulty(rule)
         measures = {
             "interval": Ratio(steady.seconds, len(steady.blocks)),
             "ahead": Ratio(len(after.blocks) - after.seconds / SPACING, 1),
@@ -112,23 +112,23 @@ class Difficulty(Experiment):
 
     def theory(self, point: Point) -> Mapping[str, Theory]:
         """See `Experiment`."""
-        rule, hoppers = point.word("rule"), _hoppers(point)
+        rule, hoppers = point.word("rule"), _hoppers_at(point)
         if rule in self._own_rules:
             return {}
-        found = ruletheory.expected(rule, point.number("step"), AFTER_PERIODS, hoppers.threshold)
+        theories = ruletheory.expected(rule, point.number("step"), AFTER_PERIODS, hoppers.threshold)
         if hoppers.hash_rate:
-            return {name: _with_hoppers(rule, name, each) for name, each in found.items()}
+            return {name: _theory_with_hoppers(rule, name, theories[name]) for name in theories}
         if hoppers.margin:
             why = "the formula for the gain has no margin"
-            return {**found, "gain": Theory(found["gain"].value, holds=False, why=why)}
-        return found
+            return {**theories, "gain": Theory(theories["gain"].value, holds=False, why=why)}
+        return theories
 
 
-def _hoppers(point: Point) -> Hoppers:
+def _hoppers_at(point: Point) -> Hoppers:
     return Hoppers(point.number("hoppers"), point.number("threshold"), point.number("margin"))
 
 
-def _with_hoppers(rule: str, measure: str, without: Theory) -> Theory:
+def _theory_with_hoppers(rule: str, measure: str, without: Theory) -> Theory:
     if rule == "asert" and measure in ("interval", "ahead"):
         return Theory(without.value, bound="about", why="ASERT keeps its schedule with hoppers too")
     return Theory(without.value, holds=False, why="its formulas are for a chain without hoppers")

@@ -65,8 +65,8 @@ class DoubleSpending(Played):
 
     def points_for(self, point: Point) -> Sequence[Point]:
         """See `Experiment`. A large attacker gets a horizon, which the table then shows."""
-        is_large = round(self.power(point), 9) > UNLIMITED_SHARE_MAX
-        return [Point(point, horizon=USUAL_HORIZON) if is_large and not _horizon(point) else point]
+        needs_one = round(self.power(point), 9) > UNLIMITED_SHARE_MAX and not _horizon_blocks(point)
+        return [Point(point, horizon=USUAL_HORIZON) if needs_one else point]
 
     def check(self, point: Point) -> None:
         """See `Experiment`."""
@@ -75,7 +75,7 @@ class DoubleSpending(Played):
 
     def limits(self, point: Point) -> tuple[int, ...]:
         """The arguments of `DoubleSpend`: confirmations, blocks behind, and any horizon."""
-        share, horizon = self.power(point), _horizon(point)
+        share, horizon = self.power(point), _horizon_blocks(point)
         give_up = patience(share) if share < 0.5 else horizon
         return point.count("confirmations"), give_up, *([horizon] if horizon else [])
 
@@ -100,7 +100,7 @@ class DoubleSpending(Played):
         """See `Played`."""
         share, confirmations = self.power(point), point.count("confirmations")
         unlimited = theory.double_spend(share, confirmations)
-        if horizon := _horizon(point):
+        if horizon := _horizon_blocks(point):
             value = theory.double_spend_within(share, confirmations, horizon)
             why = f"exact within {horizon:,} blocks, and {unlimited:.3g} without a horizon"
             return {SUCCESS.name: Theory(value, why=why)}
@@ -110,7 +110,7 @@ class DoubleSpending(Played):
 
     def remark_on(self, point: Point) -> str:
         """See `Experiment`."""
-        if not _horizon(point):
+        if not _horizon_blocks(point):
             return ""
         remark = "horizon: the attacker gives up after this many honest blocks (0: no limit)"
         if round(self.power(point), 9) >= 0.5:
@@ -118,7 +118,7 @@ class DoubleSpending(Played):
         return remark
 
 
-def _horizon(point: Point) -> int:
+def _horizon_blocks(point: Point) -> int:
     """A subclass with parameters of its own may have none."""
     return point.count(HORIZON.name) if HORIZON.name in point else 0
 

@@ -60,22 +60,22 @@ class Eclipse(DoubleSpending):
     def setup(self, point: Point) -> Setup:
         """See `Played`."""
         attacker, victim = point.number("attacker"), point.number("victim")
-        attack = _Isolating(*self.limits(point))
+        attack = _EclipseAttack(*self.limits(point))
         return Setup(
             [attacker, victim, 1 - attacker - victim],
-            Network.from_rows(_delays, nodes=3, horizon=DELAY),
-            {ATTACKER: attack, VICTIM: _Isolated()},
+            Network.from_rows(_delays_from, nodes=3, horizon=DELAY),
+            {ATTACKER: attack, VICTIM: _EclipsedVictim()},
             names=("attacker", "victim", "others"),
             is_open=lambda: attack.is_open,
         )
 
     def formulas(self, point: Point) -> Mapping[str, Theory]:
         """See `Played`."""
-        found = super().formulas(point)[SUCCESS.name]
-        return {SUCCESS.name: found._replace(why="a double spend with the hash rate of both")}
+        theory = super().formulas(point)[SUCCESS.name]
+        return {SUCCESS.name: theory._replace(why="a double spend with the hash rate of both")}
 
 
-class _Isolated(Strategy):
+class _EclipsedVictim(Strategy):
     """An honest miner that is only linked to the attacker."""
 
     def found(self, block: int) -> None:
@@ -83,30 +83,29 @@ class _Isolated(Strategy):
         self.view.send([block], to=[ATTACKER])
 
 
-class _Isolating(DoubleSpend):
+class _EclipseAttack(DoubleSpend):
     """A double spend that also uses the blocks of the victim, and shows it no others."""
 
     shown = 0
 
     def found(self, block: int) -> None:
         super().found(block)
-        self._show()
+        self._send_tip_to_victim()
 
     def heard(self, block: int) -> None:
         if self.view.finder(block) == VICTIM:
             super().found(block)
         else:
             super().heard(block)
-        self._show()
+        self._send_tip_to_victim()
 
-    def _show(self) -> None:
-        """Make the victim mine on the same block."""
+    def _send_tip_to_victim(self) -> None:
         if self.shown != self.tip:
             self.shown = self.tip
             self.view.send([self.tip], to=[VICTIM])
 
 
-def _delays(node: int) -> Sequence[float]:
+def _delays_from(node: int) -> Sequence[float]:
     """The seconds from a node to the attacker, the victim and the others."""
     to_victim = math.inf if node == OTHERS else 0.0
     to_others = math.inf if node == VICTIM else DELAY if node == ATTACKER else 0.0

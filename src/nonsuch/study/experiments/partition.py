@@ -25,7 +25,6 @@ PARTITIONS_MAX = 4_000
 BLOCKS_PER_PARTITION_MAX = 1_008
 """A week of Bitcoin's. Longer partitions take too long to play."""
 
-
 RARELY_LOST = 0.25
 """If a partition is expected to lose fewer blocks, each lost block is a separate event. Then they
 are counted, so that runs without any have an interval too."""
@@ -64,7 +63,7 @@ class Partition(Experiment):
 
     def check(self, point: Point) -> None:
         """See `Experiment`."""
-        if (blocks := _expected(point)) > BLOCKS_PER_PARTITION_MAX:
+        if (blocks := _expected_blocks(point)) > BLOCKS_PER_PARTITION_MAX:
             raise LocalError(
                 f"{blocks:,.0f} blocks are expected without contact, but at most"
                 f" {BLOCKS_PER_PARTITION_MAX:,} are simulated: choose a shorter --duration"
@@ -72,48 +71,48 @@ class Partition(Experiment):
 
     def run(self, point: Point, seed: int) -> Run:
         """See `Experiment`."""
-        duration, found, lost, upsets = point.number("duration"), 0, 0, 0
+        duration, mined, lost, upsets = point.number("duration"), 0, 0, 0
         apart = Network.complete(2, duration)  # Nothing arrives before they reconnect.
-        partitions = list(_partitions(point, seed))
+        partitions = list(_draw_partitions(point, seed))
         for end, plan in partitions:
             blocks = play(plan, apart)
             small, large = (blocks.height[blocks.tip(part, end)] for part in (0, 1))
-            found += len(plan)
+            mined += len(plan)
             lost += len(plan) - len(blocks.best())
             upsets += small > large
-        part = lost if theory.both_find(*_parts(point)) < RARELY_LOST else float(lost)
-        measures = {"lost": Ratio(part, found), "upset": Ratio(upsets, len(partitions))}
-        return Run(measures, found)
+        part = lost if theory.both_find(*_blocks_per_part(point)) < RARELY_LOST else float(lost)
+        measures = {"lost": Ratio(part, mined), "upset": Ratio(upsets, len(partitions))}
+        return Run(measures, mined)
 
     def theory(self, point: Point) -> Mapping[str, Theory]:
         """See `Experiment`."""
-        small, large = _parts(point)
+        small, large = _blocks_per_part(point)
         return {
-            "lost": Theory(theory.both_find(small, large) / _expected(point)),
+            "lost": Theory(theory.both_find(small, large) / _expected_blocks(point)),
             "upset": Theory(theory.chance_longer(small, large)),
         }
 
 
-def _expected(point: Point) -> float:
+def _expected_blocks(point: Point) -> float:
     return point.number("duration") / point.number("interval")
 
 
-def _parts(point: Point) -> tuple[float, float]:
+def _blocks_per_part(point: Point) -> tuple[float, float]:
     """The expected blocks of both parts without contact, the smaller part first."""
-    share, blocks = point.number("share"), _expected(point)
+    share, blocks = point.number("share"), _expected_blocks(point)
     return share * blocks, (1 - share) * blocks
 
 
-def _partitions(point: Point, seed: int) -> Iterator[tuple[float, list[Find]]]:
+def _draw_partitions(point: Point, seed: int) -> Iterator[tuple[float, list[Find]]]:
     """The end of each partition, and the finds of both parts in it."""
     duration, share = point.number("duration"), point.number("share")
-    count = max(1, min(PARTITIONS_MAX, round(BLOCKS / _expected(point))))
+    count = max(1, min(PARTITIONS_MAX, round(BLOCKS / _expected_blocks(point))))
     limit = 10 * BLOCKS  # Never reached: the finds end with the last partition.
     plan = finds(seed, limit, point.number("interval"), [share, 1 - share])
     find = next(plan)
     for number in range(1, count + 1):
-        end, found = number * duration, list[Find]()
+        end, inside = number * duration, list[Find]()
         while find.seconds < end:
-            found.append(find)
+            inside.append(find)
             find = next(plan)
-        yield end, found
+        yield end, inside

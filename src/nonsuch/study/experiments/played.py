@@ -48,7 +48,6 @@ WORLD_BLOCKS, LOSSY_BLOCKS = 50_000, 10_000
 WORLD_BLOCKS_MIN = 50
 """Blocks in a run of the world, if there are very many miners."""
 
-
 OPEN_BLOCKS_MAX = 20_000
 """Blocks after the end of a run in which its last attack can end. Attacks take some hundred blocks,
 or a thousand if the attacker has almost half of the hash rate."""
@@ -70,8 +69,8 @@ class Setup(NamedTuple):
     is_open: Callable[[], bool] = lambda: False
 
 
-class Player(Protocol):
-    """One of the engines: `engine.play` or `judge.play`."""
+class Engine(Protocol):
+    """One of the engines: `fast_engine.play` or `world_engine.play`."""
 
     def __call__(
         self,
@@ -119,41 +118,40 @@ class Played(Experiment):
 
     def run(self, point: Point, seed: int) -> Run:
         """See `Experiment`."""
-        values = tuple(each for each in point.items() if each[0] not in self.readings)
+        values = tuple(item for item in point.items() if item[0] not in self.readings)
         if not self.readings:
-            return self.measure(point, *_history(self, values, seed, self.blocks))
+            return self.measure(point, *_simulate_run(self, values, seed, self.blocks))
         history = last_history(self, values, seed, self.blocks)
         with seeded(seed, "measure"):  # A history from the cache has drawn no numbers.
             return self.measure(point, *history)
 
     def theory(self, point: Point) -> Mapping[str, Theory]:
         """See `Experiment`."""
-        found = self.formulas(point)
+        theories = self.formulas(point)
         if not point["loss"]:
-            return found
+            return theories
         why = "its formulas assume that no message is lost"
-        return {name: each._replace(holds=False, why=why) for name, each in found.items()}
+        return {name: theory._replace(holds=False, why=why) for name, theory in theories.items()}
 
 
-def _history(
+def _simulate_run(
     experiment: Played, values: tuple[tuple[str, Value], ...], seed: int, blocks: int
 ) -> tuple[Setup, Blocks]:
-    """Play one run with the engine that the values name."""
     point = Point(values)
     setup, loss = experiment.setup(point), point.number("loss")
-    player: Player = fast_engine.play
+    engine: Engine = fast_engine.play
     if point["engine"] == "world":
-        blocks = min(blocks, _world_blocks(len(setup.weights), loss))
-        player = shipped_miners(setup, loss)
-    return setup, play(setup, seed, blocks, player, whole=True)
+        blocks = min(blocks, _world_block_limit(len(setup.weights), loss))
+        engine = shipped_miners(setup, loss)
+    return setup, play(setup, seed, blocks, engine, whole=True)
 
 
-last_history = lru_cache(maxsize=1)(_history)
+last_history = lru_cache(maxsize=1)(_simulate_run)
 """A study plays one seed at all its points before the next seed."""
 
 
 def play(
-    setup: Setup, seed: int, blocks: int, player: Player = fast_engine.play, *, whole: bool = False
+    setup: Setup, seed: int, blocks: int, engine: Engine = fast_engine.play, *, whole: bool = False
 ) -> Blocks:
     """Draw a history with this number of blocks, and play it.
 
@@ -164,17 +162,17 @@ def play(
     if whole:
         number = count()
         plan = takewhile(lambda _find: next(number) < blocks or setup.is_open(), plan)
-    return player(plan, setup.network, setup.strategies, seed=seed, weights=setup.weights)
+    return engine(plan, setup.network, setup.strategies, seed=seed, weights=setup.weights)
 
 
 def shipped_miners(
     setup: Setup, loss: float, hear: Callable[[float, int, object], None] | None = None
-) -> Player:
+) -> Engine:
     """The product's own miners as a player. `hear` gets the facts that they report."""
     return partial(world_engine.play, loss=loss, echo_seconds=setup.interval, hear=hear)
 
 
-def _world_blocks(miners: int, loss: float) -> int:
+def _world_block_limit(miners: int, loss: float) -> int:
     """Blocks that the world can play in about a second.
 
     If messages are lost, miners repeat their last block to each other again and again.
@@ -185,5 +183,5 @@ def _world_blocks(miners: int, loss: float) -> int:
 
 def luck(blocks: Blocks, share: float, *nodes: int) -> Luck:
     """The part of the blocks that these nodes found, beside their share of the hash rate."""
-    found = sum(blocks.finder.count(node) for node in nodes)
-    return Luck(found / (len(blocks) - 1), share)
+    mined = sum(blocks.finder.count(node) for node in nodes)
+    return Luck(mined / (len(blocks) - 1), share)

@@ -52,17 +52,17 @@ class Pools(Played):
         """See `Experiment`."""
         if point["miner"]:
             return [point]
-        return [Point(point, miner=miner) for miner in range(1, len(_shares(point)) + 1)]
+        return [Point(point, miner=miner) for miner in range(1, len(_hash_rate_shares(point)) + 1)]
 
     def precision_at(self, point: Point) -> float:
         """See `Experiment`. A very small miner needs some hundred runs at most."""
-        found = _shares(point)[point.count("miner") - 1] * self.blocks
-        return max(self.precision, 0.1 / math.sqrt(found))
+        mined = _hash_rate_shares(point)[point.count("miner") - 1] * self.blocks
+        return max(self.precision, 0.1 / math.sqrt(mined))
 
     def check(self, point: Point) -> None:
         """See `Experiment`."""
         super().check(point)
-        if not 1 <= point.count("miner") <= (miners := len(_shares(point))):
+        if not 1 <= point.count("miner") <= (miners := len(_hash_rate_shares(point))):
             raise LocalError(
                 f"there is no miner {point['miner']} in the sizes {point.word('sizes')[:80]}:"
                 f" choose 1 to {miners}"
@@ -70,7 +70,7 @@ class Pools(Played):
 
     def setup(self, point: Point) -> Setup:
         """See `Played`."""
-        shares = _shares(point)
+        shares = _hash_rate_shares(point)
         network = Network.complete(len(shares), point.number("delay"))
         names = [f"miner-{miner}" for miner in range(1, len(shares) + 1)]
         return Setup(shares, network, interval=point.number("interval"), names=names)
@@ -78,28 +78,28 @@ class Pools(Played):
     def measure(self, point: Point, setup: Setup, blocks: Blocks) -> Run:
         """See `Played`."""
         node, chain = point.count("miner") - 1, blocks.best()
-        share, found = setup.weights[node], blocks.finder.count(node)
+        share, mined = setup.weights[node], blocks.finder.count(node)
         own = sum(blocks.finder[block] == node for block in chain)
         paid = Ratio(float(own), share * len(chain))
-        measures = {"paid": paid, "stale": Ratio(found - own, found)}
+        measures = {"paid": paid, "stale": Ratio(mined - own, mined)}
         # Without delay, all differences are luck, and the corrected value would be the theory.
         lucky = luck(blocks, share, node) if point["delay"] else None
         return Run(measures, len(blocks) - 1, lucky)
 
     def formulas(self, point: Point) -> Mapping[str, Theory]:
         """See `Played`."""
-        shares, delay = _shares(point), point.number("delay") / point.number("interval")
-        share, squares = shares[point.count("miner") - 1], math.fsum(each**2 for each in shares)
+        shares, delay = _hash_rate_shares(point), point.number("delay") / point.number("interval")
+        share, squares = shares[point.count("miner") - 1], math.fsum(part**2 for part in shares)
         return {
             "paid": first_order(theory.paid(share, squares, delay), delay),
             "stale": first_order(theory.lost(share, squares, delay), delay),
         }
 
 
-def _shares(point: Point) -> list[float]:
+def _hash_rate_shares(point: Point) -> list[float]:
     """Each miner's part of the hash rate. Raises `LocalError` for invalid sizes."""
     text = point.word("sizes")
-    sizes = [_size(each, text) for each in text.split("+")]
+    sizes = [_parse_miner_size(word, text) for word in text.split("+")]
     if not 2 <= len(sizes) <= MINERS_MAX:
         raise LocalError(
             f"sizes needs 2 to {MINERS_MAX} hash rates with + between them, such as 50+30+20,"
@@ -111,10 +111,10 @@ def _shares(point: Point) -> list[float]:
             f"the size {min(sizes):g} is less than {SHARE_MIN * 100:g} % of all sizes, which is too"
             " little to measure: add it to another size"
         )
-    return [each / total for each in sizes]
+    return [size / total for size in sizes]
 
 
-def _size(word: str, text: str) -> float:
+def _parse_miner_size(word: str, text: str) -> float:
     size = real_numeral(word.strip().removesuffix("%")) or 0
     if not 0 < size < SIZE_MAX:
         raise LocalError(

@@ -57,24 +57,24 @@ class Propagation(Experiment):
 
     def check(self, point: Point) -> None:
         """See `Experiment`."""
-        if (ends := point.count("nodes") * _degree(point)) > LINKS_MAX:
+        if (ends := point.count("nodes") * _links_per_node(point)) > LINKS_MAX:
             raise LocalError(
-                f"{point['nodes']} nodes with {_degree(point)} links each are {ends:,} ends of"
-                f" links, but at most {LINKS_MAX:,} fit into memory: choose fewer --links"
+                f"{point['nodes']} nodes with {_links_per_node(point)} links each are {ends:,} ends"
+                f" of links, but at most {LINKS_MAX:,} fit into memory: choose fewer --links"
             )
 
     def run(self, point: Point, seed: int) -> Run:
         """See `Experiment`."""
         nodes, rng = point.count("nodes"), stream(seed, "networks")
         ways: list[Sequence[float]] = []
-        for _ in range(max(1, LINKS // (nodes * _degree(point)))):
-            network = _network(point, rng.getrandbits(64))
+        for _ in range(max(1, LINKS // (nodes * _links_per_node(point)))):
+            network = _random_network(point, rng.getrandbits(64))
             ways += [sorted(network.row(source)) for source in range(min(nodes, SOURCES))]
         others, count = nodes - 1, len(ways)
-        means = math.fsum(math.fsum(each) for each in ways)
+        means = math.fsum(math.fsum(delays) for delays in ways)
         measures = {"mean": Ratio(means, count * others)}
         for name, part in PARTS.items():
-            measures[name] = Ratio(math.fsum(each[part(others)] for each in ways), count)
+            measures[name] = Ratio(math.fsum(delays[part(others)] for delays in ways), count)
         return Run(measures, count)
 
     def theory(self, point: Point) -> Mapping[str, Theory]:
@@ -83,7 +83,7 @@ class Propagation(Experiment):
         sending = point.number("size") / point.number("bandwidth")
         times = {name: theory.spread(nodes, part(nodes - 1)) for name, part in PARTS.items()}
         times["mean"] = theory.spread_mean(nodes)
-        if _degree(point) == nodes - 1 and not sending:
+        if _links_per_node(point) == nodes - 1 and not sending:
             return {name: Theory(latency * time) for name, time in times.items()}
         why = "the time if all nodes are linked, and blocks are sent over one link"
         return {
@@ -92,13 +92,12 @@ class Propagation(Experiment):
         }
 
 
-def _degree(point: Point) -> int:
-    """The number of neighbours of each node."""
+def _links_per_node(point: Point) -> int:
     others = point.count("nodes") - 1
     return min(point.count("links") or others, others)
 
 
-def _network(point: Point, seed: int) -> Network:
+def _random_network(point: Point, seed: int) -> Network:
     latency, size, bandwidth = map(point.number, ("latency", "size", "bandwidth"))
-    nodes, links = point.count("nodes"), _degree(point)
+    nodes, links = point.count("nodes"), _links_per_node(point)
     return Network.random(seed, nodes, links, 0.0, latency, size, bandwidth)

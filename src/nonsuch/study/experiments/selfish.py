@@ -70,7 +70,7 @@ class SelfishMining(Played):
         self.strategy = strategy
         if strategy is not None:
             self.name = getattr(strategy, "__name__", "strategy")
-            self.parameters = tuple(each for each in self.parameters if each.name != "strategy")
+            self.parameters = tuple(old for old in self.parameters if old.name != "strategy")
 
     def accept(self, parameter: str, makers: Mapping[str, Callable[[], object]]) -> None:
         """See `Experiment`."""
@@ -85,25 +85,25 @@ class SelfishMining(Played):
         """See `Played`."""
         share, miners = point.number("attacker"), point.count("miners")
         weights = [share, *[(1 - share) / miners] * miners]
-        attacker = self._attacker(point)
+        attacker = self._create_attacker(point)
         network = Network.with_gamma(miners, point.number("gamma"), DELAY)
         setup = Setup(weights, network, {0: attacker})
         if self.strategy_at(point) and isinstance(attacker, Selfish):
             return setup._replace(is_open=lambda: attacker.tip != attacker.public or attacker.races)
         # A reader's strategy may never publish. Only the fast engine can afford to wait for it.
         is_fast = point["engine"] == "fast"
-        return setup._replace(is_open=lambda: is_fast and _hides(attacker))
+        return setup._replace(is_open=lambda: is_fast and _is_tip_hidden(attacker))
 
     def measure(self, point: Point, setup: Setup, blocks: Blocks) -> Run:
         """See `Played`."""
-        chain, found = blocks.best(), len(blocks) - 1
+        chain, mined = blocks.best(), len(blocks) - 1
         own = sum(blocks.finder[block] == 0 for block in chain)
-        measures = {"revenue": Ratio(own, len(chain)), "stale": Ratio(found - len(chain), found)}
-        return Run(measures, found, luck(blocks, point.number("attacker"), 0))
+        measures = {"revenue": Ratio(own, len(chain)), "stale": Ratio(mined - len(chain), mined)}
+        return Run(measures, mined, luck(blocks, point.number("attacker"), 0))
 
     def formulas(self, point: Point) -> Mapping[str, Theory]:
         """See `Played`."""
-        share, gamma = point.number("attacker"), _played_gamma(point)
+        share, gamma = point.number("attacker"), _effective_gamma(point)
         match self.strategy_at(point):
             case "selfish":
                 why = f"selfish mining pays above a share of {theory.selfish_threshold(gamma):.3g}"
@@ -125,24 +125,24 @@ class SelfishMining(Played):
 
     def remark_on(self, point: Point) -> str:
         """See `Experiment`."""
-        asked, played = point.number("gamma"), _played_gamma(point)
-        if asked == played:
+        requested, played = point.number("gamma"), _effective_gamma(point)
+        if requested == played:
             return ""
-        return f"gamma {asked:g} is simulated as {played:.4g} with --miners {point['miners']}"
+        return f"gamma {requested:g} is simulated as {played:.4g} with --miners {point['miners']}"
 
     def strategy_at(self, point: Point) -> str:
         """The name of the built-in strategy that plays; empty for one of the reader."""
         is_own = self.strategy or point["strategy"] in self._own_strategies
         return "" if is_own else point.word("strategy")
 
-    def _attacker(self, point: Point) -> Strategy:
+    def _create_attacker(self, point: Point) -> Strategy:
         if self.strategy_at(point) == "optimal":
-            return Optimal(_played_gamma(point))
+            return Optimal(_effective_gamma(point))
         make = self.strategy or {**STRATEGIES, **self._own_strategies}[point.word("strategy")]
         return cast("Strategy", make())
 
 
-def _hides(attacker: Strategy) -> bool:
+def _is_tip_hidden(attacker: Strategy) -> bool:
     """Whether it mines on a hidden block. Its `begin` may keep the view under another name."""
     view = getattr(attacker, "view", None)
     return isinstance(view, View) and view.sent(attacker.tip) == math.inf
@@ -154,6 +154,6 @@ def hearing_first(point: Point) -> float:
     return round(point.number("gamma") * miners) / miners
 
 
-def _played_gamma(point: Point) -> float:
+def _effective_gamma(point: Point) -> float:
     """The chance that the next honest block continues the attacker's block in a race."""
     return hearing_first(point) * (1 - 1 / point.count("miners"))

@@ -47,8 +47,8 @@ class Stale(Played):
 
     def measure(self, point: Point, setup: Setup, blocks: Blocks) -> Run:
         """See `Played`."""
-        found = len(blocks) - 1
-        return Run({"stale": Ratio(found - len(blocks.best()), found)}, found)
+        mined = len(blocks) - 1
+        return Run({"stale": Ratio(mined - len(blocks.best()), mined)}, mined)
 
     def formulas(self, point: Point) -> Mapping[str, Theory]:
         """See `Played`."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from nonsuch.study.experiments.stale import Stale
-from nonsuch.study.paper import Number, Paper, Part
+from nonsuch.study.paper import Exhibit, Number, Paper
 
 INTERVAL = 633.68
 DELAY = 11.37
@@ -25,7 +25,7 @@ def paper() -> Paper:
         " International Conference on Peer-to-Peer Computing, 2013",
         Stale(),
         0.0002,
-        [Part("section IV", "forks for each block", numbers)],
+        [Exhibit("section IV", "forks for each block", numbers)],
         [
             "Equation 3 gives the probability that a block has a rival. The runs measure the"
             " share of all blocks that is stale, which is lower by 0.0002.",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from nonsuch.study import theory
 from nonsuch.study.experiments.selfish import SelfishMining
-from nonsuch.study.paper import Number, Paper, Part
+from nonsuch.study.paper import Exhibit, Number, Paper
 
 SHARES = 0.1, 0.2, 0.3, 0.4, 0.45
 GAMMAS = 0.0, 0.5, 1.0
@@ -16,8 +16,8 @@ THRESHOLDS = (0.0, 1 / 3, "0.33333"), (0.5, 1 / 4, "0.25000")
 
 def paper() -> Paper:
     """The marks of figure 2, and the thresholds of section 4.4."""
-    figure = [_revenue(gamma, share) for gamma in GAMMAS for share in SHARES]
-    thresholds = [_revenue(*each) for each in THRESHOLDS]
+    figure = [_published_revenue(gamma, share) for gamma in GAMMAS for share in SHARES]
+    thresholds = [_published_revenue(*row) for row in THRESHOLDS]
     return Paper(
         "eyal",
         "I. Eyal, E. G. Sirer: Majority is not Enough: Bitcoin Mining is Vulnerable. 2013."
@@ -25,8 +25,8 @@ def paper() -> Paper:
         SelfishMining(),
         0.002,
         [
-            Part("figure 2", "the selfish miner's share of the chain", figure),
-            Part("equation 9", "the same at the thresholds 1/3 and 1/4", thresholds),
+            Exhibit("figure 2", "the selfish miner's share of the chain", figure),
+            Exhibit("equation 9", "the same at the thresholds 1/3 and 1/4", thresholds),
         ],
         [
             "The figure has no printed numbers. Its lines are the paper's equation 8, which is the"
@@ -42,6 +42,6 @@ def paper() -> Paper:
     )
 
 
-def _revenue(gamma: float, share: float, published: str = "") -> Number:
+def _published_revenue(gamma: float, share: float, published: str = "") -> Number:
     values = {"attacker": share, "gamma": gamma, "miners": MINERS}
     return Number(values, published, formula=theory.selfish(share, gamma))

@@ -11,7 +11,7 @@ from nonsuch.study.experiments.played import Setup
 from nonsuch.study.experiments.shares import first_order
 from nonsuch.study.experiments.stale import Stale
 from nonsuch.study.network import Network
-from nonsuch.study.paper import Number, Paper, Part
+from nonsuch.study.paper import Exhibit, Number, Paper
 
 POOLS: Mapping[str, tuple[int, ...]] = {
     "bitcoin": (289, 196, 159, 133, 66, 54, 29, 16, 12, 12, 12, 9, 5, 5, 2, 2),
@@ -41,7 +41,7 @@ class StaleAmongPools(Stale):
     name = "stale"
     parameters = (
         Parameter("pools", "Chain whose pools mine", "bitcoin", choices=tuple(POOLS)),
-        *(each for each in Stale.parameters if each.name != "miners"),
+        *(parameter for parameter in Stale.parameters if parameter.name != "miners"),
     )
 
     def setup(self, point: Point) -> Setup:
@@ -53,14 +53,14 @@ class StaleAmongPools(Stale):
     def formulas(self, point: Point) -> Mapping[str, Theory]:
         """See `Played`. Equal miners with the same sum of squared shares waste about as much."""
         sizes, delay = POOLS[point.word("pools")], point.number("delay") / point.number("interval")
-        equal = math.fsum(sizes) ** 2 / math.fsum(each**2 for each in sizes)
+        equal = math.fsum(sizes) ** 2 / math.fsum(size**2 for size in sizes)
         return {"stale": first_order(theory.stale(equal, delay), delay)}
 
 
 def paper() -> Paper:
     """Table 1, and the first case of table 7."""
-    chains = [_stale(*each) for each in CHAINS]
-    simulated = [_stale("bitcoin", *each) for each in SIMULATED]
+    chains = [_published_stale_rate(*row) for row in CHAINS]
+    simulated = [_published_stale_rate("bitcoin", *row) for row in SIMULATED]
     return Paper(
         "gervais",
         "A. Gervais, G. O. Karame, K. Wüst, V. Glykantzis, H. Ritzdorf, S. Čapkun: On the Security"
@@ -68,8 +68,8 @@ def paper() -> Paper:
         StaleAmongPools(),
         0.002,
         [
-            Part("table 1", "the share of the blocks that is stale in real chains", chains),
-            Part("table 7, case 1", "the same in the paper's simulator", simulated),
+            Exhibit("table 1", "the share of the blocks that is stale in real chains", chains),
+            Exhibit("table 7, case 1", "the same in the paper's simulator", simulated),
         ],
         [
             "The paper prints the median delay to all nodes, and here a block takes that time to"
@@ -85,5 +85,5 @@ def paper() -> Paper:
     )
 
 
-def _stale(pools: str, interval: float, delay: float, published: str) -> Number:
+def _published_stale_rate(pools: str, interval: float, delay: float, published: str) -> Number:
     return Number({"pools": pools, "delay": delay, "interval": interval}, published)

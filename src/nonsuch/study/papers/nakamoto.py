@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from nonsuch.study import theory
 from nonsuch.study.experiments.doublespend import DoubleSpending
-from nonsuch.study.paper import Number, Paper, Part
+from nonsuch.study.paper import Exhibit, Number, Paper
 
 TENTH = (
     *("0.2045873", "0.0509779", "0.0131722", "0.0034552", "0.0009137"),
@@ -27,7 +27,8 @@ NEEDED = ((0.1, 5), (0.15, 8), (0.2, 11), (0.25, 15), (0.3, 24), (0.35, 41), (0.
 
 def paper() -> Paper:
     """The three lists of section 11. The last one is computed, and played too."""
-    needed = [_needed(*each) for each in NEEDED]
+    title = "the probability of catching up"
+    needed = [_confirmations_needed(*row) for row in NEEDED]
     return Paper(
         "nakamoto",
         "S. Nakamoto: Bitcoin: A Peer-to-Peer Electronic Cash System. 2008."
@@ -35,15 +36,13 @@ def paper() -> Paper:
         DoubleSpending(),
         0.01,
         [
-            Part("section 11, list 1", "the probability of catching up", _list(0.1, 1, TENTH)),
-            Part(
-                "section 11, list 2", "the probability of catching up", _list(0.3, 5, THREE_TENTHS)
-            ),
-            Part("section 11, list 3", "confirmations for a probability below 0.1 %", needed),
-            Part(
+            Exhibit("section 11, list 1", title, _chance_rows(0.1, 1, TENTH)),
+            Exhibit("section 11, list 2", title, _chance_rows(0.3, 5, THREE_TENTHS)),
+            Exhibit("section 11, list 3", "confirmations for a probability below 0.1 %", needed),
+            Exhibit(
                 "section 11, list 3, played",
                 "the probability after the published confirmations",
-                [_chance(*each, upper=RISK) for each in NEEDED],
+                [_chance_row(*row, upper=RISK) for row in NEEDED],
             ),
         ],
         [
@@ -59,18 +58,18 @@ def paper() -> Paper:
     )
 
 
-def _list(share: float, step: int, chances: Sequence[str]) -> list[Number]:
-    return [_chance(share, step * place, each) for place, each in enumerate(chances, 1)]
+def _chance_rows(share: float, step: int, chances: Sequence[str]) -> list[Number]:
+    return [_chance_row(share, step * index, chance) for index, chance in enumerate(chances, 1)]
 
 
-def _chance(share: float, confirmations: int, published: str = "", upper: str = "") -> Number:
+def _chance_row(share: float, confirmations: int, published: str = "", upper: str = "") -> Number:
     values = {"attacker": share, "confirmations": confirmations}
     return Number(values, published, upper, theory.nakamoto(share, confirmations))
 
 
-def _needed(share: float, published: int) -> Number:
+def _confirmations_needed(share: float, published: int) -> Number:
     formula, exact = (
-        theory.confirmations_for(each, share, float(RISK))
-        for each in (theory.nakamoto, theory.double_spend)
+        theory.confirmations_for(chance, share, float(RISK))
+        for chance in (theory.nakamoto, theory.double_spend)
     )
     return Number({"attacker": share}, str(published), formula=formula, exact=exact)

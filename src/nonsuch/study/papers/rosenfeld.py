@@ -5,7 +5,7 @@ from __future__ import annotations
 from decimal import Decimal
 
 from nonsuch.study.experiments.doublespend import DoubleSpending
-from nonsuch.study.paper import Number, Paper, Part
+from nonsuch.study.paper import Exhibit, Number, Paper
 
 CONFIRMATIONS = 1, 2, 3, 4, 6, 10
 
@@ -30,7 +30,7 @@ def paper() -> Paper:
         "M. Rosenfeld: Analysis of hashrate-based double-spending. 2014. arXiv:1402.2009v1",
         DoubleSpending(),
         0.01,
-        [Part("table 1", "the probability of a double spend", numbers)],
+        [Exhibit("table 1", "the probability of a double spend", numbers)],
         [
             "The model is the same, and the column theory is the paper's equation 1. The paper's"
             " attacker never gives up; here it gives up at a probability of one in a million.",

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from nonsuch.study.experiments.selfish import SelfishMining
-from nonsuch.study.paper import Number, Paper, Part
+from nonsuch.study.paper import Exhibit, Number, Paper
 
 TABLE = (
     (1 / 3, "0.33333", "0.33705", "0.33707"),
@@ -19,8 +19,8 @@ TABLE = (
 
 def paper() -> Paper:
     """All of table 2."""
-    selfish = [_revenue("selfish", share, revenue) for share, revenue, _, _ in TABLE]
-    optimal = [_revenue("optimal", share, least, most) for share, _, least, most in TABLE]
+    selfish = [_published_revenue("selfish", share, revenue) for share, revenue, _, _ in TABLE]
+    optimal = [_published_revenue("optimal", share, least, most) for share, _, least, most in TABLE]
     return Paper(
         "sapirshtein",
         "A. Sapirshtein, Y. Sompolinsky, A. Zohar: Optimal Selfish Mining Strategies in Bitcoin."
@@ -28,8 +28,10 @@ def paper() -> Paper:
         SelfishMining(),
         0.002,
         [
-            Part("table 2, SM1", "the selfish miner's share of the chain", selfish),
-            Part("table 2, OPT", "the same with the best strategy, and its upper bound", optimal),
+            Exhibit("table 2, SM1", "the selfish miner's share of the chain", selfish),
+            Exhibit(
+                "table 2, OPT", "the same with the best strategy, and its upper bound", optimal
+            ),
         ],
         [
             "The paper cuts both branches at 75 blocks. So it gives a range: from the best strategy"
@@ -42,7 +44,7 @@ def paper() -> Paper:
     )
 
 
-def _revenue(strategy: str, share: float, published: str, upper: str = "") -> Number:
+def _published_revenue(strategy: str, share: float, published: str, upper: str = "") -> Number:
     # With gamma 0, the number of honest miners makes no difference.
     return Number(
         {"attacker": share, "gamma": 0.0, "strategy": strategy, "miners": 1}, published, upper

@@ -12,7 +12,7 @@ from nonsuch.study.parameter_values import value_text
 from nonsuch.study.plots import graph
 from nonsuch.study.table import Entry, origins_of
 from nonsuch.text.svg import AXIS, GRID, LETTER_WIDTH, LIGHT, label, page
-from nonsuch.text.tables import markup
+from nonsuch.text.tables import escape_markup
 
 WIDTH = 640
 PANEL_HEIGHT = 300
@@ -39,13 +39,13 @@ class _Panel(NamedTuple):
     top: float
 
     def x(self, value: Value) -> float:
-        """The horizontal place of a value."""
+        """The horizontal position of a value."""
         return LEFT + self.frame.part(value) * (self.right - LEFT)
 
     def y(self, value: float) -> float:
-        """The vertical place of a value."""
+        """The vertical position of a value."""
         height = PANEL_HEIGHT - TOP - BOTTOM
-        return self.top + TOP + (1 - self.frame.y_scale.place(value)) * height
+        return self.top + TOP + (1 - self.frame.y_scale.position(value)) * height
 
 
 def svg_text(entries: Sequence[Entry]) -> str:
@@ -56,13 +56,13 @@ def svg_text(entries: Sequence[Entry]) -> str:
     body: list[str] = []
     top = float(TITLE_HEIGHT)
     for measure in experiment.measures:
-        known = [each for each in entries if each.measure == measure and each.best is not None]
-        if known:
-            drawn, top = _drawn(across, known, top)
+        measured = [row for row in entries if row.measure == measure and row.best is not None]
+        if measured:
+            drawn, top = _draw_panel(across, measured, top)
             body += drawn
     if not body:
         raise LocalError("there is nothing to plot: no run had a value")
-    body += _measured(entries, top + 10)
+    body += _draw_measured_legend(entries, top + 10)
     height = top + ROW_HEIGHT + 4
     for note in graph.notes_of(entries):
         for row in textwrap.wrap(note, NOTE_LETTERS_MAX):
@@ -79,28 +79,28 @@ def svg_text(entries: Sequence[Entry]) -> str:
 # The parts of a panel.
 
 
-def _drawn(across: Parameter, entries: Sequence[Entry], top: float) -> tuple[list[str], float]:
+def _draw_panel(across: Parameter, entries: Sequence[Entry], top: float) -> tuple[list[str], float]:
     """The panel of one measure with the names of its lines, and where these end."""
     series = graph.series_of(entries, across)
-    theories = {each.number: list(graph.theory_along(each, across)) for each in series}
-    letters = max(min(len(each.name), LABEL_LETTERS_MAX) for each in series)
+    theories = {line.number: list(graph.theory_along(line, across)) for line in series}
+    letters = max(min(len(line.name), LABEL_LETTERS_MAX) for line in series)
     right = WIDTH - 22 - letters * LETTER_WIDTH
     panel = _Panel(graph.frame_of(across, series, theories), right, top)
-    body = [label(8, top + TOP - 16, graph.title_of(entries[0].measure), "b"), *_axes(panel)]
+    body = [label(8, top + TOP - 16, graph.title_of(entries[0].measure), "b"), *_draw_axes(panel)]
     strokes = {}
     for curve in graph.curves_of(series, theories):
         stroke = f'class="s{curve.hue}" stroke="{LIGHT[curve.hue]}" stroke-width="1.5"'
         strokes[curve.name] = stroke + ' stroke-dasharray="5 4"' * curve.is_dashed
-        body += [_line(part, panel, strokes[curve.name]) for part in curve.parts]
+        body += [_draw_line(part, panel, strokes[curve.name]) for part in curve.parts]
     if honest := graph.honest_line(panel.frame, entries):
         strokes["honest mining"] = HONEST
-        body.append(_line([(each, each) for each in honest], panel, HONEST))
-    body += [mark for each in series for mark in _marks(each, panel)]
-    legend, bottom = _legend(strokes, top + PANEL_HEIGHT)
-    return [*body, *_names(series, panel), *legend], bottom
+        body.append(_draw_line([(share, share) for share in honest], panel, HONEST))
+    body += [mark for line in series for mark in _draw_measurements(line, panel)]
+    legend, bottom = _draw_legend(strokes, top + PANEL_HEIGHT)
+    return [*body, *_draw_series_names(series, panel), *legend], bottom
 
 
-def _axes(panel: _Panel) -> Iterator[str]:
+def _draw_axes(panel: _Panel) -> Iterator[str]:
     frame, right = panel.frame, panel.right
     bottom = panel.top + PANEL_HEIGHT - BOTTOM
     for value, text in graph.ticks_up(frame):
@@ -109,24 +109,23 @@ def _axes(panel: _Panel) -> Iterator[str]:
         yield label(LEFT - 8, y + 4, text, "q", "end")
     yield f'<path {AXIS} d="M{LEFT},{bottom}H{right:.1f}"/>'
     for across, text in graph.ticks_across(frame):
-        place = panel.x(across)
-        yield f'<path {AXIS} d="M{place:.1f},{bottom}v5"/>'
-        yield label(place, bottom + 19, text, "q", "middle")
+        x = panel.x(across)
+        yield f'<path {AXIS} d="M{x:.1f},{bottom}v5"/>'
+        yield label(x, bottom + 19, text, "q", "middle")
     title = graph.name_across(frame.across)
     yield label((LEFT + right) / 2, bottom + 37, title, "t", "middle")
 
 
-def _line(values: Sequence[tuple[Value, float]], panel: _Panel, stroke: str) -> str:
-    places = [(panel.x(value), panel.y(each)) for value, each in values]
-    if len(places) == 1:  # A value of its own is a short line.
-        (x, y) = places[0]
-        places = [(x - 9, y), (x + 9, y)]
-    path = "L".join(f"{x:.1f},{y:.1f}" for x, y in places)
+def _draw_line(values: Sequence[tuple[Value, float]], panel: _Panel, stroke: str) -> str:
+    points = [(panel.x(value), panel.y(y)) for value, y in values]
+    if len(points) == 1:  # A value of its own is a short line.
+        (x, y) = points[0]
+        points = [(x - 9, y), (x + 9, y)]
+    path = "L".join(f"{x:.1f},{y:.1f}" for x, y in points)
     return f'<path {stroke} fill="none" d="M{path}"/>'
 
 
-def _marks(series: graph.Series, panel: _Panel) -> Iterator[str]:
-    """The measured values with their intervals."""
+def _draw_measurements(series: graph.Series, panel: _Panel) -> Iterator[str]:
     color = LIGHT[series.number]
     for entry in series.entries:
         assert entry.best is not None
@@ -137,46 +136,46 @@ def _marks(series: graph.Series, panel: _Panel) -> Iterator[str]:
             f' d="M{x:.1f},{low:.1f}V{high:.1f}M{x - 3:.1f},{low:.1f}h6M{x - 3:.1f},{high:.1f}h6"/>'
         )
         if entry.best.value <= 0 and panel.frame.y_scale.is_log:
-            continue  # Only the interval has a place on this axis.
+            continue  # Only the interval can be drawn on this axis.
         yield (
             f'<path class="f{series.number}" fill="{color}" d="{graph.MARKERS[series.number]}"'
             f' transform="translate({x:.1f},{panel.y(entry.best.value):.1f})"/>'
         )
 
 
-def _names(series: Sequence[graph.Series], panel: _Panel) -> Iterator[str]:
+def _draw_series_names(series: Sequence[graph.Series], panel: _Panel) -> Iterator[str]:
     """The name of each series at the right end of its points, moved apart if they are close."""
     if len(series) < 2:
         return
     ends = []
-    for each in series:
+    for line in series:
         last = max(
-            each.entries, key=lambda entry: panel.x(entry.result.point[panel.frame.across.name])
+            line.entries, key=lambda entry: panel.x(entry.result.point[panel.frame.across.name])
         )
         assert last.best is not None
-        ends.append((panel.y(last.best.value), each))
+        ends.append((panel.y(last.best.value), line))
     ends.sort(key=lambda end: end[0])
     top, bottom = panel.top + TOP, panel.top + PANEL_HEIGHT - BOTTOM
-    places = _apart([place for place, _ in ends], top, bottom)
-    for place, (_, each) in zip(places, ends, strict=True):
-        color = LIGHT[each.number]
+    label_ys = _spread_labels([y for y, _ in ends], top, bottom)
+    for y, (_, line) in zip(label_ys, ends, strict=True):
+        color = LIGHT[line.number]
         yield (
-            f'<text class="f{each.number}" fill="{color}" x="{panel.right + 10:.1f}"'
-            f' y="{place + 4:.1f}">{markup(_shortened(each.name))}</text>'
+            f'<text class="f{line.number}" fill="{color}" x="{panel.right + 10:.1f}"'
+            f' y="{y + 4:.1f}">{escape_markup(_shorten_label(line.name))}</text>'
         )
 
 
-def _shortened(name: str) -> str:
+def _shorten_label(name: str) -> str:
     """A long name without its middle, because its ends mostly tell the lines apart."""
     half = LABEL_LETTERS_MAX // 2
     return name if len(name) <= LABEL_LETTERS_MAX else f"{name[:half]}…{name[1 - half :]}"
 
 
-def _apart(places: Sequence[float], top: float, bottom: float) -> list[float]:
-    """Move sorted places so that labels there do not overlap, and stay between both ends."""
+def _spread_labels(positions: Sequence[float], top: float, bottom: float) -> list[float]:
+    """Move sorted positions so that labels there do not overlap, and stay between both ends."""
     moved: list[float] = []
-    for place in places:
-        moved.append(max(place, moved[-1] + LABEL_HEIGHT if moved else top))
+    for position in positions:
+        moved.append(max(position, moved[-1] + LABEL_HEIGHT if moved else top))
     limit = bottom
     for index in range(len(moved) - 1, -1, -1):
         moved[index] = min(moved[index], limit)
@@ -184,7 +183,7 @@ def _apart(places: Sequence[float], top: float, bottom: float) -> list[float]:
     return moved
 
 
-def _legend(strokes: Mapping[str, str], top: float) -> tuple[list[str], float]:
+def _draw_legend(strokes: Mapping[str, str], top: float) -> tuple[list[str], float]:
     """A sample and the name of each line, in rows, and where these end."""
     body, x, bottom = [], float(WIDTH), top
     for name, stroke in strokes.items():
@@ -197,7 +196,7 @@ def _legend(strokes: Mapping[str, str], top: float) -> tuple[list[str], float]:
     return body, bottom
 
 
-def _measured(entries: Sequence[Entry], y: float) -> Iterator[str]:
+def _draw_measured_legend(entries: Sequence[Entry], y: float) -> Iterator[str]:
     yield f'<path {AXIS} d="M{LEFT + 8},{y - 6}v12m-3,0h6m-6,-12h6"/>'
     marker = graph.MARKERS[0]
     yield f'<path class="q" fill="#5b5f66" d="{marker}" transform="translate({LEFT + 8},{y})"/>'

@@ -11,7 +11,7 @@ from typing import NamedTuple, TypeAlias
 
 from nonsuch.errors import LocalError
 from nonsuch.study.experiment import Experiment, Measure, Parameter, Point, Theory, Value
-from nonsuch.study.parameter_values import chosen, value_text, varied
+from nonsuch.study.parameter_values import chosen_parameters, value_text, varying
 from nonsuch.study.plots.scales import Scale, labels, scale_for
 from nonsuch.study.reports.report import setting_text
 from nonsuch.study.table import Entry, remarks_of, theories_of
@@ -74,19 +74,19 @@ class Frame(NamedTuple):
 
     def part(self, value: Value) -> float:
         """How far along the horizontal axis a value is: 0.0 at its beginning, 1.0 at its end."""
-        return self.x_scale.place(self.words.index(value) if isinstance(value, str) else value)
+        return self.x_scale.position(self.words.index(value) if isinstance(value, str) else value)
 
 
 def across_of(experiment: Experiment, points: Sequence[Point]) -> Parameter:
     """The parameter with the most values; of equals, the first."""
     if not experiment.parameters:
         raise LocalError(f"{experiment.name} has no parameters, and so no plot")
-    return max(experiment.parameters, key=lambda each: len({point[each.name] for point in points}))
+    return max(experiment.parameters, key=lambda axis: len({point[axis.name] for point in points}))
 
 
 def check_lines(points: Sequence[Point], across: Parameter) -> Sequence[str]:
     """The parameters that tell lines apart. Raises `LocalError` if there are too many lines."""
-    names = [name for name in varied(points) if name != across.name]
+    names = [name for name in varying(points) if name != across.name]
     lines = {name_of(point, names) for point in points}
     if len(lines) > SERIES_MAX:
         raise LocalError(
@@ -98,11 +98,11 @@ def check_lines(points: Sequence[Point], across: Parameter) -> Sequence[str]:
 
 def series_of(entries: Sequence[Entry], across: Parameter) -> list[Series]:
     """The entries of a measure by their line. Raises `LocalError` if there are too many lines."""
-    names = check_lines([each.result.point for each in entries], across)
+    names = check_lines([entry.result.point for entry in entries], across)
     groups: dict[str, list[Entry]] = {}
-    for each in entries:
-        name = name_of(each.result.point, names)
-        groups.setdefault(name, []).append(each)
+    for entry in entries:
+        name = name_of(entry.result.point, names)
+        groups.setdefault(name, []).append(entry)
     return [Series(name, number, group) for number, (name, group) in enumerate(groups.items())]
 
 
@@ -113,17 +113,17 @@ def name_of(point: Point, names: Sequence[str]) -> str:
 
 def frame_of(across: Parameter, series: Sequence[Series], theories: Mapping[int, Line]) -> Frame:
     """The axes for some values and their theory."""
-    entries = [entry for each in series for entry in each.entries]
+    entries = [entry for line in series for entry in line.entries]
     values = list(dict.fromkeys(entry.result.point[across.name] for entry in entries))
-    numbers = [each for each in values if not isinstance(each, str)]
+    numbers = [value for value in values if not isinstance(value, str)]
     words = [] if numbers else values
     x_scale = scale_for(numbers) if numbers else Scale(-0.5, len(words) - 0.5)
     expected = [theory.value for line in theories.values() for _, theory in line if theory.holds]
-    heights = _heights(entries, expected)
+    heights = _y_axis_values(entries, expected)
     return Frame(across, words, x_scale, scale_for(heights, from_zero=True))
 
 
-def _heights(entries: Sequence[Entry], expected: Sequence[float]) -> list[float]:
+def _y_axis_values(entries: Sequence[Entry], expected: Sequence[float]) -> list[float]:
     """The values that the vertical axis must have room for.
 
     Theory may give a chance of 1e-27, and a measured 0 has a narrow interval above it. An axis that
@@ -133,8 +133,8 @@ def _heights(entries: Sequence[Entry], expected: Sequence[float]) -> list[float]
     for best in (entry.best for entry in entries if entry.best is not None):
         heights += [best.value, best.high] if best.value else [0.0]
         heights += [best.low] if best.low > 0 or best.value < 0 else []
-    least = min((each for each in heights if each > 0), default=0.0) / BELOW_MEASURED
-    return [*heights, *(each for each in expected if not 0 < each < least)]
+    least = min((height for height in heights if height > 0), default=0.0) / BELOW_MEASURED
+    return [*heights, *(height for height in expected if not 0 < height < least)]
 
 
 def name_across(across: Parameter) -> str:
@@ -143,7 +143,7 @@ def name_across(across: Parameter) -> str:
     meaning = meaning.partition("; 0:")[0]  # What 0 means as an option is not on the axis.
     if name not in meaning.lower():
         meaning = f"{name}: {meaning[:1].lower()}{meaning[1:]}"
-    return _title(meaning, across.unit)
+    return _title_with_unit(meaning, across.unit)
 
 
 def ticks_up(frame: Frame) -> list[tuple[float, str]]:
@@ -155,7 +155,7 @@ def ticks_up(frame: Frame) -> list[tuple[float, str]]:
 def ticks_across(frame: Frame) -> list[tuple[Value, str]]:
     """The values that are written below the horizontal axis, and their text."""
     if frame.words:
-        return [(each, str(each)) for each in frame.words]
+        return [(word, str(word)) for word in frame.words]
     whole = isinstance(frame.across.usual[0], int)
     ticks = frame.x_scale.ticks(whole=whole)
     return list(zip(ticks, labels(ticks), strict=True))
@@ -165,7 +165,7 @@ def theory_along(series: Series, across: Parameter) -> Iterator[tuple[Value, The
     """What theory says along the horizontal axis, and at the measured points."""
     experiment, measure = series.entries[0].result.experiment, series.entries[0].measure
     point = series.entries[0].result.point
-    for value in _theory_places([each.result.point[across.name] for each in series.entries]):
+    for value in _theory_x_values([entry.result.point[across.name] for entry in series.entries]):
         moved = Point({**point, across.name: value})
         try:
             experiment.check(moved)
@@ -176,44 +176,45 @@ def theory_along(series: Series, across: Parameter) -> Iterator[tuple[Value, The
             yield value, theory
 
 
-def _theory_places(values: Sequence[Value]) -> list[Value]:
-    numbers = [each for each in values if not isinstance(each, str)]
+def _theory_x_values(values: Sequence[Value]) -> list[Value]:
+    numbers = [value for value in values if not isinstance(value, str)]
     if len(set(numbers)) < 2:
         return list(values)
     low, high = min(numbers), max(numbers)
     scale = Scale(low, high, is_log=scale_for(numbers).is_log)
     between: list[float] = scale.between(THEORY_POINTS)[1:-1]
-    if all(isinstance(each, int) for each in numbers):
-        between = [round(each) for each in between]
+    if all(isinstance(number, int) for number in numbers):
+        between = [round(number) for number in between]
     return sorted({*numbers, *between})
 
 
 def curves_of(series: Sequence[Series], theories: Mapping[int, Line]) -> Iterator[Curve]:
     """The lines of theory. One of something else is drawn once, in a free colour if one is left."""
-    found: list[tuple[Line, list[Series]]] = []
-    for each in series:
-        for line in _kinds(theories[each.number]):
-            if line[0][1].of and (same := [users for other, users in found if other == line]):
-                same[0].append(each)
+    curves: list[tuple[Line, list[Series]]] = []
+    for member in series:
+        for line in _split_by_theory_kind(theories[member.number]):
+            if line[0][1].of and (same := [users for drawn, users in curves if drawn == line]):
+                same[0].append(member)
             else:
-                found.append((line, [each]))
+                curves.append((line, [member]))
     free = iter(range(len(series), SERIES_MAX))
-    for line, (first, *_) in found:
+    for line, (first, *_) in curves:
         of = line[0][1].of
-        is_alone = of and sum(other[0][1].of == of for other, _ in found) == 1
+        is_alone = of and sum(drawn[0][1].of == of for drawn, _ in curves) == 1
         name = (of or "theory") + ("" if is_alone or not first.name else f" for {first.name}")
-        bounds = sorted({_BOUNDS[it.bound] for _, it in line if it.holds and it.bound != "is"})
+        bounds = sorted({_BOUNDS[dot.bound] for _, dot in line if dot.holds and dot.bound != "is"})
         name += f" ({' or '.join(bounds)})" if bounds else ""
         hue = next(free, first.number) if of else first.number
-        yield Curve(name, first.number, hue, bool(bounds), _parts(line))
+        yield Curve(name, first.number, hue, bool(bounds), _split_at_gaps(line))
 
 
-def _kinds(theory: Line) -> list[Line]:
+def _split_by_theory_kind(theories: Line) -> list[Line]:
     """On an axis of words, each word may have another kind of theory."""
     kinds: dict[object, list[tuple[Value, Theory]]] = {}
-    for value, each in theory:
-        kinds.setdefault((each.of, isinstance(value, str) and each.bound), []).append((value, each))
-    return [line for line in kinds.values() if any(each.holds for _, each in line)]
+    for value, theory in theories:
+        kind = theory.of, isinstance(value, str) and theory.bound
+        kinds.setdefault(kind, []).append((value, theory))
+    return [line for line in kinds.values() if any(theory.holds for _, theory in line)]
 
 
 def honest_line(frame: Frame, entries: Sequence[Entry]) -> list[float]:
@@ -221,7 +222,7 @@ def honest_line(frame: Frame, entries: Sequence[Entry]) -> list[float]:
     name, scale = frame.across.name, frame.y_scale
     if entries[0].result.experiment.equal_if_honest != (entries[0].measure.name, name):
         return []
-    values = [each.result.point.number(name) for each in entries]
+    values = [entry.result.point.number(name) for entry in entries]
     low, high = max(min(values), scale.low), min(max(values), scale.high)
     return sorted({*Scale(low, high).between(THEORY_POINTS)}) if low <= high else []
 
@@ -229,28 +230,28 @@ def honest_line(frame: Frame, entries: Sequence[Entry]) -> list[float]:
 def notes_of(entries: Sequence[Entry]) -> list[str]:
     """The chosen values that all points have, and the remarks of the experiment."""
     experiment, point, *_ = entries[0].result
-    several = varied([each.result.point for each in entries])
-    same = [setting_text(point, it) for it in chosen(experiment, point) if it.name not in several]
+    several = varying([entry.result.point for entry in entries])
+    chosen = chosen_parameters(experiment, point)
+    same = [setting_text(point, parameter) for parameter in chosen if parameter.name not in several]
     remarks = remarks_of(entries)
     return [" · ".join(same)] * bool(same) + (remarks if len(remarks) <= REMARKS_MAX else [])
 
 
-def _parts(theory: Line) -> list[list[tuple[Value, float]]]:
-    """The parts of the line of theory, with a gap where theory does not hold."""
+def _split_at_gaps(line: Line) -> list[list[tuple[Value, float]]]:
     parts: list[list[tuple[Value, float]]] = [[]]
-    for value, each in theory:
-        if each.holds:
-            parts[-1].append((value, each.value))
-        if not each.holds or isinstance(value, str):
+    for value, theory in line:
+        if theory.holds:
+            parts[-1].append((value, theory.value))
+        if not theory.holds or isinstance(value, str):
             parts.append([])
     return [part for part in parts if part]
 
 
 def title_of(measure: Measure) -> str:
     """The title of the vertical axis."""
-    return _title(measure.help or measure.name, measure.unit)
+    return _title_with_unit(measure.help or measure.name, measure.unit)
 
 
-def _title(name: str, unit: str) -> str:
-    is_told = unit in ("", "share") or unit.lower() in name.lower().split()
-    return name if is_told else f"{name}, {unit}"
+def _title_with_unit(name: str, unit: str) -> str:
+    is_implied = unit in ("", "share") or unit.lower() in name.lower().split()
+    return name if is_implied else f"{name}, {unit}"

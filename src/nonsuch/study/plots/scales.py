@@ -25,7 +25,7 @@ class Scale(NamedTuple):
     high: float
     is_log: bool = False
 
-    def place(self, value: float) -> float:
+    def position(self, value: float) -> float:
         """Where a value is: 0.0 at the low end, 1.0 at the high end. Others move to the ends."""
         if self.is_log:
             value = max(value, self.low)
@@ -37,33 +37,33 @@ class Scale(NamedTuple):
     def ticks(self, *, whole: bool = False) -> list[float]:
         """Round values along the axis. With `whole` they are whole numbers."""
         if self.is_log:
-            return [each for each in self._log_ticks() if each >= 1 or not whole]
+            return [tick for tick in self._log_ticks() if tick >= 1 or not whole]
         step = _round_step((self.high - self.low) / TICKS)
         step = max(1, math.floor(step)) if whole else step
         first = math.ceil(self.low / step - 1e-9)
         last = math.floor(self.high / step + 1e-9)
-        return [each * step for each in range(first, last + 1)]
+        return [index * step for index in range(first, last + 1)]
 
     def between(self, count: int) -> list[float]:
         """`count` values from the low end to the high end, evenly spaced on the page."""
-        parts = [each / (count - 1) for each in range(count)]
+        parts = [index / (count - 1) for index in range(count)]
         if self.is_log:
             return [self.low * (self.high / self.low) ** part for part in parts]
         return [self.low + (self.high - self.low) * part for part in parts]
 
     def _log_ticks(self) -> list[float]:
         first, last = math.floor(math.log10(self.low)), math.ceil(math.log10(self.high))
-        found = [10.0**power * digit for power in range(first, last + 1) for digit in (1, 2, 5)]
+        ticks = [10.0**power * digit for power in range(first, last + 1) for digit in (1, 2, 5)]
         if self.high / self.low > 10**DECADES_WITH_STEPS:
             stride = math.ceil((last - first) / (2 * TICKS))
-            found = [10.0**power for power in range(first, last + 1, stride)]
-        return [each for each in found if self.low * 0.999 <= each <= self.high * 1.001]
+            ticks = [10.0**power for power in range(first, last + 1, stride)]
+        return [tick for tick in ticks if self.low * 0.999 <= tick <= self.high * 1.001]
 
 
 def scale_for(values: Sequence[float], *, from_zero: bool = False) -> Scale:
     """An axis for these values. With `from_zero` it begins at 0 if that costs little room."""
     low, high = min(values), max(values)
-    above = [each for each in values if each > 0]
+    above = [value for value in values if value > 0]
     if low >= 0 and above and high >= LOG_FROM * min(above):
         edge = (high / min(above)) ** MARGIN
         return Scale(min(above) / edge, high * edge, is_log=True)
@@ -77,14 +77,14 @@ def scale_for(values: Sequence[float], *, from_zero: bool = False) -> Scale:
 
 def labels(ticks: Sequence[float]) -> list[str]:
     """The ticks as text, all with the same number of decimals."""
-    if any(abs(each) >= 1e6 or 0 < abs(each) < 1e-4 for each in ticks):
-        return [f"{each:g}" for each in ticks]
+    if any(abs(tick) >= 1e6 or 0 < abs(tick) < 1e-4 for tick in ticks):
+        return [f"{tick:g}" for tick in ticks]
     if len(ticks) > 1 and ticks[0] > 0 and ticks[-1] / ticks[0] >= LOG_FROM / 10:
-        return [f"{each:,.10g}" for each in ticks]
+        return [f"{tick:,.10g}" for tick in ticks]
     for decimals in range(6):
-        if all(math.isclose(round(each, decimals), each, abs_tol=1e-9) for each in ticks):
-            return [f"{each:,.{decimals}f}" for each in ticks]
-    return [f"{each:g}" for each in ticks]
+        if all(math.isclose(round(tick, decimals), tick, abs_tol=1e-9) for tick in ticks):
+            return [f"{tick:,.{decimals}f}" for tick in ticks]
+    return [f"{tick:g}" for tick in ticks]
 
 
 def _round_step(least: float) -> float:

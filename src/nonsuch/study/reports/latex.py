@@ -18,10 +18,10 @@ _GREEK = (
 
 _SPECIAL = str.maketrans(
     {
-        **{each: f"\\{each}" for each in "#$%&_{}"},
-        **{each: f"{{{each}}}" for each in "[*"},  # After a line break they would be its options.
-        **{each: f"${each}$" for each in "<>|"},
-        **{html5[f"{each};"]: f"$\\{each}$" for each in _GREEK},
+        **{char: f"\\{char}" for char in "#$%&_{}"},
+        **{char: f"{{{char}}}" for char in "[*"},  # After a line break they would be its options.
+        **{char: f"${char}$" for char in "<>|"},
+        **{html5[f"{name};"]: f"$\\{name}$" for name in _GREEK},
         "\\": r"\textbackslash{}",
         "^": r"\textasciicircum{}",
         "~": r"\textasciitilde{}",
@@ -42,45 +42,45 @@ def tex_text(tables: Sequence[Table], origins: Sequence[str], comments: Iterable
     """A `tabular` for each table. The last one ends with `origins`, for readers to see."""
     *others, last = tables
     last = last._replace(notes=[*last.notes, *origins])
-    parts = ("\n".join(_tabular(each, has_title=bool(others))) for each in (*others, last))
-    return "\n".join([*_comments(comments), "\n\n\\medskip\n".join(parts), ""])
+    parts = ("\n".join(_tabular_lines(table, has_title=bool(others))) for table in (*others, last))
+    return "\n".join([*_comment_lines(comments), "\n\n\\medskip\n".join(parts), ""])
 
 
-def _tabular(table: Table, *, has_title: bool) -> Iterator[str]:
+def _tabular_lines(table: Table, *, has_title: bool) -> Iterator[str]:
     """The title of a single table is a comment, because its author writes a caption."""
-    table = _narrowed(table)
+    table = _drop_constant_measure(table)
     title, *settings = table.head
-    titles, *lines = (" & ".join(map(_escaped, line)) + r" \\" for line in table.lines)
-    columns = ["l" if has_words(each) else "r" for each in zip(*table.lines, strict=True)]
+    titles, *lines = (" & ".join(map(_escape_tex, line)) + r" \\" for line in table.lines)
+    columns = ["l" if has_words(column) else "r" for column in zip(*table.lines, strict=True)]
     across = rf"\multicolumn{{{len(columns)}}}{{l}}"
-    yield from _comments([] if has_title else [title])
+    yield from _comment_lines([] if has_title else [title])
     yield rf"\begin{{tabular}}{{{''.join(columns)}}}"
     if has_title:
-        yield rf"{across}{{{_escaped(title)}}} \\"
+        yield rf"{across}{{{_escape_tex(title)}}} \\"
     yield from (r"\hline", titles, r"\hline", *lines, r"\hline")
     for note in (*settings, *table.notes):
-        yield rf"{across}{{\footnotesize {_escaped(note)}}} \\"
+        yield rf"{across}{{\footnotesize {_escape_tex(note)}}} \\"
     yield r"\end{tabular}"
 
 
-def _narrowed(table: Table) -> Table:
+def _drop_constant_measure(table: Table) -> Table:
     """A page is narrow, so a measure that all rows have is named once, with the settings."""
     titles, first = table.lines[:2]
     if "measure" not in titles:
         return table
-    place = titles.index("measure")
-    if any(line[place] != first[place] for line in table.lines[1:]):
+    index = titles.index("measure")
+    if any(line[index] != first[index] for line in table.lines[1:]):
         return table
-    lines = [[*line[:place], *line[place + 1 :]] for line in table.lines]
+    lines = [[*line[:index], *line[index + 1 :]] for line in table.lines]
     title, *settings = table.head
-    return table._replace(head=[title, f"measure: {first[place]}", *settings], lines=lines)
+    return table._replace(head=[title, f"measure: {first[index]}", *settings], lines=lines)
 
 
-def _comments(texts: Iterable[str]) -> Iterator[str]:
+def _comment_lines(texts: Iterable[str]) -> Iterator[str]:
     return (f"% {escape_controls(line)}" for text in texts for line in text.splitlines())
 
 
-def _escaped(text: str) -> str:
+def _escape_tex(text: str) -> str:
     """Text that stays text, with real minus signs and powers of ten."""
     text = escape_controls(" ".join(text.split())).translate(_SPECIAL)
     text = re.sub("-(?=-)", "-{}", text)  # Two hyphens would become a dash.

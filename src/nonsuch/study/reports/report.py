@@ -9,7 +9,7 @@ from typing import NamedTuple
 from msgspec.json import encode
 
 from nonsuch.study.experiment import Experiment, Measure, Parameter, Point
-from nonsuch.study.parameter_values import value_text, varied
+from nonsuch.study.parameter_values import value_text, varying
 from nonsuch.study.reports.latex import tex_text
 from nonsuch.study.table import (
     Cell,
@@ -32,10 +32,10 @@ from nonsuch.text.tables import Table
 TABLE_SUFFIXES = (".csv", ".json", ".tex")
 
 UNWRITTEN = ("", "share", "blocks")
-"""Units that tables leave out, since the names of parameters and measures tell them."""
+"""Units that tables leave out, since the names of parameters and measures imply them."""
 
 
-class Report(NamedTuple):
+class StudyReport(NamedTuple):
     """Results as rows for programs, and as tables for people with text before and after them."""
 
     rows: Sequence[Mapping[str, Cell]]
@@ -51,17 +51,17 @@ class Report(NamedTuple):
             case ".json":
                 text = f"{escape_controls(encode(self.rows).decode())}\n"
             case _:
-                text = csv_text([_for_spreadsheets(row) for row in self.rows])
+                text = csv_text([_escape_formulas(row) for row in self.rows])
         return write_file(path, text.encode())
 
 
-def study_report(results: Sequence[Result]) -> Report:
+def study_report(results: Sequence[Result]) -> StudyReport:
     """The report of an experiment."""
     entries = list(entries_of(results))
-    return Report([row_of(each) for each in entries], [results_table(entries)])
+    return StudyReport([row_of(entry) for entry in entries], [results_table(entries)])
 
 
-def _for_spreadsheets(row: Mapping[str, Cell]) -> dict[str, Cell]:
+def _escape_formulas(row: Mapping[str, Cell]) -> dict[str, Cell]:
     """A row whose words are no formulas. A negative number stays a number."""
     return {
         as_text(name): as_text(cell) if isinstance(cell, str) else cell
@@ -73,12 +73,12 @@ def results_table(entries: Sequence[Entry]) -> Table:
     """The table of a study. A parameter with the same value everywhere is above it."""
     experiment = entries[0].result.experiment
     columns, same = parameters_of(experiment, [entry.result.point for entry in entries])
-    has_luck = any(each.corrected for each in entries)
-    titles = [titled(each) for each in columns]
+    has_luck = any(entry.corrected for entry in entries)
+    titles = [titled(column) for column in columns]
     titles += ["measure", "measured", *(["for average luck"] if has_luck else []), "theory", "z"]
     lines = [[*titles, "runs"]]
     for entry in entries:
-        cells = [value_text(entry.result.point[each.name]) for each in columns]
+        cells = [value_text(entry.result.point[column.name]) for column in columns]
         cells += [titled(entry.measure), estimate_text(entry.value)]
         cells += [estimate_text(entry.corrected)] if has_luck else []
         cells += [theory_text(entry), distance_text(entry), format_count(len(entry.result.runs))]
@@ -91,10 +91,10 @@ def parameters_of(
     experiment: Experiment, points: Sequence[Point]
 ) -> tuple[list[Parameter], list[str]]:
     """The parameters that need a column, and a line with the values of the others, if any."""
-    several = varied(points)
-    known = [each for each in experiment.parameters if each.name in points[0]]
-    same = [setting_text(points[0], each) for each in known if each.name not in several]
-    columns = [each for each in known if each.name in several]
+    several = varying(points)
+    used = [param for param in experiment.parameters if param.name in points[0]]
+    same = [setting_text(points[0], param) for param in used if param.name not in several]
+    columns = [param for param in used if param.name in several]
     return columns, [" · ".join(same)] if same else []
 
 

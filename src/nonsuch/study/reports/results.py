@@ -16,12 +16,12 @@ from typing import Self
 from nonsuch.errors import LocalError
 from nonsuch.study.code_hash import code_hash
 from nonsuch.study.experiment import Experiment, Point, Run, Theory
-from nonsuch.study.parameter_values import check_name, varied
+from nonsuch.study.parameter_values import check_name, varying
 from nonsuch.study.plots import graph
 from nonsuch.study.plots.file import svg_text
-from nonsuch.study.reports.report import TABLE_SUFFIXES, Report, results_table
+from nonsuch.study.reports.report import TABLE_SUFFIXES, StudyReport, results_table
 from nonsuch.study.table import Cell, Entry, Result, entries_of, origins_of, row_of
-from nonsuch.text.drawing import SUFFIXES, Drawing, check_file, check_picture
+from nonsuch.text.drawing import SUFFIXES, Drawing, validate_output_path, validate_picture_path
 from nonsuch.text.tables import Rows, Table, table_html
 
 
@@ -34,7 +34,7 @@ class _Known(dict[str, Entry]):
             studies.setdefault(id(entry.result.experiment), {})[key] = entry
         entries: dict[str, Entry] = {}
         for study in studies.values():
-            experiment = _portable(list(study.values()))
+            experiment = _picklable_experiment(list(study.values()))
             for key, entry in study.items():
                 entries[key] = entry._replace(result=entry.result._replace(experiment=experiment))
         return _Known, (entries,)
@@ -60,11 +60,11 @@ class Results(Rows[Cell]):
 
     def plot(self, measure: str | None = None) -> Drawing:
         """The plot of one measure, or of all. A notebook shows it, and it has `save(path)`."""
-        entries = self._entries()
+        entries = self._row_entries()
         if measure is not None:
             names = dict.fromkeys(entry.measure.name for entry in entries)
             check_name(str(measure), names, f"the rows have no measure {measure!r:.60}")
-        return Drawing(svg_text([each for each in entries if measure in (None, each.measure.name)]))
+        return Drawing(svg_text([row for row in entries if measure in (None, row.measure.name)]))
 
     def save(self, path: str | os.PathLike[str]) -> Path:
         """Write the table as .csv, .json or .tex, or the plot as .svg, .pdf or .png.
@@ -72,14 +72,14 @@ class Results(Rows[Cell]):
         Returns the path. PDF and PNG need matplotlib.
         """
         path = Path(path).expanduser()
-        check_file(path, "the path", (*TABLE_SUFFIXES, *SUFFIXES))
+        validate_output_path(path, "the path", (*TABLE_SUFFIXES, *SUFFIXES))
         if path.suffix.lower() in SUFFIXES:
-            check_picture(path, "the path")  # The line of theory may take long.
+            validate_picture_path(path, "the path")  # The line of theory may take long.
             return self.plot().save(path)
         if path.suffix.lower() != ".tex":
-            return Report(self, []).save(path, [])
-        entries = self._entries()
-        return Report(self, [results_table(entries)]).save(path, origins_of(entries))
+            return StudyReport(self, []).save(path, [])
+        entries = self._row_entries()
+        return StudyReport(self, [results_table(entries)]).save(path, origins_of(entries))
 
     def __add__(self, other: Iterable[dict[str, Cell]]) -> Self:  # type: ignore[override]
         return copy.copy(self).__iadd__(other)
@@ -94,7 +94,7 @@ class Results(Rows[Cell]):
             self._known = _Known(self._known | other._known)
         super().extend(other)
 
-    def _entries(self) -> list[Entry]:
+    def _row_entries(self) -> list[Entry]:
         """The entry of each row. Raises `LocalError` if the rows are not those of an experiment."""
         if not self:
             raise LocalError("there are no rows: the list is empty")
@@ -104,35 +104,35 @@ class Results(Rows[Cell]):
                 f"row {entries.index(None)} was changed or added after the study: make plots and"
                 " LaTeX before that, or change a copy such as dataframe()"
             )
-        known = [each for each in entries if each is not None]
-        kinds = {(each.result.experiment.name, *each.result.point) for each in known}
+        present = [entry for entry in entries if entry is not None]
+        kinds = {(entry.result.experiment.name, *entry.result.point) for entry in present}
         if len(kinds) > 1:
             names = " and ".join(sorted({name for name, *_ in kinds}))
             raise LocalError(f"the rows are of different experiments ({names}): use one at a time")
-        return known
+        return present
 
-    def _table(self, numbers: Sequence[int]) -> Table:
+    def _table_of_rows(self, numbers: Sequence[int]) -> Table:
         try:
-            entries = self._entries()
+            entries = self._row_entries()
         except LocalError:
-            return super()._table(numbers)
+            return super()._table_of_rows(numbers)
         head, (titles, *lines), notes = results_table(entries)
         shown = [lines[number] for number in numbers]
         return Table(head, [titles, *shown], [*notes, *origins_of(entries)])
 
     def _repr_html_(self) -> str | None:
-        table, plot = self._shown(), ""
+        table, plot = self._abridged_table(), ""
         if table is None:
             return None
         try:
-            if varied([entry.result.point for entry in self._entries()]):
+            if varying([entry.result.point for entry in self._row_entries()]):
                 plot = self.plot()._repr_html_()
         except LocalError as error:
             table = table._replace(notes=[*table.notes, f"no plot: {error}"])
         return table_html(table) + plot
 
 
-def _portable(entries: Sequence[Entry]) -> Experiment:
+def _picklable_experiment(entries: Sequence[Entry]) -> Experiment:
     """An experiment that every process can load. That of a cell or a script exists only here."""
     result = entries[0].result
     is_portable = result.code == code_hash() or isinstance(result.experiment, _Recorded)
@@ -143,24 +143,24 @@ class _Recorded(Experiment):
     """What a table and a plot ask of an experiment, with its answers for these entries."""
 
     def __init__(self, entries: Sequence[Entry]) -> None:
-        real, points = entries[0].result.experiment, [each.result.point for each in entries]
+        real, points = entries[0].result.experiment, [entry.result.point for entry in entries]
         self.name, self.question = real.name, real.question
         self.parameters, self.measures = real.parameters, real.measures
         self.equal_if_honest = real.equal_if_honest
         self._remarks = {point.told: real.remark_on(point) for point in points}
         self._theories: dict[str, dict[str, Theory]] = {}
         for entry in entries:
-            self._add(entry.result.point, entry.measure.name, entry.theory)
+            self._add_theory(entry.result.point, entry.measure.name, entry.theory)
         with contextlib.suppress(LocalError):  # There is no plot, and so no line of theory.
             across = graph.across_of(real, points)
             for measure in real.measures:
-                known = [each for each in entries if each.measure == measure]
-                for series in graph.series_of(known, across):
+                measured = [entry for entry in entries if entry.measure == measure]
+                for series in graph.series_of(measured, across):
                     point = series.entries[0].result.point
                     for value, theory in graph.theory_along(series, across):
-                        self._add(Point({**point, across.name: value}), measure.name, theory)
+                        self._add_theory(Point({**point, across.name: value}), measure.name, theory)
 
-    def _add(self, point: Point, measure: str, theory: Theory | None) -> None:
+    def _add_theory(self, point: Point, measure: str, theory: Theory | None) -> None:
         if theory is not None:
             self._theories.setdefault(point.told, {})[measure] = theory
 

@@ -47,7 +47,7 @@ class Hoppers(NamedTuple):
         return difficulty < self.threshold + (self.margin if mined_last else 0.0)
 
 
-class Found(NamedTuple):
+class MinedBlock(NamedTuple):
     """A block: its difficulty as `Hoppers` see it, its time, and whether they worked on it."""
 
     difficulty: float
@@ -58,11 +58,11 @@ class Found(NamedTuple):
 class Stretch(NamedTuple):
     """Blocks that follow each other, and the time that they took."""
 
-    blocks: list[Found]
+    blocks: list[MinedBlock]
     seconds: float
 
 
-class _Block(NamedTuple):
+class _BlockHeader(NamedTuple):
     timestamp: int
     target: Target
 
@@ -70,40 +70,40 @@ class _Block(NamedTuple):
 class RuleChain:
     """A chain that begins with one period of blocks that came exactly on time.
 
-    `lot` draws the time of a block, as a multiple of its expected time.
+    `draw` gives the time of a block, as a multiple of its expected time.
     """
 
-    def __init__(self, chosen: str | Retarget, hoppers: Hoppers, lot: Callable[[], float]) -> None:
+    def __init__(self, chosen: str | Retarget, hoppers: Hoppers, draw: Callable[[], float]) -> None:
         self._rule = rule(chosen, LIMIT, START, SPACING) if isinstance(chosen, str) else chosen
         self._hoppers = hoppers
         self._has_hoppers = False
-        self._lot = lot
-        self._blocks = [_Block(SPACING * height, START) for height in range(PERIOD)]
+        self._draw_time = draw
+        self._blocks = [_BlockHeader(SPACING * height, START) for height in range(PERIOD)]
         self._now = float(self._blocks[-1].timestamp)
 
     def extend(self, blocks: int, hash_rate: float = 1.0) -> Stretch:
         """Find blocks while the steady miners have this hash rate."""
         begin, hashes_per_second = self._now, START.work / SPACING * hash_rate
-        found = [self._find(hashes_per_second) for _ in range(blocks)]
-        return Stretch(found, self._now - begin)
+        mined = [self._mine_block(hashes_per_second) for _ in range(blocks)]
+        return Stretch(mined, self._now - begin)
 
-    def _find(self, hashes_per_second: float) -> Found:
+    def _mine_block(self, hashes_per_second: float) -> MinedBlock:
         target = self._rule.next_target(len(self._blocks), self._blocks.__getitem__)
         work = target.work
         difficulty = work / hashes_per_second / SPACING
         self._has_hoppers = self._hoppers.mine(difficulty, mined_last=self._has_hoppers)
         if self._has_hoppers:
             hashes_per_second *= 1 + self._hoppers.hash_rate
-        seconds = self._lot() * work / hashes_per_second
+        seconds = self._draw_time() * work / hashes_per_second
         self._now += seconds
-        self._blocks.append(_Block(int(self._now), target))
-        return Found(difficulty, seconds, self._has_hoppers)
+        self._blocks.append(_BlockHeader(int(self._now), target))
+        return MinedBlock(difficulty, seconds, self._has_hoppers)
 
 
-def deviation(blocks: Sequence[Found], mean: float | None) -> Ratio:
+def deviation(blocks: Sequence[MinedBlock], mean: float | None) -> Ratio:
     """The standard deviation of the difficulty, divided by its mean."""
-    mean = mean or math.fsum(each.difficulty for each in blocks) / len(blocks)
-    squares = math.fsum((each.difficulty - mean) ** 2 for each in blocks)
+    mean = mean or math.fsum(block.difficulty for block in blocks) / len(blocks)
+    squares = math.fsum((block.difficulty - mean) ** 2 for block in blocks)
     value = math.sqrt(squares / len(blocks)) / mean
     # The mean of the runs' values is below the root of their mean square: by 2.5 % for Bitcoin.
     # With this weight both agree to the second order, whatever the distribution of the values.
@@ -111,20 +111,20 @@ def deviation(blocks: Sequence[Found], mean: float | None) -> Ratio:
     return Ratio(value * weight, weight)
 
 
-def slow(blocks: Sequence[Found]) -> Ratio:
+def slow(blocks: Sequence[MinedBlock]) -> Ratio:
     """The part of the blocks that are slow."""
-    return Ratio(sum(each.seconds > SLOW_INTERVALS * SPACING for each in blocks), len(blocks))
+    return Ratio(sum(block.seconds > SLOW_INTERVALS * SPACING for block in blocks), len(blocks))
 
 
-def gain(blocks: Sequence[Found], mean: float | None, hash_rate: float) -> Ratio:
+def gain(blocks: Sequence[MinedBlock], mean: float | None, hash_rate: float) -> Ratio:
     """How much more a hash of the hoppers earns than one of the steady miners: 0.1 is 10 % more.
 
     `hash_rate` is that of the hoppers. Each miner counts with its expected part of a block and of
     the hashes for it, which gives the same result as a draw, with less noise.
     """
-    steady = [1 / (1 + hash_rate) if each.has_hoppers else 1.0 for each in blocks]
-    hashes = math.fsum(part * each.difficulty for part, each in zip(steady, blocks, strict=True))
+    steady = [1 / (1 + hash_rate) if block.has_hoppers else 1.0 for block in blocks]
+    hashes = math.fsum(part * block.difficulty for part, block in zip(steady, blocks, strict=True))
     steady_cost = mean or hashes / math.fsum(steady)
-    hopped = [each.difficulty for each in blocks if each.has_hoppers]
+    hopped = [block.difficulty for block in blocks if block.has_hoppers]
     fair = math.fsum(hopped) / steady_cost
     return Ratio(len(hopped) - fair, fair)

@@ -11,7 +11,8 @@ from functools import lru_cache
 from itertools import pairwise
 from statistics import median_high
 
-from nonsuch.chain.retarget import Ancestor, Asert, Periodic, Retarget, check_positive, compact
+from nonsuch.chain import retarget
+from nonsuch.chain.retarget import Ancestor, Asert, Periodic, Retarget, compact_target
 from nonsuch.chain.validation import MEDIAN_BLOCKS
 from nonsuch.errors import LocalError
 from nonsuch.work.target import WORK_MAX, Target
@@ -85,8 +86,8 @@ class Lwma:
     def next_target(self, height: int, ancestor: Callable[[int], Ancestor]) -> Target:
         """The target by the last `window` intervals."""
         if height <= self.window:
-            return compact(self.limit.value, self.limit)
-        blocks = [ancestor(each) for each in range(height - self.window - 1, height)]
+            return compact_target(self.limit.value, self.limit)
+        blocks = [ancestor(earlier) for earlier in range(height - self.window - 1, height)]
         most = SLOW_MAX * self.spacing_seconds
         least = -max(BACK_SECONDS_MIN, self.window * self.spacing_seconds // 20)
         weighted = 0
@@ -94,8 +95,8 @@ class Lwma:
             weighted += weight * min(max(after.timestamp - before.timestamp, least), most)
         usual = self.window * (self.window + 1) * self.spacing_seconds // 2
         # Each target is divided before they are added: the rounding is part of the rule.
-        average = sum(each.target.value // (usual * self.window) for each in blocks[1:])
-        return compact(average * max(weighted, usual // FAST_MAX), self.limit)
+        average = sum(block.target.value // (usual * self.window) for block in blocks[1:])
+        return compact_target(average * max(weighted, usual // FAST_MAX), self.limit)
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,26 +112,26 @@ class Digishield:
     spacing_seconds: int = 600
 
     def __post_init__(self) -> None:
-        check_positive("a spacing", self.spacing_seconds)
+        retarget.validate_seconds("a spacing", self.spacing_seconds)
 
     def next_target(self, height: int, ancestor: Callable[[int], Ancestor]) -> Target:
         """The target by the last 17 targets, and the last 28 timestamps."""
         first = height - DIGISHIELD_WINDOW
         if first < 1:
-            return compact(self.limit.value, self.limit)
-        total = sum(ancestor(each).target.value for each in range(first, height))
+            return compact_target(self.limit.value, self.limit)
+        total = sum(ancestor(earlier).target.value for earlier in range(first, height))
         usual = DIGISHIELD_WINDOW * self.spacing_seconds
         late = _median_time_past(height, ancestor) - _median_time_past(first, ancestor) - usual
         damped = late // DAMPING if late > 0 else -(-late // DAMPING)  # C rounds towards zero.
         seconds = min(max(usual + damped, usual * PERCENT_MIN // 100), usual * PERCENT_MAX // 100)
         # The division comes first: the rounding is part of the rule.
-        return compact(total // (DIGISHIELD_WINDOW * usual) * seconds, self.limit)
+        return compact_target(total // (DIGISHIELD_WINDOW * usual) * seconds, self.limit)
 
 
 def _median_time_past(height: int, ancestor: Callable[[int], Ancestor]) -> int:
     """The median timestamp of the 11 blocks below this height, or of all if there are fewer."""
     heights = range(max(0, height - MEDIAN_BLOCKS), height)
-    return median_high([ancestor(each).timestamp for each in heights])
+    return median_high([ancestor(earlier).timestamp for earlier in heights])
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,22 +146,23 @@ class Sma:
     spacing_seconds: int = 600
 
     def __post_init__(self) -> None:
-        check_positive("a spacing", self.spacing_seconds)
+        retarget.validate_seconds("a spacing", self.spacing_seconds)
 
     def next_target(self, height: int, ancestor: Callable[[int], Ancestor]) -> Target:
         """The target by a window whose ends are each the middle one of three blocks."""
         if height < SMA_WINDOW + 3:
-            return compact(self.limit.value, self.limit)
-        first, last = _middle(height - SMA_WINDOW, ancestor), _middle(height, ancestor)
-        work = sum([_work(ancestor(each).target.value) for each in range(first + 1, last + 1)])
+            return compact_target(self.limit.value, self.limit)
+        first = _median_time_height(height - SMA_WINDOW, ancestor)
+        last = _median_time_height(height, ancestor)
+        work = sum([_cached_work(ancestor(at).target.value) for at in range(first + 1, last + 1)])
         usual = SMA_WINDOW * self.spacing_seconds
         elapsed = ancestor(last).timestamp - ancestor(first).timestamp
         seconds = min(max(elapsed, usual // SMA_CLAMP), usual * SMA_CLAMP)
         hashes = min(max(work * self.spacing_seconds // seconds, 1), WORK_MAX)
-        return compact(Target.from_work(hashes).value, self.limit)
+        return compact_target(Target.from_work(hashes).value, self.limit)
 
 
-def _middle(height: int, ancestor: Callable[[int], Ancestor]) -> int:
+def _median_time_height(height: int, ancestor: Callable[[int], Ancestor]) -> int:
     """Of the three heights below this one, the one with the median timestamp.
 
     If timestamps are equal, the order of the comparisons decides. `sorted` would choose another
@@ -174,6 +176,6 @@ def _middle(height: int, ancestor: Callable[[int], Ancestor]) -> int:
 
 
 @lru_cache(maxsize=2 * SMA_WINDOW)
-def _work(target: int) -> int:
+def _cached_work(target: int) -> int:
     """Each block is in 144 windows, and the long division would take most of the time."""
     return Target(target).work

@@ -26,7 +26,7 @@ DIGISHIELD_NOISE = 0.005
 RESPONSE_BLOCKS = 600
 """After ten windows of LWMA, less than a millionth of the effect of a block is left."""
 
-STEPS_KEPT = 1024
+STEPS_CACHED = 1024
 """A plot asks for 81 steps of each rule, and again for each measure."""
 
 
@@ -34,10 +34,10 @@ def expected(rule: str, step: float, periods: int, threshold: float) -> Mapping[
     """All measures. The chain goes on for `periods` after the step."""
     return {
         "interval": interval(rule),
-        "ahead": _ahead(rule, step, periods),
-        "deviation": _deviation(rule),
-        "slow": _slow(rule),
-        "gain": _gain(rule, threshold),
+        "ahead": _blocks_ahead(rule, step, periods),
+        "deviation": _rule_deviation(rule),
+        "slow": _slow_block_share(rule),
+        "gain": _hopper_gain(rule, threshold),
     }
 
 
@@ -67,9 +67,9 @@ def mean_difficulty(rule: str) -> float:
     return interval(rule).value / SPACING
 
 
-def _ahead(rule: str, step: float, periods: int) -> Theory:
+def _blocks_ahead(rule: str, step: float, periods: int) -> Theory:
     if rule == "bitcoin":
-        return _bitcoin_ahead(step, periods)
+        return _bitcoin_blocks_ahead(step, periods)
     if rule == "asert":
         return Theory(HALF_LIFE / SPACING * math.log2(step))
     late = periods * PERIOD * (mean_difficulty(rule) - 1)
@@ -77,7 +77,7 @@ def _ahead(rule: str, step: float, periods: int) -> Theory:
     return Theory(_ahead_without_chance(rule, step) - late, bound="about", why=why)
 
 
-def _bitcoin_ahead(step: float, periods: int) -> Theory:
+def _bitcoin_blocks_ahead(step: float, periods: int) -> Theory:
     """Exact, unless the rule just reaches the new hash rate with its largest changes."""
     value = theory.bitcoin_ahead(step, periods)
     changes = abs(math.log(step, CLAMP))
@@ -87,14 +87,13 @@ def _bitcoin_ahead(step: float, periods: int) -> Theory:
     return Theory(value)
 
 
-@lru_cache(maxsize=STEPS_KEPT)
+@lru_cache(maxsize=STEPS_CACHED)
 def _ahead_without_chance(rule: str, step: float) -> float:
-    """Blocks ahead of the schedule if each block takes exactly its expected time."""
     return PERIOD - RuleChain(rule, Hoppers(), lambda: 1.0).extend(PERIOD, step).seconds / SPACING
 
 
 @cache
-def _deviation(rule: str) -> Theory:
+def _rule_deviation(rule: str) -> Theory:
     match rule:
         case "bitcoin":
             # The difficulty is the inverse of a sum of 2015 exponential times.
@@ -105,17 +104,17 @@ def _deviation(rule: str) -> Theory:
             return Theory(math.sqrt(pull / 2))
         case "lwma":
             total = WINDOW * (WINDOW + 1) / 2
-            value = _linear(WINDOW, [weight / total for weight in range(WINDOW, 0, -1)])
+            value = _window_deviation(WINDOW, [weight / total for weight in range(WINDOW, 0, -1)])
         case "digishield":
             unseen = [0.0] * (MEDIAN_BLOCKS // 2)
             seen = [1 / (DAMPING * DIGISHIELD_WINDOW)] * DIGISHIELD_WINDOW
-            value = _linear(DIGISHIELD_WINDOW, unseen + seen)
+            value = _window_deviation(DIGISHIELD_WINDOW, unseen + seen)
         case _:
             value = 1 / math.sqrt(SMA_WINDOW)
     return Theory(value, bound="about", why="first order in the deviation")
 
 
-def _linear(window: int, weights: Sequence[float]) -> float:
+def _window_deviation(window: int, weights: Sequence[float]) -> float:
     """The deviation of a rule that scales the average of `window` targets by weighted intervals.
 
     `weights` begin with the last interval. An interval that is too long by chance raises later
@@ -131,17 +130,17 @@ def _linear(window: int, weights: Sequence[float]) -> float:
     return math.hypot(*targets)
 
 
-def _slow(rule: str) -> Theory:
+def _slow_block_share(rule: str) -> Theory:
     """The mean of exp(-6 / difficulty), by its Taylor series at the difficulty 1."""
     slope, curvature = SLOW_INTERVALS, SLOW_INTERVALS * (SLOW_INTERVALS - 2)
-    more = slope * (mean_difficulty(rule) - 1) + curvature * _deviation(rule).value ** 2 / 2
+    more = slope * (mean_difficulty(rule) - 1) + curvature * _rule_deviation(rule).value ** 2 / 2
     why = "second order in the deviation"
     return Theory(math.exp(-SLOW_INTERVALS) * (1 + more), bound="about", why=why)
 
 
-def _gain(rule: str, threshold: float) -> Theory:
+def _hopper_gain(rule: str, threshold: float) -> Theory:
     """The part of the blocks that is below the threshold, divided by their part of the work."""
-    spread = _deviation(rule).value
+    spread = _rule_deviation(rule).value
     z = math.log(threshold / mean_difficulty(rule)) / spread + spread / 2
     value = math.erfc(-z / math.sqrt(2)) / math.erfc((spread - z) / math.sqrt(2)) - 1
     return Theory(value, bound="about", why="for a log-normal difficulty")

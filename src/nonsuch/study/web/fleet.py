@@ -15,26 +15,26 @@ from functools import partial
 import msgspec
 
 from nonsuch.errors import LocalError
-from nonsuch.study.block_history import History, play_history, why_no_history
+from nonsuch.study.block_history import RunHistory, play_history, why_no_history
 from nonsuch.study.experiment import Experiment, Point, Run
-from nonsuch.study.parameter_values import chosen
+from nonsuch.study.parameter_values import chosen_parameters
 from nonsuch.study.plots.graph import title_of
 from nonsuch.study.runner import Progress, seed_of
-from nonsuch.study.runs import Job
+from nonsuch.study.runs import PointJob
 from nonsuch.study.table import Result
-from nonsuch.study.toml_files import is_statement
+from nonsuch.study.toml_files import is_study_file
 from nonsuch.study.web import rows
 from nonsuch.study.web.picture import BlockSent, BlockWithheld, HistoryBegun, StudyDrawn
 from nonsuch.study.web.plot import StudyPlot
 from nonsuch.system import quoting
 from nonsuch.system.clock import monotonic
 from nonsuch.text.program_name import option_of, program
-from nonsuch.text.user_scripts import failure
+from nonsuch.text.user_scripts import describe_mistake
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet
 from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.picture import Picture
-from nonsuch.web.recording import FORMAT, VERSION, Header, Recording
+from nonsuch.web.recording import FORMAT, VERSION, Recording, RecordingHeader
 from nonsuch.web.replay import SPEED_MAX, SPEED_MIN, Replay
 from nonsuch.web.rows import About
 
@@ -71,14 +71,14 @@ class StudyFleet(Fleet):
     """A study as a fleet: its plot grows, and it can play runs and replay the one that is shown.
 
     `name` is what the reader gave for the experiment. Call all methods in the event loop of the
-    dashboard. Only `tell` and `finish` may run in another thread, if `in_loop` calls a function in
-    that loop.
+    dashboard. Only `show_progress` and `finish` may run in another thread, if `in_loop` calls a
+    function in that loop.
     """
 
     def __init__(
         self,
         name: str,
-        jobs: Sequence[Job],
+        jobs: Sequence[PointJob],
         seed: int,
         in_loop: Callable[[Callable[[], None]], object] = lambda draw: draw(),
     ) -> None:
@@ -103,23 +103,23 @@ class StudyFleet(Fleet):
         """The present time in the history that is shown, in virtual seconds."""
         return 0.0 if self._history is None else self._history.at
 
-    def tell(self, now: Progress) -> None:
+    def show_progress(self, progress: Progress) -> None:
         """Draw the plot again if it is time."""
         begun = monotonic()
         if begun >= self._draw_at:
-            state = now.told
-            self._draw_runs(f"{state[:1].upper()}{state[1:]}", now.known())
+            state = progress.told
+            self._plot_runs(f"{state[:1].upper()}{state[1:]}", progress.known())
             took = monotonic() - begun
             self._draw_at = begun + max(DRAWN_SECONDS, took / DRAWING_SHARE)
 
     def finish(self, results: Sequence[Result]) -> None:
         """Draw the results as the table has them."""
         runs = sum(len(result.runs) for result in results)
-        self._draw_runs(
+        self._plot_runs(
             f"The study is done after {runs:,} runs.", [result.runs for result in results]
         )
 
-    def _draw_runs(self, state: str, runs: Sequence[Sequence[Run]]) -> None:
+    def _plot_runs(self, state: str, runs: Sequence[Sequence[Run]]) -> None:
         self._in_loop(partial(self.draw, state, self._plot.panels(runs)))
 
     def draw(self, state: str, panels: dict[str, rows.Panel]) -> None:
@@ -134,9 +134,9 @@ class StudyFleet(Fleet):
         if self._playing.locked():
             raise LocalError("another run is being simulated: choose again in a moment")
         async with self._playing:
-            history, recording = await self._prepared(point, run)
+            history, recording = await self._record_run_in_thread(point, run)
             async with self._showing:
-                await self._show(recording, history.interval)
+                await self._show_recording(recording, history.interval)
         seed, name = seed_of(self._seed, run), self._plot.names[point]
         return f"{len(history.blocks)} blocks of seed {seed} at {name} are shown."
 
@@ -145,9 +145,9 @@ class StudyFleet(Fleet):
         async with self._playing:
             pass
 
-    async def _prepared(self, point: int, run: int) -> tuple[History, Recording]:
+    async def _record_run_in_thread(self, point: int, run: int) -> tuple[RunHistory, Recording]:
         """Play a run in a thread, and record it. Raises `LocalError` if the dashboard stops."""
-        work = asyncio.ensure_future(asyncio.to_thread(self._prepare, point, run))
+        work = asyncio.ensure_future(asyncio.to_thread(self._record_run, point, run))
         over = asyncio.ensure_future(self._over.wait())
         await asyncio.wait([work, over], return_when=asyncio.FIRST_COMPLETED)
         over.cancel()
@@ -155,21 +155,22 @@ class StudyFleet(Fleet):
             raise LocalError("this dashboard is stopping")
         return work.result()
 
-    def _prepare(self, point: int, run: int) -> tuple[History, Recording]:
-        history = _played(self._jobs[point], seed_of(self._seed, run))
-        return history, _recorded(history, self._begun(point, run, history), self._about.title)
+    def _record_run(self, point: int, run: int) -> tuple[RunHistory, Recording]:
+        history = _play_history_guarded(self._jobs[point], seed_of(self._seed, run))
+        begun = self._history_begun_fact(point, run, history)
+        return history, _recording_of(history, begun, self._about.title)
 
-    def _begun(self, point: int, run: int, history: History) -> HistoryBegun:
+    def _history_begun_fact(self, point: int, run: int, history: RunHistory) -> HistoryBegun:
         job, name, seed = self._jobs[point], self._plot.names[point], seed_of(self._seed, run)
         command = command_of(self._name, job.experiment, job.point, seed)
-        measures = _measures(job.experiment, history.run)
+        measures = _measure_texts(job.experiment, history.run)
         blocks, plotters = len(history.blocks), tuple(history.plotters)
         row = rows.History(point, run, seed, name, command, blocks, plotters, dict(measures))
         return HistoryBegun(row, history.shares)
 
-    async def _show(self, recording: Recording, interval: float) -> None:
+    async def _show_recording(self, recording: Recording, interval: float) -> None:
         """Show the end of a history, from where readers can go back."""
-        await self._stop()
+        await self._stop_replay_clock()
         speed = min(SPEED_MAX, max(SPEED_MIN, interval / BLOCK_SECONDS))
         self._history = Replay(recording, speed=speed, paused=True, feed=self.feed)
         await self._history.seek(recording.end)
@@ -179,19 +180,19 @@ class StudyFleet(Fleet):
     async def replay(self, at: float | None, paused: bool | None, speed: float | None) -> str:
         """See `Fleet`."""
         async with self._showing:
-            return await self._chosen().replay(at, paused, speed)
+            return await self._require_replay().replay(at, paused, speed)
 
     async def step(self) -> str:
         """See `Fleet`."""
         async with self._showing:
-            return await self._chosen().step()
+            return await self._require_replay().step()
 
-    def _chosen(self) -> Replay:
+    def _require_replay(self) -> Replay:
         if self._history is None:
             raise LocalError("choose a point of the plot first: this moves the clock of its blocks")
         return self._history
 
-    async def _stop(self) -> None:
+    async def _stop_replay_clock(self) -> None:
         if self._clock is not None:
             self._clock.cancel()
             with contextlib.suppress(asyncio.CancelledError):
@@ -200,37 +201,36 @@ class StudyFleet(Fleet):
     async def close(self) -> None:
         """Stop the clock, and answer a reader who waits for a run."""
         self._over.set()
-        await self._stop()
+        await self._stop_replay_clock()
 
 
-def _played(job: Job, seed: int) -> History:
+def _play_history_guarded(job: PointJob, seed: int) -> RunHistory:
     """Play a run. An experiment or a strategy of the reader may raise anything."""
     try:
         return play_history(job.experiment, job.point, seed)
     except LocalError:
         raise
     except Exception as error:
-        raise LocalError(f"seed {seed}: {failure(error)}") from error
+        raise LocalError(f"seed {seed}: {describe_mistake(error)}") from error
 
 
-def _measures(experiment: Experiment, run: Run) -> Iterator[tuple[str, str]]:
+def _measure_texts(experiment: Experiment, run: Run) -> Iterator[tuple[str, str]]:
     """What these blocks alone would give, by the titles of the measures."""
     for measure in experiment.measures:
         part, whole = run.measures[measure.name]
         yield title_of(measure), f"{measure.scale * part / whole:.3g}" if whole else "–"
 
 
-def _recorded(history: History, begun: HistoryBegun, title: str) -> Recording:
-    """The history as if a dashboard had recorded it."""
-    recording = Recording(Header(FORMAT, VERSION, "study", title, 0.0, virtual=True))
+def _recording_of(history: RunHistory, begun: HistoryBegun, title: str) -> Recording:
+    recording = Recording(RecordingHeader(FORMAT, VERSION, "study", title, 0.0, virtual=True))
     encode = msgspec.json.Encoder().encode
     recording.add(encode(observed_fact(begun, FLEET, 0.0)))
-    for observation in sorted(_observations(history), key=lambda each: each.at):
+    for observation in sorted(_history_observations(history), key=lambda fact: fact.at):
         recording.add(encode(observation))
     return recording
 
 
-def _observations(history: History) -> Iterator[Observation]:
+def _history_observations(history: RunHistory) -> Iterator[Observation]:
     """All facts. Those with the same time are in the right order."""
     for report in history.reports:
         yield observed_fact(report.fact, report.node, report.seconds)
@@ -247,7 +247,7 @@ def command_of(name: str, experiment: Experiment, point: Point, seed: int) -> st
     A parameter with its only usual value is left out, unless a file may state another one.
     """
     words = ["study", name]
-    stated = experiment.parameters if is_statement(name) else chosen(experiment, point)
+    stated = experiment.parameters if is_study_file(name) else chosen_parameters(experiment, point)
     for parameter in stated:
         value = point[parameter.name]
         text = value if isinstance(value, str) else f"{value:.15g}"

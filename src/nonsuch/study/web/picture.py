@@ -63,12 +63,12 @@ class StudyPart(GossipPart):
         self.panels = Table("panels", Panel, PANELS_MAX)
         self.history = Table("history", History, 1)
 
-    def _drawn(self, now: Observation, fact: StudyDrawn) -> None:
+    def _on_study_drawn(self, now: Observation, fact: StudyDrawn) -> None:
         self.study.put(ONLY, fact.study)
         for name, panel in fact.panels.items():
             self.panels.put(name, panel)
 
-    def _begun(self, now: Observation, fact: HistoryBegun) -> None:
+    def _on_history_begun(self, now: Observation, fact: HistoryBegun) -> None:
         self.history.put(ONLY, fact.history)
         self._secretive = frozenset(fact.history.plotters)
         for name, share in list(fact.shares.items())[:NODES_MAX]:
@@ -76,17 +76,17 @@ class StudyPart(GossipPart):
                 self._board.set_state(name, "up", now.at)
                 self._board.node(name).share_expected = share
 
-    def _withheld(self, now: Observation, fact: BlockWithheld) -> None:
+    def _on_block_withheld(self, now: Observation, fact: BlockWithheld) -> None:
         row = self.blocks.get(fact.block)
         if row is not None:
             row.secret = True
             self.blocks.touch(fact.block)
-            self._board.tell_of(now, f" keeps its block at height {row.height:,} secret.")
+            self._board.notify_of(now, f" keeps its block at height {row.height:,} secret.")
 
-    def _sent(self, now: Observation, fact: BlockSent) -> None:
+    def _on_block_sent(self, now: Observation, fact: BlockSent) -> None:
         row = self.blocks.get(fact.block)
         if row is not None:
             row.secret, row.sent = False, now.at
             self.blocks.touch(fact.block)
             after = " sends a secret block"
-            self._board.tell_of(now, f"{after}.", again=Again(after))
+            self._board.notify_of(now, f"{after}.", again=Again(after))

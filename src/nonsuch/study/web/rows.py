@@ -1,4 +1,4 @@
-"""The rows of a study. Places on an axis go from 0 to 1: left to right, and bottom to top."""
+"""The rows of a study. Positions on an axis go from 0 to 1: left to right, and bottom to top."""
 
 from __future__ import annotations
 

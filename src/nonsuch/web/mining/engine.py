@@ -24,7 +24,7 @@ from nonsuch.search.engines.engine import Answer, Piece, perform
 from nonsuch.search.generators.hashes import PORTABLE, algorithm_of
 from nonsuch.search.searcher import leading_word, until_of
 from nonsuch.search.webassembly import NONCES_MAX, Plan, Portion, lacks_code, plan
-from nonsuch.web.mining.messages import CANDIDATES_MAX, TASKS_MAX, Halt, Progress, Task
+from nonsuch.web.mining.messages import CANDIDATES_MAX, TASKS_MAX, BrowserTask, Halt, TaskProgress
 from nonsuch.work.goals import Goal, Lowest, Shares
 from nonsuch.work.puzzle import Merit, Puzzle
 from nonsuch.work.shares import share_limit
@@ -46,7 +46,7 @@ class _Search:
         self.number = 0
         """The task that the page has now."""
         self.portions: tuple[Portion, ...] = ()
-        self.stop = _last_needed(piece.start, piece.stop, piece.goal)
+        self.stop = _effective_stop(piece.start, piece.stop, piece.goal)
         self.seconds = 0.0
         self.hit: int | None = None
         self.best: Merit | None = None
@@ -60,10 +60,10 @@ class _Search:
         """Whether no further task is needed."""
         return self.hit is not None or self._next >= self.stop
 
-    def take_part(self) -> Plan:
+    def plan_next_part(self) -> Plan:
         """How to search the next nonces. Raises `LocalError` if a browser cannot."""
         stop = min(self.stop, self._next + NONCES_MAX)
-        planned = _planned(self.piece.puzzle, self._next, stop)
+        planned = _plan_search(self.piece.puzzle, self._next, stop)
         self._next, self.portions = stop, planned.portions
         return planned
 
@@ -78,10 +78,10 @@ class _Search:
             wanted = max(limit.value for limit in limits if limit is not None)
         return leading_word(self.piece.puzzle, wanted)
 
-    def name(self, found: Iterable[tuple[int, int]]) -> None:
+    def add_candidates(self, candidates: Iterable[tuple[int, int]]) -> None:
         """Add the candidates that the page names. Raises `RemoteProtocolError` for invalid ones."""
         nonces: list[int] = []
-        for index, offset in found:
+        for index, offset in candidates:
             if index >= len(self.portions) or offset >= self.portions[index].count:
                 raise RemoteProtocolError(f"candidate {index}, {offset} is outside its task")
             nonces.append(int(self.portions[index].first) + offset)
@@ -119,7 +119,7 @@ class _Search:
         )
 
 
-def _last_needed(start: int, stop: int, goal: Goal) -> int:
+def _effective_stop(start: int, stop: int, goal: Goal) -> int:
     """Where the search of a range can stop: a proof almost certainly ends it before that."""
     until = until_of(goal)
     return stop if until is None else min(stop, start + HITS_EXPECTED * until.work)
@@ -130,7 +130,7 @@ def can_search(puzzle: Puzzle, nonces: range, goal: Goal) -> bool:
 
     With a function that pages lack, this server would search a short range alone, in their name.
     """
-    stop = _last_needed(nonces.start, nonces.stop, goal)
+    stop = _effective_stop(nonces.start, nonces.stop, goal)
     return algorithm_of(puzzle) in PORTABLE and not lacks_code(puzzle, nonces.start, stop)
 
 
@@ -138,7 +138,7 @@ class TabEngine(Executor):
     """The workers of one page, see `nonsuch.search.engines.engine.Engine`.
 
     `size` is their number. `send` sends a message to the page. `beside` runs the short searches of
-    this server. `found` gets the merit of the best nonce of each finished piece.
+    this server. `on_best` gets the merit of the best nonce of each finished piece.
     """
 
     name = "browser"
@@ -146,16 +146,16 @@ class TabEngine(Executor):
     def __init__(
         self,
         size: int,
-        send: Callable[[Task | Halt], None],
+        send: Callable[[BrowserTask | Halt], None],
         beside: Executor,
-        found: Callable[[Puzzle, Merit], None],
+        on_best: Callable[[Puzzle, Merit], None],
     ) -> None:
         self.executor: Executor = self
         self.size = size
         self.busy_since = 0.0
         self._send = send
         self._beside = beside
-        self._found = found
+        self._on_best_found = on_best
         self._searches: dict[int, _Search] = {}
         self._number = 0
 
@@ -185,15 +185,15 @@ class TabEngine(Executor):
             raise LocalError(f"limit of {TASKS_MAX} pieces for one browser reached")
         future: Future[Answer] = Future()
         search = _Search(piece, future)
-        planned = search.take_part()
+        planned = search.plan_next_part()
         if not self._searches:
             self.busy_since = asyncio.get_running_loop().time()
-        self._begin(search, planned)
+        self._start_task(search, planned)
         # The spreader cancels the pieces that it does not need any more.
-        future.add_done_callback(functools.partial(self._settled, search))
+        future.add_done_callback(functools.partial(self._on_future_done, search))
         return cast("Future[T]", future)
 
-    def _begin(self, search: _Search, planned: Plan) -> None:
+    def _start_task(self, search: _Search, planned: Plan) -> None:
         """Make a task of the next part of a piece.
 
         It has a new number, so that a report which comes twice ends no other task.
@@ -202,16 +202,16 @@ class TabEngine(Executor):
         search.number = self._number
         self._searches[search.number] = search
         if planned.rest:
-            self._search_here(search, planned.rest)
+            self._search_on_server(search, planned.rest)
         else:
-            self._send(Task(search.number, search.limit, search.portions))
+            self._send(BrowserTask(search.number, search.limit, search.portions))
 
-    def _search_here(self, search: _Search, ranges: tuple[tuple[int, int], ...]) -> None:
+    def _search_on_server(self, search: _Search, ranges: tuple[tuple[int, int], ...]) -> None:
         loop = asyncio.get_running_loop()
         task = loop.run_in_executor(self._beside, _candidates_in, search.piece, ranges)
-        task.add_done_callback(functools.partial(self._searched_here, search))
+        task.add_done_callback(functools.partial(self._on_server_search_done, search))
 
-    def _searched_here(self, search: _Search, task: asyncio.Future[list[int]]) -> None:
+    def _on_server_search_done(self, search: _Search, task: asyncio.Future[list[int]]) -> None:
         """Send the page what is left of this part."""
         if search.future.done() or task.cancelled():
             return
@@ -220,43 +220,42 @@ class TabEngine(Executor):
             return
         search.add(task.result())
         if (hit := search.hit) is not None:
-            search.portions = tuple(each for each in search.portions if int(each.first) < hit)
+            search.portions = tuple(part for part in search.portions if int(part.first) < hit)
         if search.portions:
-            self._send(Task(search.number, search.limit, search.portions))
+            self._send(BrowserTask(search.number, search.limit, search.portions))
         else:
-            self._go_on(search)
+            self._continue_or_answer(search)
 
-    def take(self, progress: Progress) -> None:
-        """Take what the page tells of a task. Raises `RemoteProtocolError` if it cannot be true."""
+    def on_progress(self, progress: TaskProgress) -> None:
+        """Apply the page's report on a task. Raises `RemoteProtocolError` if it cannot be true."""
         search = self._searches.get(progress.task)
         if search is None:
             return  # It was halted, and the page did not know it yet.
         if progress.error:
             search.future.set_exception(LocalError(f"the browser cannot search: {progress.error}"))
             return
-        search.name(progress.found)
+        search.add_candidates(progress.found)
         if search.hit is not None and not progress.done:
             self._send(Halt(progress.task))
         if search.hit is not None or progress.done:
             search.seconds += progress.seconds
-            self._go_on(search)
+            self._continue_or_answer(search)
 
-    def _go_on(self, search: _Search) -> None:
-        """A task has ended: begin the next one of its piece, or give the answer."""
+    def _continue_or_answer(self, search: _Search) -> None:
         if search.is_over:
             if search.best is not None:
-                self._found(search.piece.puzzle, search.best)
+                self._on_best_found(search.piece.puzzle, search.best)
             search.future.set_result(search.answer())
             return
         try:
-            planned = search.take_part()
+            planned = search.plan_next_part()
         except LocalError as error:
             search.future.set_exception(error)
             return
         del self._searches[search.number]
-        self._begin(search, planned)
+        self._start_task(search, planned)
 
-    def _settled(self, search: _Search, future: Future[Answer]) -> None:
+    def _on_future_done(self, search: _Search, future: Future[Answer]) -> None:
         del self._searches[search.number]
         if future.cancelled():
             self._send(Halt(search.number))
@@ -277,7 +276,7 @@ class TabEngine(Executor):
         self.close()
 
 
-def _planned(puzzle: Puzzle, start: int, stop: int) -> Plan:
+def _plan_search(puzzle: Puzzle, start: int, stop: int) -> Plan:
     """How to search a range. Raises `LocalError` if a browser cannot."""
     planned = plan(puzzle, start, stop)
     if planned is not None:
@@ -289,9 +288,9 @@ def _planned(puzzle: Puzzle, start: int, stop: int) -> Plan:
 
 def _candidates_in(piece: Piece, ranges: tuple[tuple[int, int], ...]) -> list[int]:
     """All nonces of these ranges that can matter for a piece, searched in this thread."""
-    found: list[int] = []
+    nonces: list[int] = []
     for start, stop in ranges:
         answer = perform(piece._replace(start=start, stop=stop))
-        found += answer.shares
-        found += [nonce for nonce in (answer.proof, answer.best) if nonce is not None]
-    return found
+        nonces += answer.shares
+        nonces += [nonce for nonce in (answer.proof, answer.best) if nonce is not None]
+    return nonces

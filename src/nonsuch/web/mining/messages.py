@@ -1,7 +1,7 @@
 """The messages between this server and the page of a device that mines.
 
     page   → server   Visit · Report
-    server → page     Task · Halt · State
+    server → page     BrowserTask · Halt · TabState
 
 All are JSON objects. The page comes from the same server, so both have the same version. Each field
 has a limit, because a page can be changed by its user.
@@ -38,7 +38,7 @@ Slots = Annotated[int, Meta(ge=1, le=SLOTS_MAX)]
 Candidate = tuple[
     Annotated[int, Meta(ge=0, lt=_PORTIONS_MAX)], Annotated[int, Meta(ge=0, lt=_NONCES_MAX)]
 ]
-"""A nonce: the place of its portion in the task, and its own place in the portion."""
+"""A nonce: the index of its portion in the task, and its own offset in the portion."""
 
 
 # From the page.
@@ -57,7 +57,7 @@ class Visit(msgspec.Struct, frozen=True):
     person: Annotated[str, Meta(max_length=_PERSON_MAX)] = ""
 
 
-class Progress(msgspec.Struct, frozen=True):
+class TaskProgress(msgspec.Struct, frozen=True):
     """What a worker has found since the last report, and whether its task is `done`.
 
     `seconds` is the time that the whole task took. An `error` says why it cannot be searched.
@@ -74,13 +74,13 @@ class Report(msgspec.Struct, frozen=True):
     """The page is alive, has `slots` workers, and its `tasks` have made this progress."""
 
     slots: Slots
-    tasks: Annotated[tuple[Progress, ...], Meta(max_length=TASKS_MAX)] = ()
+    tasks: Annotated[tuple[TaskProgress, ...], Meta(max_length=TASKS_MAX)] = ()
 
 
 # To the page.
 
 
-class Task(msgspec.Struct, frozen=True):
+class BrowserTask(msgspec.Struct, frozen=True):
     """Search these portions for nonces whose hash begins with a word not above `limit`."""
 
     task: int
@@ -97,7 +97,7 @@ class Halt(msgspec.Struct, frozen=True):
 PoolState = Literal["connecting", "reached", "lost", "refused"]
 
 
-class State(msgspec.Struct, frozen=True):
+class TabState(msgspec.Struct, frozen=True):
     """What the page shows besides its own rate.
 
     `why` is the reason if the pool is lost or refuses the device. Of the job with the text `job`,

@@ -23,10 +23,10 @@ from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address
 from nonsuch.node import LOCAL, Capacity, Core, Received
 from nonsuch.system.clock import Stopwatch
-from nonsuch.web.feed import Client, Feed, TooManyClients, as_event
+from nonsuch.web.feed import Feed, FeedClient, TooManyClients, as_event
 from nonsuch.web.fleet import UnknownNode
 from nonsuch.web.mining.engine import TabEngine
-from nonsuch.web.mining.messages import PoolState, Report, State, Visit
+from nonsuch.web.mining.messages import PoolState, Report, TabState, Visit
 from nonsuch.web.observations import Observation
 from nonsuch.work.puzzle import Merit, Puzzle
 
@@ -37,11 +37,10 @@ IDLE_SILENCE_SECONDS = 45.0
 """The same for a page without work, which reports every ten seconds."""
 
 STATE_SECONDS = 1.0
-"""How often the page is told the state of its miner. It also shows that this server answers."""
+"""How often the page is sent the state of its miner. It also shows that this server answers."""
 
-AGAIN_SECONDS = 5.0
+RETRY_SECONDS = 5.0
 """How long to wait after the pool has refused the miner, or the page has failed to search."""
-
 
 TABS_MAX = 250
 """Pages that are remembered, and so pages that mine at once: some classes of thirty."""
@@ -69,7 +68,7 @@ class Tab(ABC):
         self.name = self._wanted = ""
         self._slots = 1
         self._mining = mining
-        self._client: Client | None = None
+        self._client: FeedClient | None = None
         self._abort: Callable[[], object]
         self._miners: set[asyncio.Task[None]] = set()
         self._over: asyncio.Event
@@ -88,7 +87,7 @@ class Tab(ABC):
 
     def greet(self, visit: Visit) -> None:
         """Set the name and the number of workers for the next connection."""
-        printable = "".join(each if each.isprintable() else " " for each in visit.name)
+        printable = "".join(char if char.isprintable() else " " for char in visit.name)
         shown = " ".join(printable.split())[:NAME_CHARACTERS_MAX].strip()
         self.name = self._wanted = shown or "device"
         self.person = visit.person or self.id
@@ -96,21 +95,23 @@ class Tab(ABC):
 
     # The page.
 
-    def open(self, abort: Callable[[], object]) -> Client:
+    def open(self, abort: Callable[[], object]) -> FeedClient:
         """The page listens: mine until it leaves. `abort` must end this connection."""
         self.close()
-        self._client, self._abort = Client(self._drop), abort
-        self._engine = TabEngine(self._slots, self._send, self._mining.beside, self._found)
+        self._client, self._abort = FeedClient(self._abort_connection), abort
+        self._engine = TabEngine(
+            self._slots, self._send_to_page, self._mining.beside, self._keep_best
+        )
         self._silence = Stopwatch(STATE_SECONDS)
-        self._set_pool("connecting")
+        self._set_pool_state("connecting")
         self._over = asyncio.Event()
-        miner = asyncio.ensure_future(self._mine(self._over, set(self._miners)))
+        miner = asyncio.ensure_future(self._run_miners(self._over, set(self._miners)))
         self._miners.add(miner)
         miner.add_done_callback(self._miners.discard)
-        self._look()
+        self._send_state_or_time_out()
         return self._client
 
-    def leave(self, client: Client) -> None:
+    def leave(self, client: FeedClient) -> None:
         """This connection of the page has ended."""
         if client is self._client:
             self.close()
@@ -131,66 +132,66 @@ class Tab(ABC):
         if self._miners:
             await asyncio.wait(self._miners)
 
-    def _drop(self) -> None:
+    def _abort_connection(self) -> None:
         """Cut the connection. A normal end would wait until the page has read everything."""
         self.close()
         self._abort()
 
-    def hear(self, report: Report) -> None:
+    def on_report(self, report: Report) -> None:
         """Take a report of the page. Raises `RemoteProtocolError` if it cannot be true."""
         self._silence = Stopwatch(STATE_SECONDS)
         if report.slots != self._engine.size:
             self._engine.size = report.slots
             if self._node is not None:
-                self._tell_size(self._node)
+                self._send_capacity(self._node)
         for progress in report.tasks:
-            self._engine.take(progress)
+            self._engine.on_progress(progress)
 
-    def _send(self, message: msgspec.Struct) -> None:
+    def _send_to_page(self, message: msgspec.Struct) -> None:
         if self._client is not None:
             self._client.put(as_event(msgspec.json.encode(message)))
 
-    def _look(self) -> None:
-        """Tell the page the state of its miner, unless the page has been silent for too long."""
+    def _send_state_or_time_out(self) -> None:
+        """Send the page the state of its miner, unless the page has been silent for too long."""
         loop = asyncio.get_running_loop()
         silent, most = self._silence.read(), IDLE_SILENCE_SECONDS
         if self._engine.is_busy:
             silent, most = min(silent, loop.time() - self._engine.busy_since), SILENCE_SECONDS
         if silent > most:
-            self._drop()
+            self._abort_connection()
             return
-        self._timer = loop.call_later(STATE_SECONDS, self._look)
-        self._send(self._state())
+        self._timer = loop.call_later(STATE_SECONDS, self._send_state_or_time_out)
+        self._send_to_page(self._page_state())
 
-    def _state(self) -> State:
+    def _page_state(self) -> TabState:
         best = "" if self._best is None else self._best[1]
-        return State(name=self.name, pool=self._pool, why=self._why, best=best)
+        return TabState(name=self.name, pool=self._pool, why=self._why, best=best)
 
     # Its miner.
 
-    async def _mine(self, over: asyncio.Event, before: set[asyncio.Task[None]]) -> None:
+    async def _run_miners(self, over: asyncio.Event, before: set[asyncio.Task[None]]) -> None:
         """Run miners until the connection is over. First wait for the end of those `before`."""
         if before:
             await asyncio.wait(before)
         while not over.is_set():
-            self._set_pool("refused", await self._run())
+            self._set_pool_state("refused", await self._run_one_miner())
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(AGAIN_SECONDS):
+                async with asyncio.timeout(RETRY_SECONDS):
                     await over.wait()
 
     @abstractmethod
-    def _core(self, size: int) -> MinerCore:
+    def _create_miner(self, size: int) -> MinerCore:
         """A miner for this page, which has `size` workers."""
 
-    async def _run(self) -> str:
+    async def _run_one_miner(self) -> str:
         """Run a miner until it cannot go on. Returns the reason."""
-        core = self._core(self._engine.size)
+        core = self._create_miner(self._engine.size)
         self._node = Node(
             core,
             dial=self._mining.pool,
             engine=self._engine,
-            observe=self._observe,
-            ready=self._tell_size,
+            observe=self._on_miner_fact,
+            ready=self._send_capacity,
         )
         try:
             await self._node.run()
@@ -200,24 +201,24 @@ class Tab(ABC):
             self._node = None
         return core.failure or "the pool has closed the connection"
 
-    def _tell_size(self, node: Node) -> None:
+    def _send_capacity(self, node: Node) -> None:
         size = Capacity(self._engine.slots(), self._engine.workers())
         node.deliver((Received(LOCAL, size),))
 
     @abstractmethod
-    def _observe(self, fact: object) -> None:
+    def _on_miner_fact(self, fact: object) -> None:
         """Called for each fact of its miner."""
 
-    def _set_pool(self, state: PoolState, why: str = "") -> None:
+    def _set_pool_state(self, state: PoolState, why: str = "") -> None:
         self._pool, self._why = state, why
 
-    def _found(self, puzzle: Puzzle, merit: Merit) -> None:
+    def _keep_best(self, puzzle: Puzzle, merit: Merit) -> None:
         # With an origin, the best hash of a job is not a low one.
         if puzzle.prefers_low and (self._best is None or merit < self._best[0]):
             self._best = merit, puzzle.prove(merit[1]).hexdigest
 
 
-def _ignore(_observation: Observation) -> None:
+def _ignore_fact(_observation: Observation) -> None:
     """For a pool that reports the work of its miners itself."""
 
 
@@ -233,7 +234,7 @@ class Mining:
     """The class of its pages, which a network's own class names."""
 
     def __init__(
-        self, pool: Address, token: str = "", observe: Callable[[Observation], None] = _ignore
+        self, pool: Address, token: str = "", observe: Callable[[Observation], None] = _ignore_fact
     ) -> None:
         self.pool = pool
         self.token = token
@@ -251,12 +252,12 @@ class Mining:
         """
         if self._is_over:
             raise LocalError("this dashboard is stopping")
-        tab = self._tabs.pop(visit.tab, None) or self._new()
+        tab = self._tabs.pop(visit.tab, None) or self._create_tab()
         self._tabs[tab.id] = tab  # The one that came last is forgotten last.
         tab.greet(visit)
         return tab
 
-    def _new(self) -> Tab:
+    def _create_tab(self) -> Tab:
         if len(self._tabs) >= TABS_MAX:
             closed = next((tab for tab in self._tabs.values() if not tab.is_open), None)
             if closed is None:

@@ -5,9 +5,8 @@ nodes, such as a miner from another machine, get a row when a node reports them,
 time after they have left. Facts of different processes come in any order: a node's first fact may
 come before the fleet reports its start, and the last one after its end.
 
-People are told in sentences (`nonsuch.web.pictures.event_sentences`) about faults and their consequences,
-nodes that join or leave, and answers and wins. A node's row has no such sentence: it shows only
-what holds now.
+Sentences (`event_sentences.py`) notify people of faults and their consequences, nodes that join or
+leave, and answers and wins. A node's row has no such sentence: it shows only what holds now.
 """
 
 from __future__ import annotations
@@ -21,9 +20,9 @@ from typing import ClassVar, get_type_hints
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import Recent
-from nonsuch.basics.confidence_intervals import wilson
-from nonsuch.basics.person_names import Names
+from nonsuch.basics.bounded_dict import BoundedDict
+from nonsuch.basics.confidence_intervals import wilson_interval
+from nonsuch.basics.person_names import PersonNames
 from nonsuch.reporting import Fact
 from nonsuch.scenarios.plans import Plan
 from nonsuch.tally import HashesCounted
@@ -31,13 +30,13 @@ from nonsuch.text.formatting import format_duration, plural
 from nonsuch.web import fleet, node_reports
 from nonsuch.web.observations import Observation, event_name
 from nonsuch.web.pictures.event_sentences import (
-    TOLD_CHARACTERS_MAX,
+    SENTENCE_CHARACTERS_MAX,
     Again,
     Sentences,
     Words,
     general,
 )
-from nonsuch.web.pictures.links import TRAVELS_MAX, Links
+from nonsuch.web.pictures.links import TRAVELS_MAX, LinkTables
 from nonsuch.web.pictures.timeline_marks import Marks
 from nonsuch.web.rows import GONE, About, Kind, Node, NodeState, Rate, Told, TravelKind, Weight
 from nonsuch.web.tables import Single, Table
@@ -78,17 +77,16 @@ def handlers(part: Part | Board) -> Handlers:
 
     The type of `fact` says which kind of fact the method handles.
     """
-    found: Handlers = {}
+    by_name: Handlers = {}
     for name, method in getmembers(type(part), isfunction):
-        kind = _kind_handled(method)
+        kind = _handled_fact_type(method)
         if kind is not None:
-            found[event_name(kind)] = Handler(kind, getattr(part, name))
-    return found
+            by_name[event_name(kind)] = Handler(kind, getattr(part, name))
+    return by_name
 
 
 @cache
-def _kind_handled(method: FunctionType) -> type[msgspec.Struct] | None:
-    """The kind of fact that a method handles; None if it handles none."""
+def _handled_fact_type(method: FunctionType) -> type[msgspec.Struct] | None:
     if list(signature(method).parameters) != ["self", "now", "fact"]:
         return None
     kind: type[msgspec.Struct] = get_type_hints(method)["fact"]
@@ -114,7 +112,7 @@ class Part:
     def __init__(self, board: Board) -> None:
         self._board = board
         self.handlers = {
-            event_name(kind): Handler(kind, board.tell_sentence)
+            event_name(kind): Handler(kind, board.notify_fact)
             for module in self.reported
             for kind in vars(module).values()
             if isinstance(kind, type) and issubclass(kind, Fact) and kind.sentence is not None
@@ -167,7 +165,7 @@ class Rates(Table[Rate]):
 
 
 class Board:
-    """The tables of nodes and of sentences. `part` is told of every change of a node's state."""
+    """The tables of nodes and of sentences. `part` is notified if a node's state changes."""
 
     def __init__(self, about: About, plan: Plan | None, kind: type[Part]) -> None:
         self._plan = plan
@@ -178,20 +176,20 @@ class Board:
         self.nodes = Table("nodes", Node, NODES_MAX)
         self.sentences = Sentences()
         self.marks = Marks()
-        self.links = Links(self.about)
+        self.links = LinkTables(self.about)
         self.part: Part | None = None
         self._dead: dict[str, None] = {}
         self._seen: dict[tuple[str, str], str] = {}
-        self._people = Names()
+        self._people = PersonNames()
         self._killed: dict[str, str] = {}
-        self._addresses = Recent[str, str](NODES_MAX)
+        self._addresses = BoundedDict[str, str](NODES_MAX)
         self._linked_at: dict[str, float] = {}
         self._loss_share = 0.0
         self.describe(about)
         self.handlers = handlers(self)
 
     @property
-    def told(self) -> Table[Told]:
+    def sentence_rows(self) -> Table[Told]:
         """The table of sentences."""
         return self.sentences.table
 
@@ -212,7 +210,7 @@ class Board:
         if row is None:
             row = Node(name, role or self._role)
             if len(self.nodes.rows) >= NODES_MAX and self._dead:
-                self._forget(next(iter(self._dead)))
+                self._remove_node(next(iter(self._dead)))
             if len(self.nodes.rows) < NODES_MAX:
                 self.nodes.put(name, row)
         elif role is not None and not row.own:
@@ -224,12 +222,11 @@ class Board:
         """Set the role of a node by a fact that only this role sends."""
         self.node(name).role = role
 
-    def _forget(self, name: str) -> None:
-        """Remove the row of a node."""
+    def _remove_node(self, name: str) -> None:
         self.nodes.drop(name)
         self.links.unlink(name)
-        for book in (self._dead, self._killed, self._linked_at):
-            book.pop(name, None)
+        for by_name in (self._dead, self._killed, self._linked_at):
+            by_name.pop(name, None)
 
     def named(self, address: str) -> str | None:
         """The node with this name, or the one that listens at this address; None if unknown."""
@@ -281,7 +278,7 @@ class Board:
         """Note that a node has reported something, so it runs."""
         row = self.nodes.rows.get(name) or self.node(name)
         if row.state == "starting":
-            self._set(row, "up", at)
+            self._set_node_state(row, "up", at)
 
     def set_state(self, name: str, state: NodeState, at: float, role: str | None = None) -> None:
         """Set the state of a node that others report. Ignored for nodes of the fleet."""
@@ -290,13 +287,13 @@ class Board:
             return
         if state == "left":
             row.rate = None
-        self._set(row, state, at)
+        self._set_node_state(row, state, at)
         if state == "left":
-            left = [each for each in self._dead if not self.is_own(each)]
+            left = [gone for gone in self._dead if not self.is_own(gone)]
             if len(left) > LEFT_MAX:
-                self._forget(left[0])
+                self._remove_node(left[0])
 
-    def _set(self, row: Node, state: NodeState, at: float) -> None:
+    def _set_node_state(self, row: Node, state: NodeState, at: float) -> None:
         row.state = state
         self._dead.pop(row.name, None)
         if state in GONE and row.name in self.nodes.rows:
@@ -321,33 +318,33 @@ class Board:
             self._seen[name, address] = named
         return named
 
-    def nodes_seen(self, now: Observation, fact: node_reports.NodesSeen) -> None:
+    def on_nodes_seen(self, now: Observation, fact: node_reports.NodesSeen) -> None:
         """Update the rows of all nodes that the only reporter knows."""
         reporter = self.about.row.reporter or None
         nodes = {
-            (each.name, each.address): each
-            for each in fact.nodes[: node_reports.SEEN_MAX]
-            if each.name == reporter or (each.name and not self.is_own(each.name))
+            (node.name, node.address): node
+            for node in fact.nodes[: node_reports.SEEN_MAX]
+            if node.name == reporter or (node.name and not self.is_own(node.name))
         }
         gone = [self._seen.pop(key) for key in list(self._seen) if key not in nodes]
         for name in gone:
             self._people.give_back(name)
         for key, seen in nodes.items():
-            self._see(self.caller(*key), seen, now.at)
+            self._update_seen_node(self.caller(*key), seen, now.at)
         still = set(self._seen.values())
         for name in gone:
             row = self.nodes.get(name)
             if self._addresses.get(name, name) != name:
-                self._forget(name)  # Until now it was only known by its address.
+                self._remove_node(name)  # Until now it was only known by its address.
             elif row is not None and name not in still:
                 row.tip = None
                 self.set_state(name, "left", now.at)
 
-    def _see(self, name: str, seen: node_reports.NodeSeen, at: float) -> None:
+    def _update_seen_node(self, name: str, seen: node_reports.NodeSeen, at: float) -> None:
         row = self.nodes.get(name) or self.node(name, seen.role)
         state: NodeState = "up" if seen.heard else "silent"
-        known = (seen.address, seen.tip, seen.height, seen.rate, state)
-        if known != (row.address, row.tip, row.height, row.rate, row.state):
+        reported = (seen.address, seen.tip, seen.height, seen.rate, state)
+        if reported != (row.address, row.tip, row.height, row.rate, row.state):
             self.set_address(row, seen.address)
             row.tip, row.height, row.rate = seen.tip, seen.height, seen.rate
             self.set_state(name, state, at)
@@ -361,7 +358,7 @@ class Board:
         for row in rows:
             if 0 <= row.kept <= blocks > 0:
                 row.share = row.kept / blocks
-                row.share_low, row.share_high = wilson(row.kept, blocks)
+                row.share_low, row.share_high = wilson_interval(row.kept, blocks)
             self.touch(row)
 
     def share_rates(self, rows: Iterable[Node]) -> None:
@@ -374,7 +371,7 @@ class Board:
             rate = rates.get(row.name)
             row.share_expected = None if rate is None else rate / total
 
-    def counted(self, now: Observation, fact: HashesCounted) -> None:
+    def on_hashes_counted(self, now: Observation, fact: HashesCounted) -> None:
         """Show whether a node searches, and how fast. A simulated machine keeps its given rate."""
         if self._plan is not None and not self._plan.counts_hashes:
             return
@@ -385,13 +382,13 @@ class Board:
 
     # Sentences.
 
-    def tell(
+    def notify(
         self, at: float, node: str, text: str, kind: Kind = "info", weight: Weight | None = None
     ) -> str:
         """Add a sentence. Returns its key."""
-        return self.sentences.tell(at, node, text, kind, weight)
+        return self.sentences.notify(at, node, text, kind, weight)
 
-    def tell_of(
+    def notify_of(
         self,
         now: Observation,
         after: str,
@@ -411,27 +408,27 @@ class Board:
         role = self._role if row is None else row.role
         words = Words(after, cause, again)
         noun = self._nouns.get(role, role)
-        self.sentences.tell_of(now.at, now.fact, name, noun, words, kind, weight=weight)
+        self.sentences.notify_of(now.at, now.fact, name, noun, words, kind, weight=weight)
 
-    def tell_sentence(self, now: Observation, told: msgspec.Struct) -> None:
+    def notify_fact(self, now: Observation, declared: msgspec.Struct) -> None:
         """Add the sentence that a fact declares."""
-        assert isinstance(told, Fact)
-        assert told.sentence is not None
-        after, kind, cause = told.sentence
-        values = msgspec.structs.asdict(told)
+        assert isinstance(declared, Fact)
+        assert declared.sentence is not None
+        after, kind, cause = declared.sentence
+        values = msgspec.structs.asdict(declared)
         same = general(values[cause]) if cause else None
-        self.tell_of(now, after.format_map(values), kind, cause=same)
+        self.notify_of(now, after.format_map(values), kind, cause=same)
 
-    def tell_moved(self, now: Observation, name: str, after: str, count: int) -> None:
+    def notify_count(self, now: Observation, name: str, after: str, count: int) -> None:
         """Add a sentence about a node that came or left, after which there are `count`."""
         words = f"{after}: {plural(count, self._role)} now."
-        self.tell_of(now, words, of=name, again=Again(after))
+        self.notify_of(now, words, of=name, again=Again(after))
 
-    def tell_frequent(self, now: Observation, of: str, text: str, what: str) -> None:
+    def notify_frequent(self, now: Observation, of: str, text: str, what: str) -> None:
         """Add a sentence about a success. Successive ones are merged and counted."""
-        self.sentences.tell_frequent(now.at, of, text, what, "good")
+        self.sentences.notify_frequent(now.at, of, text, what, "good")
 
-    def tell_caught(self, now: Observation, name: str, refusal: str) -> None:
+    def notify_caught(self, now: Observation, name: str, refusal: str) -> None:
         """Others refuse what a node sends. If the fleet has made it lie, say so once.
 
         An honest node may also send something invalid, for example after a long freeze.
@@ -439,24 +436,28 @@ class Board:
         row = self.nodes.get(name)
         if row is not None and row.lies and row.state in ("starting", "up") and not row.note:
             self.set_note(name, f"{refusal[0].upper()}{refusal[1:]}.")
-            self.tell(
+            self.notify(
                 now.at, name, f"{name} was caught cheating: {refusal}.", "fault", Weight.MAJOR
             )
+
+    # Plug-ins may use these names of earlier releases.
+    tell, tell_of, tell_moved = notify, notify_of, notify_count
+    tell_frequent, tell_caught = notify_frequent, notify_caught
 
     def set_note(self, name: str, text: str) -> None:
         """Say what holds for a node from now on. The start and the end of its process remove it."""
         row = self.nodes.get(name)
         if row is not None:
-            row.note = text[:TOLD_CHARACTERS_MAX]
+            row.note = text[:SENTENCE_CHARACTERS_MAX]
             self.touch(row)
 
     def add_kill_consequence(self, name: str, consequence: str) -> bool:
         """Add a consequence to the sentence about a killed node. Returns False if that is gone."""
-        return bool(self.sentences.came(self._killed.pop(name, ""), consequence))
+        return bool(self.sentences.add_consequence(self._killed.pop(name, ""), consequence))
 
     # Facts of the fleet.
 
-    def _started(self, now: Observation, fact: fleet.ProcessStarted) -> None:
+    def _on_process_started(self, now: Observation, fact: fleet.ProcessStarted) -> None:
         row = self.node(fact.name)
         if not (row.own and fact.again):  # Otherwise the role is known already.
             row.role = fact.role
@@ -469,101 +470,102 @@ class Board:
             row.rate, row.measured = fact.rate, self.about.row.virtual
         if fact.counted:
             row.searching = False
-        self._set(row, "starting", now.at)
+        self._set_node_state(row, "starting", now.at)
         if fact.again:
             self.sentences.end()
         # The start of a liar is a side effect: the next sentence says that it lies.
         weight = Weight.ASKED if fact.again and not fact.lies else Weight.ROUTINE
-        self.tell_of(now, f" was started{' again' * fact.again}.", of=fact.name, weight=weight)
+        self.notify_of(now, f" was started{' again' * fact.again}.", of=fact.name, weight=weight)
 
-    def _ready(self, now: Observation, fact: fleet.ProcessReady) -> None:
+    def _on_process_ready(self, now: Observation, fact: fleet.ProcessReady) -> None:
         self.heard(fact.name, now.at)
 
-    def _ended(self, now: Observation, fact: fleet.ProcessEnded) -> None:
-        self._dies(fact.name, now.at)
+    def _on_process_ended(self, now: Observation, fact: fleet.ProcessEnded) -> None:
+        self._mark_dead(fact.name, now.at)
         self.set_note(fact.name, f"It does not run: {fact.why}")
         after = f" exited unexpectedly: {fact.why}"
-        self.tell_of(now, after, "fault", of=fact.name, weight=Weight.MAJOR)
+        self.notify_of(now, after, "fault", of=fact.name, weight=Weight.MAJOR)
 
-    def _stopped(self, now: Observation, fact: fleet.ProcessStopped) -> None:
-        self._dies(fact.name, now.at)
-        self.tell_of(now, " was stopped.", of=fact.name)
+    def _on_process_stopped(self, now: Observation, fact: fleet.ProcessStopped) -> None:
+        self._mark_dead(fact.name, now.at)
+        self.notify_of(now, " was stopped.", of=fact.name)
 
-    def _dies(self, name: str, at: float) -> None:
+    def _mark_dead(self, name: str, at: float) -> None:
         row = self.node(name)
         row.note = ""
-        self._set(row, "dead", at)
+        self._set_node_state(row, "dead", at)
         if row.role in self._hubs:  # All that follows from their end gets its own sentences.
             self.sentences.end()
 
-    def _was_killed(self, now: Observation, fact: fleet.ProcessKilled) -> None:
-        self._dies(fact.name, now.at)
+    def _on_process_killed(self, now: Observation, fact: fleet.ProcessKilled) -> None:
+        self._mark_dead(fact.name, now.at)
         self.sentences.end()
-        key = self.tell(now.at, fact.name, f"{fact.name} was killed.", "fault", Weight.ASKED)
+        key = self.notify(now.at, fact.name, f"{fact.name} was killed.", "fault", Weight.ASKED)
         if fact.name in self.nodes.rows:
             self._killed[fact.name] = key
 
-    def _tell_asked(self, now: Observation, name: str, after: str, kind: Kind = "info") -> None:
-        """Tell of an action on a node. All that follows from it gets its own sentences."""
+    def _notify_action(self, now: Observation, name: str, after: str, kind: Kind = "info") -> None:
+        """Notify of an action on a node. All that follows from it gets its own sentences."""
         self.sentences.end()
-        self.tell_of(now, after, kind, of=name, weight=Weight.ASKED)
+        self.notify_of(now, after, kind, of=name, weight=Weight.ASKED)
 
-    def _frozen(self, now: Observation, fact: fleet.ProcessFrozen) -> None:
-        self._set(self.node(fact.name), "frozen", now.at)
-        self._tell_asked(now, fact.name, " was frozen.", "fault")
+    def _on_process_frozen(self, now: Observation, fact: fleet.ProcessFrozen) -> None:
+        self._set_node_state(self.node(fact.name), "frozen", now.at)
+        self._notify_action(now, fact.name, " was frozen.", "fault")
 
-    def _thawed(self, now: Observation, fact: fleet.ProcessThawed) -> None:
+    def _on_process_thawed(self, now: Observation, fact: fleet.ProcessThawed) -> None:
         row = self.node(fact.name)
-        self._set(row, "cut" if row.cut else "up", now.at)
-        self._tell_asked(now, fact.name, " was resumed.")
+        self._set_node_state(row, "cut" if row.cut else "up", now.at)
+        self._notify_action(now, fact.name, " was resumed.")
 
-    def _cut(self, now: Observation, fact: fleet.NodeCut) -> None:
+    def _on_node_cut(self, now: Observation, fact: fleet.NodeCut) -> None:
         row = self.node(fact.name)
         if not row.cut:  # The fleet repeats this fact after a restart.
-            self._tell_asked(now, fact.name, " was cut off from all others.", "fault")
+            self._notify_action(now, fact.name, " was cut off from all others.", "fault")
         row.cut = True
-        self._set(row, "cut" if row.state in ("starting", "up") else row.state, now.at)
+        self._set_node_state(row, "cut" if row.state in ("starting", "up") else row.state, now.at)
 
-    def _mended(self, now: Observation, fact: fleet.NodeMended) -> None:
-        self._mend(self.node(fact.name), now.at)
-        self._tell_asked(now, fact.name, " can reach the others again.")
+    def _on_node_mended(self, now: Observation, fact: fleet.NodeMended) -> None:
+        self._clear_cut(self.node(fact.name), now.at)
+        self._notify_action(now, fact.name, " can reach the others again.")
 
-    def _mend(self, row: Node, at: float) -> None:
+    def _clear_cut(self, row: Node, at: float) -> None:
         row.cut = False
-        self._set(row, "up" if row.state == "cut" else row.state, at)
+        self._set_node_state(row, "up" if row.state == "cut" else row.state, at)
 
-    def _lies(self, now: Observation, fact: fleet.LiesTold) -> None:
+    def _on_cheating_started(self, now: Observation, fact: fleet.LiesTold) -> None:
         self.node(fact.name).lies = True
         how = f": {fact.how}" if fact.how else ""
-        self.tell(now.at, fact.name, f"{fact.name} cheats from now on{how}.", "fault", Weight.ASKED)
+        text = f"{fact.name} cheats from now on{how}."
+        self.notify(now.at, fact.name, text, "fault", Weight.ASKED)
 
     def _set_loss(self, share: float) -> None:
         self._loss_share = share
         self.describe(self.about.row)
 
-    def _loss(self, now: Observation, fact: fleet.LossSet) -> None:
+    def _on_loss_set(self, now: Observation, fact: fleet.LossSet) -> None:
         self._set_loss(fact.share)
         if fact.share > 0:
             text = f"{fact.share:.0%} of all messages are lost from now on."
-            self.tell(now.at, "", text, "fault", Weight.ASKED)
+            self.notify(now.at, "", text, "fault", Weight.ASKED)
         else:
-            self.tell(now.at, "", "No more messages are lost.", weight=Weight.ASKED)
+            self.notify(now.at, "", "No more messages are lost.", weight=Weight.ASKED)
 
-    def _healed(self, now: Observation, fact: fleet.Healed) -> None:
+    def _on_healed(self, now: Observation, fact: fleet.Healed) -> None:
         for row in list(self.nodes.rows.values()):
             if row.cut:
-                self._mend(row, now.at)
+                self._clear_cut(row, now.at)
         self._set_loss(0.0)
         text = "All nodes can reach each other again, and no more messages are lost."
-        self.tell(now.at, "", text, weight=Weight.ASKED)
+        self.notify(now.at, "", text, weight=Weight.ASKED)
 
-    def _passed(self, now: Observation, fact: fleet.MessagesPassed) -> None:
+    def _on_messages_passed(self, now: Observation, fact: fleet.MessagesPassed) -> None:
         self.links.count(fact.messages, fact.seconds)
         for sender, target in fact.ways[:TRAVELS_MAX]:
             self.travel(now, sender, target, "message")
 
-    def _asked(self, now: Observation, fact: fleet.Asked) -> None:
-        self.tell(now.at, "", fact.text, weight=Weight.ASKED)
+    def _on_user_action(self, now: Observation, fact: fleet.Asked) -> None:
+        self.notify(now.at, "", fact.text, weight=Weight.ASKED)
 
     def check_invariants(self) -> None:
         """Assert every invariant."""

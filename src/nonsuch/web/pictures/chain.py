@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.chain.facts import BlockAccepted, BlockContent, BlockMined, Reorganised, Restored
 from nonsuch.text.formatting import plural
 from nonsuch.web.observations import Observation
@@ -42,8 +42,8 @@ class ChainPart(Part):
 
     def __init__(self, board: Board) -> None:
         super().__init__(board)
-        self._holders = Recent[str, set[str]](BLOCKS_MAX)
-        self._first_children = Recent[str, str](BLOCKS_MAX)
+        self._holders = BoundedDict[str, set[str]](BLOCKS_MAX)
+        self._first_children = BoundedDict[str, str](BLOCKS_MAX)
         self._tips: dict[str, str] = {}
         self._secretive: frozenset[str] = frozenset()
         self._best_count = 0
@@ -58,7 +58,7 @@ class ChainPart(Part):
         total = self.totals.row
         if not total.blocks:
             return self.no_block()
-        tips = Counter(row.tip for row in self._members() if row.tip and row.state not in GONE)
+        tips = Counter(row.tip for row in self._member_rows() if row.tip and row.state not in GONE)
         height = max(row.height for row in self.blocks.rows.values())
         most = max(tips.values(), default=0)
         agree = f"{most} of {plural(tips.total(), 'node')} agree"
@@ -69,66 +69,65 @@ class ChainPart(Part):
 
     def drawn(self, title: str, which: range | str | None) -> str:
         """See `Part`."""
-        return tree_svg(title, self.summary(), self.blocks.rows, self._members(), which)
+        return tree_svg(title, self.summary(), self.blocks.rows, self._member_rows(), which)
 
     def _best_height(self) -> int:
         return max((row.height for row in self.blocks.rows.values() if row.best), default=-1)
 
-    def _members(self) -> list[Node]:
+    def _member_rows(self) -> list[Node]:
         return [row for row in self._board.nodes.rows.values() if row.role != "client"]
 
     # Facts of nodes.
 
-    def _mined(self, now: Observation, fact: BlockMined) -> None:
+    def _on_block_mined(self, now: Observation, fact: BlockMined) -> None:
         node = self._board.node(now.node)
         node.mined += fact.height > 0
-        row = self._described(now, fact)
+        row = self._update_block_row(now, fact)
         if row is not None and not row.miner:
             row.miner = now.node
             if row.best and row.height > 0:
                 node.kept += 1
                 self._has_best_changed = True
-        self._move(now, fact.block, fact.height)
-        if now.node not in self._secretive:  # Otherwise it is told that the block is secret.
+        self._move_tip(now, fact.block, fact.height)
+        if now.node not in self._secretive:  # Otherwise a sentence calls the block secret.
             text = f"{now.node} found block {fact.height:,}."
-            self._board.tell_frequent(now, now.node, text, "blocks were found")
+            self._board.notify_frequent(now, now.node, text, "blocks were found")
 
-    def _accepted(self, now: Observation, fact: BlockAccepted) -> None:
-        self._described(now, fact)
-        self._came(now, fact.peer, "block")
+    def _on_block_accepted(self, now: Observation, fact: BlockAccepted) -> None:
+        self._update_block_row(now, fact)
+        self._show_arrival(now, fact.peer, "block")
         if fact.best:
-            self._move(now, fact.block, fact.height)
+            self._move_tip(now, fact.block, fact.height)
 
-    def _content(self, now: Observation, fact: BlockContent) -> None:
-        self._described(now, fact)
+    def _on_block_content(self, now: Observation, fact: BlockContent) -> None:
+        self._update_block_row(now, fact)
 
-    def _came(self, now: Observation, sender: str, kind: TravelKind) -> None:
-        """Show what has come to a node, if its sender is known."""
+    def _show_arrival(self, now: Observation, sender: str, kind: TravelKind) -> None:
         if sender:
             self._board.travel(now, sender, now.node, kind)
 
-    def _restored(self, now: Observation, fact: Restored) -> None:
+    def _on_restored(self, now: Observation, fact: Restored) -> None:
         if fact.blocks <= 0 or not fact.tip:
             return
-        self._move(now, fact.tip, fact.height)
+        self._move_tip(now, fact.tip, fact.height)
         blocks = plural(fact.blocks, "block")
-        self._board.tell_of(now, f" read {blocks} from disk, up to height {fact.height:,}.")
+        self._board.notify_of(now, f" read {blocks} from disk, up to height {fact.height:,}.")
 
-    def _reorganised(self, now: Observation, fact: Reorganised) -> None:
-        self._move(now, fact.tip, fact.height)
+    def _on_reorganised(self, now: Observation, fact: Reorganised) -> None:
+        self._move_tip(now, fact.tip, fact.height)
         reorg = Reorg(now.at, now.node, fact.left, fact.joined, fact.fork_height, fact.height)
         self.reorgs.append(reorg)
         blocks = f"{plural(fact.left, 'block')} removed, {fact.joined:,} added"
         after = f" reorganised to another branch at height {fact.fork_height:,}: {blocks}."
-        self._board.tell_of(now, after, "bad", weight=Weight.NOTABLE)
+        self._board.notify_of(now, after, "bad", weight=Weight.NOTABLE)
 
     # Blocks.
 
-    def _described(
+    def _update_block_row(
         self, now: Observation, block: BlockMined | BlockAccepted | BlockContent
     ) -> Block | None:
-        """A node has this block, and says more about it. Returns its row, as `_block` does."""
-        row = self._block(now, block.block, block.height)
+        """A node has this block, and says more about it. Returns its row, or None if too old."""
+        row = self._ensure_block_row(now, block.block, block.height)
         if row is not None:
             if not row.parent:
                 row.parent = block.parent or self._tip_below(now.node, block.height)
@@ -139,13 +138,13 @@ class ChainPart(Part):
                 row.nonce = whole(block.nonce)
         return row
 
-    def _block(self, now: Observation, name: str, height: int) -> Block | None:
+    def _ensure_block_row(self, now: Observation, name: str, height: int) -> Block | None:
         """A node has this block. Returns its row, or None if the block is too old."""
         if not name or not 0 <= height < HEIGHT_MAX:
             return None
         row = self.blocks.get(name)
         if row is None:
-            if self._is_history(height):
+            if self._is_below_kept_blocks(height):
                 return None
             row = Block(name, "", height, "", now.at)
             self.blocks.put(name, row)
@@ -155,7 +154,7 @@ class ChainPart(Part):
             if self.totals.row.blocks % (BLOCKS_MAX // 2) == 0:
                 self.settle()  # A block must be counted before its row is dropped.
         self.blocks.touch(name)
-        self._has(now, row)
+        self._add_block_holder(now, row)
         return row
 
     def _mark_if_fork(self, row: Block) -> None:
@@ -171,7 +170,7 @@ class ChainPart(Part):
         row = self._board.nodes.get(node)
         return row.tip or "" if row is not None and row.height == height - 1 else ""
 
-    def _is_history(self, height: int) -> bool:
+    def _is_below_kept_blocks(self, height: int) -> bool:
         """Whether the height is below all blocks that are kept, while some node has a tip there.
 
         A node that starts again reports every block from the first, and these must not push out the
@@ -181,9 +180,9 @@ class ChainPart(Part):
             return False
         oldest = next(iter(self.blocks.rows.values())).height
         heights = (row.height for row in self._board.nodes.rows.values() if row.state not in GONE)
-        return height < oldest and any(each is not None and each >= oldest for each in heights)
+        return height < oldest and any(tip is not None and tip >= oldest for tip in heights)
 
-    def _has(self, now: Observation, row: Block) -> None:
+    def _add_block_holder(self, now: Observation, row: Block) -> None:
         """Note that a node has this block, and how far the block has spread."""
         holders = self._holders[row.id]
         if now.node in holders:
@@ -193,7 +192,7 @@ class ChainPart(Part):
         if self._board.about.row.reporter:
             return  # One node alone does not know how far a block has spread.
         everybody = self._board.nodes.rows.values()
-        nodes = sum(each.role != "client" and each.state not in GONE for each in everybody)
+        nodes = sum(node.role != "client" and node.state not in GONE for node in everybody)
         seconds = max(0.0, now.at - row.at)
         if row.t50 is None and 2 * row.seen >= nodes:
             row.t50 = seconds
@@ -202,9 +201,9 @@ class ChainPart(Part):
 
     # Tips, and the best chain.
 
-    def _move(self, now: Observation, tip: str, height: int) -> None:
+    def _move_tip(self, now: Observation, tip: str, height: int) -> None:
         """Set the tip of a node, which has this block."""
-        self._block(now, tip, height)
+        self._ensure_block_row(now, tip, height)
         self._set_tip(now, tip, height)
 
     def _set_tip(self, now: Observation, tip: str, height: int) -> None:
@@ -231,13 +230,12 @@ class ChainPart(Part):
                 if parent is not None and parent.height == row.height - 1:
                     above[row.parent] += above[row.id]
                 if row.best != (2 * above[row.id] > len(self._tips)):
-                    self._flip(row)
+                    self._toggle_best(row)
         if self._has_best_changed:
             self._has_best_changed = False
-            self._share_out()
+            self._update_shares()
 
-    def _flip(self, row: Block) -> None:
-        """A block has joined or left the best chain."""
+    def _toggle_best(self, row: Block) -> None:
         row.best = not row.best
         change = 1 if row.best else -1
         self.blocks.touch(row.id)
@@ -250,8 +248,8 @@ class ChainPart(Part):
         if miner is not None:
             miner.kept += change
 
-    def _share_out(self) -> None:
-        rows = self._members()
+    def _update_shares(self) -> None:
+        rows = self._member_rows()
         self._board.share_out(rows, self._best_count)
         self._board.share_rates(rows)
 

@@ -9,7 +9,7 @@ If one node reports the same again and again, the sentence says how often. Frequ
 blocks, share one sentence until an event of another kind comes, so that they do not push out
 faults.
 
-At most `TOLD_MAX` sentences are kept, ordered by their latest report.
+At most `SENTENCES_MAX` sentences are kept, ordered by their latest report.
 
 A terminal cannot change a line that it has printed. It gets a line for each of the first few nodes,
 and then a line with the count each time that it has doubled.
@@ -23,15 +23,15 @@ from typing import NamedTuple
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.text.formatting import plural
 from nonsuch.web.rows import Kind, Told, Weight
 from nonsuch.web.tables import Table
 
-TOLD_MAX = 300
+SENTENCES_MAX = 300
 """Sentences to keep."""
 
-TOLD_CHARACTERS_MAX = 400
+SENTENCE_CHARACTERS_MAX = 400
 """Longer sentences are cut. They may quote a peer."""
 
 PAUSE_SECONDS = 12.0
@@ -60,13 +60,12 @@ HASH_DIGITS_BEHIND_ZEROS = 6
 _HASH = re.compile(rf"\b(?:0x)?[0-9a-fA-F]{{{HASH_DIGITS_MIN},}}\b")
 _NUMBER = re.compile(r"\b[0-9a-fA-F]*[0-9][0-9a-fA-F.,:]*")
 
-
 _VERBS_OF_SEVERAL = {"was": "were", "has": "have", "is": "are"}
 
 
 def shortened(text: str) -> str:
     """The text with shortened hashes."""
-    return _HASH.sub(_shortened, text).replace("….", "…")
+    return _HASH.sub(_shorten_hash, text).replace("….", "…")
 
 
 def general(reason: str) -> str:
@@ -74,8 +73,8 @@ def general(reason: str) -> str:
     return _NUMBER.sub("#", reason)
 
 
-def _shortened(found: re.Match[str]) -> str:
-    digits = found[0]
+def _shorten_hash(match: re.Match[str]) -> str:
+    digits = match[0]
     zeros = len(digits) - len(digits.lstrip("0x"))
     return f"{digits[: max(HASH_DIGITS_SHOWN, zeros + HASH_DIGITS_BEHIND_ZEROS)]}…"
 
@@ -98,10 +97,10 @@ class Words:
     __slots__ = ("after", "again", "cause")
 
     def __init__(self, after: str, cause: str | None = None, again: Again | None = None) -> None:
-        self.after = _cut(after)
+        self.after = _truncate(after)
         usual = after if again is None else "".join(again)
-        self.cause = (usual if cause is None else cause)[:TOLD_CHARACTERS_MAX]
-        self.again = None if again is None else Again(_cut(again.what), _cut(again.rest))
+        self.cause = (usual if cause is None else cause)[:SENTENCE_CHARACTERS_MAX]
+        self.again = None if again is None else Again(_truncate(again.what), _truncate(again.rest))
 
     def text(self, who: str, members: int = 1, times: int = 1) -> str:
         """The sentence about `members` nodes, reported `times` times."""
@@ -112,11 +111,11 @@ class Words:
         if members > 1:
             verb, space, rest = after[1:].partition(" ")
             after = f" {_VERBS_OF_SEVERAL.get(verb, verb)}{space}{rest}"
-        return f"{who}{after}"[:TOLD_CHARACTERS_MAX]
+        return f"{who}{after}"[:SENTENCE_CHARACTERS_MAX]
 
 
-def _cut(words: str) -> str:
-    return shortened(words[: 2 * TOLD_CHARACTERS_MAX])
+def _truncate(words: str) -> str:
+    return shortened(words[: 2 * SENTENCE_CHARACTERS_MAX])
 
 
 class _Repeated(msgspec.Struct):
@@ -125,15 +124,17 @@ class _Repeated(msgspec.Struct):
     key: str
     began: float
     until: float
-    members: Recent[str, None] = msgspec.field(default_factory=lambda: Recent(MEMBERS_MAX))
+    members: BoundedDict[str, None] = msgspec.field(
+        default_factory=lambda: BoundedDict(MEMBERS_MAX)
+    )
     times: int = 0
 
-    def takes(self, at: float) -> bool:
+    def is_recent_enough(self, at: float) -> bool:
         """Whether a report at this time belongs to the sentence."""
         is_soon = abs(at - self.until) <= PAUSE_SECONDS
         return is_soon and abs(at - self.began) <= REPEATED_SECONDS_MAX
 
-    def counts_on(self, name: str) -> bool:
+    def can_count(self, name: str) -> bool:
         """Whether the sentence stays clear with one more report about this node.
 
         It counts either the nodes or the reports of one node: "3 miners joined" or "a joined 3
@@ -174,26 +175,26 @@ class Sentences:
     """
 
     def __init__(self) -> None:
-        self.table = Table("told", Told, TOLD_MAX)
+        self.table = Table("told", Told, SENTENCES_MAX)
         self.count = 0
         self.reports = 0
-        self.lines: deque[str] = deque(maxlen=TOLD_MAX)
-        self._repeated = Recent[tuple[str, ...], _Repeated](CAUSES_MAX)
+        self.lines: deque[str] = deque(maxlen=SENTENCES_MAX)
+        self._repeated = BoundedDict[tuple[str, ...], _Repeated](CAUSES_MAX)
         self._in_a_row: _Frequent | None = None
 
-    def tell(
+    def notify(
         self, at: float, node: str, text: str, kind: Kind = "info", weight: Weight | None = None
     ) -> str:
         """Add a sentence that is never merged. Returns its key.
 
         Without a `weight`, successes and faults are notable, and all other sentences are routine.
         """
-        text = shortened(text)[:TOLD_CHARACTERS_MAX]
+        text = shortened(text)[:SENTENCE_CHARACTERS_MAX]
         self.reports += 1
         self.lines.append(text)
-        return self._begin(at, node, text, kind, weight)
+        return self._add_row(at, node, text, kind, weight)
 
-    def _begin(self, at: float, node: str, text: str, kind: Kind, weight: Weight | None) -> str:
+    def _add_row(self, at: float, node: str, text: str, kind: Kind, weight: Weight | None) -> str:
         if weight is None:
             weight = Weight.NOTABLE if kind in ("good", "fault") else Weight.ROUTINE
         self.count += 1
@@ -201,7 +202,7 @@ class Sentences:
         self.table.put(key, Told(at, node, text, kind, at, weight))
         return key
 
-    def tell_of(
+    def notify_of(
         self,
         at: float,
         fact: str,
@@ -219,27 +220,27 @@ class Sentences:
         self.reports += 1
         name = name[:NAME_CHARACTERS_MAX]
         cause = (fact, noun, words.cause)
-        goes_on = self._repeated.pop(cause, None)
-        row = None if goes_on is None else self.table.get(goes_on.key)
-        is_counted = goes_on is None or words.again is None or goes_on.counts_on(name)
-        if goes_on is None or row is None or not (is_counted and goes_on.takes(at)):
-            goes_on = _Repeated(self._begin(at, name, "", kind, weight), at, at)
-            row = self.table.rows[goes_on.key]
-        count = len(goes_on.members)
-        goes_on.add(name, at)
-        self._repeated[cause] = goes_on
+        merged = self._repeated.pop(cause, None)
+        row = None if merged is None else self.table.get(merged.key)
+        is_counted = merged is None or words.again is None or merged.can_count(name)
+        if merged is None or row is None or not (is_counted and merged.is_recent_enough(at)):
+            merged = _Repeated(self._add_row(at, name, "", kind, weight), at, at)
+            row = self.table.rows[merged.key]
+        count = len(merged.members)
+        merged.add(name, at)
+        self._repeated[cause] = merged
         row.node = name
-        members = len(goes_on.members)
-        row.text = words.text(goes_on.who(noun), members, goes_on.times)
-        row.last = words.text(name) if words.again and goes_on.times > members else ""
-        row.until = goes_on.until
-        self.table.renew(goes_on.key)
+        members = len(merged.members)
+        row.text = words.text(merged.who(noun), members, merged.times)
+        row.last = words.text(name) if words.again and merged.times > members else ""
+        row.until = merged.until
+        self.table.renew(merged.key)
         if words.again is not None:
-            self._say(words.text(name), row.text, goes_on.times)
+            self._queue_terminal_line(words.text(name), row.text, merged.times)
         elif members > count:
-            self._say(words.text(name), row.text, members)
+            self._queue_terminal_line(words.text(name), row.text, members)
 
-    def tell_frequent(
+    def notify_frequent(
         self, at: float, node: str, text: str, what: str, kind: Kind = "info"
     ) -> None:
         """Add a sentence, or merge it into the latest one if that is about the same kind of event.
@@ -251,33 +252,33 @@ class Sentences:
         last = self._in_a_row
         row = None if last is None else self.table.get(last.key)
         if last is None or row is None or last.what != what or last.key != str(self.count):
-            key = self._begin(at, node, text[:TOLD_CHARACTERS_MAX], kind, Weight.ROUTINE)
+            key = self._add_row(at, node, text[:SENTENCE_CHARACTERS_MAX], kind, Weight.ROUTINE)
             last, row = _Frequent(key, what, 0), self.table.rows[key]
         self._in_a_row = last = last._replace(times=last.times + 1)
         if last.times > 1:
             row.node, row.until = node, max(row.until, at)
-            row.text = f"{last.times:,} {what}; the last: {text}"[:TOLD_CHARACTERS_MAX]
-            row.last = text[:TOLD_CHARACTERS_MAX]
+            row.text = f"{last.times:,} {what}; the last: {text}"[:SENTENCE_CHARACTERS_MAX]
+            row.last = text[:SENTENCE_CHARACTERS_MAX]
             self.table.renew(last.key)
-        self._say(text[:TOLD_CHARACTERS_MAX], row.text, last.times)
+        self._queue_terminal_line(text[:SENTENCE_CHARACTERS_MAX], row.text, last.times)
 
     def end(self) -> None:
         """Merge nothing into the present sentences any more."""
         self._repeated.clear()
         self._in_a_row = None
 
-    def _say(self, own: str, text: str, count: int) -> None:
+    def _queue_terminal_line(self, own: str, text: str, count: int) -> None:
         if count <= NAMED_MAX:
             self.lines.append(own)
         elif not count & (count - 1):
             self.lines.append(f"So far, {text}")
 
-    def came(self, key: str, consequence: str) -> str:
+    def add_consequence(self, key: str, consequence: str) -> str:
         """Add a consequence to a sentence. Returns the new text, or "" if the sentence is gone."""
         row = self.table.get(key)
         if row is None:
             return ""
-        row.text = f"{row.text.removesuffix('.')}: {consequence}."[:TOLD_CHARACTERS_MAX]
+        row.text = f"{row.text.removesuffix('.')}: {consequence}."[:SENTENCE_CHARACTERS_MAX]
         self.reports += 1
         self.table.touch(key)
         self.lines.append(row.text)
@@ -285,5 +286,5 @@ class Sentences:
 
     def check_invariants(self) -> None:
         """Assert every invariant."""
-        for each in self._repeated.values():
-            assert 0 < len(each.members) <= each.times
+        for repeated in self._repeated.values():
+            assert 0 < len(repeated.members) <= repeated.times

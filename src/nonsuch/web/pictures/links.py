@@ -26,10 +26,8 @@ TRAVELS_MAX = 12
 MESSAGES_MAX = TRAVELS_MAX // 2
 """Other messages take only this part of them, so that there is room for blocks."""
 
-
 LATEST_SHARE = 0.1
 """Weight of the latest report, of two in a second: a number that jumps cannot be read."""
-
 
 SECONDS_MIN = 0.001
 COUNT_MAX = 10**12
@@ -46,7 +44,7 @@ class Travels(Table[Travel]):
         return {}
 
 
-class Links:
+class LinkTables:
     """The tables of links, travels and traffic. `about` has the speed of the network's time.
 
     `arrivals` counts all travels, also those for which there was no room.
@@ -68,12 +66,12 @@ class Links:
         if calls and (name in self.neighbours.rows or len(self.neighbours.rows) < LINKED_MAX):
             self.neighbours.put(name, Neighbours(calls[:LINKED_MAX]))
 
-    def _learn(self, sender: str, target: str) -> None:
+    def _learn_link(self, sender: str, target: str) -> None:
         """Something has come from one node to the other, so there is a link between them."""
         ends = ((sender, target), (target, sender))
-        known = {one: row.to for one, _ in ends if (row := self.neighbours.get(one)) is not None}
-        if not any(other in known.get(one, ()) for one, other in ends):
-            self.link(target, (*known.get(target, ()), sender))
+        links = {node: row.to for node, _ in ends if (row := self.neighbours.get(node)) is not None}
+        if not any(peer in links.get(node, ()) for node, peer in ends):
+            self.link(target, (*links.get(target, ()), sender))
 
     def unlink(self, name: str) -> None:
         """Forget a node."""
@@ -83,14 +81,14 @@ class Links:
         """Show that something has come from `sender` to `target`, if there is room for it."""
         self.arrivals += sender != target
         if sender and target and kind == "block":
-            self._learn(sender, target)
+            self._learn_link(sender, target)
         spare = TRAVELS_MAX - MESSAGES_MAX if kind == "message" else 0
-        if sender == target or not self._has_room(at, spare):
+        if sender == target or not self._take_travel_slot(at, spare):
             return
         self._count = (self._count + 1) % TRAVELS_MAX
         self.travels.put(str(self._count), Travel(at, sender, target, kind))
 
-    def _has_room(self, at: float, spare: int) -> bool:
+    def _take_travel_slot(self, at: float, spare: int) -> bool:
         """Whether there is room for one more travel, besides `spare` others."""
         speed = max(self._about.row.speed, 1e-6)
         # Between two steps of a paused clock, people have time to see all travels.

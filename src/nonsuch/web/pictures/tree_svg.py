@@ -44,9 +44,9 @@ def tree_svg(
         raise LocalError(f"a block tree needs heights such as range(10, 30), not {quoted(heights)}")
     shown = [block for block in blocks.values() if block.height in heights]
     if blocks and not shown:
-        known = sorted(block.height for block in blocks.values())
+        present = sorted(block.height for block in blocks.values())
         raise LocalError(
-            f"no block is in {quoted(heights)}: the heights are {known[0]} to {known[-1]}"
+            f"no block is in {quoted(heights)}: the heights are {present[0]} to {present[-1]}"
         )
     tree = _Tree(blocks, shown, nodes)
     body = [svg.label(8, 38, summary, "t"), *tree.elements()]
@@ -89,7 +89,7 @@ def lanes_of(blocks: Iterable[Block]) -> dict[str, int]:
 
 
 class _Tree:
-    """The places of the `shown` blocks. `bottom` is where the last line ends."""
+    """The positions of the `shown` blocks. `bottom` is where the last line ends."""
 
     def __init__(
         self, blocks: Mapping[str, Block], shown: Sequence[Block], nodes: Sequence[Node]
@@ -98,7 +98,7 @@ class _Tree:
         self._numbers = {node.name: number for number, node in enumerate(nodes)}
         self._parents = {block.parent for block in blocks.values()}
         self._lanes = lanes_of(shown)
-        self._places: dict[str, tuple[int, int]] = {}
+        self._positions: dict[str, tuple[int, int]] = {}
         self.bottom = TOP
         first = min((block.height for block in shown), default=0)
         lines = defaultdict[int, list[Block]](list)
@@ -107,19 +107,19 @@ class _Tree:
         for _, line in sorted(lines.items()):
             for block in line:
                 x = LEFT + (block.height - first) % LINE_HEIGHTS * COLUMN
-                self._places[block.id] = x, self.bottom + self._lanes[block.id] * LANE + PIN + 4
+                self._positions[block.id] = x, self.bottom + self._lanes[block.id] * LANE + PIN + 4
             self.bottom += (1 + max(self._lanes[block.id] for block in line)) * LANE + PIN
 
     def elements(self) -> Iterator[str]:
         """All links, blocks and marks."""
         for block in self._shown:
-            yield from self._links(block)
-            yield from self._box(block)
-            here = [each for each in self._nodes if each.tip == block.id and each.state not in GONE]
-            yield from self._pins(block, here)
+            yield from self._draw_parent_links(block)
+            yield from self._draw_block(block)
+            here = [node for node in self._nodes if node.tip == block.id and node.state not in GONE]
+            yield from self._draw_tip_markers(block, here)
 
-    def _links(self, block: Block) -> Iterator[str]:
-        (x, y), gap = self._places[block.id], COLUMN - BOX_WIDTH
+    def _draw_parent_links(self, block: Block) -> Iterator[str]:
+        (x, y), gap = self._positions[block.id], COLUMN - BOX_WIDTH
         y += BOX_HEIGHT // 2
         line = f'<path {svg.AXIS} fill="none" stroke-width="2"'
         if block.height:
@@ -130,27 +130,27 @@ class _Tree:
         if is_last and block.id in self._parents:
             yield f'{line} d="M{x + BOX_WIDTH},{y}h{gap}"/>'
 
-    def _box(self, block: Block) -> Iterator[str]:
-        (x, y), number = self._places[block.id], self._numbers.get(block.miner, -1)
-        paint = svg.filled(number) if block.best else svg.dashed(number)
+    def _draw_block(self, block: Block) -> Iterator[str]:
+        (x, y), number = self._positions[block.id], self._numbers.get(block.miner, -1)
+        paint = svg.fill_attributes(number) if block.best else svg.dash_attributes(number)
         yield f'<rect {paint} x="{x}" y="{y}" width="{BOX_WIDTH}" height="{BOX_HEIGHT}" rx="5"/>'
-        kind, middle = svg.on_filled(number) if block.best else "t", x + BOX_WIDTH / 2
+        kind, middle = svg.label_kind_on(number) if block.best else "t", x + BOX_WIDTH / 2
         yield '<g font-size="15" font-weight="600">'
         yield svg.label(middle, y + 17, str(block.height), kind, "middle") + "</g>"
         if block.own:
             yield svg.label(x + BOX_WIDTH - 8, y + 14, OWN, kind, "middle")
         yield f'<g font-size="11">{svg.label(middle, y + 31, block.miner, kind, "middle")}</g>'
 
-    def _pins(self, block: Block, nodes: Sequence[Node]) -> Iterator[str]:
-        x, y = self._places[block.id]
+    def _draw_tip_markers(self, block: Block, nodes: Sequence[Node]) -> Iterator[str]:
+        x, y = self._positions[block.id]
         x, y = x + BOX_WIDTH // 2, y - PIN - 2
         if len(nodes) * PIN > BOX_WIDTH or (nodes and len(self._nodes) > 9):
             yield svg.label(x, y + PIN - 2, plural(len(nodes), "node"), "q", "middle")
             return
-        for place, node in enumerate(nodes):
-            left, number = x + (place - len(nodes) / 2) * PIN, self._numbers[node.name]
+        for index, node in enumerate(nodes):
+            left, number = x + (index - len(nodes) / 2) * PIN, self._numbers[node.name]
             size = f'width="{PIN}" height="{PIN}" rx="{PIN / 2}"'
-            yield f'<rect {svg.filled(number)} x="{left}" y="{y}" {size}/>'
-            kind = svg.on_filled(number)
+            yield f'<rect {svg.fill_attributes(number)} x="{left}" y="{y}" {size}/>'
+            kind = svg.label_kind_on(number)
             digit = svg.label(left + PIN / 2, y + 9.5, str(number + 1), kind, "middle")
             yield f'<g font-size="9" font-weight="600">{digit}</g>'
