@@ -47,23 +47,23 @@ class Activities:
     def __contains__(self, word: str) -> bool:
         return word in self._people
 
-    def run(self, now: float, *, paused: bool) -> None:
+    def set_paused(self, now: float, *, paused: bool) -> None:
         """Let the time go on, or stop it."""
-        self._seconds = self._elapsed(now)
+        self._seconds = self._running_seconds(now)
         self._running_since = None if paused else now
 
-    def _elapsed(self, now: float) -> float:
+    def _running_seconds(self, now: float) -> float:
         since = self._running_since
         return self._seconds + (0.0 if since is None else now - since)
 
     def join(self, word: str, now: float) -> _Activity:
         """A person is here."""
-        return self._people.setdefault(word, _Activity(self._elapsed(now)))
+        return self._people.setdefault(word, _Activity(self._running_seconds(now)))
 
-    def count(self, word: str, now: float, hashes: float) -> None:
+    def count_answer(self, word: str, now: float, hashes: float) -> None:
         """An answer of a person was accepted, which proves this number of hashes."""
         activity = self.join(word, now)
-        activity.last = self._elapsed(now)
+        activity.last = self._running_seconds(now)
         if not activity.answers:
             activity.first = activity.last
         activity.answers += 1
@@ -79,14 +79,14 @@ class Activities:
         activity = self._people.get(word)
         if activity is None or activity.hashes**2 < RATE_ANSWERS_MIN * activity.squares:
             return 0.0
-        return activity.hashes / max(RATE_SECONDS_MIN, self._elapsed(now) - activity.since)
+        return activity.hashes / max(RATE_SECONDS_MIN, self._running_seconds(now) - activity.since)
 
     def presence(self, word: str, now: float) -> Presence:
         """What the answers show of a person who is connected."""
         activity = self._people.get(word)
         if activity is None or not activity.answers or self._running_since is None:
             return "connected"
-        waited = self._elapsed(now) - activity.last
+        waited = self._running_seconds(now) - activity.last
         if waited <= MINING_SECONDS_MIN:
             return "mining"
         if activity.answers < RHYTHM_ANSWERS_MIN:

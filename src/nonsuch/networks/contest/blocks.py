@@ -38,7 +38,7 @@ class Refusal(RemoteError):
     """An answer does not count. It costs nothing, since students make mistakes.
 
     Only its sender reads `why`. Pages and logs get `public`, which must be given if `why` has a
-    name or repeats a text of the player: students type their codes in all places.
+    name or repeats a text of the player: students type their codes everywhere.
     """
 
     cost = 0
@@ -103,10 +103,10 @@ def split(text: str) -> Parts:
         raise Refusal("block", f"leave out the {text[0]} before the block")
     if _ASCII.fullmatch(text) is None:
         raise Refusal("block", "use ASCII characters only: letters, digits and punctuation")
-    found = _PARTS.fullmatch(text)
-    if found is None:
-        raise Refusal("block", _form_of(text))
-    first, name, nonce = found.groups()
+    match = _PARTS.fullmatch(text)
+    if match is None:
+        raise Refusal("block", _describe_wrong_form(text))
+    first, name, nonce = match.groups()
     if len(nonce) > NONCE_CHARACTERS_MAX:
         raise Refusal(
             "block", f"the nonce has {len(nonce)} characters; at most {NONCE_CHARACTERS_MAX} count"
@@ -114,8 +114,7 @@ def split(text: str) -> Parts:
     return Parts(text, first, name, nonce, hash_of(text))
 
 
-def _form_of(text: str) -> str:
-    """What is wrong with the form of a block."""
+def _describe_wrong_form(text: str) -> str:
     words = text.split()
     if len(words) == 3:
         return "put exactly one space between the three words, and none before or after them"
@@ -130,20 +129,20 @@ def has_bits(digest: bytes, bits: int) -> bool:
     return target_of(bits).admits(int.from_bytes(digest, "big"))
 
 
-def check_bits(parts: Parts, bits: int) -> None:
+def validate_bits(parts: Parts, bits: int) -> None:
     """Raise `Refusal` if a hash has fewer zero bits; name the likely mistake."""
     if has_bits(parts.digest, bits):
         return
     why = f"{parts.bits} zero bits, {bits} needed"
     # A program that tests `bits // 4` hex digits or `bits // 8` bytes finds at least this many.
     if parts.bits >= bits - bits % 8 > 0:
-        why += f"; {count_bits(bits)}"
+        why += f"; {count_bits_advice(bits)}"
     elif mistake := mistake_in([parts], bits):
         why += f"; {mistake}"
     raise Refusal("work", why)
 
 
-def count_bits(bits: int) -> str:
+def count_bits_advice(bits: int) -> str:
     """The advice for a program that counts other units."""
     below = f"as a number, the hash must be below 2^{DIGEST_BITS - bits}"
     return f"count bits, not zeros in hex or whole bytes: {below}"
@@ -151,21 +150,20 @@ def count_bits(bits: int) -> str:
 
 def mistake_in(answers: Sequence[Parts], bits: int) -> str:
     """The mistake with which all these answers have their zero bits; empty if it is unknown."""
-    tried = [_digests(each) for each in answers]
+    tried = [_digests_by_mistake(parts) for parts in answers]
     for mistake in tried[0]:
-        if all(any(has_bits(digest, bits) for digest in each[mistake]) for each in tried):
+        if all(any(has_bits(digest, bits) for digest in digests[mistake]) for digests in tried):
             return mistake
     return ""
 
 
-def _digests(parts: Parts) -> dict[str, list[bytes]]:
-    """The hashes that a program may get with each usual mistake."""
+def _digests_by_mistake(parts: Parts) -> dict[str, list[bytes]]:
     first, name, nonce, text = parts.first, parts.name, parts.nonce, parts.text
-    others = {
+    variants = {
         "hashes a newline too; leave it out (printf %s)": [f"{text}\n", f"{text}\r\n"],
         "hashes a space at the end too": [f"{text} "],
         "hashes the word BLOCK too": [f"BLOCK {text}"],
-        "hashes the text as UTF-16; use UTF-8": ["".join(f"{each}\0" for each in text)],
+        "hashes the text as UTF-16; use UTF-8": ["".join(f"{letter}\0" for letter in text)],
         "leaves out a space": [
             *(f"{first}{name}{nonce}", f"{first} {name}{nonce}", f"{first}{name} {nonce}"),
         ],
@@ -173,11 +171,11 @@ def _digests(parts: Parts) -> dict[str, list[bytes]]:
             [f"{first} {name} {int(nonce) - 1}"] if nonce.isdecimal() else []
         ),
     }
-    found = {f"your program {each}": [*map(hash_of, texts)] for each, texts in others.items()}
-    found["your program hashes twice"] = [sha256(parts.digest).digest()]
+    digests = {f"your program {fault}": [*map(hash_of, texts)] for fault, texts in variants.items()}
+    digests["your program hashes twice"] = [sha256(parts.digest).digest()]
     backwards = int(f"{int.from_bytes(parts.digest, 'big'):0{DIGEST_BITS}b}"[::-1], 2)
-    found["the zeros must be at the beginning of the hash, not at its end"] = [
+    digests["the zeros must be at the beginning of the hash, not at its end"] = [
         backwards.to_bytes(len(parts.digest), "big"),
         parts.digest[::-1],
     ]
-    return found
+    return digests

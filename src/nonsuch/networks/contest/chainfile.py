@@ -50,12 +50,12 @@ def line_of(answer: Answer) -> str:
     cells = [str(answer.round), task, answer.name, bits, block_bits, at, answer.text]
     if answer.rules != FIRST_RULES:
         marks = "no" if answer.outside else "yes"
-        cells[2], cells[6] = as_text(answer.name), _quoted(answer.text)
+        cells[2], cells[6] = as_text(answer.name), _quote_for_spreadsheet(answer.text)
         cells += str(answer.rules), answer.by, marks, str(answer.most or "")
     return "\t".join(cells) + "\n"
 
 
-def _quoted(text: str) -> str:
+def _quote_for_spreadsheet(text: str) -> str:
     """A text that a spreadsheet does not split: the rest of a nonce could become a formula."""
     return '"{}"'.format(text.replace('"', '""')) if _SPLITTING.search(text) else text
 

@@ -17,14 +17,14 @@ from collections.abc import Iterable
 from functools import partial
 
 from nonsuch import core
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.basics.token_buckets import Budget
 from nonsuch.core import Server
 from nonsuch.networks.contest import controls, facts
 from nonsuch.networks.contest.blocks import Refusal, split
 from nonsuch.networks.contest.judge import Judge
 from nonsuch.networks.contest.lesson import Lesson
-from nonsuch.networks.contest.marks import TASKS, Marks, Results, unlisted
+from nonsuch.networks.contest.marks import TASKS, Marks, Results, missing_names
 from nonsuch.networks.contest.messages import (
     Ask,
     Block,
@@ -51,7 +51,7 @@ from nonsuch.networks.contest.records import (
     Roster,
     Stage,
 )
-from nonsuch.networks.contest.scoreboard import Reporter
+from nonsuch.networks.contest.scoreboard import Scoreboard
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.networks.contest.statistics import ContestStatistics
 from nonsuch.networks.contest.student_matching import Person
@@ -88,14 +88,14 @@ HELP = (
 )
 
 
-class Overrun(Refusal):
-    """A person has too many connections. The new one ends, or it would take the place of others."""
+class ConnectionLimit(Refusal):
+    """A person has too many connections. The new one ends, or it would displace others."""
 
     def __init__(self, why: str) -> None:
         super().__init__("slow down", why)
 
 
-class Session(core.Session, eq=False, kw_only=True):
+class ContestSession(core.Session, eq=False, kw_only=True):
     """A connection. `lines` limits it until it has a `player`; `left_out` counts refused lines.
 
     `by` says what its answers come from.
@@ -108,7 +108,7 @@ class Session(core.Session, eq=False, kw_only=True):
     by: str = PROGRAM
 
 
-class Contest(Server[Session]):
+class Contest(Server[ContestSession]):
     """The core of a contest. `people` are those of the lecturer's list.
 
     `reached` is the task of its last run, if a file says it: the journal may have been cut.
@@ -140,9 +140,9 @@ class Contest(Server[Session]):
         self.results = Results()
         self.marks = self.results.marks
         self._strangers: dict[str, dict[int, None]] = {}
-        self._hosts: Recent[str, Budget] = Recent(HOSTS_MAX)
+        self._hosts: BoundedDict[str, Budget] = BoundedDict(HOSTS_MAX)
         self._lesson = Lesson(self, settings, self.people, self.results)
-        self._reporter = Reporter(self.people, self._lesson)
+        self._scoreboard = Scoreboard(self.people, self._lesson)
 
     # The beginning, and the lecturer.
 
@@ -162,7 +162,7 @@ class Contest(Server[Session]):
                     self._lesson.restore(record)
                 case _:
                     pass
-        self._enrol()
+        self._enrol_students()
         if is_begun or self.marks.rounds:  # A mended journal may lack the record of its task.
             self._lesson.resume()
             self._lesson.catch_up(self._reached or self.marks.stage)
@@ -171,18 +171,19 @@ class Contest(Server[Session]):
             self._lesson.add_start(self._rng)
         self._lesson.begin(1, self._settings.task)
 
-    def _enrol(self) -> None:
+    def _enrol_students(self) -> None:
         """Add the people of the list, and keep its rows: `check` has no list."""
-        done = self.people.enrol(self._listing.former)
-        for player in done.changed:
-            self._lesson.marked.keep_person(player)
-        for kind, names in done.doubts.items():
+        enrolment = self.people.enrol(self._listing.former)
+        for player in enrolment.changed:
+            self._lesson.marked.save_person(player)
+        for kind, names in enrolment.doubts.items():
             self.emit(kind(", ".join(names)))
         if self._listing.gradebook:
             columns, *rows = self._listing.gradebook
-            self.roster = Roster(columns, dict(zip(done.words, rows, strict=False)))
+            self.roster = Roster(columns, dict(zip(enrolment.words, rows, strict=False)))
             self.replace(ROSTER_SUBJECT, self.roster)
-            if missing := unlisted(self.marks, self.roster, (each.record for each in self.people)):
+            enrolled = (player.record for player in self.people)
+            if missing := missing_names(self.marks, self.roster, enrolled):
                 self.emit(facts.StudentsMissing(missing))
 
     def on_local(self, message: object) -> None:
@@ -211,31 +212,31 @@ class Contest(Server[Session]):
     def on_connected(self, event: Connected) -> None:
         """A player has connected, and must say hello. Clients of NameChain ask only once."""
         if event.wire == NameChainScoresWire.name:
-            self.send(event.peer, self._reporter.namechain())
+            self.send(event.peer, self._scoreboard.namechain())
             self.close(event.peer, "the client has the scores")
             return
         rate = self._settings.lines_second
         is_client = event.wire == NameChainWire.name
-        lines = self._client_lines(event.address) if is_client else Budget(rate, rate)
+        lines = self._client_line_budget(event.address) if is_client else Budget(rate, rate)
         role = CLIENT if is_client else ""
-        if self.admit(Session(event.peer, event.address, self.now, role, lines=lines)):
+        if self.admit(ContestSession(event.peer, event.address, self.now, role, lines=lines)):
             self._limit_strangers(event)
 
     def _limit_strangers(self, event: Connected) -> None:
-        """Keep programs from taking all places: some connect again and again, and never hang up."""
+        """Some programs connect again and again and never hang up: they would fill the contest."""
         strangers = self._strangers.setdefault(host_of(event.address), {})
         strangers[event.peer] = None
         if len(strangers) > self._settings.strangers_each:
             self.drop(self.sessions[next(iter(strangers))], "too many connections without HELLO")
 
-    def _no_stranger(self, session: Session) -> None:
+    def _forget_stranger(self, session: ContestSession) -> None:
         host = host_of(session.address)
         if strangers := self._strangers.get(host):
             strangers.pop(session.number, None)
             if not strangers:
                 del self._strangers[host]
 
-    def _client_lines(self, address: str) -> Budget:
+    def _client_line_budget(self, address: str) -> Budget:
         """Clients of NameChain have a new connection for each line."""
         host, rate = host_of(address), self._settings.lines_second
         rate *= self._settings.connections_each
@@ -247,95 +248,93 @@ class Contest(Server[Session]):
         """Say why the connection ends."""
         return Refused("connection", reason)
 
-    def left(self, session: Session, why: str) -> None:
+    def left(self, session: ContestSession, why: str) -> None:
         """A person with other connections is still here."""
         self.cancel((session.number, "slow"))
         self.cancel((session.number, "hint"))
-        self._no_stranger(session)
+        self._forget_stranger(session)
         player = session.player
         if player is None:
             return
         del player.sessions[session.number]
         if not player.sessions:
             player.heard_unix = self.unix
-            self.emit(facts.PersonLeft(player.person.name, player.word, why, self._here))
+            self.emit(facts.PersonLeft(player.person.name, player.word, why, self._connected_count))
 
     @property
-    def _here(self) -> int:
-        return sum(bool(each.sessions) for each in self.people)
+    def _connected_count(self) -> int:
+        return sum(bool(player.sessions) for player in self.people)
 
     # Lines.
 
-    def take(self, session: Session, message: object) -> None:
+    def take(self, session: ContestSession, message: object) -> None:
         """Answer a line, unless the person has sent too many."""
         if isinstance(message, End):
             if session.left_out:
-                self._slow_down(session)
-            self._part(session, "it hung up")
+                self._send_slow_down(session)
+            self._release_if_open(session, "it hung up")
         elif isinstance(message, Unfinished):
             key = session.number, "hint"
-            self.at_silence(self.now + message.seconds, partial(self._hint, session), key)
+            self.at_silence(self.now + message.seconds, partial(self._hint_newline, session), key)
         else:
-            self._take_line(session, message)
+            self._on_line(session, message)
 
-    def _take_line(self, session: Session, message: object) -> None:
+    def _on_line(self, session: ContestSession, message: object) -> None:
         player = session.player
         lines = session.lines if player is None else player.lines
         if session.left_out or not lines.spend(self.now):
             if not session.left_out:
                 key = session.number, "slow"
-                self.at(self.now + SLOW_SECONDS, partial(self._hear_again, session), key)
+                self.at(self.now + SLOW_SECONDS, partial(self._end_throttling, session), key)
             session.left_out += 1
             if session.left_out > LEFT_OUT_MAX:
-                self._bar(session)
+                self._bar_flooder(session)
             return
         if player is not None:
             player.heard_unix = self.unix
         try:
-            self._answer(session, player, message)
+            self._on_message(session, player, message)
         except Refusal as refusal:
-            self._refuse(session, refusal)
-            if isinstance(refusal, Overrun):
-                self._part(session, str(refusal))
+            self._send_refusal(session, refusal)
+            if isinstance(refusal, ConnectionLimit):
+                self._release_if_open(session, str(refusal))
         if session.role == CLIENT:
-            self._part(session, "the client has its answer")
+            self._release_if_open(session, "the client has its answer")
 
-    def _hint(self, session: Session) -> None:
+    def _hint_newline(self, session: ContestSession) -> None:
         """Say once that a line lacks its end. The line still counts when its end comes."""
         if not session.has_hint:
             session.has_hint = True
-            self._refuse(
+            self._send_refusal(
                 session, Refusal("line", r"the line has no newline: send \n, or press Enter")
             )
 
-    def _bar(self, session: Session) -> None:
-        """End the connection of a program that sends lines as fast as it can."""
+    def _bar_flooder(self, session: ContestSession) -> None:
         if session.player is not None:
             session.player.barred_until = self.now + BARRED_SECONDS
-        self._slow_down(session)
-        self._part(session, "it sent too many lines")
+        self._send_slow_down(session)
+        self._release_if_open(session, "it sent too many lines")
 
-    def _part(self, session: Session, why: str) -> None:
-        """End a connection, unless its last line has done that."""
+    def _release_if_open(self, session: ContestSession, why: str) -> None:
         if session.number in self.sessions:
             self.release(session, why)
 
-    def _hear_again(self, session: Session) -> None:
+    def _end_throttling(self, session: ContestSession) -> None:
         """Answer the lines that were left out. A program may wait for work after one of them."""
-        self._slow_down(session)
+        self._send_slow_down(session)
         if session.player is not None:
             self._judge_of(session).send_work(session.player, [session.number])
 
-    def _slow_down(self, session: Session) -> None:
+    def _send_slow_down(self, session: ContestSession) -> None:
         """Say once how many lines were left out."""
         count, session.left_out = session.left_out, 0
         allowed = self._settings.lines_second
         why = f"{count} left out; {allowed} lines a second are allowed"
-        self._refuse(session, Refusal("slow down", why))
+        self._send_refusal(session, Refusal("slow down", why))
         if session.role == CLIENT:
-            self._part(session, "the client has its answer")
+            self._release_if_open(session, "the client has its answer")
 
-    def _refuse(self, session: Session, refusal: Refusal) -> None:
+    def _send_refusal(self, session: ContestSession, refusal: Refusal) -> None:
         self.counts["refused"] += 1
         self.send(session.number, Refused(refusal.rule, str(refusal)))
         reason = refusal.public
@@ -345,104 +344,103 @@ class Contest(Server[Session]):
             name, word = player.person.name, player.word
             self.emit(facts.AnswerRefused(name, word, refusal.rule, reason))
 
-    def _answer(self, session: Session, player: Player | None, message: object) -> None:
+    def _on_message(self, session: ContestSession, player: Player | None, message: object) -> None:
         match message:
             case Hello():
-                self._greet(session, message)
+                self._on_hello(session, message)
             case Ask(what=what):
-                self._tell(session, player, what)
+                self._on_question(session, player, what)
             case Unreadable(rule=rule, why=why, public=public):
                 raise Refusal(rule, why, public)
             case TipAsked():
                 self.send(session.number, Tip(self.marks.tip.block.text))
             case Block(text=text) if session.role == CLIENT:
-                credited = self.people.credited(split(text).name)
+                credited = self.people.player_named_in(split(text).name)
                 self._lesson.marked.judge(credited, text, session.number, NAMECHAIN)
                 credited.is_visitor = True
             case Block(text=text):
-                self._judge_of(session).judge(_known(player), text, session.number, session.by)
+                sender = _require_player(player)
+                self._judge_of(session).judge(sender, text, session.number, session.by)
             case _:
                 pass
 
-    def _greet(self, session: Session, hello: Hello) -> None:
-        """Find out who this is, and give it work."""
+    def _on_hello(self, session: ContestSession, hello: Hello) -> None:
         host = host_of(session.address)
         player, is_new = self.people.find(hello.text, host, self.now)
         if session.player is player:
-            self._welcome(session, player)
+            self._send_welcome(session, player)
             return
         if session.player is not None:
             why = f"you are {session.player.word}; use another connection"
             raise Refusal("hello", why, "this connection already has a player; use another one")
-        self._make_room(player, host)
+        self._limit_connections(player, host)
         if is_new:
-            self._lesson.marked.keep_person(player)
+            self._lesson.marked.save_person(player)
         session.player = player
         session.by = hello.agent if hello.agent in PROVIDED else player.person.kind or PROGRAM
         player.agent = "" if self.people.shows_code(hello.agent) else hello.agent
         player.refusal = ""
         player.heard_unix = self.unix
         player.sessions[session.number] = self._judge_of(session).is_outside
-        self._no_stranger(session)
+        self._forget_stranger(session)
         self.greeted(session, "player")
         if len(player.sessions) == 1:
             name, word = player.person.name, player.word
-            self.emit(facts.PersonJoined(name, word, session.address, self._here))
-        self._welcome(session, player)
+            self.emit(facts.PersonJoined(name, word, session.address, self._connected_count))
+        self._send_welcome(session, player)
 
-    def _make_room(self, player: Player, host: str) -> None:
+    def _limit_connections(self, player: Player, host: str) -> None:
         """Check the limit of connections. Those of an earlier address make room for new ones."""
         if self.now < player.barred_until:
-            raise Overrun(f"your program sends too many lines; wait {BARRED_SECONDS:g} s")
+            raise ConnectionLimit(f"your program sends too many lines; wait {BARRED_SECONDS:g} s")
         elsewhere = [
-            each for each in player.sessions if host_of(self.sessions[each].address) != host
+            number for number in player.sessions if host_of(self.sessions[number].address) != host
         ]
         if elsewhere and not player.is_listed:
-            other = host_of(self.sessions[elsewhere[0]].address)
-            why = f"{player.word} plays at {other} now; choose another name"
+            other_host = host_of(self.sessions[elsewhere[0]].address)
+            why = f"{player.word} plays at {other_host} now; choose another name"
             raise Refusal("name", f"{why}, or wait half a minute if this was you")
         if len(player.sessions) >= self._settings.connections_each:
             if not elsewhere:
                 most = self._settings.connections_each
-                raise Overrun(f"you have {most} connections; close one of them first")
+                raise ConnectionLimit(f"you have {most} connections; close one of them first")
             self.release(self.sessions[elsewhere[0]], "the person has another address now")
 
-    def _judge_of(self, session: Session) -> Judge:
+    def _judge_of(self, session: ContestSession) -> Judge:
         return self._lesson.judge_of(session.by)
 
-    def _welcome(self, session: Session, player: Player) -> None:
+    def _send_welcome(self, session: ContestSession, player: Player) -> None:
         judge = self._judge_of(session)
         judge.activities.join(player.word, self.now)
         self.send(session.number, Welcome(self.marks.stage.task, player.word, judge.is_outside))
-        judge.direct(player, [session.number])
+        judge.send_work_or_halt(player, [session.number])
 
-    def _tell(self, session: Session, player: Player | None, what: Question) -> None:
-        """Answer a question."""
+    def _on_question(self, session: ContestSession, player: Player | None, what: Question) -> None:
         judge = self._judge_of(session)
         match what:
             case "bye":
                 self.release(session, "the player said bye")
             case "help":
-                self.send(session.number, Table("help", tuple((each,) for each in HELP)))
+                self.send(session.number, Table("help", tuple((line,) for line in HELP)))
             case "score":
-                self.send(session.number, Table("score", self._reporter.scores()))
+                self.send(session.number, Table("score", self._scoreboard.scores()))
             case "chain":
                 self.send(session.number, Table("chain", _last_blocks(judge.marks)))
             case "work":
-                judge.check_running(_known(player))
-                judge.send_work(_known(player), [session.number])
+                judge.require_running(_require_player(player))
+                judge.send_work(_require_player(player), [session.number])
 
     # For the lecturer's page.
 
     @property
     def shown(self) -> Marks:
         """The chain that the page shows."""
-        return self._reporter.shown.marks
+        return self._scoreboard.shown.marks
 
     def statistics(self, now: float) -> ContestStatistics:
         """The state of the contest at this moment."""
         unix = self.origin_seconds + now
-        return self._reporter.statistics(now, unix, self.counts, len(self.sessions))
+        return self._scoreboard.statistics(now, unix, self.counts, len(self.sessions))
 
     def check_invariants(self) -> None:
         """Assert every invariant."""
@@ -464,11 +462,10 @@ class Contest(Server[Session]):
 
 def _last_blocks(marks: Marks) -> tuple[tuple[str, ...], ...]:
     last = marks.last(CHAIN_SHOWN)
-    return tuple((str(each.height), each.block.id.hex(), each.block.name) for each in last)
+    return tuple((str(entry.height), entry.block.id.hex(), entry.block.name) for entry in last)
 
 
-def _known(player: Player | None) -> Player:
-    """The person of a connection. Raises `Refusal` before its hello."""
+def _require_player(player: Player | None) -> Player:
     if player is None:
         raise Refusal("hello", "say HELLO and your code first")
     return player

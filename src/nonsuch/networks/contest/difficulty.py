@@ -41,8 +41,8 @@ JUMP_MAX = 12.0
 """The most bits that a jump adds."""
 
 
-class Pace:
-    """The level, after blocks at the times given to `follow`.
+class Retargeter:
+    """The level, after blocks at the times given to `on_block`.
 
     `goal_seconds` is the intended time between two of them, and `since` the time of the last one.
     """
@@ -59,18 +59,18 @@ class Pace:
         """Count the time from here on: nothing was searched before."""
         self.since, self._times = now, ()
 
-    def _at(self, now: float) -> float:
+    def _next_level_at(self, now: float) -> float:
         spent = max(0.0, now - self.since) / self.goal_seconds
         spent += (BLOCKS - 1) * max(0.0, spent - LONG)
         return min(BITS_MAX, max(BITS_MIN, self.level + (1 - spent) / BLOCKS))
 
-    def exact(self, now: float) -> float:
+    def exact_level(self, now: float) -> float:
         """The level now. It does not rise before the next block."""
-        return min(self.level, self._at(now))
+        return min(self.level, self._next_level_at(now))
 
     def bits(self, now: float) -> int:
         """The zero bits that a block needs now."""
-        return round(self.exact(now))
+        return round(self.exact_level(now))
 
     def changes_at(self, now: float) -> float:
         """When the number of bits falls next, if no block comes."""
@@ -82,10 +82,10 @@ class Pace:
         spent = min(spent, LONG + (spent - LONG) / BLOCKS)
         return self.since + spent * self.goal_seconds + self.goal_seconds / 100
 
-    def follow(self, now: float) -> None:
+    def on_block(self, now: float) -> None:
         """A block was found."""
         bits = self.bits(now)
-        self.level = self._at(now)
+        self.level = self._next_level_at(now)
         self._times = (*self._times, self.since)[-HASTY_BLOCKS:]
         seconds = now - self._times[0]
         if len(self._times) == HASTY_BLOCKS and seconds < HASTE * self.goal_seconds:

@@ -125,7 +125,7 @@ class ConnectionDropped(reporting.Fact, frozen=True):
 class BlockAccepted(reporting.Fact, frozen=True):
     """A block was accepted, `seconds` after the one before it.
 
-    `best` tells whether it is the last block of the chain. Otherwise it is on another branch. `by`
+    `best` says whether it is the last block of the chain. Otherwise it is on another branch. `by`
     says what it came from. A block `outside` the marks belongs to the second chain.
     """
 

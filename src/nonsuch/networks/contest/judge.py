@@ -62,23 +62,23 @@ class Judge:
 
     def sessions_of(self, player: Player) -> list[int]:
         """The connections of a person that play on this chain."""
-        return [each for each, outside in player.sessions.items() if outside == self.is_outside]
+        return [number for number, outside in player.sessions.items() if outside == self.is_outside]
 
-    def has(self, player: Player) -> bool:
+    def has_player(self, player: Player) -> bool:
         """Whether a person plays on this chain, or has answered in the present task."""
-        has_answered = self.marks.found(player.word).hashes[self.marks.stage.task - 1]
+        has_answered = self.marks.peek_standing(player.word).hashes[self.marks.stage.task - 1]
         return bool(has_answered or self.sessions_of(player))
 
     def is_played(self) -> bool:
-        """Whether this chain `has` any person."""
-        return any(map(self.has, self._people))
+        """Whether this chain `has_player` any person."""
+        return any(map(self.has_player, self._people))
 
     # The tasks.
 
     def resume(self) -> None:
         """All records are read: go on with the zero bits of the last block."""
         self.tasks.restore()
-        self.turn()
+        self.on_stage_changed()
 
     def begin(self) -> None:
         """A task has begun: measure all speeds anew."""
@@ -86,20 +86,19 @@ class Judge:
         for player in filter(self.sessions_of, self._people):
             player.refusal = ""
             self.activities.join(player.word, self._core.now)
-        self.turn()
+        self.on_stage_changed()
 
-    def turn(self) -> None:
-        """The task has stopped, or goes on: tell all players."""
+    def on_stage_changed(self) -> None:
+        """The task has stopped, or goes on: send all players their work or the reason."""
         self.tasks.begin(self.at)
-        self.activities.run(self._core.now, paused=self.marks.stage.paused)
+        self.activities.set_paused(self._core.now, paused=self.marks.stage.paused)
         for player in self._people:
-            self.direct(player, self.sessions_of(player))
-        self._plan()
+            self.send_work_or_halt(player, self.sessions_of(player))
+        self._schedule_easing()
 
     # Work.
 
-    def _halt_of(self, player: Player) -> Refused | None:
-        """Why the answers of this person do not count now."""
+    def _halt_reason_of(self, player: Player) -> Refused | None:
         stage = self.marks.stage
         if player.muted:
             return MUTED
@@ -107,70 +106,69 @@ class Judge:
             return ENDED
         return PAUSED if stage.paused else None
 
-    def direct(self, player: Player, sessions: Sequence[int]) -> None:
-        """Tell a player what to search, or why it must wait."""
-        halt = self._halt_of(player)
+    def send_work_or_halt(self, player: Player, sessions: Sequence[int]) -> None:
+        """Send a player its work, or the reason why it must wait."""
+        halt = self._halt_reason_of(player)
         if halt is None:
             self.send_work(player, sessions)
         else:
             for number in sessions:
                 self._core.send(number, halt)
 
-    def _give_work(self) -> None:
-        """Tell all players what to search."""
+    def _send_work_to_all(self) -> None:
         for player in self._people:
             self.send_work(player, self.sessions_of(player))
-        self._plan()
+        self._schedule_easing()
 
     def send_work(self, player: Player, sessions: Sequence[int]) -> None:
-        """Tell a player what to search, at these connections."""
-        if not sessions or self._halt_of(player) is not None:
+        """Send a player its work, at these connections."""
+        if not sessions or self._halt_reason_of(player) is not None:
             return
         if (work := self.tasks.work(player.word, self.at)) is not None:
             for number in sessions:
                 self._core.send(number, work)
 
-    def _plan(self) -> None:
+    def _schedule_easing(self) -> None:
         """Plan the time when a block needs fewer zero bits, if none comes."""
-        self._core.at(self._core.now + self.tasks.changes_at(self.at) - self.at, self._lower)
+        self._core.at(self._core.now + self.tasks.changes_at(self.at) - self.at, self._lower_bits)
 
-    def _lower(self) -> None:
+    def _lower_bits(self) -> None:
         if any(map(self.sessions_of, self._people)):
             self._core.emit(facts.ZeroBitsChanged(self.tasks.bits(self.at)))
-            self._give_work()
+            self._send_work_to_all()
         else:
-            self.tasks.wait(self.at)  # The next players begin where the last ones were.
-            self._plan()
+            self.tasks.restart_clock(self.at)  # The next players begin where the last ones were.
+            self._schedule_easing()
 
     # Answers.
 
-    def check_running(self, player: Player) -> None:
+    def require_running(self, player: Player) -> None:
         """Raise `Refusal` if this player's answers do not count now."""
-        if (halt := self._halt_of(player)) is not None:
+        if (halt := self._halt_reason_of(player)) is not None:
             raise Refusal(halt.rule, halt.why)
 
     def judge(self, player: Player, text: str, session: int, by: str) -> None:
         """Judge an answer that came from this connection. Raises `Refusal` if it does not count."""
-        self.check_running(player)
+        self.require_running(player)
         player.heard_unix = self._core.unix
-        self._check_form(text, player)
+        self._validate_form(text, player)
         tip, answer = self.marks.tip, self.tasks.answer(player.word, text, self.at)
         answer = structs.replace(answer, by=by, outside=self.is_outside, most=self.tasks.most)
         outcome = self._results.add(answer)
-        self._keep(player, answer)
+        self._save_answer(player, answer)
         has_new_tip = self.marks.tip is not tip
-        has_new_bits = self.tasks.counted(player.word, self.at, is_block=has_new_tip)
-        self._core.send(session, self._reply(player, outcome))
-        self._report(player, outcome, answer, self.at - tip.block.at)
+        has_new_bits = self.tasks.on_answer_counted(player.word, self.at, is_block=has_new_tip)
+        self._core.send(session, self._acceptance_reply(player, outcome))
+        self._emit_facts(player, outcome, answer, self.at - tip.block.at)
         if has_new_tip:
-            self._give_work()
+            self._send_work_to_all()
         elif has_new_bits or answer.task == FIND:
             self.send_work(player, self.sessions_of(player))
         else:
             # Many programs send an answer, and then wait for work.
             self.send_work(player, [session])
 
-    def _check_form(self, text: str, player: Player) -> None:
+    def _validate_form(self, text: str, player: Player) -> None:
         if len(self.marks.answers) >= ANSWERS_MAX:
             raise Refusal("full", "the contest cannot keep more answers; tell the lecturer")
         if len(text) > self._settings.block_characters_max:
@@ -185,21 +183,21 @@ class Judge:
             public = f"the second word is not your name; write the one after OK task{small}"
             raise Refusal("name", why, public)
 
-    def _keep(self, player: Player, answer: Answer) -> None:
+    def _save_answer(self, player: Player, answer: Answer) -> None:
         """Write an answer to disk, and a person whose name was not known before."""
         if player.word not in self._people.by_word:
             self._people.enter(player)
-            self.keep_person(player)
+            self.save_person(player)
         self._core.keep(ANSWERS_SUBJECT, answer)
         player.refusal = ""
         self._core.counts["answers"] += 1
-        self.activities.count(player.word, self._core.now, target_of(answer.bits).work)
+        self.activities.count_answer(player.word, self._core.now, target_of(answer.bits).work)
 
-    def keep_person(self, player: Player) -> None:
+    def save_person(self, player: Player) -> None:
         """Write a person to disk."""
         self._core.replace(f"{PEOPLE_SUBJECT} {player.word}", player.record)
 
-    def _reply(self, player: Player, outcome: Outcome) -> Accepted:
+    def _acceptance_reply(self, player: Player, outcome: Outcome) -> Accepted:
         """The height of a block, or how many texts are found."""
         marks, entry = self.marks, outcome.block
         if entry is not None and entry is not marks.tip:
@@ -212,7 +210,7 @@ class Judge:
         count = len(marks.standing(player.word).texts)
         return Accepted(count, "all found" if count == TEXTS else "")
 
-    def _report(self, player: Player, outcome: Outcome, answer: Answer, seconds: float) -> None:
+    def _emit_facts(self, player: Player, outcome: Outcome, answer: Answer, seconds: float) -> None:
         name, word, entry = player.person.name, player.word, outcome.block
         by, outside = answer.by, answer.outside
         if entry is None:
@@ -220,9 +218,9 @@ class Judge:
             self._core.emit(facts.AnswerAccepted(word, TASKS[answer.task], points, by, outside))
             return
         block, is_best = entry.block, entry is self.marks.tip
-        place = block.id.hex(), block.parent.hex(), entry.height
+        position = block.id.hex(), block.parent.hex(), entry.height
         seconds = max(0.0, round(seconds, 3))
-        found = *place, word, answer.chain_bits, seconds, is_best
-        self._core.emit(facts.BlockAccepted(*found, by, outside))
+        fields = *position, word, answer.chain_bits, seconds, is_best
+        self._core.emit(facts.BlockAccepted(*fields, by, outside))
         if outcome.replaced:
             self._core.emit(facts.ChainReplaced(name, word, entry.height, outcome.replaced))

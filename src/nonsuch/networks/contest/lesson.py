@@ -102,7 +102,7 @@ class Lesson:
         tip, at = self.results.marks.tip.block.id.hex(), self.marked.at
         beginning = f"{tip} {CONTEST_NAME} {rng.getrandbits(64)}"
         texts = (f"{beginning}{number}" for number in itertools.count())
-        text = next(each for each in texts if split(each).bits >= START_BITS)
+        text = next(text for text in texts if split(text).bits >= START_BITS)
         answer = Answer(at, 1, START, START_BITS, START_BITS, text, RULES)
         self.results.add(answer)
         self._core.keep(ANSWERS_SUBJECT, answer)
@@ -110,8 +110,8 @@ class Lesson:
     # The tasks.
 
     def begin(self, round_: int, task: int) -> None:
-        """Begin a task, and tell all players."""
-        self._enter(self.marked.tasks.stage(round_, task, self.marked.at))
+        """Begin a task, and announce it to all players."""
+        self._save_stage(self.marked.tasks.new_stage(round_, task, self.marked.at))
         self._core.emit(facts.TaskBegan(round_, task, TASKS[task]))
         for player in self._people:
             for number in player.sessions:
@@ -140,30 +140,29 @@ class Lesson:
             self.choose(FIND)
         elif stage.paused:
             began = facts.TaskBegan(stage.round, stage.task, TASKS[stage.task])
-            self._turn(structs.replace(stage, paused=False), began)
+            self._switch_run_state(structs.replace(stage, paused=False), began)
 
     def pause(self) -> None:
         """Refuse all answers for a while."""
         stage = self.stage
         if not stage.paused:
             paused = facts.TaskPaused(stage.round, stage.task, TASKS[stage.task])
-            self._turn(structs.replace(stage, paused=True), paused)
+            self._switch_run_state(structs.replace(stage, paused=True), paused)
 
     def finish(self) -> None:
         """End the round: its points are final."""
         stage = self.stage
         if not stage.finished:
             ended = structs.replace(stage, paused=True, finished=True)
-            self._turn(ended, facts.ContestFinished(stage.round))
+            self._switch_run_state(ended, facts.ContestFinished(stage.round))
 
-    def _turn(self, stage: Stage, fact: object) -> None:
-        """Stop the present task, or let it go on."""
-        self._enter(stage)
+    def _switch_run_state(self, stage: Stage, fact: object) -> None:
+        self._save_stage(stage)
         self._core.emit(fact)
         for judge in self.judges:
-            judge.turn()
+            judge.on_stage_changed()
 
-    def _enter(self, stage: Stage) -> None:
+    def _save_stage(self, stage: Stage) -> None:
         self.results.begin(stage)
         self._core.replace(TASK_SUBJECT, stage)
 
@@ -172,7 +171,7 @@ class Lesson:
         if player.muted == muted:
             return
         player.muted = muted
-        self.marked.keep_person(player)
+        self.marked.save_person(player)
         self._core.emit(facts.PersonMuted(player.person.name, player.word, muted))
         for judge in self.judges:
-            judge.direct(player, judge.sessions_of(player))
+            judge.send_work_or_halt(player, judge.sessions_of(player))

@@ -33,9 +33,9 @@ from nonsuch.networks.contest.blocks import (
     Parts,
     Refusal,
     TextBlock,
-    check_bits,
     split,
     target_of,
+    validate_bits,
 )
 from nonsuch.networks.contest.records import FIRST_RULES, RULES, Answer, Enrolled, Roster, Stage
 
@@ -99,7 +99,7 @@ class Marks:
     """The chain, and the standings of all people by round and by their names in blocks."""
 
     def __init__(self) -> None:
-        self.tree: BlockTree[TextBlock] = BlockTree(ROOT, _accept)
+        self.tree: BlockTree[TextBlock] = BlockTree(ROOT, _accept_any_block)
         genesis = split(GENESIS_TEXT)
         work = target_of(genesis.bits).work
         self.tree.connect(
@@ -132,13 +132,13 @@ class Marks:
             people[word] = Standing()
         return people[word]
 
-    def found(self, word: str, round_: int = 0) -> Standing:
+    def peek_standing(self, word: str, round_: int = 0) -> Standing:
         """The same, only to read it: a person without answers gets no entry."""
         return self.rounds.get(round_ or self.stage.round, {}).get(word) or _NOTHING
 
     def total(self, word: str) -> float:
         """The marks of a person in all rounds."""
-        return rounded(sum(each[word].total for each in self.rounds.values() if word in each))
+        return rounded(sum(people[word].total for people in self.rounds.values() if word in people))
 
     def begin(self, stage: Stage) -> None:
         """A task begins, or it was paused or goes on."""
@@ -153,57 +153,56 @@ class Marks:
         here = self.stage.round, self.stage.task
         if answer.task != START and (answer.round, answer.task) != here:
             self.begin(Stage(answer.round, answer.task))
-        outcome = self._add(answer, split(answer.text))
+        outcome = self._validate_and_score(answer, split(answer.text))
         self.answers.append(answer)
         return outcome
 
-    def _add(self, answer: Answer, parts: Parts) -> Outcome:
+    def _validate_and_score(self, answer: Answer, parts: Parts) -> Outcome:
         if answer.task == FIND:
-            self._check_text(parts)
-            check_bits(parts, answer.bits)
+            self._validate_find_text(parts)
+            validate_bits(parts, answer.bits)
             standing = self.standing(parts.name)
             standing.texts.add(parts.first)
-            return self._count(standing, answer, 1.0)
-        parent = self._parent(parts)
+            return self._credit_answer(standing, answer, 1.0)
+        parent = self._allowed_parent(parts)
         if answer.task == ATTACK and answer.rules > FIRST_RULES:
-            self._check_branch(parent)
-        check_bits(parts, answer.bits)
+            self._validate_branch(parent)
+        validate_bits(parts, answer.bits)
         if parts.digest in self.tree or parts.digest in self._shares.get(parent.block.id, ()):
             raise Refusal("double", "this block was sent before; try other nonces")
         if answer.task == START:
-            return self._connect(answer, parts)
+            return self._connect_block(answer, parts)
         standing = self.standing(parts.name)
         if answer.task != FAST:
-            connected = self._connect(answer, parts)
-            self._count(standing, answer, 0.0)
+            connected = self._connect_block(answer, parts)
+            self._credit_answer(standing, answer, 0.0)
             return connected
         self._shares.setdefault(parent.block.id, set()).add(parts.digest)
         points = 2.0 ** (answer.bits - answer.chain_bits)
-        counted = self._count(standing, answer, points)
+        counted = self._credit_answer(standing, answer, points)
         is_block = parent is self.tip and parts.bits >= answer.chain_bits
         if not is_block:
             return counted
-        connected = self._connect(answer, parts)
-        last = {each.block.id for each in branch(self.tip, PARENTS_MAX)}
-        self._shares = {each: seen for each, seen in self._shares.items() if each in last}
+        connected = self._connect_block(answer, parts)
+        last = {entry.block.id for entry in branch(self.tip, PARENTS_MAX)}
+        self._shares = {id_: seen for id_, seen in self._shares.items() if id_ in last}
         return msgspec.structs.replace(connected, points=points)
 
-    def _count(self, standing: Standing, answer: Answer, points: float) -> Outcome:
+    def _credit_answer(self, standing: Standing, answer: Answer, points: float) -> Outcome:
         standing.pay(answer.task, answer.by, points)
         standing.most[answer.task - 1] = answer.most
         standing.hashes[answer.task - 1] += target_of(answer.bits).work
         return Outcome(points)
 
-    def _check_text(self, parts: Parts) -> None:
-        """Raise `Refusal` unless this is a new answer to one of the texts of *find*."""
+    def _validate_find_text(self, parts: Parts) -> None:
         texts = texts_of(self.stage.round)
         if parts.first not in texts:
             advice = f"begin with one of {', '.join(texts)}"
             raise Refusal("text", f"{advice}, not {parts.first[:20]}", advice)
-        if parts.first in self.found(parts.name).texts:
+        if parts.first in self.peek_standing(parts.name).texts:
             raise Refusal("double", f"you have found {parts.first} already")
 
-    def _parent(self, parts: Parts) -> Entry[TextBlock]:
+    def _allowed_parent(self, parts: Parts) -> Entry[TextBlock]:
         """The block before this one. Raises `Refusal` if it may not be followed now."""
         tip, first = self.tip, parts.first
         tip_hash = tip.block.id.hex()
@@ -232,14 +231,14 @@ class Marks:
             why += f", and the chain has {tip.height} now: read all lines, and use the last WORK"
         raise Refusal("old", f"{self.tree.best(height).block.name} {why}", f"a player {why}")
 
-    def _check_branch(self, parent: Entry[TextBlock]) -> None:
+    def _validate_branch(self, parent: Entry[TextBlock]) -> None:
         """Raise `Refusal` if the branch of this block has left the chain before this task began."""
         fork = self.tree.fork(parent)
         if fork is None or fork.height < self.base:
             why = "this branch has lost in an earlier task; begin with the word after WORK"
             raise Refusal("old", why)
 
-    def _connect(self, answer: Answer, parts: Parts) -> Outcome:
+    def _connect_block(self, answer: Answer, parts: Parts) -> Outcome:
         block = TextBlock(
             parts.digest,
             bytes.fromhex(parts.first),
@@ -254,22 +253,22 @@ class Marks:
         change = self.tree.connect(block)[0]
         if isinstance(change, Duplicate):  # The tree had no room for it.
             raise Refusal("double", "this branch was abandoned; begin another one")
-        replaced = self._follow(change, answer.rules)
+        replaced = self._score_change(change, answer.rules)
         return Outcome(0.0 if answer.task == FAST else 1.0, self.tree.entry(block.id), replaced)
 
-    def _follow(self, change: Change[TextBlock], rules: int) -> int:
+    def _score_change(self, change: Change[TextBlock], rules: int) -> int:
         """Count the blocks that a change has brought into the chain, and those that have left it.
 
         Returns how many have left.
         """
         match change:
             case Extended(block=block):
-                self._place([block], 1)
+                self._credit_blocks([block], 1)
                 return 0
             case Reorged(block=block, disconnected=gone, connected=come):
-                self._place(gone, -1)
-                self._place(come, 1)
-                others = {each.id for each in gone if each.name != block.name}
+                self._credit_blocks(gone, -1)
+                self._credit_blocks(come, 1)
+                others = {lost.id for lost in gone if lost.name != block.name}
                 paying = len(others if rules == FIRST_RULES else others - self._paid)
                 self._paid |= others
                 winner = self.standing(block.name)
@@ -280,7 +279,7 @@ class Marks:
             case _:
                 return 0
 
-    def _place(self, blocks: Iterable[TextBlock], step: int) -> None:
+    def _credit_blocks(self, blocks: Iterable[TextBlock], step: int) -> None:
         for block in blocks:
             if block.task == START:
                 continue
@@ -311,7 +310,7 @@ class Results:
         return outcome
 
 
-def _accept(_block: TextBlock, _parent: Entry[TextBlock] | None) -> None:
+def _accept_any_block(_block: TextBlock, _parent: Entry[TextBlock] | None) -> None:
     """All rules are checked before a block comes to the tree."""
 
 
@@ -325,23 +324,21 @@ def ranks(points: Mapping[str, float], names: Mapping[str, str]) -> dict[str, in
 
     `names` has the names of people by their names in blocks.
     """
-    places: dict[float, int] = {}
+    rank_of: dict[float, int] = {}
     ordered = sorted(names, key=lambda word: (-points[word], names[word].casefold(), word))
-    return {word: places.setdefault(points[word], place) for place, word in enumerate(ordered, 1)}
+    return {word: rank_of.setdefault(points[word], rank) for rank, word in enumerate(ordered, 1)}
 
 
 def ranking(marks: Marks, names: Mapping[str, str], round_: int) -> list[tuple[int, str, Standing]]:
     """All people of a round with their `ranks`."""
-    standings = {word: marks.found(word, round_) for word in names}
-    ranked = ranks({word: each.total for word, each in standings.items()}, names)
+    standings = {word: marks.peek_standing(word, round_) for word in names}
+    ranked = ranks({word: standing.total for word, standing in standings.items()}, names)
     return [(rank, word, standings[word]) for word, rank in ranked.items()]
 
 
-def unlisted(marks: Marks, roster: Roster, people: Iterable[Enrolled]) -> str:
+def missing_names(marks: Marks, roster: Roster, people: Iterable[Enrolled]) -> str:
     """The names of students who have marks, and no row in the gradebook."""
-    gone = {
-        each.word: each.name for each in people if not each.kind and each.word not in roster.cells
-    }
+    gone = {who.word: who.name for who in people if not who.kind and who.word not in roster.cells}
     return ", ".join(name for word, name in gone.items() if marks.total(word))
 
 

@@ -1,7 +1,7 @@
 """The messages of a contest: what players ask, and what the contest answers.
 
-A player's program needs three of them: `Hello`, `Work` and `Block`. `lines` writes each as a line
-of text, or as one line of JSON.
+A player's program needs three of them: `Hello`, `Work` and `Block`. `wire.py` writes each as a
+line of text, or as one line of JSON.
 """
 
 from __future__ import annotations

@@ -49,13 +49,13 @@ class NameChainWire:
         line, end, _ = self._buffer.partition(b"\n")
         if len(line) > LINE_BYTES_MAX:
             raise RemoteProtocolError(f"a line of more than {LINE_BYTES_MAX} bytes")
-        return [self._request(line)] if end else []
+        return [self._parse_request(line)] if end else []
 
     def end(self) -> list[object]:
         """The client sends no more: its line may lack an end."""
-        return [] if self._is_over else [self._request(self._buffer)]
+        return [] if self._is_over else [self._parse_request(self._buffer)]
 
-    def _request(self, line: bytes) -> object:
+    def _parse_request(self, line: bytes) -> object:
         self._is_over, self._buffer = True, b""
         text = line.decode("latin-1").strip()
         return TipAsked() if text.startswith("TRQ") else Block(text)
@@ -93,11 +93,11 @@ class NameChainScoresWire:
         """The scores as the original writes them."""
         if not isinstance(message, Standings):
             return b""
-        places = enumerate(message.scores)
+        ranked = enumerate(message.scores)
         lines = [
             "--- pset02 high score list ---",
             "rank\tpoints\tname",
-            *(f"#{place}\t{points}\t{name}" for place, (name, points) in places),
+            *(f"#{rank}\t{points}\t{name}" for rank, (name, points) in ranked),
             "--- most recent blocks ---",
             *message.blocks,
         ]

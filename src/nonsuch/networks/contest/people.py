@@ -1,7 +1,7 @@
 """The people of a contest: their codes, their names in blocks, and the limits for each.
 
 A person is the same whatever number of connections it has, and after each restart. With a list,
-its code tells who it is. Without one, people take free names: a name belongs to one address while
+its code shows who it is. Without one, people take free names: a name belongs to one address while
 that has a connection.
 """
 
@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.basics.token_buckets import Budget
 from nonsuch.class_lists.cells import word_of
 from nonsuch.class_lists.identity import NAME_CHARACTERS_MAX
@@ -76,7 +76,7 @@ class Listing(NamedTuple):
 class Enrolment(NamedTuple):
     """What a list has changed. `words` has the name in blocks of each of its people.
 
-    `doubts` has the names of students about whom the lecturer should be told, by the kind of fact.
+    `doubts` has the names of students that the lecturer should check, by the kind of fact.
     """
 
     words: list[str]
@@ -84,7 +84,7 @@ class Enrolment(NamedTuple):
     doubts: defaultdict[Callable[[str], object], list[str]]
 
 
-def _words_for(name: str) -> Iterator[str]:
+def _block_names_for(name: str) -> Iterator[str]:
     """Names in blocks that this person may get, the best first."""
     first, whole = word_of(name.partition(" ")[0]), word_of(name) or "student"
     if first:
@@ -102,7 +102,7 @@ class People:
         self._listed = tuple(listed)
         self.by_word: dict[str, Player] = {}
         self._by_code: dict[str, Player] = {}
-        self._wrong: Recent[str, Budget] = Recent(ADDRESSES_MAX)
+        self._wrong_code_budgets: BoundedDict[str, Budget] = BoundedDict(ADDRESSES_MAX)
 
     def __iter__(self) -> Iterator[Player]:
         return iter(self.by_word.values())
@@ -110,70 +110,70 @@ class People:
     @property
     def names(self) -> dict[str, str]:
         """The names of all people, by their names in blocks."""
-        return {word: each.person.name for word, each in self.by_word.items()}
+        return {word: player.person.name for word, player in self.by_word.items()}
 
     def restore(self, record: Enrolled) -> None:
         """Add a person from the journal."""
         person = Person(record.name, record.code, record.kind, record.identity)
-        player = self._player(person, record.word, is_listed=bool(record.code))
+        player = self._new_player(person, record.word, is_listed=bool(record.code))
         player.muted = record.muted
         self.by_word[record.word] = player
 
     def enrol(self, former: Iterable[Person] = ()) -> Enrolment:
         """All records are read: add the people of the list. Without one, all codes stay valid."""
-        known = [each for each in self if each.is_listed]
+        restored = [player for player in self if player.is_listed]
         if self._settings.takes_free_names:
-            self._by_code = {_folded(each.person.code): each for each in known}
-        done = Enrolment([], _identify(known, former), defaultdict(list))
-        places = student_matching.matched(self._listed, [each.person for each in known])
-        earlier = {new: known[old] for new, old in places.items()}
-        gone = {each.person.name for each in set(known) - set(earlier.values())}
+            self._by_code = {_normalised_code(player.person.code): player for player in restored}
+        enrolment = Enrolment([], _restore_identities(restored, former), defaultdict(list))
+        indices = student_matching.pair_up(self._listed, [player.person for player in restored])
+        earlier = {new: restored[old] for new, old in indices.items()}
+        gone = {player.person.name for player in set(restored) - set(earlier.values())}
         # People who share their first name all get their whole names.
-        firsts = [word_of(each.name.partition(" ")[0]) for each in self._listed]
+        firsts = [word_of(person.name.partition(" ")[0]) for person in self._listed]
         counts = Counter(firsts)
-        for place, (person, first) in enumerate(zip(self._listed, firsts, strict=True)):
-            player = earlier.get(place)
+        for index, (person, first) in enumerate(zip(self._listed, firsts, strict=True)):
+            player = earlier.get(index)
             if player is None:
-                player = self._add(person, is_alone=counts[first] == 1)
-                done.changed.append(player)
+                player = self._add_listed(person, is_alone=counts[first] == 1)
+                enrolment.changed.append(player)
                 if person.name in gone:
-                    done.doubts[facts.NamesakesAdded].append(person.name)
-            elif player.person != (renewed := student_matching.renewed(person, player.person)):
-                for kind in student_matching.doubts(person, player.person):
-                    done.doubts[kind].append(person.name)
+                    enrolment.doubts[facts.NamesakesAdded].append(person.name)
+            elif player.person != (renewed := student_matching.merge_person(person, player.person)):
+                for kind in student_matching.doubts_about_match(person, player.person):
+                    enrolment.doubts[kind].append(person.name)
                 player.person = renewed
-                done.changed.append(player)
-            self._by_code[_folded(person.code)] = player
-            done.words.append(player.word)
-        return done
+                enrolment.changed.append(player)
+            self._by_code[_normalised_code(person.code)] = player
+            enrolment.words.append(player.word)
+        return enrolment
 
-    def _add(self, person: Person, *, is_alone: bool) -> Player:
-        words = _words_for(person.name)
+    def _add_listed(self, person: Person, *, is_alone: bool) -> Player:
+        words = _block_names_for(person.name)
         if not is_alone:
             next(words)
-        word = next(each for each in words if each not in self.by_word)
-        player = self.by_word[word] = self._player(person, word, is_listed=True)
+        word = next(word for word in words if word not in self.by_word)
+        player = self.by_word[word] = self._new_player(person, word, is_listed=True)
         return player
 
-    def _player(self, person: Person, word: str, *, is_listed: bool) -> Player:
+    def _new_player(self, person: Person, word: str, *, is_listed: bool) -> Player:
         rate = self._settings.lines_second
         return Player(person, word, Budget(rate, rate), is_listed)
 
     def find(self, text: str, host: str, now: float) -> tuple[Player, bool]:
         """The person who says this at `host`, and whether it is new. Raises `Refusal`."""
         limit = self._settings.wrong_codes_minute
-        wrong = self._wrong.get(host) or Budget(limit / 60, limit)
+        wrong = self._wrong_code_budgets.get(host) or Budget(limit / 60, limit)
         if not wrong.left(now):
             why = f"{limit} wrong codes came from {host}; wait {60 / limit:g} s"
             raise Refusal("slow down", why)
-        code = _folded(text)
-        for each, player in self._by_code.items():
-            if compare_digest(each.encode(), code.encode()):
+        code = _normalised_code(text)
+        for known_code, player in self._by_code.items():
+            if compare_digest(known_code.encode(), code.encode()):
                 return player, False
         if self._settings.takes_free_names:
-            return self._named(text)
+            return self._player_by_free_name(text)
         wrong.spend(now)
-        self._wrong[host] = wrong
+        self._wrong_code_budgets[host] = wrong
         if not text:
             raise Refusal("code", "write HELLO and the code that your lecturer gave you")
         if word_of(text) in self.by_word:
@@ -183,14 +183,14 @@ class People:
 
     def has_code(self, text: str) -> bool:
         """Whether this is the code of a person, and no free name."""
-        return _folded(text) in self._by_code
+        return _normalised_code(text) in self._by_code
 
     def shows_code(self, text: str) -> bool:
         """Whether the code of a person is a part of this text, which then must not be shown."""
-        folded = _folded(text)
-        return any(each in folded for each in self._by_code)
+        folded = _normalised_code(text)
+        return any(code in folded for code in self._by_code)
 
-    def check(self, text: str, host: str, now: float) -> None:
+    def validate_code(self, text: str, host: str, now: float) -> None:
         """Check a code before a program connects for its person. Raises `Refusal`.
 
         A free name is checked when it says hello.
@@ -198,7 +198,7 @@ class People:
         if not self._settings.takes_free_names:
             self.find(text, host, now)
 
-    def _named(self, text: str) -> tuple[Player, bool]:
+    def _player_by_free_name(self, text: str) -> tuple[Player, bool]:
         word = word_of(text)
         if not word:
             raise Refusal("name", "write HELLO and a name with letters from a to z")
@@ -206,8 +206,8 @@ class People:
         if player is None:
             if self.shows_code(text):
                 raise Refusal("name", "write HELLO and your code alone, without other words")
-            self._check_room()
-            player = self._player(Person(text[:NAME_CHARACTERS_MAX]), word, is_listed=False)
+            self._require_room()
+            player = self._new_player(Person(text[:NAME_CHARACTERS_MAX]), word, is_listed=False)
             self.enter(player)
             return player, True
         if player.is_listed:
@@ -215,7 +215,7 @@ class People:
             raise Refusal("name", f"{word} {taken}", f"the name {taken}")
         return player, False
 
-    def credited(self, name: str) -> Player:
+    def player_named_in(self, name: str) -> Player:
         """The person whose name a block has, without a hello. A new one must `enter` later.
 
         Raises `Refusal` for an unknown name if names are not free.
@@ -227,27 +227,29 @@ class People:
             raise Refusal("name", f"{name[:NAME_CHARACTERS_MAX]} is not on the lecturer's list")
         if len(name) > NAME_CHARACTERS_MAX:
             raise Refusal("block", f"a name has at most {NAME_CHARACTERS_MAX} characters")
-        self._check_room()
-        return self._player(Person(name), name, is_listed=False)
+        self._require_room()
+        return self._new_player(Person(name), name, is_listed=False)
 
     def enter(self, player: Player) -> None:
         """Add a person whose first block has counted."""
         self.by_word[player.word] = player
 
-    def _check_room(self) -> None:
+    def _require_room(self) -> None:
         if len(self.by_word) >= self._settings.people_max:
             raise Refusal("full", f"the contest has {len(self.by_word)} people, its limit")
 
 
-def _identify(known: Iterable[Player], former: Iterable[Person]) -> list[Player]:
+def _restore_identities(restored: Iterable[Player], former: Iterable[Person]) -> list[Player]:
     """Give people of an earlier journal the identities that their codes have; return these."""
-    identities = {each.code: each.identity for each in former}
-    found = [e for e in known if e.person.identity is None and identities.get(e.person.code)]
-    for each in found:
-        each.person = msgspec.structs.replace(each.person, identity=identities[each.person.code])
-    return found
+    identities = {person.code: person.identity for person in former}
+    unknown = (player for player in restored if player.person.identity is None)
+    matches = [player for player in unknown if identities.get(player.person.code)]
+    for player in matches:
+        identity = identities[player.person.code]
+        player.person = msgspec.structs.replace(player.person, identity=identity)
+    return matches
 
 
-def _folded(code: str) -> str:
+def _normalised_code(code: str) -> str:
     """A code as it is compared: without blanks and quotation marks, and in small letters."""
     return "".join(code.split()).lower().strip("\"'<>")

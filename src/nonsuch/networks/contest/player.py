@@ -123,21 +123,21 @@ class ContestPlayer(Caller):
 
     def forget(self) -> None:
         """The search is useless now."""
-        self._halt()
+        self._stop_search()
         self._name, self._work = "", None
 
     def take(self, message: object) -> None:
         """Follow the contest."""
         match message:
             case Welcome(name=name, outside=outside):
-                self._enter(name, is_outside=outside)
+                self._on_welcome(name, is_outside=outside)
             case Work():
-                self._halt()
+                self._stop_search()
                 if self._work is None or self._work.first != message.first:
                     # Not `choice`: with 32 bits, as in a browser, the range has no `len`.
                     self._nonce = self._rng.randrange(NONCES.start, NONCES.stop)
                 self._work = message
-                self._search()
+                self._search_next_slice()
             case Accepted(number=number, note=note):
                 self.counts["answers"] += 1
                 self.emit(AnswerCounted(number, note))  # Work follows, unless all texts are found.
@@ -150,14 +150,14 @@ class ContestPlayer(Caller):
             case Refused(rule=rule, why=why):
                 self.emit(AnswerFailed(rule, why))
                 if rule in WAITS:
-                    self._halt()
+                    self._stop_search()
                 elif self._is_waiting:  # The work stays the same.
                     self._is_waiting = False
-                    self._search()
+                    self._search_next_slice()
             case _:
                 pass
 
-    def _enter(self, name: str, *, is_outside: bool) -> None:
+    def _on_welcome(self, name: str, *, is_outside: bool) -> None:
         if is_outside and not self._has_played:
             self.emit(OutsideTheMarks())
         self._name, self._has_played = name, True
@@ -166,20 +166,20 @@ class ContestPlayer(Caller):
 
     # The search.
 
-    def _halt(self) -> None:
-        self.cancel(self._search)
+    def _stop_search(self) -> None:
+        self.cancel(self._search_next_slice)
         self._is_waiting = False
         if self.is_searching:
             self.is_searching = False
             self.do(Cancel(self._task))
 
-    def _search(self) -> None:
+    def _search_next_slice(self) -> None:
         """Search the next nonces, but not faster than this player is."""
         work = self._work
         if work is None or not self._name:
             return
         if self.now < self._next_at:
-            self.at(self._next_at, self._search)
+            self.at(self._next_at, self._search_next_slice)
             return
         count = SLICE_NONCES if self._rate is None else max(1, round(self._rate * SLICE_SECONDS))
         self._task += 1
@@ -204,7 +204,7 @@ class ContestPlayer(Caller):
             self._is_waiting = True  # For the answer of the contest.
             self.link.send(Block(f"{work.first} {self._name} {event.nonces[0]}"))
         else:
-            self._search()
+            self._search_next_slice()
 
     def statistics(self) -> PlayerStatistics:
         """The state of the player at this moment."""

@@ -17,7 +17,7 @@ BLOCKS_SHOWN = 10
 """Blocks that clients of NameChain get."""
 
 
-class Reporter:
+class Scoreboard:
     """Describes the contest to people."""
 
     def __init__(self, people: People, lesson: Lesson) -> None:
@@ -48,10 +48,10 @@ class Reporter:
     def namechain(self) -> Standings:
         """The blocks of all people, as clients of NameChain see them."""
         standings = self._marks.rounds.get(self._marks.stage.round, {})
-        scores = ((word, each.blocks) for word, each in standings.items() if each.blocks)
+        scores = ((word, row.blocks) for word, row in standings.items() if row.blocks)
         return Standings(
             tuple(sorted(scores, key=lambda row: (-row[1], row[0]))),
-            tuple(each.block.text for each in self._marks.last(BLOCKS_SHOWN) if each.height),
+            tuple(entry.block.text for entry in self._marks.last(BLOCKS_SHOWN) if entry.height),
         )
 
     def statistics(
@@ -64,7 +64,7 @@ class Reporter:
         work = math.fsum(standing.hashes[ATTACK - 1] for _, _, standing in ranked)
         total_ranks = ranks({word: self._marks.total(word) for word in names}, names)
         people = tuple(
-            self._described(self._people.by_word[word], rank, total_ranks[word], now, work)
+            self._person_statistics(self._people.by_word[word], rank, total_ranks[word], now, work)
             for rank, word, _ in ranked
         )
         return ContestStatistics(
@@ -82,32 +82,32 @@ class Reporter:
             answers=len(lesson.results.answers),
             refused=counts["refused"],
             connections=connections,
-            here=sum(bool(each.sessions) for each in self._people),
+            here=sum(bool(player.sessions) for player in self._people),
             people=people,
         )
 
-    def _described(
+    def _person_statistics(
         self, player: Player, rank: int, total_rank: int, now: float, work: float
     ) -> PersonStatistics:
         """A person's points, and what its own program does; without one, what its others do."""
         (marked, outside), word = self._lesson.judges, player.word
-        is_outside = outside.has(player) and not marked.has(player)
+        is_outside = outside.has_player(player) and not marked.has_player(player)
         judge = outside if is_outside else marked
-        standing, played = marked.marks.found(word), judge.marks.found(word)
+        standing, played = marked.marks.peek_standing(word), judge.marks.peek_standing(word)
         agent = player.agent if self._lesson.judge_of(player.agent) is judge else ""
         return PersonStatistics(
             rank=rank,
             name=player.person.name,
             word=word,
             kind=player.person.kind or agent,
-            presence=_presence(player, judge, now),
+            presence=_presence_of(player, judge, now),
             heard_at=round(player.heard_unix, 1),
             connections=len(player.sessions),
             points=standing.total,
             task_points=standing.marks,
             total=marked.marks.total(word),
             total_rank=total_rank,
-            outside=outside.marks.found(word).total,
+            outside=outside.marks.peek_standing(word).total,
             blocks=played.blocks,
             luck=round(NORMAL_95 * math.sqrt(played.blocks), 1),
             hashes=math.fsum(played.hashes),
@@ -123,7 +123,7 @@ class Reporter:
         )
 
 
-def _presence(player: Player, judge: Judge, now: float) -> Presence:
+def _presence_of(player: Player, judge: Judge, now: float) -> Presence:
     if judge.tasks.is_done(player.word):
         return "done"
     if not player.sessions and not (player.is_visitor and player.word in judge.activities):

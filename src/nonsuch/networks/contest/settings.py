@@ -13,8 +13,8 @@ ZERO_BITS_MAX = 64
 class ContestSettings(Settings, frozen=True):
     """The settings of a contest. Times are in seconds."""
 
-    block_seconds: Annotated[float, SECONDS.saying("Intended block interval, in seconds")] = 10.0
-    """The zero bits that a block needs follow the speed of the class, see `pace`."""
+    block_seconds: Annotated[float, SECONDS.with_help("Intended block interval, in seconds")] = 10.0
+    """The zero bits that a block needs follow the speed of the class, see `difficulty.py`."""
 
     zero_bits: Annotated[
         int,

@@ -13,7 +13,7 @@ from collections.abc import Set
 
 import msgspec
 
-from nonsuch.networks.contest.difficulty import Pace
+from nonsuch.networks.contest.difficulty import Retargeter
 from nonsuch.networks.contest.marks import ATTACK, FAST, FIND, START, TEXTS, Marks, texts_of
 from nonsuch.networks.contest.messages import Work
 from nonsuch.networks.contest.records import RULES, Answer, Stage
@@ -36,15 +36,15 @@ SHARE_CHANGE = 0.8
 that a share comes too late for its number."""
 
 
-class _Shares(msgspec.Struct, eq=False):
+class _ShareBits(msgspec.Struct, eq=False):
     """The zero bits that the shares of one player need."""
 
-    pace: Pace
+    retargeter: Retargeter
     bits: int = SHARE_BITS
 
     def adapt(self, unix: float, most: int) -> bool:
         """Follow the speed of the player. Returns whether the number of bits has changed."""
-        before, exact = self.bits, self.pace.exact(unix)
+        before, exact = self.bits, self.retargeter.exact_level(unix)
         if abs(exact - before) > SHARE_CHANGE:
             self.bits = round(exact)
         self.bits = min(self.bits, most)
@@ -57,30 +57,30 @@ class Tasks:
     def __init__(self, settings: ContestSettings, marks: Marks) -> None:
         self._settings = settings
         self._marks = marks
-        self._pace = Pace(settings.block_seconds, settings.zero_bits or START_BITS, 0.0)
-        self._shares: dict[str, _Shares] = {}
+        self._retargeter = Retargeter(settings.block_seconds, settings.zero_bits or START_BITS, 0.0)
+        self._shares: dict[str, _ShareBits] = {}
 
     def restore(self) -> None:
         """All records are read: go on with the zero bits of the last block."""
-        later = (each for each in reversed(self._marks.answers) if each.task not in (START, FIND))
-        self._pace.level = next((each.chain_bits for each in later), self._pace.level)
+        later = (past for past in reversed(self._marks.answers) if past.task not in (START, FIND))
+        self._retargeter.level = next((past.chain_bits for past in later), self._retargeter.level)
 
     def begin(self, unix: float) -> None:
         """A task begins, or goes on after a pause."""
-        self._pace.begin(unix)
+        self._retargeter.begin(unix)
         self._shares = {}
 
-    def wait(self, unix: float) -> None:
+    def restart_clock(self, unix: float) -> None:
         """Count the time from here on: no player is there."""
-        self._pace.begin(unix)
+        self._retargeter.begin(unix)
 
-    def stage(self, round_: int, task: int, unix: float) -> Stage:
+    def new_stage(self, round_: int, task: int, unix: float) -> Stage:
         """The record of a task that begins."""
         return Stage(round_, task, self.bits(unix) if task == ATTACK else 0)
 
     def bits(self, unix: float) -> int:
         """The zero bits that the next block needs."""
-        return self._settings.zero_bits or self._marks.stage.bits or self._pace.bits(unix)
+        return self._settings.zero_bits or self._marks.stage.bits or self._retargeter.bits(unix)
 
     @property
     def most(self) -> int:
@@ -94,25 +94,25 @@ class Tasks:
         """Whether a person can get no more points in this task."""
         task, most = self._marks.stage.task, self.most or math.inf
         most = min(most, TEXTS) if task == FIND else most
-        return self._marks.found(word).points[task - 1] >= most
+        return self._marks.peek_standing(word).points[task - 1] >= most
 
     def changes_at(self, unix: float) -> float:
         """The time when a block needs fewer bits, if none comes; infinite if it never does."""
         stage = self._marks.stage
         if self._settings.zero_bits or stage.bits or stage.task == FIND or stage.paused:
             return math.inf
-        return self._pace.changes_at(unix)
+        return self._retargeter.changes_at(unix)
 
     def work(self, word: str, unix: float) -> Work | None:
         """What a player should search; None if it has found all texts."""
         stage = self._marks.stage
         if stage.task == FIND:
-            done = self._marks.found(word).texts
-            left = (each for each in self._texts() if each not in done)
-            return next((Work(each, self._texts()[each]) for each in left), None)
+            done = self._marks.peek_standing(word).texts
+            left = (text for text in self._bits_by_text() if text not in done)
+            return next((Work(text, self._bits_by_text()[text]) for text in left), None)
         bits = self.bits(unix)
         if stage.task == FAST:
-            shares = self._shares_of(word, unix)
+            shares = self._share_bits_of(word, unix)
             shares.adapt(unix, bits)
             bits = shares.bits
         return Work(self._marks.tip.block.id.hex(), bits)
@@ -121,7 +121,7 @@ class Tasks:
         """The record of a player's answer, if it counts."""
         stage, bits = self._marks.stage, self.bits(unix)
         if stage.task == FIND:
-            needed = self._texts().get(text.partition(" ")[0], 0)
+            needed = self._bits_by_text().get(text.partition(" ")[0], 0)
             return Answer(unix, stage.round, stage.task, needed, 0, text, RULES)
         needed = bits
         if stage.task == FAST:
@@ -130,25 +130,25 @@ class Tasks:
             needed = SHARE_BITS if shares is None else shares.bits
         return Answer(unix, stage.round, stage.task, min(needed, bits), bits, text, RULES)
 
-    def counted(self, word: str, unix: float, *, is_block: bool) -> bool:
+    def on_answer_counted(self, word: str, unix: float, *, is_block: bool) -> bool:
         """An answer was counted. Returns whether the player needs another number of bits now."""
         if is_block and not self._marks.stage.bits:
-            self._pace.follow(unix)
+            self._retargeter.on_block(unix)
         if self._marks.stage.task != FAST:
             return False
-        shares = self._shares_of(word, unix)
-        shares.pace.follow(unix)
+        shares = self._share_bits_of(word, unix)
+        shares.retargeter.on_block(unix)
         return shares.adapt(unix, self.bits(unix))
 
     def check(self, words: Set[str]) -> None:
         """Assert that only people with these names have shares."""
         assert self._shares.keys() <= words
 
-    def _texts(self) -> dict[str, int]:
+    def _bits_by_text(self) -> dict[str, int]:
         return dict(zip(texts_of(self._marks.stage.round), FIND_BITS, strict=True))
 
-    def _shares_of(self, word: str, unix: float) -> _Shares:
+    def _share_bits_of(self, word: str, unix: float) -> _ShareBits:
         shares = self._shares.get(word)
         if shares is None:
-            shares = self._shares[word] = _Shares(Pace(SHARE_SECONDS, SHARE_BITS, unix))
+            shares = self._shares[word] = _ShareBits(Retargeter(SHARE_SECONDS, SHARE_BITS, unix))
         return shares

@@ -66,7 +66,7 @@ KEY_BYTES_MAX = 4
 """The longest character of UTF-8."""
 
 QUESTIONS: tuple[Question, ...] = get_args(Question)
-_ASKED: dict[str, Ask] = {each: Ask(each) for each in QUESTIONS}
+_ASKS: dict[str, Ask] = {question: Ask(question) for question in QUESTIONS}
 COMMANDS = "HELLO, BLOCK, WORK, SCORE, CHAIN, HELP and BYE"
 
 _MARK = b"\xef\xbb\xbf"
@@ -106,7 +106,7 @@ _write_json = msgspec.json.encode
 
 def shown(text: str) -> str:
     """A text of a player for an answer: short, and without control characters."""
-    printable = "".join(each if each.isprintable() else "?" for each in text[:SHOWN_CHARACTERS])
+    printable = "".join(char if char.isprintable() else "?" for char in text[:SHOWN_CHARACTERS])
     return f"{printable}…" if len(text) > SHOWN_CHARACTERS else printable
 
 
@@ -142,16 +142,16 @@ class LineWire:
         if not self._has_begun and not self._may_be_text():
             return []
         *pieces, rest = _END.split(self._buffer)
-        found: list[object] = []
+        parsed: list[object] = []
         for piece, end in zip(pieces[::2], pieces[1::2], strict=True):
-            line = _typed(self._limited(piece, found))
+            line = _line_as_meant(self._drop_if_too_long(piece, parsed))
             self._skipped = 0
             if line.strip():
                 # The LF of a CRLF may come later. It then ends an empty line.
                 self._line_end = b"\r\n" if end == b"\r" else b"\n"
-                found.append(self._read(line))
-        self._buffer = self._limited(rest, found)
-        return found + self._waiting(data)
+                parsed.append(self._parse_line(line))
+        self._buffer = self._drop_if_too_long(rest, parsed)
+        return parsed + self._unfinished_notice(data)
 
     def end(self) -> list[object]:
         """The player sends no more: its last line may lack an end."""
@@ -170,75 +170,74 @@ class LineWire:
                 " PrintWriter(stream, true), and readLine of a BufferedReader"
             )
         if _NO_TEXT.match(first):
-            # The driver tells the caller what it speaks, if it knows the protocol.
+            # The driver names the caller's protocol in its answer, if it knows it.
             raise RemoteProtocolError("send lines of text, for example HELP")
-        self._has_begun = len(first) > LINE_BYTES_MAX or any(each in first for each in b"\0\r\n")
+        self._has_begun = len(first) > LINE_BYTES_MAX or any(byte in first for byte in b"\0\r\n")
         return True
 
-    def _limited(self, line: bytes, found: list[object]) -> bytes:
+    def _drop_if_too_long(self, line: bytes, parsed: list[object]) -> bytes:
         """A line or its beginning; nothing if it is too long, which is refused once."""
         if not self._skipped:
             line = line.lstrip(b"\0")  # They have followed the line before it.
             if len(line) <= LINE_BYTES_MAX:
                 return line
-            found.append(Unreadable("line", f"the line has more than {LINE_BYTES_MAX} bytes"))
+            parsed.append(Unreadable("line", f"the line has more than {LINE_BYTES_MAX} bytes"))
         self._skipped += len(line)
         if self._skipped > SKIPPED_BYTES_MAX:
             raise RemoteProtocolError(f"a line of more than {SKIPPED_BYTES_MAX} bytes")
         return b""
 
-    def _waiting(self, data: bytes) -> list[object]:
+    def _unfinished_notice(self, data: bytes) -> list[object]:
         """How long the contest should wait for the end of a line, after these bytes."""
         was_unfinished = self._is_unfinished
-        self._is_unfinished = bool(_typed(self._buffer).strip())
+        self._is_unfinished = bool(_line_as_meant(self._buffer).strip())
         if self._is_unfinished:
             return [Unfinished(TYPING_SECONDS if len(data) <= KEY_BYTES_MAX else END_SECONDS)]
         return [Unfinished(math.inf)] if was_unfinished else []
 
-    def _read(self, line: str) -> object:
-        """The message of a line."""
+    def _parse_line(self, line: str) -> object:
         if _UTF_16.search(line):
             return Unreadable("text", "the line has zero bytes: send ASCII or UTF-8, not UTF-16")
         if "\0" in line:
             return Unreadable("text", r"the line has a zero byte: send only the text, and \n")
         self._uses_json = line.lstrip().startswith("{")
-        return _from_json(line) if self._uses_json else _from_text(line)
+        return _parse_json_line(line) if self._uses_json else _parse_text_line(line)
 
     def encode(self, message: object) -> bytes:
         """The bytes of an answer; empty for anything else."""
         if not isinstance(message, messages.Reply):
             return b""
-        text = _write_json(_as_json(message)) if self._uses_json else as_text(message).encode()
+        text = _write_json(_json_dict(message)) if self._uses_json else as_text(message).encode()
         lines = (text + b"\n").replace(b"\n", self._line_end)
         # Without its length, Java's readUTF would not show the refusal.
         return len(lines).to_bytes(2, "big") + lines if self._uses_write_utf else lines
 
 
-def _typed(line: bytes) -> str:
+def _line_as_meant(line: bytes) -> str:
     """The text that a line means: without what programs add, and what a person has erased."""
-    text = _decoded(_TELNET.sub(b"", line).strip(b"\0").removeprefix(_MARK))
-    kept, *later = _ERASE.split(text)
-    for each in later:
-        kept = kept[:-1] + each
-    return kept
+    text = _decode_line(_TELNET.sub(b"", line).strip(b"\0").removeprefix(_MARK))
+    line_text, *later = _ERASE.split(text)
+    for piece in later:
+        line_text = line_text[:-1] + piece
+    return line_text
 
 
-def _decoded(line: bytes) -> str:
+def _decode_line(line: bytes) -> str:
     try:
         return line.decode()
     except UnicodeDecodeError:
         return line.decode("latin-1")  # Only names can need it: blocks are ASCII.
 
 
-def _from_text(line: str) -> object:
+def _parse_text_line(line: str) -> object:
     command, _, rest = line.lstrip().partition(" ")
     word = command.rstrip(":,").lower()
     if word == "block":
         return Block(rest)
     if word == "hello":
         return Hello(rest.strip())
-    if word in _ASKED:
-        return _ASKED[word]
+    if word in _ASKS:
+        return _ASKS[word]
     if word in ("quit", "exit"):
         return Ask("bye")
     if glued := _GLUED.match(line):
@@ -249,7 +248,7 @@ def _from_text(line: str) -> object:
     return Unreadable("command", f'"{shown(command)}" {unknown}', f"the first word {unknown}")
 
 
-def _from_json(line: str) -> object:
+def _parse_json_line(line: str) -> object:
     try:
         read = _read_json(line)
     except (msgspec.DecodeError, RecursionError) as error:
@@ -278,19 +277,19 @@ def as_text(message: messages.Reply) -> str:
         case TaskChanged(number=number, task=task_name):
             return f"TASK {number} {task_name}"
         case Table(what=what, rows=rows):
-            return "\n".join([f"{what.upper()} {len(rows)}", *_aligned(rows)])
+            return "\n".join([f"{what.upper()} {len(rows)}", *_align_columns(rows)])
 
 
-def _aligned(rows: tuple[tuple[str, ...], ...]) -> list[str]:
+def _align_columns(rows: tuple[tuple[str, ...], ...]) -> list[str]:
     """The rows with their columns below each other. A program can split them at blanks."""
     widths = [max(map(len, column)) for column in zip(*rows, strict=False)]
     return [
-        " ".join(each.ljust(width) for each, width in zip(row, widths, strict=False)).rstrip()
+        " ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=False)).rstrip()
         for row in rows
     ]
 
 
-def _as_json(message: messages.Reply) -> dict[str, object]:
+def _json_dict(message: messages.Reply) -> dict[str, object]:
     match message:
         case Welcome(task=task, name=name, outside=outside):
             return {
@@ -345,24 +344,24 @@ class PlayerWire:
         *lines, self._buffer = (self._buffer + data).split(b"\n")
         if max(map(len, (self._buffer, *lines))) > ANSWER_BYTES_MAX:
             raise RemoteProtocolError(f"a line of more than {ANSWER_BYTES_MAX} bytes")
-        answers = (_answer(line) for line in lines if line.strip())
-        return [each for each in answers if each is not None]
+        answers = (_parse_answer(line) for line in lines if line.strip())
+        return [answer for answer in answers if answer is not None]
 
     def encode(self, message: object) -> bytes:
         """The bytes of a question; empty for anything else."""
         match message:
             case Hello(text=text, agent=agent):
-                said: dict[str, object] = {"hello": text, "agent": agent}
+                fields: dict[str, object] = {"hello": text, "agent": agent}
             case Block(text=text):
-                said = {"block": text}
+                fields = {"block": text}
             case Ask(what=what):
-                said = {what: True}
+                fields = {what: True}
             case _:
                 return b""
-        return _write_json(said) + b"\n"
+        return _write_json(fields) + b"\n"
 
 
-def _answer(line: bytes) -> object:
+def _parse_answer(line: bytes) -> object:
     try:
         read = _read_answer(line)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

@@ -31,7 +31,7 @@ import msgspec
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.race import facts
-from nonsuch.networks.race.ledger_link import State
+from nonsuch.networks.race.ledger_link import RaceState
 from nonsuch.networks.race.messages import ACCEPTED, TRANSACTION_BYTES_MAX, Reply
 from nonsuch.networks.race.races import Races
 from nonsuch.text.encodings import decode_text
@@ -78,15 +78,15 @@ class _Client(msgspec.Struct, eq=False):
     data: bytearray = msgspec.field(default_factory=bytearray)
 
 
-class Clients:
+class ClientSessions:
     """All connections to clients."""
 
-    def __init__(self, node: State, races: Races) -> None:
+    def __init__(self, node: RaceState, races: Races) -> None:
         self._node = node
         self._races = races
         self._clients: dict[int, _Client] = {}
         self._held: dict[_Client, str] = {}
-        self._protocols_told: set[str] = set()
+        self._reported_protocols: set[str] = set()
 
     def __len__(self) -> int:
         return len(self._clients)
@@ -96,11 +96,11 @@ class Clients:
         settings = self._node.settings
         client = _Client(number, address, self._node.now + settings.transaction_seconds)
         if len(self._clients) >= settings.connections_max:
-            self._refuse(client, f"Connection limit reached ({settings.connections_max}).")
+            self._send_refusal(client, f"Connection limit reached ({settings.connections_max}).")
             return
         self._clients[number] = client
         self._node.emit(facts.ClientConnected(address))
-        self._wait(client, settings.silent_seconds)
+        self._await_more_data(client, settings.silent_seconds)
 
     def disconnected(self, number: int) -> None:
         """A client has disconnected."""
@@ -113,99 +113,99 @@ class Clients:
             reason = "The client disconnected in the middle."
             self._node.emit(facts.TransactionRefused(reason, client.address))
 
-    def fragment(self, number: int, data: bytes) -> None:
+    def add_fragment(self, number: int, data: bytes) -> None:
         """Add more bytes to a client's transaction."""
         client = self._clients.get(number)
         if client is None or client.done:
             return
         if len(client.data) + len(data) > TRANSACTION_BYTES_MAX:
-            self._refuse(client, _TOO_LONG)
+            self._send_refusal(client, _TOO_LONG)
             return
         client.data += data
-        if protocol := protocol_of(client.data):
-            self._turn_away(client, protocol)
+        if protocol := detect_protocol(client.data):
+            self._refuse_protocol(client, protocol)
             return
-        ends = client.data.endswith(b"\n")
-        self._wait(client, PAUSE_SECONDS if ends else UNFINISHED_PAUSE_SECONDS)
+        ends_line = client.data.endswith(b"\n")
+        self._await_more_data(client, PAUSE_SECONDS if ends_line else UNFINISHED_PAUSE_SECONDS)
 
     def end(self, number: int) -> None:
         """The client has closed its half: the transaction is complete."""
         client = self._clients.get(number)
         if client is not None and not client.done:
-            self._complete(client)
+            self._end_transaction(client)
 
-    def ledger_read(self) -> None:
+    def on_ledger_read(self) -> None:
         """The ledger has been read: accept the transactions that waited for it."""
         for client in list(self._held):
-            self._take_held(client)
+            self._accept_held(client)
 
-    def _take_held(self, client: _Client) -> None:
-        self._take(client, self._held.pop(client))
+    def _accept_held(self, client: _Client) -> None:
+        self._accept_or_refuse(client, self._held.pop(client))
 
-    def _wait(self, client: _Client, seconds: float) -> None:
+    def _await_more_data(self, client: _Client, seconds: float) -> None:
         """Wait for more data, but only until the client's time is over."""
         when = min(self._node.now + seconds, client.until)
-        self._node.at_silence(when, partial(self._end_wait, client), key=client)
+        self._node.at_silence(when, partial(self._on_silence, client), key=client)
 
-    def _end_wait(self, client: _Client) -> None:
+    def _on_silence(self, client: _Client) -> None:
         """Complete a transaction after a pause, or refuse one that takes too long."""
         settings = self._node.settings
         if self._node.now >= client.until:
             limit = settings.transaction_seconds
-            self._refuse(client, f"The transaction did not end within {limit:g} s.")
+            self._send_refusal(client, f"The transaction did not end within {limit:g} s.")
         elif client.data:
-            self._complete(client)
+            self._end_transaction(client)
         else:
-            self._refuse(client, f"Nothing arrived within {settings.silent_seconds:g} s.")
+            self._send_refusal(client, f"Nothing arrived within {settings.silent_seconds:g} s.")
 
     # The end of a transaction.
 
-    def _complete(self, client: _Client) -> None:
-        if protocol := protocol_of(client.data + b"\n"):
-            self._turn_away(client, protocol)
+    def _end_transaction(self, client: _Client) -> None:
+        if protocol := detect_protocol(client.data + b"\n"):
+            self._refuse_protocol(client, protocol)
             return
         try:
-            text = transaction_of(bytes(client.data))
+            text = parse_transaction(bytes(client.data))
         except LocalError as error:
-            self._refuse(client, str(error))
+            self._send_refusal(client, str(error))
             return
-        if self._races.history.known or len(self._held) >= HELD_MAX:
-            self._take(client, text)
+        if self._races.history.joined or len(self._held) >= HELD_MAX:
+            self._accept_or_refuse(client, text)
         else:
             client.done = True
             self._held[client] = text
-            self._node.at(self._node.now + HELD_SECONDS, partial(self._take_held, client), client)
+            self._node.at(self._node.now + HELD_SECONDS, partial(self._accept_held, client), client)
 
-    def _take(self, client: _Client, text: str) -> None:
+    def _accept_or_refuse(self, client: _Client, text: str) -> None:
         waiting, most = self._races.waiting.total(), self._node.settings.open_max
-        if not self._races.history.known:
+        if not self._races.history.joined:
             # A race for what arrives now might be in the ledger before the node has read it.
-            self._refuse(client, "This node has not read the ledger yet. Try again soon.")
+            self._send_refusal(client, "This node has not read the ledger yet. Try again soon.")
         elif self._node.outage:
-            self._refuse(client, "This node cannot use the ledger. Try again later.")
+            self._send_refusal(client, "This node cannot use the ledger. Try again later.")
         elif waiting >= most:
-            self._refuse(client, f"{most} transactions are already waiting. Try again later.")
+            self._send_refusal(client, f"{most} transactions are already waiting. Try again later.")
         else:
-            self._races.arrived(text)  # It is on disk before its client gets the reply.
-            self._say(client, ACCEPTED, "taken")
+            self._races.add_arrival(text)  # It is on disk before its client gets the reply.
+            self._reply_and_close(client, ACCEPTED, "taken")
             self._node.counts["accepted"] += 1
             self._node.emit(facts.TransactionReceived(text, client.address, waiting + 1))
 
-    def _refuse(self, client: _Client, reason: str) -> None:
-        self._say(client, reason, reason)
+    def _send_refusal(self, client: _Client, reason: str) -> None:
+        self._reply_and_close(client, reason, reason)
         self._node.counts["refused"] += 1
         self._node.emit(facts.TransactionRefused(reason, client.address))
 
-    def _turn_away(self, client: _Client, protocol: str) -> None:
+    def _refuse_protocol(self, client: _Client, protocol: str) -> None:
         """Refuse a browser or a health check. Each protocol is only reported once."""
         reason = f"this is {protocol}, and a transaction is plain text"
-        self._say(client, BAD_REQUEST, reason)
+        self._reply_and_close(client, BAD_REQUEST, reason)
         self._node.counts["refused"] += 1
-        if protocol not in self._protocols_told:
-            self._protocols_told.add(protocol)
+        if protocol not in self._reported_protocols:
+            self._reported_protocols.add(protocol)
             self._node.emit(facts.TransactionRefused(reason, client.address))
 
-    def _say(self, client: _Client, text: str, why: str) -> None:
+    def _reply_and_close(self, client: _Client, text: str, why: str) -> None:
         client.done = True
         client.data.clear()
         self._node.cancel(client)
@@ -216,13 +216,13 @@ class Clients:
         """Assert every invariant."""
         assert len(self._clients) <= self._node.settings.connections_max
         assert len(self._held) <= HELD_MAX
-        assert not self._held or not self._races.history.known, "held after the ledger was read"
+        assert not self._held or not self._races.history.joined, "held after the ledger was read"
         for client in self._clients.values():
             assert client.done or self._node.planned_at(client) < math.inf, "never checked"
             assert len(client.data) <= TRANSACTION_BYTES_MAX
 
 
-def transaction_of(data: bytes) -> str:
+def parse_transaction(data: bytes) -> str:
     """The text that a client has sent. Raises `LocalError` if it is not a valid transaction."""
     text = decode_text(data, "The transaction").strip()
     if not text:
@@ -232,7 +232,7 @@ def transaction_of(data: bytes) -> str:
     return text
 
 
-def protocol_of(beginning: bytes | bytearray) -> str:
+def detect_protocol(beginning: bytes | bytearray) -> str:
     """`HTTP` or `TLS` if a connection begins with its request line or handshake; else empty."""
     if beginning.startswith(_TLS_HANDSHAKE):
         return "TLS"

@@ -5,10 +5,10 @@ takes part in the race (text, k); it does the races for one text one after the o
 gets a text late, or was down, finds that the race is already won. If two nodes get a text one after
 the other, they cannot both win the same race.
 
-The race (text, k) gets the k-th entry of its text: k is its *place*. (`ledger_position.py` finds the place
-if the ledger has older entries, or was replaced.) A node that has found the nonce *claims* the
-race. One process at a time locks the ledger and calls `Ledger.decide`. The entry is on disk before
-any node hears the result. It never changes, so all later claims lose. Which claim is the first?
+The race (text, k) gets the k-th entry of its text: k is its *position*. (`ledger_position.py`
+finds it if the ledger has older entries, or was replaced.) A node that has found the nonce *claims*
+the race. One process at a time locks the ledger and calls `Ledger.decide`. The entry is on disk
+before any node gets the result. It never changes, so all later claims lose. Which claim is first?
 
 * **Nodes that share the file have one clock, so the earliest end time wins.** Each node *posts* its
   claim beside the file at once, and waits `POSTING_SECONDS`. The process that then gets the lock
@@ -56,11 +56,11 @@ class Entry(msgspec.Struct, frozen=True):
     start_time: str
     end_time: str
 
-    def plain(self) -> dict[str, object]:
+    def as_dict(self) -> dict[str, object]:
         """The entry as a dict for the file."""
         return msgspec.structs.asdict(self)
 
-    def is_same(self, other: Mapping[str, object]) -> bool:
+    def is_same_claim(self, other: Mapping[str, object]) -> bool:
         """Whether an entry of the ledger comes from this same claim, which was sent before."""
         ours = self.node, self.start_time, self.end_time
         return ours == (other.get("node"), other.get("start_time"), other.get("end_time"))
@@ -71,32 +71,32 @@ class Ledger:
 
     def __init__(self) -> None:
         self.entries: list[Mapping[str, object]] = []
-        self._places: dict[str, list[int]] = {}
+        self._indices: dict[str, list[int]] = {}
 
     def __len__(self) -> int:
         return len(self.entries)
 
     def decide(
-        self, text: str, place: int, claim: Entry | None, posted: Iterable[Entry] = ()
+        self, text: str, position: int, claim: Entry | None, posted: Iterable[Entry] = ()
     ) -> Mapping[str, object] | None:
-        """The entry that wins the race for this place; None if it is open, and there is no `claim`.
+        """The entry that wins this position; None if the race is open, and there is no `claim`.
 
-        `posted` are the claims for this place of all nodes that share the file. They have already
-        arrived, so they come before a `claim` that a keeper passes on.
+        `posted` are the claims for this position of all nodes that share the file. They have
+        already arrived, so they come before a `claim` that a keeper passes on.
         """
-        if self.count(text) < place:
+        if self.count(text) < position:
             if claim is None:
                 return None
-            self.append(min(posted, key=lambda entry: entry.end_time, default=claim).plain())
-        return self.entries[self._places[text][place - 1]]
+            self.append(min(posted, key=lambda entry: entry.end_time, default=claim).as_dict())
+        return self.entries[self._indices[text][position - 1]]
 
     def count(self, text: str) -> int:
         """How many entries of this text there are."""
-        return len(self._places.get(text, ()))
+        return len(self._indices.get(text, ()))
 
     def append(self, entry: Mapping[str, object]) -> None:
         """Add an entry. Raises `LocalError` if it is invalid."""
-        self._places.setdefault(_checked(entry, len(self) + 1), []).append(len(self))
+        self._indices.setdefault(_validate_entry(entry, len(self) + 1), []).append(len(self))
         self.entries.append(entry)
 
 
@@ -132,7 +132,7 @@ def time_text(unix: float, zone: tzinfo | None) -> str:
     return datetime.fromtimestamp(unix, UTC).astimezone(zone).strftime(TIME_FORMAT)
 
 
-def _checked(entry: object, number: int) -> str:
+def _validate_entry(entry: object, number: int) -> str:
     """The text of an entry. Raises `LocalError` if the entry is invalid."""
     what = "is not an object"
     if isinstance(entry, Mapping):

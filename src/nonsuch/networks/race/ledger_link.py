@@ -23,7 +23,7 @@ WELCOME_SECONDS = 10.0
 """A ledger server must answer a hello within this time."""
 
 
-class State(BaseCore):
+class RaceState(BaseCore):
     """What every part needs. `ledger` is the peer that answers questions; None if it is away."""
 
     def __init__(self, settings: RaceSettings, rng: random.Random, origin_seconds: float) -> None:
@@ -45,7 +45,7 @@ class State(BaseCore):
 class KeeperLink(Link):
     """The connection to the keeper. It has a `failure` if the keeper refuses this node for good."""
 
-    def __init__(self, node: State) -> None:
+    def __init__(self, node: RaceState) -> None:
         super().__init__(
             node, node.rng, reached=facts.KeeperReached, lost=facts.KeeperLost, name=KEEPER
         )
@@ -73,7 +73,7 @@ class KeeperLink(Link):
         )
         self.send(hello)
 
-    def accepted(self, welcome: messages.Welcome) -> None:
+    def on_welcome(self, welcome: messages.Welcome) -> None:
         """The keeper accepts this node, perhaps with another name, and answers its questions."""
         self.welcomed()
         self._node.ledger = self.peer
@@ -82,7 +82,7 @@ class KeeperLink(Link):
             self._node.emit(facts.Renamed(welcome.known_as))
         self._node.known_as = welcome.known_as
 
-    def refused(self, refused: messages.Refused) -> None:
+    def on_refused(self, refused: messages.Refused) -> None:
         """The keeper refuses this node, and ends the connection."""
         if refused.final or not self.told:
             self._node.emit(facts.KeeperRefused(refused.reason, refused.final))

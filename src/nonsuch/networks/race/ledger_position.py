@@ -1,8 +1,8 @@
-"""How nodes keep their place in a ledger that has older entries, or that a person replaces.
+"""How nodes keep their position in a ledger that has older entries, or that a person replaces.
 
-The rule in `ledger.py` needs the *place* of a race: which entry of its text it gets. In a new
-ledger, the race (text, k) has place k. This file handles all other cases. A node remembers what it
-has seen (`History`), and from that the ledger finds the place (`LedgerIndex`).
+The rule in `ledger.py` needs the *position* of a race: which entry of its text it gets. In a new
+ledger, the race (text, k) has position k. This file handles all other cases. A node remembers what
+it has seen (`RaceHistory`), and from that the ledger finds the position (`LedgerIndex`).
 
 A node's next race for a text belongs after the newest entry that the node knows. It knows two kinds
 of entries, each by its *mark*, a short hash: those that the ledger had when the node joined, and
@@ -10,8 +10,8 @@ those that ended its own races for this text.
 
 **The ledger may be replaced by an older copy**, for example from a backup. Entries that were only
 in the newer copy are then lost, and their marks are not found. So each node continues after the
-last entry that is left. This is the same place for all nodes, whether they were running or not, and
-the next transaction is raced for.
+last entry that is left. This is the same position for all nodes, whether they were running or not,
+and the next transaction is raced for.
 
 A node keeps the marks of its last `MARKS_MAX` races for a text. If the older copy lacks all of
 them, or if the record is from an earlier release, the node counts: (text, k) is the k-th entry
@@ -40,7 +40,7 @@ from typing import NamedTuple
 from nonsuch.errors import LocalError
 from nonsuch.networks.race import messages
 from nonsuch.networks.race.ledger import Entry, Ledger, key_of
-from nonsuch.networks.race.ledger_link import State
+from nonsuch.networks.race.ledger_link import RaceState
 from nonsuch.networks.race.messages import JOINED_MARKS_MAX, MARK_BYTES, MARKS_MAX
 from nonsuch.networks.race.records import LEDGER_SUBJECT, LedgerKnown, TextKept, text_subject
 
@@ -48,120 +48,120 @@ TEXTS_MAX = 100_000
 """Texts whose races are counted."""
 
 
-class Past(NamedTuple):
+class PastRaces(NamedTuple):
     """How many races for a text are over, and the marks of the entries that ended the last ones."""
 
     finished: int = 0
     seen: bytes = b""
 
 
-class History:
-    """What a node has in its journal: which ledger it knows, and the `Past` of each text.
+class RaceHistory:
+    """What a node has in its journal: which ledger it knows, and the `PastRaces` of each text.
 
     `closed` are the texts without an open race, the most recent one last.
     """
 
-    def __init__(self, node: State) -> None:
+    def __init__(self, node: RaceState) -> None:
         self._node = node
         self._epoch = 0
-        self._open: dict[bytes, Past] = {}
-        self.closed: OrderedDict[bytes, Past] = OrderedDict()
-        self.known: LedgerKnown | None = None
+        self._open: dict[bytes, PastRaces] = {}
+        self.closed: OrderedDict[bytes, PastRaces] = OrderedDict()
+        self.joined: LedgerKnown | None = None
 
     def __len__(self) -> int:
         return len(self._open) + len(self.closed)
 
-    def restore(self, kept: tuple[object, ...]) -> list[TextKept]:
+    def restore(self, restored: tuple[object, ...]) -> list[TextKept]:
         """Returns the texts with open races. Raises `LocalError` for another node's records."""
-        self.known = next((each for each in kept if isinstance(each, LedgerKnown)), None)
-        if self.known is not None:
-            ours, theirs = self._node.settings.name, self.known.node
+        self.joined = next((record for record in restored if isinstance(record, LedgerKnown)), None)
+        if self.joined is not None:
+            ours, theirs = self._node.settings.name, self.joined.node
             if ours != theirs:
                 raise LocalError(
                     f"this journal belongs to {theirs}, not to {ours}: give each node a journal of"
                     " its own"
                 )
-            self._epoch = self.known.epoch
-        records = [each for each in kept if isinstance(each, TextKept)]
+            self._epoch = self.joined.epoch
+        records = [record for record in restored if isinstance(record, TextKept)]
         for record in records:
-            past = Past(record.finished if record.epoch == self._epoch else 0, record.seen)
+            past = PastRaces(record.finished if record.epoch == self._epoch else 0, record.seen)
             if record.waiting or any(past):
                 (self._open if record.waiting else self.closed)[record.key] = past
             else:  # It belongs to a replaced ledger.
                 self._node.replace(text_subject(record.key), None)
-        if self._open and self.known is None:
+        if self._open and self.joined is None:
             raise LocalError("this journal has races, but does not say for which ledger")
-        self._forget()
+        self._evict_old_texts()
         return [record for record in records if record.waiting]
 
-    def keep(self, text: str, waiting: int, claim: Entry | None) -> None:
+    def save(self, text: str, waiting: int, claim: Entry | None) -> None:
         """Write to disk how many races for a text are open, and the claim of the first one."""
         key = key_of(text)
-        finished, seen = past = self._open.pop(key, None) or self.closed.pop(key, Past())
+        finished, seen = past = self._open.pop(key, None) or self.closed.pop(key, PastRaces())
         (self._open if waiting else self.closed)[key] = past
         record = TextKept(self._epoch, key, finished, waiting, text if waiting else "", claim, seen)
         self._node.replace(text_subject(key), record)
-        self._forget()
+        self._evict_old_texts()
 
-    def _forget(self) -> None:
+    def _evict_old_texts(self) -> None:
         while len(self.closed) > TEXTS_MAX:
             self._node.replace(text_subject(self.closed.popitem(last=False)[0]), None)
 
-    def number(self, text: str) -> int:
+    def race_number(self, text: str) -> int:
         """The number of the first open race for a text."""
         return self._open[key_of(text)].finished + 1
 
-    def finish(self, result: messages.Won | messages.Lost) -> None:
+    def finish_race(self, result: messages.Won | messages.Lost) -> None:
         """A race is over."""
         seen = self._open[result.key].seen + result.mark
-        self._open[result.key] = Past(result.number, newest_marks(seen))
+        self._open[result.key] = PastRaces(result.number, newest_marks(seen))
 
-    def join(self) -> messages.Join:
+    def join_question(self) -> messages.Join:
         """The first question of a new node."""
         return messages.Join(self._epoch)
 
     def question(self, text: str, claim: Entry | None = None) -> messages.Enter | messages.Claim:
         """The message that enters the first open race for a text, or claims it."""
-        known = self.known
-        assert known is not None, "races begin after the ledger is known"
-        about = self._epoch, known.generation, known.since, self.number(text)
-        seen = self._seen(text, known)
-        return messages.Claim(*about, claim, seen) if claim else messages.Enter(*about, text, seen)
+        ledger = self.joined
+        assert ledger is not None, "races begin after the ledger is known"
+        race = self._epoch, ledger.generation, ledger.since, self.race_number(text)
+        seen = self._marks_before(text, ledger)
+        return messages.Claim(*race, claim, seen) if claim else messages.Enter(*race, text, seen)
 
-    def _seen(self, text: str, known: LedgerKnown) -> bytes:
+    def _marks_before(self, text: str, ledger: LedgerKnown) -> bytes:
         """The marks of the entries before this race; empty if earlier races left no marks."""
         finished, seen = self._open[key_of(text)]
-        return b"" if finished and not seen else known.seen + seen
+        return b"" if finished and not seen else ledger.seen + seen
 
-    def take(self, answer: messages.Answer) -> bool:
+    def apply_answer(self, answer: messages.Answer) -> bool:
         """Note what an answer says about the ledger. Returns False if the answer is out of date."""
-        known = self.known
+        ledger = self.joined
         if answer.epoch != self._epoch:
             return False
         match answer:
-            case messages.Joined() if known is None:
-                self._know(answer.generation, answer.entries, answer.seen)
-            case messages.Replaced() if known:
+            case messages.Joined() if ledger is None:
+                self._save_known_ledger(answer.generation, answer.entries, answer.seen)
+            case messages.Replaced() if ledger:
                 self._epoch += 1
-                self._know(answer.generation, 0, known.seen)
+                self._save_known_ledger(answer.generation, 0, ledger.seen)
                 for pasts in (self._open, self.closed):
-                    pasts.update({key: Past(0, past.seen) for key, past in pasts.items()})
-            case messages.Won() | messages.Lost() if known and answer.key in self._open:
+                    pasts.update({key: PastRaces(0, past.seen) for key, past in pasts.items()})
+            case messages.Won() | messages.Lost() if ledger and answer.key in self._open:
                 if answer.number != self._open[answer.key].finished + 1:
                     return False
-                if not known.generation and answer.generation:  # It has got its first entry.
-                    self._know(answer.generation, 0, known.seen)
+                if not ledger.generation and answer.generation:  # It has got its first entry.
+                    self._save_known_ledger(answer.generation, 0, ledger.seen)
             case _:
                 return False
         return True
 
-    def _know(self, generation: str, since: int, seen: bytes) -> None:
-        self.known = LedgerKnown(self._node.settings.name, generation, since, self._epoch, seen)
-        self._node.replace(LEDGER_SUBJECT, self.known)
+    def _save_known_ledger(self, generation: str, since: int, seen: bytes) -> None:
+        self.joined = LedgerKnown(self._node.settings.name, generation, since, self._epoch, seen)
+        self._node.replace(LEDGER_SUBJECT, self.joined)
 
 
 class LedgerIndex(Ledger):
-    """A ledger that finds the place of a node's race. Raises `LocalError` for an invalid entry."""
+    """A ledger that finds the position of a race. Raises `LocalError` for an invalid entry."""
 
     def __init__(self, entries: Sequence[Mapping[str, object]] = ()) -> None:
         super().__init__()
@@ -172,30 +172,30 @@ class LedgerIndex(Ledger):
     def append(self, entry: Mapping[str, object]) -> None:
         """Add an entry, and its mark."""
         super().append(entry)
-        self.generation = self.generation or _generation(entry)
-        self._marks[_mark(entry, self.count(str(entry["transaction_data"])))] = len(self) - 1
+        self.generation = self.generation or _generation_of(entry)
+        self._marks[_mark_of(entry, self.count(str(entry["transaction_data"])))] = len(self) - 1
 
     def update(self, entries: Sequence[Mapping[str, object]]) -> bool:
         """Take over the ledger's entries. Returns whether they have changed.
 
-        If the first and the last known entries are still in their places, only new ones are read.
-        Otherwise all are read again.
+        If the first and the last known entries are still at their positions, only new ones are
+        read. Otherwise all are read again.
         """
-        known = len(self.entries)
-        ends = [*entries[:1], *entries[max(known - 1, 0) : known]]
+        known_count = len(self.entries)
+        ends = [*entries[:1], *entries[max(known_count - 1, 0) : known_count]]
         is_same = ends == [*self.entries[:1], *self.entries[-1:]]
         if not is_same:
-            self.entries, self._places, self._marks, self.generation = [], {}, {}, ""
-            known = 0
-        for entry in entries[known:]:
+            self.entries, self._indices, self._marks, self.generation = [], {}, {}, ""
+            known_count = 0
+        for entry in entries[known_count:]:
             self.append(entry)
-        return not is_same or len(entries) > known
+        return not is_same or len(entries) > known_count
 
     def last_marks(self) -> bytes:
         """The marks of the last entries, for a node that joins after them."""
         return b"".join([*islice(reversed(self._marks), JOINED_MARKS_MAX)][::-1])
 
-    def place(self, race: messages.Enter | messages.Claim) -> int | None:
+    def position_of(self, race: messages.Enter | messages.Claim) -> int | None:
         """Which entry of its text belongs to a node's race: from 1 to `count` + 1.
 
         None if the node has joined another ledger. If the ledger was empty when it joined, the node
@@ -204,26 +204,26 @@ class LedgerIndex(Ledger):
         number, since, seen = race.number, race.since, race.seen
         if not (race.generation == self.generation if race.generation else since == 0):
             return None
-        places = self._places.get(race.text, ())
+        indices = self._indices.get(race.text, ())
         newest = next(
-            (self._marks[mark] for mark in _newest_first(seen) if mark in self._marks), None
+            (self._marks[mark] for mark in _marks_newest_first(seen) if mark in self._marks), None
         )
         if newest is not None:
-            return bisect_right(places, newest) + 1
-        before = bisect_left(places, since)
+            return bisect_right(indices, newest) + 1
+        before = bisect_left(indices, since)
         if seen and number <= MARKS_MAX:
             return before + 1  # The ledger has lost all entries that the node knew.
-        return min(before + number - 1, len(places)) + 1
+        return min(before + number - 1, len(indices)) + 1
 
-    def mark(self, text: str, place: int) -> bytes:
-        """The mark of the entry at this place."""
-        return _mark(self.entries[self._places[text][place - 1]], place)
+    def mark(self, text: str, position: int) -> bytes:
+        """The mark of the entry at this position."""
+        return _mark_of(self.entries[self._indices[text][position - 1]], position)
 
 
-def _mark(entry: Mapping[str, object], place: int) -> bytes:
-    """The mark of an entry. If a program wrote the same entry twice, `place` tells them apart."""
+def _mark_of(entry: Mapping[str, object], position: int) -> bytes:
+    """If a program wrote the same entry twice, `position` gives them different marks."""
     claim = [entry.get(key) for key in ("transaction_data", "node", "start_time", "end_time")]
-    return hashlib.sha256(json.dumps([*claim, place]).encode()).digest()[:MARK_BYTES]
+    return hashlib.sha256(json.dumps([*claim, position]).encode()).digest()[:MARK_BYTES]
 
 
 def newest_marks(marks: bytes) -> bytes:
@@ -231,12 +231,11 @@ def newest_marks(marks: bytes) -> bytes:
     return marks[-MARKS_MAX * MARK_BYTES :]
 
 
-def _newest_first(marks: bytes) -> Iterator[bytes]:
+def _marks_newest_first(marks: bytes) -> Iterator[bytes]:
     for end in range(len(marks), 0, -MARK_BYTES):
         yield marks[max(0, end - MARK_BYTES) : end]
 
 
-def _generation(first: Mapping[str, object]) -> str:
-    """The id of a ledger: a hash of its first entry."""
+def _generation_of(first: Mapping[str, object]) -> str:
     canonical = json.dumps(dict(first), sort_keys=True, separators=(",", ":"))
     return hashlib.sha256(canonical.encode()).hexdigest()

@@ -1,15 +1,15 @@
 """A ledger as one process serves it: the waiting questions, the watched races, and the answers.
 
-`RaceLedger` applies the rule of `ledger.py`. The process with the open file does all that blocks:
+`ServedLedger` applies the rule of `ledger.py`. The process with the open file does all that blocks:
 
-    ledger.begin(QUESTIONS_MAX)
+    ledger.begin_turn(QUESTIONS_MAX)
     lock the file; append ledger.serve(its entries, the posted claims), durably; unlock
-    hand out ledger.finish(), each as Received(LOCAL, answer)
+    hand out ledger.finish_turn(), each as Received(LOCAL, answer)
 
-`serve` may run in another thread than the rest. If the file cannot be used, do not call `finish`:
-nothing has changed then, and the next turn gets the same questions. Otherwise a node might never
-hear that it has lost. While `watches` is not 0, nodes want to know when the file changes: a turn
-without questions tells them.
+`serve` may run in another thread than the rest. If the file cannot be used, do not finish the
+turn: nothing has changed then, and the next turn gets the same questions. Otherwise a node might
+never hear that it has lost. While `watches` is not 0, nodes want to know when the file changes: a
+turn without questions notifies them.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ QUESTION_BYTES = 2**12
 """What a question counts in addition to its text: more than its marks and its other fields need."""
 
 
-class RaceLedger:
+class ServedLedger:
     """Decides all races of one ledger, in the process that has its file open."""
 
     def __init__(self) -> None:
@@ -59,12 +59,12 @@ class RaceLedger:
         """Add a question. Returns False if it comes from a keeper's node and there is no room."""
         return self._questions.add(request, self._watches)
 
-    def begin(self, questions_max: int) -> list[Question | Asked]:
+    def begin_turn(self, questions_max: int) -> list[Question | Asked]:
         """Begin a turn with the oldest questions, up to `questions_max`, or with none."""
         self._has_failed = self._serving is not None
         if self._has_failed:
             self._index = LedgerIndex()  # The last turn's entries may not be in the file.
-        self._serving = self._questions.first(questions_max)
+        self._serving = self._questions.take_oldest(questions_max)
         self._next_watches = self._watches.copy()
         return self._serving
 
@@ -73,16 +73,16 @@ class RaceLedger:
     ) -> list[dict[str, object]]:
         """The entries to append to the file. Raises `LocalError` if `entries` are damaged."""
         assert self._serving is not None, "no turn has begun"
-        is_news = self._index.update(entries) or self._has_failed
-        self._answers = self._next_watches.look(self._index) if is_news else []
+        has_changed = self._index.update(entries) or self._has_failed
+        self._answers = self._next_watches.answer_watchers(self._index) if has_changed else []
         for question in self._serving:
             self._answers += self._next_watches.handle(question, self._index, posted)
         return [dict(entry) for entry in self._index.entries[len(entries) :]]
 
-    def finish(self) -> Answers:
+    def finish_turn(self) -> Answers:
         """End a turn after its entries are on disk. Returns the answers, which are now true."""
         self._watches, self._serving = self._next_watches, None
-        self._questions.served()
+        self._questions.drop_served()
         return self._answers
 
 
@@ -100,7 +100,7 @@ class Watches:
         """How many races are watched."""
         return sum(map(len, self._races.values()))
 
-    def knows(self, connection: int) -> bool:
+    def is_watching(self, connection: int) -> bool:
         """Whether this node watches a race."""
         return connection in self._races
 
@@ -110,14 +110,14 @@ class Watches:
         watches._races = self._races.copy()  # The races of a node are replaced, never changed.
         return watches
 
-    def look(self, index: LedgerIndex) -> Answers:
+    def answer_watchers(self, index: LedgerIndex) -> Answers:
         """The file has changed: the answers for the nodes that watch."""
         answers: Answers = []
         for connection, races in list(self._races.items()):
             for enter in races.values():
                 # An earlier answer in this loop may have ended the node's watches.
                 if (enter.text, enter.number) in self._races.get(connection, ()):
-                    answers += self._answer(connection, enter, index)
+                    answers += self._answer_or_watch(connection, enter, index)
         return answers
 
     def handle(
@@ -128,50 +128,50 @@ class Watches:
         match question:
             case messages.Join(epoch=epoch):
                 joined = messages.Joined(epoch, index.generation, len(index), index.last_marks())
-                return _told(connection, joined)
+                return _addressed_answer(connection, joined)
             case Enter() | Claim():
-                return self._answer(connection, question, index, posted)
+                return self._answer_or_watch(connection, question, index, posted)
             case _:
                 self._races.pop(connection, None)
                 return []
 
-    def _answer(
+    def _answer_or_watch(
         self,
         connection: int,
         question: Enter | Claim,
         index: LedgerIndex,
         posted: Sequence[Claim] = (),
     ) -> Answers:
-        """Answer with the result of a race, or watch the race until it has one."""
-        if (place := index.place(question)) is None:
-            return self._replaced(connection, question, index)
+        if (position := index.position_of(question)) is None:
+            return self._on_replaced(connection, question, index)
         text, number, length = question.text, question.number, len(index)
         claim = question.entry if isinstance(question, Claim) else None
-        rivals = (each.entry for each in posted if each.text == text and index.place(each) == place)
-        entry = index.decide(text, place, claim, rivals)
+        same_text = (rival for rival in posted if rival.text == text)
+        rivals = (rival.entry for rival in same_text if index.position_of(rival) == position)
+        entry = index.decide(text, position, claim, rivals)
         if entry is None:
             assert isinstance(question, Enter)
-            self._watch(connection, question)
+            self._add_watch(connection, question)
             return []
-        self._forget(connection, text, number)
-        answers = _told(connection, _decided(question, index, entry, place))
-        return answers + self.look(index) if len(index) > length else answers
+        self._remove_watch(connection, text, number)
+        answers = _addressed_answer(connection, _race_result(question, index, entry, position))
+        return answers + self.answer_watchers(index) if len(index) > length else answers
 
-    def _replaced(self, connection: int, question: Enter | Claim, index: LedgerIndex) -> Answers:
-        """Tell a node that the ledger was replaced. The races that it watches have new numbers."""
+    def _on_replaced(self, connection: int, question: Enter | Claim, index: LedgerIndex) -> Answers:
+        """The ledger was replaced, so the races that this node watches have new numbers."""
         for enter in self._races.get(connection, {}).values():
             if enter.epoch <= question.epoch:
-                self._forget(connection, enter.text, enter.number)
-        return _told(connection, messages.Replaced(question.epoch, index.generation))
+                self._remove_watch(connection, enter.text, enter.number)
+        return _addressed_answer(connection, messages.Replaced(question.epoch, index.generation))
 
-    def _watch(self, connection: int, enter: Enter) -> None:
+    def _add_watch(self, connection: int, enter: Enter) -> None:
         races = self._races.get(connection, {})
         self._races[connection] = {**races, (enter.text, enter.number): enter}
 
-    def _forget(self, connection: int, text: str, number: int) -> None:
+    def _remove_watch(self, connection: int, text: str, number: int) -> None:
         races = self._races.pop(connection, {})
-        if left := {race: enter for race, enter in races.items() if race != (text, number)}:
-            self._races[connection] = left
+        if remaining := {race: enter for race, enter in races.items() if race != (text, number)}:
+            self._races[connection] = remaining
 
 
 def asker_of(request: Question | Asked) -> tuple[int, Question]:
@@ -181,17 +181,17 @@ def asker_of(request: Question | Asked) -> tuple[int, Question]:
     return LOCAL, request
 
 
-def _told(connection: int, answer: Answer) -> Answers:
+def _addressed_answer(connection: int, answer: Answer) -> Answers:
     return [answer if connection == LOCAL else Told(connection, answer)]
 
 
-def _decided(
-    question: Enter | Claim, index: LedgerIndex, entry: Mapping[str, object], place: int
+def _race_result(
+    question: Enter | Claim, index: LedgerIndex, entry: Mapping[str, object], position: int
 ) -> Answer:
-    """The result of a race that ended with the entry at this place: won if it is this claim's."""
-    mark = index.mark(question.text, place)
+    """The result of a race that ended with this entry: won if it is this claim's."""
+    mark = index.mark(question.text, position)
     race = question.epoch, index.generation, question.number, key_of(question.text)
-    if isinstance(question, Claim) and question.entry.is_same(entry):
+    if isinstance(question, Claim) and question.entry.is_same_claim(entry):
         return messages.Won(*race, mark)
     # A file may contain any text.
     texts = (str(entry.get(key)).encode(errors="replace").decode() for key in ("node", "end_time"))
@@ -208,8 +208,8 @@ class Overfull(msgspec.Struct, frozen=True):
 class WaitingQuestions:
     """Questions that wait for the file, in order.
 
-    The `first` ones are handled, and `served` removes them once their entries are on disk; until
-    then they stay first. When a node leaves, its questions are removed, but not its claims.
+    Those that `take_oldest` returns stay first until their entries are on disk, and `drop_served`
+    removes them. When a node leaves, its questions are removed, but not its claims.
     """
 
     def __init__(self) -> None:
@@ -227,46 +227,46 @@ class WaitingQuestions:
         `watches` are those after the last turn.
         """
         if isinstance(request, Asked) and isinstance(request.question, Leave):
-            return self._leave(request, watches)
-        if self._bytes + _size(request) > QUESTIONS_BYTES_MAX:
+            return self._enqueue_leave(request, watches)
+        if self._bytes + _bytes_counted(request) > QUESTIONS_BYTES_MAX:
             return False
-        self._keep(request)
+        self._enqueue(request)
         return True
 
-    def first(self, count: int) -> list[Question | Asked]:
+    def take_oldest(self, count: int) -> list[Question | Asked]:
         """The oldest questions, up to `count`."""
         self._serving = dict(islice(self._questions.items(), count))
         return list(self._serving.values())
 
-    def served(self) -> None:
-        """Remove the `first` questions, which are answered."""
+    def drop_served(self) -> None:
+        """Remove the questions that were taken last, which are answered."""
         for number in self._serving:
-            self._drop(number)
+            self._dequeue(number)
         self._serving = {}
 
-    def _keep(self, request: Question | Asked) -> None:
+    def _enqueue(self, request: Question | Asked) -> None:
         self._number += 1
         self._questions[self._number] = request
-        self._bytes += _size(request)
+        self._bytes += _bytes_counted(request)
 
-    def _drop(self, number: int) -> None:
+    def _dequeue(self, number: int) -> None:
         if (request := self._questions.pop(number, None)) is not None:
-            self._bytes -= _size(request)
+            self._bytes -= _bytes_counted(request)
 
-    def _leave(self, leave: Asked, watches: Watches) -> bool:
+    def _enqueue_leave(self, leave: Asked, watches: Watches) -> bool:
         """Keep this `Leave` if the node may watch a race, so at most once for each such node."""
         node = leave.connection
-        for number, each in list(self._questions.items()):
-            asker, question = asker_of(each)
+        for number, request in list(self._questions.items()):
+            asker, question = asker_of(request)
             if asker == node and isinstance(question, Enter | messages.Join):
-                self._drop(number)
-        serving = (each.connection for each in self._serving.values() if isinstance(each, Asked))
-        if watches.knows(node) or node in serving:
-            self._keep(leave)
+                self._dequeue(number)
+        serving = (asked.connection for asked in self._serving.values() if isinstance(asked, Asked))
+        if watches.is_watching(node) or node in serving:
+            self._enqueue(leave)
         return True
 
 
-def _size(request: Question | Asked) -> int:
+def _bytes_counted(request: Question | Asked) -> int:
     """The bytes that a question of a keeper's node counts; a node's own questions are few."""
     match request:
         case Asked(question=Enter(text=text) | Claim(text=text)):

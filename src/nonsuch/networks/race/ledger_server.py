@@ -13,14 +13,14 @@ and one `Join`. So no node can delay the others for long, and a fast node does n
 If the file cannot be used, the questions of all nodes together are limited too. A node that exceeds
 that limit is disconnected (`Overfull`) and may try again later.
 
-While its file cannot be used, the keeper welcomes no node, and tells each one why.
+While its file cannot be used, the keeper welcomes no node, and sends each one the reason.
 
 When a node disconnects, the races that it has entered are forgotten. Its claims are still decided,
 and it gets the result when it sends them again.
 
 **Names.** Two people may call their nodes `anna`. The ledger would take them for one winner, so the
-keeper numbers equal names (`nonsuch.basics.person_names`), and writes these into the claims. All nodes of
-one person with one name have the same name here too.
+keeper numbers equal names (`nonsuch.basics.person_names`), and writes these into the claims. All
+nodes of one person with one name have the same name here too.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from typing import Annotated, ClassVar
 import msgspec
 
 from nonsuch import core
-from nonsuch.basics.person_names import Names
+from nonsuch.basics.person_names import PersonNames
 from nonsuch.core import Server, Unexpected
 from nonsuch.errors import RemoteError
 from nonsuch.networks.race import facts, messages
@@ -65,15 +65,15 @@ class FalseClaim(RemoteError):
     cost = 1000
 
 
-class _Node(core.Session, eq=False):
+class _NodeSession(core.Session, eq=False):
     """One connection. `races` are not decided; the value is the entry that the node has claimed.
 
-    A node's connection has a `name` in the ledger. `whose` is the name that the node gave itself,
-    and its person. It is `joining` while its `Join` has no answer.
+    A node's connection has a `name` in the ledger. `identity` is the name that the node gave
+    itself, and its person. It is `joining` while its `Join` has no answer.
     """
 
     name: str = ""
-    whose: tuple[str, str] = ("", "")
+    identity: tuple[str, str] = ("", "")
     joining: bool = False
     races: dict[tuple[bytes, int], Entry | None] = msgspec.field(default_factory=dict)
 
@@ -94,8 +94,8 @@ class KeeperStatistics(msgspec.Struct, frozen=True):
     """Why the file cannot be used; empty if it can."""
 
 
-class Keeper(Server[_Node]):
-    """The core of a keeper. Its driver answers what it asks `LOCAL`, as `ledger_requests.py` says."""
+class Keeper(Server[_NodeSession]):
+    """The core of a keeper. Its driver answers what it asks `LOCAL`; see `ledger_requests.py`."""
 
     def __init__(self, settings: KeeperSettings) -> None:
         super().__init__(
@@ -105,50 +105,49 @@ class Keeper(Server[_Node]):
             hello_seconds=settings.hello_seconds,
         )
         self._settings = settings
-        self._names = Names(settings.name)
+        self._names = PersonNames(settings.name)
         self._outage = ""
 
     def on_connected(self, event: Connected) -> None:
         """A node must say hello soon."""
-        self.admit(_Node(event.peer, event.address, self.now))
+        self.admit(_NodeSession(event.peer, event.address, self.now))
 
-    def left(self, session: _Node, why: str) -> None:
+    def left(self, session: _NodeSession, why: str) -> None:
         """If this was a node, forget the races that it has entered."""
         if session.role:
             self.send(LOCAL, messages.Asked(session.number, messages.Leave()))
-            others = self._named(session.whose)
+            others = self._nodes_named(session.identity)
             if not others:
                 self._names.give_back(session.name)
-            self.emit(facts.NodeLeft(session.name, why, self._nodes, len(others)))
+            self.emit(facts.NodeLeft(session.name, why, self._node_count, len(others)))
 
     def last_word(self, reason: str, *, final: bool) -> object:
-        """Tell the node why."""
+        """The message with the reason."""
         return messages.Refused(reason[: messages.REASON_MAX], final)
 
     @property
-    def _nodes(self) -> int:
-        return sum(each.role == "node" for each in self.sessions.values())
+    def _node_count(self) -> int:
+        return sum(node.role == "node" for node in self.sessions.values())
 
-    def _named(self, whose: tuple[str, str]) -> list[_Node]:
-        """The nodes of one person that have this name."""
-        return [each for each in self.sessions.values() if each.role and each.whose == whose]
+    def _nodes_named(self, identity: tuple[str, str]) -> list[_NodeSession]:
+        return [node for node in self.sessions.values() if node.role and node.identity == identity]
 
     # Messages of nodes.
 
-    def take(self, session: _Node, message: object) -> None:
+    def take(self, session: _NodeSession, message: object) -> None:
         """Take a message of a node."""
         if session.role:
-            self._from_node(session, message)
+            self._forward_question(session, message)
         elif isinstance(message, messages.Hello):
-            self._hello(session, message)
+            self._on_hello(session, message)
         elif isinstance(message, Probe):
             self.send(session.number, Plaintext(), at_once=True)
             self.extend_hello(session)
         else:
             raise Unexpected(message, "before a hello")
 
-    def _hello(self, session: _Node, hello: messages.Hello) -> None:
-        if objection := self._objection(hello):
+    def _on_hello(self, session: _NodeSession, hello: messages.Hello) -> None:
+        if objection := self._reason_to_refuse(hello):
             self.drop(session, objection, final=True)
             return
         if self._outage:  # No report: each node tries again every few seconds.
@@ -156,18 +155,18 @@ class Keeper(Server[_Node]):
             self.release(session, UNUSABLE)
             return
         host = host_of(session.address)
-        session.whose = hello.name, hello.person or host
-        others = self._named(session.whose)
+        session.identity = hello.name, hello.person or host
+        others = self._nodes_named(session.identity)
         if others:
             session.name = others[0].name
         else:
-            session.name = self._names.take(*session.whose, host, before=hello.known_as)
+            session.name = self._names.take(*session.identity, host, before=hello.known_as)
         self.greeted(session, "node")
         known_as = "" if session.name == hello.name else session.name
         self.send(session.number, messages.Welcome(self._settings.name, known_as))
-        self.emit(facts.NodeJoined(session.name, session.address, self._nodes))
+        self.emit(facts.NodeJoined(session.name, session.address, self._node_count))
 
-    def _objection(self, hello: messages.Hello) -> str:
+    def _reason_to_refuse(self, hello: messages.Hello) -> str:
         """Why a node cannot take part; empty if it can."""
         settings = self._settings
         if (hello.protocol, hello.version) != (messages.PROTOCOL, messages.VERSION):
@@ -179,15 +178,15 @@ class Keeper(Server[_Node]):
             return f"the difficulty is {settings.difficulty} here, not {hello.difficulty}"
         return "" if hello.name else "the node's name is empty"
 
-    def _from_node(self, session: _Node, message: object) -> None:
+    def _forward_question(self, session: _NodeSession, message: object) -> None:
         match message:
             case messages.Claim(number=number, entry=entry):
-                self._verify(session, entry)
+                self._verify_claim(session, entry)
                 entry = msgspec.structs.replace(entry, node=session.name)
                 message = msgspec.structs.replace(message, entry=entry)
-                _open(session, entry.transaction_data, number, entry)
+                _open_race(session, entry.transaction_data, number, entry)
             case messages.Enter(number=number, text=text):
-                _open(session, text, number)
+                _open_race(session, text, number)
             case messages.Join():
                 if session.joining:
                     raise TooManyQuestions("it joins again before it has an answer")
@@ -199,9 +198,8 @@ class Keeper(Server[_Node]):
                 raise Unexpected(message, "from a node")
         self.send(LOCAL, messages.Asked(session.number, message))
 
-    def _verify(self, session: _Node, entry: Entry) -> None:
-        """Check a claim. Raises `FalseClaim` if it cannot be true."""
-        puzzle = race(_bytes(entry.transaction_data))
+    def _verify_claim(self, session: _NodeSession, entry: Entry) -> None:
+        puzzle = race(_transaction_bytes(entry.transaction_data))
         if not 0 <= entry.nonce < puzzle.nonce.count:
             raise FalseClaim(f"the nonce {entry.nonce} is outside [0, {puzzle.nonce.count})")
         proof = puzzle.prove(entry.nonce)
@@ -212,12 +210,12 @@ class Keeper(Server[_Node]):
             raise FalseClaim(f"the claimed hash is wrong{cause}")
         if not self._settings.target.admits(proof.rank):
             raise FalseClaim(f"the claimed hash does not meet the target {self._settings.target}")
-        if entry.node != session.whose[0]:
+        if entry.node != session.identity[0]:
             raise FalseClaim(f"the claim is in the name of another node: {entry.node[:40]!r}")
         if not 0 <= entry.time_taken < math.inf:
             raise FalseClaim("time_taken is not a valid number of seconds")
         for time in (entry.start_time, entry.end_time):
-            _check_time(time)
+            _validate_time(time)
 
     # Answers of the file.
 
@@ -235,9 +233,9 @@ class Keeper(Server[_Node]):
             self.counts["written"] += isinstance(answer, messages.Won)
             # A node that has gone gets the result when it asks again.
             if (node := self.sessions.get(message.connection)) is not None:
-                self._tell(node, answer)
+                self._forward_answer(node, answer)
 
-    def _tell(self, node: _Node, answer: messages.Answer) -> None:
+    def _forward_answer(self, node: _NodeSession, answer: messages.Answer) -> None:
         match answer:
             case messages.Won(key=key, number=number) | messages.Lost(key=key, number=number):
                 entry = node.races.pop((key, number), None)
@@ -257,8 +255,8 @@ class Keeper(Server[_Node]):
         """The state of the keeper at this moment."""
         return KeeperStatistics(
             name=self._settings.name,
-            nodes=self._nodes,
-            races=sum(len(each.races) for each in self.sessions.values()),
+            nodes=self._node_count,
+            races=sum(len(node.races) for node in self.sessions.values()),
             written=self.counts["written"],
             errors=self.counts["errors"],
             dropped=self.counts["dropped"],
@@ -274,17 +272,17 @@ class Keeper(Server[_Node]):
             assert session.role == "node" or not session.races
 
 
-def _open(session: _Node, text: str, number: int, claimed: Entry | None = None) -> None:
+def _open_race(session: _NodeSession, text: str, number: int, claimed: Entry | None = None) -> None:
     """Add an undecided race, or the node's claim of it. Raises `TooManyQuestions`."""
-    races, race_of = session.races, (key_of(text), number)
-    if race_of in races and (races[race_of] or not claimed):
+    races, race_id = session.races, (key_of(text), number)
+    if race_id in races and (races[race_id] or not claimed):
         raise TooManyQuestions("it asks again before the race is decided")
-    if race_of not in races and len(races) >= messages.RACES_MAX:
+    if race_id not in races and len(races) >= messages.RACES_MAX:
         raise TooManyQuestions(f"more than {messages.RACES_MAX} races at once")
-    races[race_of] = claimed
+    races[race_id] = claimed
 
 
-def _bytes(text: str) -> bytes:
+def _transaction_bytes(text: str) -> bytes:
     """A text's bytes. Raises `FalseClaim` if no client can have sent it."""
     data = text.encode(errors="replace")
     if not text or text != text.strip() or len(data) > messages.TRANSACTION_BYTES_MAX:
@@ -292,8 +290,7 @@ def _bytes(text: str) -> bytes:
     return data
 
 
-def _check_time(text: str) -> None:
-    """Raise `FalseClaim` unless this is a time in the ledger's format."""
+def _validate_time(text: str) -> None:
     try:
         datetime.strptime(text, TIME_FORMAT)  # noqa: DTZ007  # of whatever zone the node is in
     except ValueError:

@@ -12,8 +12,8 @@ answer has that number too.
 
 A node identifies a ledger by its `generation` and by the number of entries it had when the node
 joined (`since`). Each question contains both, and the marks of the entries that the node has `seen`
-(see `ledger_position.py`). `epoch` counts how often the node had to begin again, and each answer repeats it:
-an answer with an older epoch is about races that have other numbers now.
+(see `ledger_position.py`). `epoch` counts how often the node had to begin again, and each answer
+repeats it: an answer with an older epoch is about races that have other numbers now.
 """
 
 from __future__ import annotations

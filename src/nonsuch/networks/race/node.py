@@ -6,8 +6,8 @@
                      search ──nonce──▶ the ledger: first, or too late
 
 Three nodes get the same text and search for the same nonce; the ledger decides which was first
-(`ledger.py`). This file receives the events of the core. `clients` finds where a transaction ends,
-`races` searches and claims, and `link` is the connection to the ledger.
+(`ledger.py`). This file receives the events of the core. `client_sessions.py` finds where a
+transaction ends, `races.py` searches and claims, and `ledger_link.py` connects to the ledger.
 
 **Outages.** A node accepts transactions while its ledger is away, and finishes their races later.
 After `outage_seconds` it refuses new ones, or clients would never learn that no race ends.
@@ -25,8 +25,8 @@ from typing import Annotated, ClassVar
 import msgspec
 
 from nonsuch.networks.race import facts
-from nonsuch.networks.race.client_sessions import Clients
-from nonsuch.networks.race.ledger_link import KEEPER, KeeperLink, State
+from nonsuch.networks.race.client_sessions import ClientSessions
+from nonsuch.networks.race.ledger_link import KEEPER, KeeperLink, RaceState
 from nonsuch.networks.race.messages import Answer, End, Fragment, Joined, Refused, Replaced, Welcome
 from nonsuch.networks.race.races import Races
 from nonsuch.networks.race.settings import RaceSettings
@@ -78,7 +78,7 @@ class RaceStatistics(msgspec.Struct, frozen=True):
     """Why the node refuses all transactions; empty if it accepts them."""
 
 
-class RaceNode(State):
+class RaceNode(RaceState):
     """The core of a node. If its keeper refuses it for good, it has a `failure`.
 
     `rng`, a random generator, spreads its attempts to reconnect.
@@ -90,8 +90,8 @@ class RaceNode(State):
         super().__init__(settings, rng, origin_seconds)
         self._link = KeeperLink(self)
         self.races = Races(self)
-        self._clients = Clients(self, self.races)
-        self._began = self._reached_at = 0.0
+        self._clients = ClientSessions(self, self.races)
+        self._started_at = self._reached_at = 0.0
 
     @property
     def failure(self) -> str | None:
@@ -100,11 +100,11 @@ class RaceNode(State):
 
     def on_started(self, event: Started) -> None:
         """Continue the races from disk."""
-        self._began = self.now
+        self._started_at = self.now
         self.races.restore(event.records)
         self._link.start()
         if self.ledger is not None:
-            self._reached()
+            self._on_ledger_reached()
 
     def on_stopping(self, event: Stopping) -> None:
         """Stop all searches."""
@@ -114,17 +114,17 @@ class RaceNode(State):
     def settle(self) -> None:
         """Begin searches and send claims. The first open question must be answered in time."""
         self.races.settle()
-        self._watch_ledger()
+        self._update_outage_timer()
         if self.ledger in (None, LOCAL):
             return
-        times = self.races.sent_at.values() if self.races.history.known else [self._reached_at]
+        times = self.races.sent_at.values() if self.races.history.joined else [self._reached_at]
         due_at = min(times, default=math.inf) + ANSWER_SECONDS
         if due_at > self.now:  # A time that has passed is planned already, and may be put off once.
             self._link.expect(due_at - self.now, "no answer")
 
-    def _watch_ledger(self) -> None:
+    def _update_outage_timer(self) -> None:
         """Limit the wait for the ledger. A connection is no answer: its file may be unusable."""
-        if self.ledger is not None and self.races.history.known and not self.races.claims:
+        if self.ledger is not None and self.races.history.joined and not self.races.claims:
             self._end_outage()
         elif not self.outage and self.planned_at(self._begin_outage) == math.inf:
             self.at_silence(self.now + self.settings.outage_seconds, self._begin_outage)
@@ -141,7 +141,7 @@ class RaceNode(State):
 
     def on_searched(self, event: Searched) -> None:
         """Claim a race."""
-        self.races.searched(event)
+        self.races.on_searched(event)
 
     def on_connected(self, event: Connected) -> None:
         """The keeper or a client is there."""
@@ -166,50 +166,49 @@ class RaceNode(State):
         """Take a message of the keeper or of a client."""
         message = event.message
         if event.peer == self._link.peer and isinstance(message, Refused):
-            self._link.refused(message)
+            self._link.on_refused(message)
         elif event.peer == self.ledger:
-            self._from_ledger(message)
+            self._on_ledger_answer(message)
         elif event.peer == self._link.peer:
-            self._before_welcome(message)
+            self._on_handshake_message(message)
         elif isinstance(message, Fragment):
-            self._clients.fragment(event.peer, message.data)
+            self._clients.add_fragment(event.peer, message.data)
         elif isinstance(message, End):
             self._clients.end(event.peer)
 
     def on_local(self, message: object) -> None:
         """Take an answer of the ledger's file."""
         if self.ledger == LOCAL:
-            self._from_ledger(message)
+            self._on_ledger_answer(message)
 
-    def _reached(self) -> None:
-        """The ledger can be asked. A new node first joins it."""
+    def _on_ledger_reached(self) -> None:
         self._reached_at = self.now
-        if self.races.history.known:
+        if self.races.history.joined:
             self.races.ask_again()
         else:
-            self.ask(self.races.history.join())
+            self.ask(self.races.history.join_question())
 
-    def _from_ledger(self, message: object) -> None:
+    def _on_ledger_answer(self, message: object) -> None:
         if not isinstance(message, Answer):
             return
         self._link.settled()
         self._end_outage()
-        if not self.races.history.take(message):
+        if not self.races.history.apply_answer(message):
             return
         if isinstance(message, Joined):
             self.emit(facts.LedgerJoined(message.entries))
-            self._clients.ledger_read()
+            self._clients.on_ledger_read()
         elif isinstance(message, Replaced):
             self.counts["replaced"] += 1
             self.emit(facts.LedgerReplaced(self.races.waiting.total()))
             self.races.ask_again(is_new_ledger=True)
         else:
-            self.races.decided(message)
+            self.races.on_result(message)
 
-    def _before_welcome(self, message: object) -> None:
+    def _on_handshake_message(self, message: object) -> None:
         if isinstance(message, Welcome):
-            self._link.accepted(message)
-            self._reached()
+            self._link.on_welcome(message)
+            self._on_ledger_reached()
         else:
             self._link.close(f"unexpected message before a welcome: {type(message).__name__}")
 
@@ -218,10 +217,10 @@ class RaceNode(State):
     def statistics(self, now: float) -> RaceStatistics:
         """The state of the node at this moment."""
         races, counts = self.races, self.counts
-        outage = self.outage or ("" if races.history.known else "the node has not read the ledger")
+        outage = self.outage or ("" if races.history.joined else "the node has not read the ledger")
         return RaceStatistics(
             name=self.settings.name,
-            seconds=now - self._began,
+            seconds=now - self._started_at,
             waiting=races.waiting.total(),
             searching=len(races.searches),
             claims=len(races.claims),

@@ -28,8 +28,8 @@ import msgspec
 from nonsuch.errors import LocalError
 from nonsuch.networks.race import facts
 from nonsuch.networks.race.ledger import Entry, key_of, time_text
-from nonsuch.networks.race.ledger_link import State
-from nonsuch.networks.race.ledger_position import History
+from nonsuch.networks.race.ledger_link import RaceState
+from nonsuch.networks.race.ledger_position import RaceHistory
 from nonsuch.networks.race.messages import Leave, Lost, Won
 from nonsuch.node import Cancel, Search, Searched
 from nonsuch.work.goals import First
@@ -46,7 +46,7 @@ twice this number, plus the searches, must not exceed a node's `RACES_MAX`.
 """
 
 
-class Searching(msgspec.Struct):
+class RunningSearch(msgspec.Struct):
     """A running search. If the race is `lost`, the search goes on only to compare times."""
 
     task: int
@@ -62,13 +62,13 @@ class Races:
     time in `sent_at`. The `history` numbers the races, and writes them to disk.
     """
 
-    def __init__(self, node: State) -> None:
+    def __init__(self, node: RaceState) -> None:
         self._node = node
         self._goal = First(node.settings.target)
-        self.history = History(node)
+        self.history = RaceHistory(node)
         self.waiting: Counter[str] = Counter()
         self._queue: deque[str] = deque()
-        self.searches: dict[str, Searching] = {}
+        self.searches: dict[str, RunningSearch] = {}
         self.claims: dict[str, Entry] = {}
         self.sent_at: dict[str, float] = {}
         self._restored: set[str] = set()
@@ -77,36 +77,36 @@ class Races:
 
     # The way of a race.
 
-    def arrived(self, text: str) -> None:
+    def add_arrival(self, text: str) -> None:
         """Accept a valid transaction: one more race."""
         if text not in self.waiting:
             self._queue.append(text)
         self.waiting[text] += 1
-        self._keep(text)
+        self._save_races_of(text)
 
     def settle(self) -> None:
         """Begin searches and send claims, up to their limits."""
         while self._queue and len(self.searches) < SEARCHES_MAX:
-            self._begin(self._queue.popleft())
+            self._start_search(self._queue.popleft())
         self._send_claims()
 
-    def _begin(self, text: str) -> None:
-        """Search, and ask to be told if another node wins. Without that, the claim finds out."""
+    def _start_search(self, text: str) -> None:
+        """Search, and ask for a message if another node wins. Without that, the claim finds out."""
         self._task += 1
         node, puzzle = self._node, race(text.encode())
-        self.searches[text] = Searching(self._task, node.now, node.unix)
-        node.emit(facts.PowStarted(text, self.history.number(text), node.unix))
+        self.searches[text] = RunningSearch(self._task, node.now, node.unix)
+        node.emit(facts.PowStarted(text, self.history.race_number(text), node.unix))
         node.do(Search(self._task, puzzle, range(puzzle.nonce.count), self._goal))
         if len(self.claims) <= CLAIMS_MAX:  # With more, the ledger may still watch their races.
             node.ask(self.history.question(text))
 
-    def searched(self, event: Searched) -> None:
+    def on_searched(self, event: Searched) -> None:
         """A search has ended: hash its nonce again, and claim the race."""
         for text, search in list(self.searches.items()):
             if search.task == event.task:
-                self._found(text, self.searches.pop(text), event)
+                self._on_nonce_found(text, self.searches.pop(text), event)
 
-    def _found(self, text: str, search: Searching, event: Searched) -> None:
+    def _on_nonce_found(self, text: str, search: RunningSearch, event: Searched) -> None:
         proof = race(text.encode()).prove(event.nonces[0]) if event.nonces else None
         if proof is None or not proof.verify(self._goal.target):
             raise LocalError(f"the search for {text[:80]!r} returned no valid proof")
@@ -114,15 +114,15 @@ class Races:
         seconds = node.now - search.began
         self.hashes += event.stop
         self.seconds += seconds
-        found = proof.nonce, proof.hexdigest, seconds
+        result = proof.nonce, proof.hexdigest, seconds
         start, end = (time_text(at, node.settings.zone) for at in (search.began_unix, node.unix))
-        self.claims[text] = Entry(node.settings.name, text, *found, start, end)
+        self.claims[text] = Entry(node.settings.name, text, *result, start, end)
         if search.lost is None:
             self._send_claims()
-            self._keep(text)
-        node.emit(facts.PowCompleted(text, self.history.number(text), *found, node.unix))
+            self._save_races_of(text)
+        node.emit(facts.PowCompleted(text, self.history.race_number(text), *result, node.unix))
         if search.lost is not None:
-            self.decided(search.lost)
+            self.on_result(search.lost)
 
     def _send_claims(self) -> None:
         for text, entry in islice(self.claims.items(), CLAIMS_MAX):
@@ -130,10 +130,10 @@ class Races:
                 self.sent_at[text] = self._node.now
                 self._node.ask(self.history.question(text, entry))
 
-    def decided(self, result: Won | Lost) -> None:
+    def on_result(self, result: Won | Lost) -> None:
         """Take the result of a race. For a text in the queue, the node will ask again."""
         node, begun = self._node, (*self.searches, *self.claims)
-        text = next((each for each in begun if key_of(each) == result.key), "")
+        text = next((text for text in begun if key_of(text) == result.key), "")
         search, entry = self.searches.get(text), self.claims.get(text)
         # `Lost` names this node if another process has written its claim, or after a crash.
         names_us = isinstance(result, Lost) and result.winner == (
@@ -141,20 +141,20 @@ class Races:
         )
         if isinstance(result, Won) or (names_us and entry and entry.end_time == result.end_time):
             if entry:
-                self._end(text, result, "won", facts.RaceWon(text, result.number))
+                self._end_race(text, result, "won", facts.RaceWon(text, result.number))
                 node.emit(facts.LedgerUpdated(entry))
         elif names_us and text in self._restored:
-            self._end(text, result, "won", facts.RaceWon(text, result.number))
+            self._end_race(text, result, "won", facts.RaceWon(text, result.number))
         elif entry:
-            self._end(text, result, "lost", facts.RaceLost(text, result.number, result.winner))
+            self._end_race(text, result, "lost", facts.RaceLost(text, result.number, result.winner))
         elif search and node.settings.finishes:
             search.lost = result
         elif search:
             seconds = node.now - search.began
             stopped = facts.RaceStopped(text, result.number, result.winner, seconds, node.unix)
-            self._end(text, result, "stopped", stopped)
+            self._end_race(text, result, "stopped", stopped)
 
-    def _end(self, text: str, result: Won | Lost, outcome: str, fact: object) -> None:
+    def _end_race(self, text: str, result: Won | Lost, outcome: str, fact: object) -> None:
         """End a race. If the text has arrived again, its next race is queued."""
         if search := self.searches.pop(text, None):
             self._node.do(Cancel(search.task))
@@ -166,26 +166,26 @@ class Races:
             self._queue.append(text)
         else:
             del self.waiting[text]
-        self.history.finish(result)
-        self._keep(text)
+        self.history.finish_race(result)
+        self._save_races_of(text)
         self._node.counts[outcome] += 1
         self._node.emit(fact)
 
-    def _keep(self, text: str) -> None:
-        self.history.keep(text, self.waiting[text], self.claims.get(text))
+    def _save_races_of(self, text: str) -> None:
+        self.history.save(text, self.waiting[text], self.claims.get(text))
 
     # Restarts, and a ledger that was away.
 
-    def restore(self, kept: tuple[object, ...]) -> None:
+    def restore(self, records: tuple[object, ...]) -> None:
         """Continue from disk. Raises `LocalError` if the records are not this node's."""
-        for record in self.history.restore(kept):
+        for record in self.history.restore(records):
             self.waiting[record.text] = record.waiting
             self._restored.add(record.text)
             if record.claim:
                 self.claims[record.text] = record.claim
             else:
                 self._queue.append(record.text)
-        if kept:
+        if records:
             self._node.emit(facts.Restored(self.waiting.total(), len(self.history)))
 
     def ask_again(self, *, is_new_ledger: bool = False) -> None:

@@ -7,33 +7,33 @@ from collections.abc import Iterable
 
 from nonsuch.errors import LocalError
 from nonsuch.live.run import answered_in_time
-from nonsuch.live.sockets.outgoing import connected, resolved
+from nonsuch.live.sockets.outgoing import connect_host, resolve_tcp
 from nonsuch.live.tcp import reason_of
-from nonsuch.protocols.service_detection import RACE_NODE, recognised, wrong_service
-from nonsuch.text.addresses import Place
+from nonsuch.protocols.service_detection import RACE_NODE, detect_service, wrong_service
+from nonsuch.text.addresses import HostPort
 
 REPLY_BYTES_MAX = 4096
 
 
-async def send_text(text: str, nodes: Iterable[Place]) -> list[str | LocalError]:
+async def send_text(text: str, nodes: Iterable[HostPort]) -> list[str | LocalError]:
     """Send a text to all nodes. Returns for each one its reply, or the error of its call."""
-    return await asyncio.gather(*(_reply(text, node) for node in nodes))
+    return await asyncio.gather(*(_reply_or_error(text, node) for node in nodes))
 
 
-async def _reply(text: str, node: Place) -> str | LocalError:
+async def _reply_or_error(text: str, node: HostPort) -> str | LocalError:
     try:
         async with answered_in_time():
-            reply = await _exchange(text.encode(errors="replace"), node)
+            reply = await _send_and_receive(text.encode(errors="replace"), node)
     except (OSError, LocalError) as error:
         return LocalError(f"no node answers at {node} ({reason_of(error)})")
-    if (found := recognised(reply)) not in (None, RACE_NODE):
-        return LocalError(wrong_service(str(node), found, RACE_NODE))
+    if (service := detect_service(reply)) not in (None, RACE_NODE):
+        return LocalError(wrong_service(str(node), service, RACE_NODE))
     return reply.decode(errors="replace")
 
 
-async def _exchange(data: bytes, node: Place) -> bytes:
+async def _send_and_receive(data: bytes, node: HostPort) -> bytes:
     """Send as `nc -N` does: the end of the input is the end of the transaction."""
-    reader, writer = await asyncio.open_connection(sock=await connected(*node, resolved))
+    reader, writer = await asyncio.open_connection(sock=await connect_host(*node, resolve_tcp))
     try:
         writer.write(data)
         writer.write_eof()

@@ -44,7 +44,7 @@ SHELL_HASH_RATE = 200
 PIECE_SECONDS, PIECE_BYTES = 0.2, 20
 
 
-class PlayedContest:
+class MockContest:
     """The contest of one step, in this `task`. `players` have said hello, and get `work`."""
 
     def __init__(self, trial: Trial, task: int, work: Work) -> None:
@@ -59,10 +59,10 @@ class PlayedContest:
 
     async def open(self) -> None:
         """Start the program, and wait for its hello."""
-        await self._trial.called("contest", self._accept, code=CODE)
-        await self._expect(lambda: self.players, "Your program sends no line with HELLO.")
+        await self._trial.called("contest", self._on_connection, code=CODE)
+        await self._expect_line(lambda: self.players, "Your program sends no line with HELLO.")
 
-    async def _expect(self, condition: Callable[[], T | None], missing: str) -> T:
+    async def _expect_line(self, condition: Callable[[], T | None], missing: str) -> T:
         """Wait. A silence gets its cause, if the last bytes of the program show one."""
         needed = WORK_FACTOR_MAX * 2**self.work.bits / SHELL_HASH_RATE if self.players else 0
         try:
@@ -78,11 +78,11 @@ class PlayedContest:
                 raise type(finding)(f"{finding} {self._fault}") from None
             raise
 
-    def _accept(self, link: Link) -> None:
+    def _on_connection(self, link: Link) -> None:
         self._wires[link] = LineWire()
-        link.handle = partial(self._read, link)
+        link.handle = partial(self._on_data, link)
 
-    def _read(self, link: Link) -> None:
+    def _on_data(self, link: Link) -> None:
         data, link.received = bytes(link.received), bytearray()
         self._fault = ""
         try:
@@ -90,27 +90,27 @@ class PlayedContest:
         except RemoteProtocolError as error:
             # `nonsuch miner` expects a pool, and learns from this answer that it is a contest.
             self._fault = f"A contest refuses its first bytes: {error}."
-            self._send(link, Refused("connection", refusal(CONTEST, data, str(error))))
+            self._send_lines(link, Refused("connection", refusal(CONTEST, data, str(error))))
             link.hang_up()
             return
         for message in messages:
-            self._take(link, message)
+            self._on_message(link, message)
 
-    def _take(self, link: Link, message: object) -> None:
+    def _on_message(self, link: Link, message: object) -> None:
         match message:
             case Hello():
                 self.players += [link] * (link not in self.players)
-                self._send(link, Welcome(self._task, NAME), self.work)
+                self._send_lines(link, Welcome(self._task, NAME), self.work)
             case Block(text=text) if link in self.players:
                 self._blocks.append((link, text))
             case Block():
                 raise Wrong("Your program sends a block before HELLO. Say HELLO first.")
             case Ask(what="work"):
-                self._send(link, self.work)
+                self._send_lines(link, self.work)
             case Ask(what="bye"):
                 link.hang_up()
             case Ask(what=what):
-                self._send(link, Table(what, ()))
+                self._send_lines(link, Table(what, ()))
             case Unreadable(why=why):
                 raise Wrong(f"A contest refuses your line: {why}.")
             case Unfinished(seconds=seconds) if seconds < math.inf:
@@ -118,21 +118,21 @@ class PlayedContest:
             case _:
                 pass
 
-    def _encoded(self, link: Link, *messages: Reply) -> bytes:
+    def _encode_for(self, link: Link, *messages: Reply) -> bytes:
         """These lines, in the form that the program uses at this connection."""
         return b"".join(map(self._wires[link].encode, messages))
 
-    def _send(self, link: Link, *messages: Reply) -> None:
+    def _send_lines(self, link: Link, *messages: Reply) -> None:
         if link in self._unsent:  # An answer must not come in the middle of another line.
-            self._unsent[link] += self._encoded(link, *messages)
+            self._unsent[link] += self._encode_for(link, *messages)
         else:
-            link.send(self._encoded(link, *messages))
+            link.send(self._encode_for(link, *messages))
 
-    async def tell_in_pieces(self, work: Work) -> None:
+    async def send_in_pieces(self, work: Work) -> None:
         """Send new work to all players, with a pause in its line."""
         self.work = work
         for link in self.players:
-            line = self._encoded(link, work)
+            line = self._encode_for(link, work)
             link.send(line[:PIECE_BYTES])
             self._unsent[link] = line[PIECE_BYTES:]
         await self._trial.pause(PIECE_SECONDS)
@@ -140,19 +140,19 @@ class PlayedContest:
             link, rest = self._unsent.popitem()
             link.send(rest)
 
-    def tell(self, *messages: Reply) -> None:
+    def broadcast(self, *messages: Reply) -> None:
         """Send lines to all players, in one piece. The last `Work` among them counts."""
-        self.work = next((each for each in messages[::-1] if isinstance(each, Work)), self.work)
+        self.work = next((line for line in messages[::-1] if isinstance(line, Work)), self.work)
         for link in self.players:
             if not link.is_closed:
-                self._send(link, *messages)
+                self._send_lines(link, *messages)
 
     def reply(self, message: Reply) -> None:
         """Answer the block that was taken last."""
         assert self._sender is not None
-        self._send(self._sender, message)
+        self._send_lines(self._sender, message)
 
-    def taken(self) -> Parts | None:
+    def next_block(self) -> Parts | None:
         """The next block for the present work, if one has come. Raises `Wrong` for its form."""
         while self._blocks:
             self._sender, text = self._blocks.popleft()
@@ -170,4 +170,4 @@ class PlayedContest:
 
     async def block(self, missing: str = "Your program sends no block for the last WORK.") -> Parts:
         """Wait for the next block for the present work."""
-        return await self._expect(self.taken, missing)
+        return await self._expect_line(self.next_block, missing)

@@ -9,8 +9,8 @@ from collections.abc import Sequence
 
 from nonsuch.checking import Advice, Role, Trial, Wrong, step
 from nonsuch.checking.trial import HOST
-from nonsuch.networks.contest.blocks import Parts, count_bits, has_bits, hash_of, mistake_in
-from nonsuch.networks.contest.check.mock_contest import CODE, NAME, PIECE_SECONDS, PlayedContest
+from nonsuch.networks.contest.blocks import Parts, count_bits_advice, has_bits, hash_of, mistake_in
+from nonsuch.networks.contest.check.mock_contest import CODE, NAME, PIECE_SECONDS, MockContest
 from nonsuch.networks.contest.judge import PAUSED
 from nonsuch.networks.contest.marks import FAST, FIND, MINE
 from nonsuch.networks.contest.messages import Accepted, Refused, TaskChanged, Work
@@ -34,28 +34,27 @@ SHARES, DOUBLES_MAX = 3, 50
 """Several threads, or a search that goes on after `NO double`, may repeat some shares."""
 
 
-def _work(number: int, bits: int = EASY_BITS) -> Work:
-    """Work on a block of the chain."""
+def _work_for_block(number: int, bits: int = EASY_BITS) -> Work:
     return Work("00000" + hash_of(f"block {number}").hex()[5:], bits)
 
 
-async def _opened(trial: Trial, task: int, work: Work) -> PlayedContest:
-    await (contest := PlayedContest(trial, task, work)).open()
+async def _start_contest(trial: Trial, task: int, work: Work) -> MockContest:
+    await (contest := MockContest(trial, task, work)).open()
     return contest
 
 
-async def _found(contest: PlayedContest, bits: Sequence[int]) -> list[Parts]:
+async def _collect_answers(contest: MockContest, bits: Sequence[int]) -> list[Parts]:
     """One answer for each text of *find*. The contest has the work for the first."""
-    found: list[Parts] = []
-    for number, each in enumerate(bits, 1):
-        if found:
-            contest.reply(Accepted(len(found)))
-            contest.tell(Work(f"text{number}", each))
-        found.append(await contest.block())
-    return found
+    answers: list[Parts] = []
+    for number, count in enumerate(bits, 1):
+        if answers:
+            contest.reply(Accepted(len(answers)))
+            contest.broadcast(Work(f"text{number}", count))
+        answers.append(await contest.block())
+    return answers
 
 
-def _evidence(parts: Parts, bits: int) -> tuple[str, str]:
+def _sent_and_came(parts: Parts, bits: int) -> tuple[str, str]:
     return f"WORK {parts.first} {bits}", f"BLOCK {parts.text}\nits hash is {parts.digest.hex()}"
 
 
@@ -72,19 +71,19 @@ class ContestMiner(Role):
     @step("It connects and says HELLO")
     async def hello(self, trial: Trial) -> None:
         """Any code counts, since a program may contain its author's."""
-        await _opened(trial, FIND, Work("text1", HARD_BITS))
+        await _start_contest(trial, FIND, Work("text1", HARD_BITS))
 
     @step("It answers each WORK with BLOCK FIRST NAME NONCE", hello, weight=2)
     async def blocks(self, trial: Trial) -> None:
         """The hashes do not count yet."""
-        contest = await _opened(trial, FIND, Work("text1", FIRST_BITS[0]))
-        self._first = found = await _found(contest, FIRST_BITS)
+        contest = await _start_contest(trial, FIND, Work("text1", FIRST_BITS[0]))
+        self._first = answers = await _collect_answers(contest, FIRST_BITS)
         has_digits = all(
-            each.bits >= 4 * bits for each, bits in zip(found, FIRST_BITS, strict=True)
+            parts.bits >= 4 * bits for parts, bits in zip(answers, FIRST_BITS, strict=True)
         )
         # A program may also find many zero bits whatever the work says.
-        if has_digits and min(each.bits for each in found) < 4 * max(FIRST_BITS):
-            sent, came = _evidence(found[-1], FIRST_BITS[-1])
+        if has_digits and min(parts.bits for parts in answers) < 4 * max(FIRST_BITS):
+            sent, came = _sent_and_came(answers[-1], FIRST_BITS[-1])
             raise Wrong(
                 "Your program looks for BITS zeros in hex, but one hex digit is 4 bits."
                 " The first text of a contest would take 4 billion tries.",
@@ -106,56 +105,58 @@ class ContestMiner(Role):
     async def work(self, trial: Trial) -> None:
         """Four answers make the mistake sure."""
         bits = WORK_BITS[0]
-        found = await _found(await _opened(trial, FIND, Work("text1", bits)), WORK_BITS)
-        if lacking := [each for each in found if not has_bits(each.digest, bits)]:
+        contest = await _start_contest(trial, FIND, Work("text1", bits))
+        answers = await _collect_answers(contest, WORK_BITS)
+        if lacking := [parts for parts in answers if not has_bits(parts.digest, bits)]:
             cause = "hash the text FIRST NAME NONCE with SHA-256"
-            if (fewest := min(each.bits for each in found)) >= bits // 2:
+            if (fewest := min(parts.bits for parts in answers)) >= bits // 2:
                 cause = f"your search already ends at {fewest}"
-            cause = mistake_in(found, bits) or cause
-            sent, came = _evidence(lacking[0], bits)
+            cause = mistake_in(answers, bits) or cause
+            sent, came = _sent_and_came(lacking[0], bits)
             text = f"Your hashes do not begin with {bits} zero bits: {cause}."
             raise Wrong(text, sent=sent, came=came)
 
     @step("It counts bits, not hex digits or bytes", work, weight=2)
     async def bits(self, trial: Trial) -> None:
         """The later steps do not look at hashes."""
-        found = await _found(await _opened(trial, FIND, Work("text1", ODD_BITS[0])), ODD_BITS)
-        for each, bits in zip(found, ODD_BITS, strict=True):
-            if not has_bits(each.digest, bits):
-                sent, came = _evidence(each, bits)
-                text = f"Your hash has {each.bits} of {bits} zero bits; {count_bits(bits)}."
+        contest = await _start_contest(trial, FIND, Work("text1", ODD_BITS[0]))
+        answers = await _collect_answers(contest, ODD_BITS)
+        for parts, bits in zip(answers, ODD_BITS, strict=True):
+            if not has_bits(parts.digest, bits):
+                sent, came = _sent_and_came(parts, bits)
+                text = f"Your hash has {parts.bits} of {bits} zero bits; {count_bits_advice(bits)}."
                 raise Wrong(text, sent=sent, came=came)
 
     @step("It mines on the hash of the last block", blocks, weight=2)
     async def mine(self, trial: Trial) -> None:
         """The task *mine*: the next work is the hash of the program's own block."""
-        contest = await _opened(trial, MINE, _work(1))
-        found = await contest.block()
+        contest = await _start_contest(trial, MINE, _work_for_block(1))
+        block = await contest.block()
         contest.reply(Accepted(2))
-        contest.tell(Work(found.digest.hex(), EASY_BITS))
+        contest.broadcast(Work(block.digest.hex(), EASY_BITS))
         await contest.block()
 
     @step("It continues after NO", mine)
     async def refusal(self, trial: Trial) -> None:
         """The new work is under way when the block comes, so it goes before the refusal."""
-        contest = await _opened(trial, MINE, _work(1))
+        contest = await _start_contest(trial, MINE, _work_for_block(1))
         await contest.block()
-        contest.tell(_work(2))
+        contest.broadcast(_work_for_block(2))
         contest.reply(Refused("old", "anna has found block 2 before you"))
         for number in (3, 4):
             await contest.block(
                 "Your program sends no block after a line with NO. It must continue."
             )
             contest.reply(Accepted(number))
-            contest.tell(_work(number))
+            contest.broadcast(_work_for_block(number))
 
     @step("A new WORK replaces the old one", mine, weight=2)
     async def new_work(self, trial: Trial) -> None:
         """The first work takes minutes or hours."""
-        contest = await _opened(trial, MINE, _work(1, HARD_BITS))
+        contest = await _start_contest(trial, MINE, _work_for_block(1, HARD_BITS))
         await trial.pause(PIECE_SECONDS)
-        contest.tell(_work(2))
-        if not await trial.wait(contest.taken, NEW_WORK_SECONDS):
+        contest.broadcast(_work_for_block(2))
+        if not await trial.wait(contest.next_block, NEW_WORK_SECONDS):
             text = (
                 "Your program ignores a new WORK while it searches. Read lines during the search."
             )
@@ -164,10 +165,10 @@ class ContestMiner(Role):
     @step("Lines may arrive together, or in pieces", new_work)
     async def lines(self, trial: Trial) -> None:
         """TCP has no messages."""
-        contest = await _opened(trial, MINE, _work(1, HARD_BITS))
+        contest = await _start_contest(trial, MINE, _work_for_block(1, HARD_BITS))
         await trial.pause(PIECE_SECONDS)
-        contest.tell(_work(2, HARD_BITS), _work(3))
-        if not await trial.wait(contest.taken, NEW_WORK_SECONDS):
+        contest.broadcast(_work_for_block(2, HARD_BITS), _work_for_block(3))
+        if not await trial.wait(contest.next_block, NEW_WORK_SECONDS):
             raise Wrong(
                 "Your program misses the second of two lines that come together."
                 " Use all lines that you have read; select does not see those in a buffer.",
@@ -175,7 +176,7 @@ class ContestMiner(Role):
             )
         contest.reply(Accepted(4))
         await trial.pause(PIECE_SECONDS)
-        await contest.tell_in_pieces(_work(4))
+        await contest.send_in_pieces(_work_for_block(4))
         await contest.block(
             "Your program loses a line that comes in two pieces. Read up to the newline."
         )
@@ -183,7 +184,7 @@ class ContestMiner(Role):
     @step("It finds several shares for the same WORK", mine)
     async def fast(self, trial: Trial) -> None:
         """The task *fast*. As in a contest, no work follows a refusal."""
-        contest = await _opened(trial, FAST, _work(1))
+        contest = await _start_contest(trial, FAST, _work_for_block(1))
         twice = "Your program sends the same share again. Continue with other nonces."
         shares: set[str] = set()
         doubles = 0
@@ -192,7 +193,7 @@ class ContestMiner(Role):
             if text not in shares:
                 shares.add(text)
                 contest.reply(Accepted(1, "share"))
-                contest.tell(contest.work)
+                contest.broadcast(contest.work)
             elif (doubles := doubles + 1) > DOUBLES_MAX:
                 raise Wrong(twice)
             else:
@@ -201,18 +202,18 @@ class ContestMiner(Role):
     @step("It continues after a pause, and in the next task", refusal, advice=True)
     async def pause(self, trial: Trial) -> None:
         """A student can also start the program again."""
-        contest = await _opened(trial, FIND, Work("text1", EASY_BITS))
+        contest = await _start_contest(trial, FIND, Work("text1", EASY_BITS))
         await contest.block()
         contest.reply(Accepted(1))
-        contest.tell(PAUSED)
+        contest.broadcast(PAUSED)
         await trial.pause(PIECE_SECONDS)
-        contest.tell(TaskChanged(MINE, "mine"), _work(1))
+        contest.broadcast(TaskChanged(MINE, "mine"), _work_for_block(1))
         await contest.block("Your program sends no block after the lines NO pause and TASK.")
 
     @step("It reconnects if the contest restarts", mine, advice=True)
     async def reconnect(self, trial: Trial) -> None:
         """The program waits for an answer when its connection ends."""
-        contest = await _opened(trial, MINE, _work(1))
+        contest = await _start_contest(trial, MINE, _work_for_block(1))
         await contest.block()
         count = len(contest.players)
         for link in contest.players:

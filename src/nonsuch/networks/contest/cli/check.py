@@ -10,11 +10,11 @@ from nonsuch import LocalError
 from nonsuch.cli import EXIT_NO
 from nonsuch.cli.options import argument
 from nonsuch.cli.terminal import output, printable
-from nonsuch.errors import os_errors_told
+from nonsuch.errors import as_local_error
 from nonsuch.live.journal.backups import records_of
 from nonsuch.networks.contest.chainfile import results_of
 from nonsuch.networks.contest.cli import file_audit
-from nonsuch.networks.contest.cli.marks_files import EARLIER, MARKS, keep_earlier, spares_in
+from nonsuch.networks.contest.cli.marks_files import EARLIER, MARKS, back_up_mismatching, spares_in
 from nonsuch.networks.contest.cli.marks_tables import (
     CHAIN,
     GRADEBOOK,
@@ -24,18 +24,16 @@ from nonsuch.networks.contest.cli.marks_tables import (
     tables_of,
     title_of,
 )
-from nonsuch.networks.contest.marks import unlisted
+from nonsuch.networks.contest.marks import missing_names
 from nonsuch.networks.contest.records import Answer, Enrolled, Roster, decode_record
 from nonsuch.system.durable_files import discard, write_common
 from nonsuch.system.files import wait_until_free
-from nonsuch.system.locks import claimed, locked
+from nonsuch.system.locks import claimed, open_locked
 from nonsuch.text.csv_files import read_table_text
 from nonsuch.text.formatting import plural
 
 
-def check(
-    folder: Annotated[Path, argument("FOLDER", "Folder of the contest, from --data")],
-) -> int:
+def check(folder: Annotated[Path, argument("FOLDER", "Folder of the contest, from --data")]) -> int:
     """Compute all marks again from chain.txt, and compare them with scores.csv and gradebook.csv.
 
     Each text is hashed again. If the contest was killed, its files are first completed from its
@@ -45,61 +43,60 @@ def check(
     """
     if not any((folder / name).exists() for name in (JOURNAL, CHAIN)):
         raise LocalError(f"{folder} has no contest: name the folder that --data had")
-    records = _records_of(folder / JOURNAL)
-    kept = [each for each in records if isinstance(each, Answer)]
-    roster = next((each for each in reversed(records) if isinstance(each, Roster)), None)
+    records = _read_journal(folder / JOURNAL)
+    journaled = [record for record in records if isinstance(record, Answer)]
+    roster = next((record for record in reversed(records) if isinstance(record, Roster)), None)
     if records:
-        _complete(folder, records, kept, roster)
+        _complete_files(folder, records, journaled, roster)
     results = results_of(file_audit.read_answers(folder / CHAIN), CHAIN)
     scores = file_audit.read_scores(folder / SCORES)
     problems = [
         *file_audit.score_faults(scores, results.marks),
-        *_lost(folder, kept, results.answers),
+        *_lost_answers(folder, journaled, results.answers),
     ]
-    problems += file_audit.name_faults(scores, _names(records))
+    problems += file_audit.name_faults(scores, _names_by_word(records))
     compared = SCORES
     if (folder / GRADEBOOK).exists() and roster is not None:
         compared += f" and {GRADEBOOK}"
         problems += file_audit.gradebook_faults(folder / GRADEBOOK, results.marks, roster)
-        people = (each for each in records if isinstance(each, Enrolled))
-        if missing := unlisted(results.marks, roster, people):
+        people = (record for record in records if isinstance(record, Enrolled))
+        if missing := missing_names(results.marks, roster, people):
             output.print(printable(f"not on the last list, and so not in {GRADEBOOK}: {missing}"))
     elif (folder / GRADEBOOK).exists():
         output.print(f"{GRADEBOOK} is not checked: that needs the journal of a stopped contest")
-    if records and (count := file_audit.count_missing(results.answers, kept)):
+    if records and (count := file_audit.count_missing(results.answers, journaled)):
         output.print(f"the journal lacks {plural(count, 'answer')} of {CHAIN}: it is not complete")
     for problem in problems:
         output.print(printable(problem))
-    outside = sum(each.outside for each in results.answers)
+    outside = sum(answer.outside for answer in results.answers)
     output.print(
         f"answers  {len(results.answers)}" + f", {outside} outside the marks" * (outside > 0)
     )
     output.print(f"blocks   {results.marks.tip.height}")
-    output.print(f"people   {len({each.word for each in scores})}")
+    output.print(f"people   {len({score.word for score in scores})}")
     output.print(f"checked  the points in {compared} against {CHAIN}")
     output.print("verdict  " + (f"{len(problems)} wrong" if problems else "all marks are right"))
     return EXIT_NO if problems else 0
 
 
-def _records_of(journal: Path) -> list[object]:
+def _read_journal(journal: Path) -> list[object]:
     """The records of a contest that has stopped. People may also check the files alone."""
     if not journal.exists():
         return []
-    with os_errors_told(f"cannot read {journal}"):
+    with as_local_error(f"cannot read {journal}"):
         try:
-            with claimed(journal.resolve()), locked(journal):
+            with claimed(journal.resolve()), open_locked(journal):
                 return list(map(decode_record, records_of(journal)))
         except BlockingIOError:
             output.print("the contest is running: its last answers may be missing")
             return []
 
 
-def _names(records: Sequence[object]) -> dict[str, str]:
-    """The names of people by their names in blocks."""
-    return {each.word: each.name for each in records if isinstance(each, Enrolled)}
+def _names_by_word(records: Sequence[object]) -> dict[str, str]:
+    return {record.word: record.name for record in records if isinstance(record, Enrolled)}
 
 
-def _complete(
+def _complete_files(
     folder: Path, records: Sequence[object], answers: Sequence[Answer], roster: Roster | None
 ) -> None:
     """Add to the files what only the journal has, since the contest was killed or one was open."""
@@ -108,13 +105,13 @@ def _complete(
     if (written == whole and not spares) or not whole.startswith(written):
         return  # It is complete, or people have changed it.
     results = results_of(enumerate(answers, 1), JOURNAL)
-    names = _names(records)
+    names = _names_by_word(records)
     scores, title = folder / SCORES, title_of(folder.resolve().name)
     separator = file_audit.separator_of(read_table_text(scores) if scores.exists() else "")
-    with os_errors_told(f"cannot complete the files in {folder}"):
+    with as_local_error(f"cannot complete the files in {folder}"):
         for name in MARKS:
             wait_until_free(folder / name)
-        keep_earlier(folder, answers, roster)
+        back_up_mismatching(folder, answers, roster)
         for name, data in tables_of(results, names, roster, separator, title).items():
             write_common(folder / name, data)
         write_common(folder / CHAIN, whole)
@@ -123,14 +120,16 @@ def _complete(
     output.print(f"completed from the journal: {CHAIN} and {SCORES}")
 
 
-def _lost(folder: Path, kept: Sequence[Answer], answers: Sequence[Answer]) -> Iterator[str]:
+def _lost_answers(
+    folder: Path, journaled: Sequence[Answer], answers: Sequence[Answer]
+) -> Iterator[str]:
     """Where answers are that `chain.txt` lacks."""
-    if count := file_audit.count_missing(kept, answers):
+    if count := file_audit.count_missing(journaled, answers):
         yield f"{CHAIN} lacks {plural(count, 'answer')} of the journal: move it away, check again"
     for path in sorted(folder.glob(f"{EARLIER}*/{CHAIN}")):
         try:
             count = file_audit.count_missing(
-                (each for _, each in file_audit.read_answers(path)), answers
+                (answer for _, answer in file_audit.read_answers(path)), answers
             )
         except LocalError as error:
             output.print(printable(f"{path} is not checked: {error}"))

@@ -12,7 +12,7 @@ import typer
 
 from nonsuch.cli import options
 from nonsuch.cli.access import read_token
-from nonsuch.cli.join_instructions import Way, joined
+from nonsuch.cli.join_instructions import JoinMethod, joinable
 from nonsuch.cli.logs import fact_logger
 from nonsuch.cli.node_dashboard import Page
 from nonsuch.cli.options import flag, is_typed, option, refuse_useless
@@ -23,15 +23,15 @@ from nonsuch.cli.serving import (
     new_rng,
     open_journal,
     origin_seconds,
+    send_time,
     serve_metrics,
-    tell_time,
 )
 from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.contest import namechain as mit
 from nonsuch.networks.contest import records
-from nonsuch.networks.contest.cli.dashboard import Directed, lasting_token
+from nonsuch.networks.contest.cli.dashboard import LecturerPage, lasting_token
 from nonsuch.networks.contest.cli.file_audit import read_task
 from nonsuch.networks.contest.cli.marks_files import MarksFiles
 from nonsuch.networks.contest.cli.marks_tables import JOURNAL, title_of
@@ -73,7 +73,7 @@ class PointsNotKept(Fact, frozen=True):
 _WITHOUT_NC = "Windows has no nc: `nonsuch files talk.py`, and then `py talk.py {host} {port}`"
 
 
-@joined(Way("players", "--host 0.0.0.0 lets", "{call}", remark=_WITHOUT_NC))
+@joinable(JoinMethod("players", "--host 0.0.0.0 lets", "{call}", remark=_WITHOUT_NC))
 def contest(
     context: typer.Context,
     host: options.Host = "127.0.0.1",
@@ -131,7 +131,7 @@ def contest(
         zero_bits=zero_bits,
         task=task,
         marks_all=mark_all,
-        points_max=_maxima("0" if max_points is None else max_points),
+        points_max=_parse_max_points("0" if max_points is None else max_points),
         takes_free_names=students is None,
         connections_max=connections_possible(ContestSettings().connections_max, log),
     )
@@ -154,17 +154,17 @@ def contest(
         separator = listed.separator
         for fact in facts_of(students, chosen, listed):
             log(fact)
-    kept = None if data is None else open_journal(data / JOURNAL, records, "contest")
-    if kept is None:
+    journal = None if data is None else open_journal(data / JOURNAL, records, "contest")
+    if journal is None:
         log(PointsNotKept())
     miners = {secrets.token_hex(16): name for name in PRACTICE} if practice else {}
     people += (Person(name, code, records.BUILT_IN) for code, name in miners.items())
     reached = None if data is None else read_task(data)
     core = Contest(settings, new_rng(), origin_seconds(), people, listing, reached)
-    jobs: list[Job] = [tell_time, serve_metrics(metrics, core.statistics, log)]
-    jobs += (_miner(code, PRACTICE[name]) for code, name in miners.items())
+    jobs: list[Job] = [send_time, serve_metrics(metrics, core.statistics, log)]
+    jobs += (_practice_miner_job(code, PRACTICE[name]) for code, name in miners.items())
     if data is not None:
-        jobs.append(MarksFiles(core, data, separator).keep)
+        jobs.append(MarksFiles(core, data, separator).keep_up_to_date)
     listeners = [Listener(host, port, LineWire)]
     if namechain:
         listeners += [
@@ -176,24 +176,24 @@ def contest(
     page = Page(
         "contest", "contest", "pool", title, host, token, control=True, json=json, is_open=True
     )
-    watching = Directed(core, None if headless else dashboard, page, log, full_names=full_names)
-    return Service(core, log, *jobs, watching=watching, listeners=listeners, journal=kept).run()
+    watching = LecturerPage(core, None if headless else dashboard, page, log, full_names=full_names)
+    return Service(core, log, *jobs, watching=watching, listeners=listeners, journal=journal).run()
 
 
-def _maxima(text: str) -> tuple[int, ...]:
+def _parse_max_points(text: str) -> tuple[int, ...]:
     """The maximum of each task. One number is that of all."""
-    maxima = tuple(parse_number(each, "--max-points") for each in text.split(","))
+    maxima = tuple(parse_number(part, "--max-points") for part in text.split(","))
     if len(maxima) not in (1, len(TASKS)):
         raise LocalError(
             f"--max-points needs one number, or one for each task such as 5,10,10,10, not"
             f" {text[:40]!r}"
         )
-    for each in maxima:
-        check_bounds(each, "--max-points", 0, ANSWERS_MAX)
+    for maximum in maxima:
+        check_bounds(maximum, "--max-points", 0, ANSWERS_MAX)
     return maxima * (len(TASKS) // len(maxima))
 
 
-def _miner(code: str, rate: float) -> Job:
+def _practice_miner_job(code: str, rate: float) -> Job:
     """A job that runs a miner of this speed. It connects as students do."""
 
     async def run(node: Node) -> None:

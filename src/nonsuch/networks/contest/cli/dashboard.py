@@ -15,7 +15,7 @@ from nonsuch.cli.access import read_token
 from nonsuch.cli.dashboards import new_token
 from nonsuch.cli.input_lines import read_lines
 from nonsuch.cli.logs import Logger
-from nonsuch.cli.node_dashboard import LOOK_SECONDS, Page, Watching
+from nonsuch.cli.node_dashboard import POLL_SECONDS, NodeDashboard, Page
 from nonsuch.cli.terminal import errors, printable
 from nonsuch.errors import LocalError
 from nonsuch.live.child_processes import has_parent
@@ -27,7 +27,7 @@ from nonsuch.networks.contest.web.projector import public_facts
 from nonsuch.networks.contest.wire import PlayerWire
 from nonsuch.node import LOCAL, Received
 from nonsuch.system.durable_files import write_private
-from nonsuch.text.addresses import Place, own_host
+from nonsuch.text.addresses import HostPort, own_host
 from nonsuch.web.fleet import Fleet
 from nonsuch.web.rows import About, Direction
 
@@ -55,7 +55,7 @@ def lasting_token(host: str, folder: Path | None) -> str:
     return token
 
 
-class Directed(Watching):
+class LecturerPage(NodeDashboard):
     """The dashboard of a contest, and the node that it directs.
 
     With `full_names`, readers without the token see all that the lecturer sees.
@@ -72,8 +72,8 @@ class Directed(Watching):
             page if full_names else page._replace(public=partial(public_facts, core.people)),
             log,
             look=partial(reports_of, core),
-            fleet=lambda about, _: _Director(about, self),
-            mining=self._mining,
+            fleet=lambda about, _: _LecturerButtons(about, self),
+            mining=self._new_browser_mining,
             is_optional=not dashboard,
         )
 
@@ -83,27 +83,27 @@ class Directed(Watching):
         if not self._is_headless:
             await super().serve(node)
         elif has_parent():
-            await asyncio.gather(self._read(), self._report())
+            await asyncio.gather(self._read_typed_commands(), self._emit_reports_forever())
         else:
-            await self._read()
+            await self._read_typed_commands()
 
-    async def _report(self) -> None:
+    async def _emit_reports_forever(self) -> None:
         """Log the table again and again, for the dashboard of `nonsuch up`."""
         while True:
             for fact in reports_of(self._core, asyncio.get_running_loop().time()):
                 self.log(fact)
-            await asyncio.sleep(LOOK_SECONDS)
+            await asyncio.sleep(POLL_SECONDS)
 
-    async def _read(self) -> None:
+    async def _read_typed_commands(self) -> None:
         if sys.stdin is None or sys.stdin.closed:
             return
         if sys.stdin.isatty():
             errors.print(f"to control the contest, type: {_TYPED}", dim=True)
         async for line in read_lines(sys.stdin.fileno()):
             if words := line.decode(errors="replace").lower().split():
-                errors.print(printable(self._take(*words)))
+                errors.print(printable(self._run_typed_command(*words)))
 
-    def _take(self, button: str, word: str = "", *_: str) -> str:
+    def _run_typed_command(self, button: str, word: str = "", *_: str) -> str:
         """Do what a line says; what people read about it."""
         if button not in BUTTONS:
             return f"{button[:40]!r} is unknown; type {_TYPED}"
@@ -112,12 +112,12 @@ class Directed(Watching):
         except LocalError as error:
             return str(error)
 
-    def _typed(self, node: Node) -> str:
+    def _join_command(self, node: Node) -> str:
         """On a machine alone, a person can still practise."""
         host, port = node.addresses[0]
-        return super()._typed(node) or f"nc {own_host(host)} {port}"
+        return super()._join_command(node) or f"nc {own_host(host)} {port}"
 
-    def _mining(self, contest: Place) -> Mining:
+    def _new_browser_mining(self, contest: HostPort) -> Mining:
         from nonsuch.networks.contest.web.browser_miners import (
             ContestMining,  # It imports a web server.
         )
@@ -125,7 +125,7 @@ class Directed(Watching):
         return ContestMining(Address(*contest, PlayerWire), self._core.people)
 
     def direct(self, direction: Direction, word: str) -> str:
-        """Tell the core what the lecturer wants; what people read about it."""
+        """Send the lecturer's command to the core. Returns a sentence about it."""
         core = self._core
         control, sentence = control_of(direction, word, core.people.names, core.marks.stage)
         assert self._node is not None
@@ -133,13 +133,13 @@ class Directed(Watching):
         return sentence
 
 
-class _Director(Fleet):
+class _LecturerButtons(Fleet):
     """Does what the buttons of the page say."""
 
-    def __init__(self, about: About, directed: Directed) -> None:
+    def __init__(self, about: About, dashboard: LecturerPage) -> None:
         super().__init__(about)
-        self._directed = directed
+        self._dashboard = dashboard
 
     async def direct(self, direction: Direction, word: str) -> str:
         """Direct the contest."""
-        return self._directed.direct(direction, word)
+        return self._dashboard.direct(direction, word)

@@ -26,7 +26,7 @@ from nonsuch.networks.contest.cli.marks_tables import (
 )
 from nonsuch.networks.contest.marks import START, TASKS, Marks
 from nonsuch.networks.contest.records import Answer, Roster, Stage
-from nonsuch.text.csv_files import SEPARATORS, folded, lines_in, read_table, too_large
+from nonsuch.text.csv_files import SEPARATORS, fold_name, lines_in, read_table, too_large_error
 from nonsuch.text.encodings import decode_text, read_bytes, read_text
 
 CHAIN_BYTES_MAX = 2**28
@@ -70,17 +70,17 @@ def chain_text(path: Path) -> bytes:
 
 def read_answers(path: Path) -> list[tuple[int, Answer]]:
     """The answers of the file, with the numbers of their lines. Raises `LocalError`."""
-    return list(answers_of(_chain_rows(path), path.name))
+    return list(answers_of(_read_chain_rows(path), path.name))
 
 
-def _chain_rows(path: Path) -> Iterator[dict[str, str]]:
+def _read_chain_rows(path: Path) -> Iterator[dict[str, str]]:
     """The rows, also if a spreadsheet has saved them with other separators."""
     text = read_text(path, CHAIN_BYTES_MAX)
     if max(map(len, lines_in(text)), default=0) > LINE_CHARACTERS_MAX:
-        raise too_large(str(path), LINE_CHARACTERS_MAX, "characters in one line")
+        raise too_large_error(str(path), LINE_CHARACTERS_MAX, "characters in one line")
     rows = csv.reader(lines_in(text), delimiter=separator_of(text))
     try:
-        names = [each.strip().lower() for each in next(rows, [])]
+        names = [name.strip().lower() for name in next(rows, [])]
         if not set(COLUMNS) <= set(names):
             raise LocalError(f"{path} does not begin with the columns {', '.join(COLUMNS)}")
         yield from (dict(zip(names, row, strict=False)) for row in rows if any(row))
@@ -96,14 +96,15 @@ def separator_of(text: str) -> str:
 
 def count_missing(wanted: Iterable[Answer], there: Iterable[Answer]) -> int:
     """How many of the `wanted` answers of players are not `there`."""
-    return len({each.text for each in wanted if each.task != START} - {each.text for each in there})
+    texts = {answer.text for answer in wanted if answer.task != START}
+    return len(texts - {answer.text for answer in there})
 
 
 def read_task(folder: Path) -> Stage | None:
     """What `task.txt` says; None if it is missing or invalid."""
     with contextlib.suppress(LocalError):
-        if found := _TASK.fullmatch(read_text(folder / TASK, TASK_BYTES_MAX).strip()):
-            return Stage(int(found[1]), int(found[2]), finished=bool(found[3]))
+        if match := _TASK.fullmatch(read_text(folder / TASK, TASK_BYTES_MAX).strip()):
+            return Stage(int(match[1]), int(match[2]), finished=bool(match[3]))
     return None
 
 
@@ -112,78 +113,78 @@ def read_task(folder: Path) -> Stage | None:
 
 def read_scores(path: Path) -> list[Score]:
     """The rows of `scores.csv`. Raises `LocalError`."""
-    return list(map(_score, _cells_of(path, SCORE_COLUMNS)))
+    return list(map(_parse_score_row, _read_columns(path, SCORE_COLUMNS)))
 
 
-def _score(row: Sequence[str]) -> Score:
+def _parse_score_row(row: Sequence[str]) -> Score:
     return Score(row[0].removesuffix(".0"), row[2], row[3], tuple(row[4:]))
 
 
-def _cells_of(path: Path, columns: Sequence[str]) -> list[list[str]]:
-    """The cells of these columns in each row."""
-    table = read_table(path, [folded(each) for each in columns])
-    found = [folded(name) for name in table.columns]
-    known, total = set(map(folded, columns)), folded(_TOTAL)
-    found = [total if each not in known and each.startswith(total) else each for each in found]
-    if missing := [name for name in columns if folded(name) not in found]:
+def _read_columns(path: Path, columns: Sequence[str]) -> list[list[str]]:
+    table = read_table(path, [fold_name(name) for name in columns])
+    titles = [fold_name(name) for name in table.columns]
+    wanted, total = set(map(fold_name, columns)), fold_name(_TOTAL)
+    titles = [total if name not in wanted and name.startswith(total) else name for name in titles]
+    if missing := [name for name in columns if fold_name(name) not in titles]:
         raise LocalError(f"{path} has no column {missing[0]!r}: use the file of the contest")
-    places = [found.index(folded(each)) for each in columns]
-    return [[row.cells[place].strip() for place in places] for row in table.rows]
+    indices = [titles.index(fold_name(name)) for name in columns]
+    return [[row.cells[index].strip() for index in indices] for row in table.rows]
 
 
-def score_faults(found: Sequence[Score], marks: Marks) -> Iterator[str]:
+def score_faults(scores: Sequence[Score], marks: Marks) -> Iterator[str]:
     """What `scores.csv` says that does not follow from these marks."""
     names = {word: word for people in marks.rounds.values() for word in people}
-    names |= {each.word: each.name for each in found}
-    computed = map(_score, score_rows(marks, names)[1:])
-    right = {(each.round, each.word): each.points for each in computed}
-    rows = Counter((each.round, each.word) for each in found)
+    names |= {score.word: score.name for score in scores}
+    computed = map(_parse_score_row, score_rows(marks, names)[1:])
+    right = {(score.round, score.word): score.points for score in computed}
+    rows = Counter((score.round, score.word) for score in scores)
     for (round_, word), points in right.items():
         if (count := rows[round_, word]) != 1 and float(points[0]):
             where, has = f"{names[word]}, round {round_}", f"{count} rows" if count else "no row"
             yield f"{where}: {SCORES} has {has}, and {CHAIN} has {points[0]} points"
-    for each in found:
+    for score in scores:
         # A person without answers in a round has no points there.
-        yield from _point_faults(each, right.get((each.round, each.word), NOTHING))
+        yield from _point_faults(score, right.get((score.round, score.word), NOTHING))
 
 
-def _point_faults(found: Score, right: Sequence[str]) -> Iterator[str]:
-    where = f"{found.name}, round {found.round}"
-    for title, one, other in zip(("points", *TASKS.values()), found.points, right, strict=True):
-        if _number(one) != float(other):
-            yield f"{where}: {SCORES} has {one or 'nothing'} for {title}, {CHAIN} has {other}"
+def _point_faults(score: Score, right: Sequence[str]) -> Iterator[str]:
+    where = f"{score.name}, round {score.round}"
+    for title, written, due in zip(("points", *TASKS.values()), score.points, right, strict=True):
+        if _parse_number(written) != float(due):
+            yield f"{where}: {SCORES} has {written or 'nothing'} for {title}, {CHAIN} has {due}"
 
 
-def name_faults(found: Iterable[Score], names: Mapping[str, str]) -> Iterator[str]:
+def name_faults(scores: Iterable[Score], names: Mapping[str, str]) -> Iterator[str]:
     """The rows with another person's name, as after a spreadsheet has sorted only that column.
 
     `names` has the names of people by their names in blocks. A new spelling is no fault.
     """
-    known = set(names.values())
-    for each in found:
-        owner = names.get(each.word, each.name)
-        if each.name != owner and each.name in known:
-            yield f"{each.name}, round {each.round}: {SCORES} has this name in the row of {owner}"
+    all_names = set(names.values())
+    for score in scores:
+        owner = names.get(score.word, score.name)
+        if score.name != owner and score.name in all_names:
+            yield f"{score.name}, round {score.round}: {SCORES} has this name in the row of {owner}"
 
 
 def gradebook_faults(path: Path, marks: Marks, roster: Roster) -> Iterator[str]:
     """What `gradebook.csv` says that does not follow from these marks. May raise `LocalError`."""
-    rows = _cells_of(path, [*roster.columns, _TOTAL])
+    rows = _read_columns(path, [*roster.columns, _TOTAL])
     right = gradebook_rows(marks, roster, "")[1:]
-    found, wanted = Counter(map(_compared, rows)), Counter(map(_compared, right))
+    present, wanted = Counter(map(_comparable_row, rows)), Counter(map(_comparable_row, right))
     for row in right:
-        if wanted[_compared(row)] > found[_compared(row)]:
+        if wanted[_comparable_row(row)] > present[_comparable_row(row)]:
             yield f"{', '.join(row[:-1])}: {GRADEBOOK} has no row with the total {row[-1]}"
     for row in rows:
-        if wanted[_compared(row)] < found[_compared(row)]:
+        if wanted[_comparable_row(row)] < present[_comparable_row(row)]:
             yield f"{', '.join(row[:-1])}: the total {row[-1]} in {GRADEBOOK} is not from {CHAIN}"
 
 
-def _compared(row: Sequence[str]) -> tuple[object, ...]:
+def _comparable_row(row: Sequence[str]) -> tuple[object, ...]:
     """A row of the gradebook. A spreadsheet removes the zeros at the beginning of a number."""
-    return *(cleaned(each).removesuffix(".0").lstrip("0") for each in row[:-1]), _number(row[-1])
+    keys = (cleaned(cell).removesuffix(".0").lstrip("0") for cell in row[:-1])
+    return *keys, _parse_number(row[-1])
 
 
-def _number(cell: str) -> float | None:
+def _parse_number(cell: str) -> float | None:
     """The number in a cell. Some spreadsheets write a comma as the decimal point."""
     return real_numeral(cell, decimal_comma=True)

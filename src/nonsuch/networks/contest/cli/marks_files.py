@@ -49,9 +49,9 @@ from nonsuch.system.durable_files import (
 from nonsuch.system.files import (
     MOMENT_SECONDS,
     InUse,
-    patiently,
     remove,
     replace,
+    retry_while_in_use,
     wait_until_free,
 )
 from nonsuch.system.quoting import quote
@@ -78,40 +78,40 @@ def spares_in(folder: Path) -> list[Path]:
     return [spare for name in MARKS for spare in spares_of(folder / name)]
 
 
-def keep_earlier(folder: Path, answers: Sequence[Answer], roster: Roster | None) -> None:
+def back_up_mismatching(folder: Path, answers: Sequence[Answer], roster: Roster | None) -> None:
     """Copy the files to a folder of their own if they do not follow from the journal, and say so.
 
     A journal may have been repaired, cut or moved away, and a lecturer may have changed a mark.
     `roster` is the one with which the gradebook was written.
     """
     try:
-        why = _why_not_from(folder, answers, roster)
+        why = _mismatch_with_journal(folder, answers, roster)
     except LocalError as error:
         why = str(error)
     if not why:
         return
-    places = (folder / f"{EARLIER}{number}" for number in itertools.count(1))
-    place = next(each for each in places if not each.exists())
-    copies = folder / f"copying-{place.name}"  # It gets its name when it is complete.
+    candidates = (folder / f"{EARLIER}{number}" for number in itertools.count(1))
+    target = next(path for path in candidates if not path.exists())
+    copies = folder / f"copying-{target.name}"  # It gets its name when it is complete.
     copies.mkdir(exist_ok=True)
     for path in [*(folder / name for name in MARKS), *spares_in(folder)]:
         if path.is_file():
             write_common(copies / path.name, read_bytes(path, file_audit.CHAIN_BYTES_MAX))
-    replace(copies, place)
+    replace(copies, target)
     _log.warning(
         f"the files with the marks do not match the journal ({why}): they are kept in"
-        f" {place}, and new ones have only the points of the journal"
+        f" {target}, and new ones have only the points of the journal"
     )
 
 
-def _why_not_from(folder: Path, answers: Sequence[Answer], roster: Roster | None) -> str:
+def _mismatch_with_journal(folder: Path, answers: Sequence[Answer], roster: Roster | None) -> str:
     """What the files have that these answers do not give. May raise `LocalError`."""
     if spares := spares_in(folder):
         return f"{spares[0].name} stands in for a file that was open in another program"
     written = file_audit.chain_text(folder / CHAIN)
     if not chain_bytes(answers).startswith(written):
         count = file_audit.count_missing(
-            (each for _, each in file_audit.read_answers(folder / CHAIN)), answers
+            (answer for _, answer in file_audit.read_answers(folder / CHAIN)), answers
         )
         return f"it lacks {plural(count, 'answer')} of {CHAIN}" if count else f"{CHAIN} was changed"
     scores = file_audit.read_scores(folder / SCORES) if (folder / SCORES).exists() else None
@@ -138,43 +138,43 @@ class MarksFiles:
         self._written: int | None = None
         """The answers in `chain.txt`; None until the files of an earlier run are safe."""
         self._tables: dict[str, bytes] = {}
-        self._left: dict[str, Version | None] = {}
+        self._versions: dict[str, Version | None] = {}
         self._spares: dict[str, str] = {}
         """For each file that is open in another program, the one that has its newest contents."""
         self._has_failed = False
         self._writing = threading.Lock()
 
-    async def keep(self, node: Node) -> None:
+    async def keep_up_to_date(self, node: Node) -> None:
         """Write what is new every `WRITE_SECONDS`, and once more at the end."""
         try:
             while True:
-                news = self._news()
+                news = self._snapshot_tables()
                 await node.persisted()  # After a crash, no file may have more than the journal.
-                await asyncio.to_thread(self._write, *news)
+                await asyncio.to_thread(self._write_or_warn, *news)
                 await asyncio.sleep(WRITE_SECONDS)
         finally:
-            self._write(*self._news())
+            self._write_or_warn(*self._snapshot_tables())
             for name, spare in self._spares.items():
                 _log.warning(
                     f"{self._folder / name} is still open in another program, and the final one is"
                     f" {spare}. Close it, and run: nonsuch contest check {quote(str(self._folder))}"
                 )
 
-    def _news(self) -> tuple[int, Mapping[str, bytes]]:
+    def _snapshot_tables(self) -> tuple[int, Mapping[str, bytes]]:
         """The number of answers, and their tables."""
         core = self._core
         names, separator = core.people.names, self._separator
         tables = tables_of(core.results, names, core.roster, separator, self._title)
         return len(core.results.answers), {TASK: task_bytes(core.marks.stage), **tables}
 
-    def _write(self, count: int, tables: Mapping[str, bytes]) -> None:
+    def _write_or_warn(self, count: int, tables: Mapping[str, bytes]) -> None:
         """Write the tables, and then their answers: if these are complete, so are the tables.
 
         The last call may come while a thread still does the one before.
         """
         with self._writing:
             try:
-                self._write_all(self._core.results.answers[:count], tables)
+                self._write_all_files(self._core.results.answers[:count], tables)
                 self._has_failed = False
             except OSError as error:
                 if not self._has_failed:
@@ -184,31 +184,30 @@ class MarksFiles:
                     )
                 self._has_failed = True
 
-    def _write_all(self, answers: Sequence[Answer], tables: Mapping[str, bytes]) -> None:
+    def _write_all_files(self, answers: Sequence[Answer], tables: Mapping[str, bytes]) -> None:
         if self._written is None:
-            keep_earlier(self._folder, answers, self._core.restored_roster)
-            self._left = {each.name: version_at(each) for each in spares_in(self._folder)}
+            back_up_mismatching(self._folder, answers, self._core.restored_roster)
+            self._versions = {spare.name: version_at(spare) for spare in spares_in(self._folder)}
             self._written = 0
         if len(answers) < self._written:
             return  # The last call has overtaken this one.
         for name, data in tables.items():
-            self._put(name, data)
-        if CHAIN in self._spares or not self._is_as_left(CHAIN):
-            self._put(CHAIN, chain_bytes(answers))
+            self._write_file_or_spare(name, data)
+        if CHAIN in self._spares or not self._is_untouched(CHAIN):
+            self._write_file_or_spare(CHAIN, chain_bytes(answers))
         elif self._written < len(answers):
             try:
-                self._append(CHAIN, "".join(map(line_of, answers[self._written :])).encode())
+                self._append_bytes(CHAIN, "".join(map(line_of, answers[self._written :])).encode())
             except InUse:
-                self._put(CHAIN, chain_bytes(answers))
+                self._write_file_or_spare(CHAIN, chain_bytes(answers))
         self._written = len(answers)
 
-    def _put(self, name: str, data: bytes) -> None:
-        """Bring a file up to date, or else a spare one."""
+    def _write_file_or_spare(self, name: str, data: bytes) -> None:
         path = self._folder / name
         try:
-            self._replace(name, data)
+            self._replace_if_changed(name, data)
         except InUse:
-            spare = self._put_spare(path, data)
+            spare = self._write_spare(path, data)
             if spare != self._spares.get(name):
                 _log.warning(
                     f"{path} is open in another program. It is written when you close it there;"
@@ -217,40 +216,40 @@ class MarksFiles:
             self._spares[name] = spare
             return
         self._spares.pop(name, None)
-        for spare in [each for each in self._left if each.startswith(f"{path.stem}.new-")]:
+        for spare in [name for name in self._versions if name.startswith(f"{path.stem}.new-")]:
             with contextlib.suppress(InUse):
-                if self._is_as_left(spare):
+                if self._is_untouched(spare):
                     remove(self._folder / spare, MOMENT_SECONDS)
-                del self._left[spare]
+                del self._versions[spare]
 
-    def _put_spare(self, path: Path, data: bytes) -> str:
+    def _write_spare(self, path: Path, data: bytes) -> str:
         """People open spare files too, so this takes the first one that is free."""
-        names = (each for each in spare_names(path) if each.name in self._left or not each.exists())
+        names = (new for new in spare_names(path) if new.name in self._versions or not new.exists())
         for spare in itertools.islice(names, SPARES_MAX):
             with contextlib.suppress(InUse):
-                self._replace(spare.name, data)
+                self._replace_if_changed(spare.name, data)
                 return spare.name
         raise InUse(path)
 
-    def _is_as_left(self, name: str) -> bool:
+    def _is_untouched(self, name: str) -> bool:
         version = version_at(self._folder / name)
-        return version is not None and version == self._left.get(name)
+        return version is not None and version == self._versions.get(name)
 
-    def _replace(self, name: str, data: bytes) -> None:
+    def _replace_if_changed(self, name: str, data: bytes) -> None:
         """Write a whole file if it differs. What a person has changed in it meanwhile is kept."""
-        if self._is_as_left(name) and data == self._tables.get(name):
+        if self._is_untouched(name) and data == self._tables.get(name):
             return
         path = self._folder / name
         wait_until_free(path, MOMENT_SECONDS)
-        is_foreign = name in self._left and path.is_file() and not self._is_as_left(name)
+        is_foreign = name in self._versions and path.is_file() and not self._is_untouched(name)
         if is_foreign and not data.startswith(first_bytes(path, len(data) + 1)):
             aside = put_aside(path, "")
             _log.warning(f"another program has changed {path}: that file is now {aside}")
         write_common(path, data)
-        self._left[name], self._tables[name] = version_at(path), data
+        self._versions[name], self._tables[name] = version_at(path), data
 
-    def _append(self, name: str, data: bytes) -> None:
+    def _append_bytes(self, name: str, data: bytes) -> None:
         path = self._folder / name
-        with patiently(lambda: path.open("ab"), path, seconds=MOMENT_SECONDS) as file:
+        with retry_while_in_use(lambda: path.open("ab"), path, seconds=MOMENT_SECONDS) as file:
             file.write(data)
-        self._left[name] = version_at(path)
+        self._versions[name] = version_at(path)

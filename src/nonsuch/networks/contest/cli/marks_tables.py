@@ -36,7 +36,7 @@ def score_rows(marks: Marks, names: Mapping[str, str]) -> list[Sequence[str]]:
     rows: list[Sequence[str]] = [SCORE_COLUMNS]
     for round_ in range(1, max([marks.stage.round, *marks.rounds]) + 1):
         for rank, word, standing in ranking(marks, names, round_):
-            points = (points_text(each) for each in (standing.total, *standing.marks))
+            points = (points_text(mark) for mark in (standing.total, *standing.marks))
             rows.append((str(round_), str(rank), names[word], word, *points))
     return rows
 
@@ -70,19 +70,19 @@ def tables_of(
 ) -> dict[str, bytes]:
     """The tables by the names of their files. All but the gradebook have the list's separator."""
     tables = {
-        SCORES: _for_spreadsheet(score_rows(results.marks, names), separator),
-        POINTS: _for_spreadsheet(point_rows(results, names), separator),
+        SCORES: _spreadsheet_bytes(score_rows(results.marks, names), separator),
+        POINTS: _spreadsheet_bytes(point_rows(results, names), separator),
     }
     if roster is not None:
         tables[GRADEBOOK] = gradebook.gradebook_bytes(gradebook_rows(results.marks, roster, title))
     return tables
 
 
-def _for_spreadsheet(rows: Sequence[Sequence[str]], separator: str) -> bytes:
+def _spreadsheet_bytes(rows: Sequence[Sequence[str]], separator: str) -> bytes:
     """If Excel separates cells by semicolons, it takes 1.2 for a day, and 1,2 for a number."""
     if separator == ";":
         first = rows[0].index("points")
-        rows = [[*row[:first], *(each.replace(".", ",") for each in row[first:])] for row in rows]
+        rows = [[*row[:first], *(cell.replace(".", ",") for cell in row[first:])] for row in rows]
     return table_bytes(separator, rows)
 
 

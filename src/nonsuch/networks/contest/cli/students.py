@@ -13,16 +13,16 @@ from nonsuch.cli import options
 from nonsuch.cli.access import parse_address
 from nonsuch.cli.options import argument, option
 from nonsuch.cli.terminal import output, printable
-from nonsuch.errors import os_errors_told
+from nonsuch.errors import as_local_error
 from nonsuch.networks.contest.cli.lists.people import Listed, read_people
 from nonsuch.networks.contest.student_matching import Person
 from nonsuch.protocols import service_detection
 from nonsuch.reporting import Fact
 from nonsuch.system import quoting
 from nonsuch.system.durable_files import write_private
-from nonsuch.text.addresses import Place
+from nonsuch.text.addresses import HostPort
 from nonsuch.text.program_name import as_typed
-from nonsuch.text.tables import aligned
+from nonsuch.text.tables import align_columns
 
 __all__ = ["Chosen", "Listed", "read_people"]
 
@@ -79,7 +79,7 @@ class ListInDoubt(Fact, frozen=True):
 def facts_of(path: Path, chosen: Chosen, listed: Listed) -> Iterator[Fact]:
     """How the list was read, for the log of a start."""
     account = listed.account
-    named = [("--name-column", each) for each in chosen.names]
+    named = [("--name-column", name) for name in chosen.names]
     named += [("--id-column", chosen.id or ""), ("--mail-column", chosen.mail or "")]
     typed = quoting.join([str(path), *(word for pair in named if pair[1] for word in pair)])
     yield StudentsRead(
@@ -91,7 +91,7 @@ def facts_of(path: Path, chosen: Chosen, listed: Listed) -> Iterator[Fact]:
         ", ".join(name for _, name, _, _ in account.students[:FIRST_NAMES]),
         as_typed(f"nonsuch contest students {typed} --slips slips.html"),
     )
-    yield from (RowLeftOut(each.row, each.name, each.why) for each in account.left_out)
+    yield from (RowLeftOut(row.row, row.name, row.why) for row in account.left_out)
     yield from map(ListInDoubt, account.remarks)
 
 
@@ -118,40 +118,40 @@ def students(
         raise LocalError("--address is of no use here: it is printed on slips; add --slips")
     if slips is not None and (slips.suffix.lower() not in (".html", ".htm") or slips == file):
         raise LocalError(f"--slips {slips}: name a new file that ends with .html")
-    place = (
+    parsed = (
         None
         if address is None
         else parse_address(address, "--address", service_detection.CONTEST.port)
     )
     chosen = Chosen(tuple(name_column or ()), id_column, mail_column)
     listed = read_people(file, chosen, writes=slips is not None)
-    for line in _lines(listed):
+    for line in _account_lines(listed):
         output.print(printable(line))
     if slips is not None:
-        with os_errors_told(f"cannot write {slips}"):
-            write_private(slips, slips_page(listed.people, place).encode())
+        with as_local_error(f"cannot write {slips}"):
+            write_private(slips, slips_page(listed.people, parsed).encode())
         output.print(printable(f"codes      {listed.codes}"))
         output.print(printable(f"slips      {slips}: open it in a browser, and print it"))
     return 0
 
 
-def _lines(listed: Listed) -> Iterator[str]:
+def _account_lines(listed: Listed) -> Iterator[str]:
     """The students first, so that the summary stays on the screen."""
     account = listed.account
-    rows = [("row", "name", "ID", "mail"), *([*map(str, each)] for each in account.students)]
-    yield from aligned(rows, left=rows[0]).splitlines()
+    rows = [("row", "name", "ID", "mail"), *([*map(str, student)] for student in account.students)]
+    yield from align_columns(rows, left=rows[0]).splitlines()
     yield ""
     yield f"students   {len(listed.people)}, of which {account.new_codes} had no code yet"
     yield f"name from  {account.name_columns}"
     yield f"ID from    {account.id_column or 'no column'}"
     yield f"mail from  {account.mail_column or 'no column'}"
-    for each in account.left_out:
-        yield f"left out   row {each.row}{f' ({each.name})' if each.name else ''}: {each.why}"
+    for row in account.left_out:
+        yield f"left out   row {row.row}{f' ({row.name})' if row.name else ''}: {row.why}"
     for remark in account.remarks:
         yield f"check      {remark}"
 
 
-def slips_page(people: Iterable[Person], address: Place | None) -> str:
+def slips_page(people: Iterable[Person], address: HostPort | None) -> str:
     """The page. It needs no other file, and has no script."""
     connect = "<p>Connect to the contest, and type:"
     if address is not None:
@@ -159,9 +159,9 @@ def slips_page(people: Iterable[Person], address: Place | None) -> str:
         connect = f"<p>Connect (on Windows, py talk.py in place of nc):<code>{call}</code>"
         connect += "<p>Then type:"
     slips = (
-        f"<section><h2><bdi>{escape(each.name)}</bdi></h2>{connect}"
-        f"<code>HELLO <bdi>{escape(each.code)}</bdi></code>"
+        f"<section><h2><bdi>{escape(person.name)}</bdi></h2>{connect}"
+        f"<code>HELLO <bdi>{escape(person.code)}</bdi></code>"
         "<p>The word after HELLO is your code. Keep it secret.</section>\n"
-        for each in people
+        for person in people
     )
     return "".join([_BEGINNING, *slips, "</main>\n</html>\n"])

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from abc import abstractmethod
 
-from nonsuch.fleets.base import Controlled
+from nonsuch.fleets.base import ControlledFleet
 from nonsuch.networks.contest.controls import Control
 from nonsuch.networks.contest.plan import PLAN
 from nonsuch.networks.contest.records import Stage
@@ -17,7 +17,7 @@ from nonsuch.networks.contest.web.picture import ContestPart
 from nonsuch.web.rows import Direction
 
 
-class DirectedFleet(Controlled):
+class DirectedFleet(ControlledFleet):
     """A fleet with the lecturer's buttons."""
 
     plan = PLAN
@@ -28,13 +28,15 @@ class DirectedFleet(Controlled):
             self._check_awake(PLAN.hub)
             part = self.feed.picture.part
             assert isinstance(part, ContestPart)
-            names = {each.word: each.name for each in part.people.rows.values()}
+            names = {person.word: person.name for person in part.people.rows.values()}
             now = part.totals.row
             stage = Stage(now.round, now.number, finished=now.finished)
             control, sentence = control_of(direction, word, names, stage)
-            self._press(direction, control, word if word in names or direction == "task" else "")
+            self._send_control(
+                direction, control, word if word in names or direction == "task" else ""
+            )
         return sentence
 
     @abstractmethod
-    def _press(self, direction: Direction, control: Control, word: str) -> None:
-        """Tell the contest what the lecturer wants."""
+    def _send_control(self, direction: Direction, control: Control, word: str) -> None:
+        """Send the lecturer's command to the contest."""

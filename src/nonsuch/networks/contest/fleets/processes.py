@@ -12,7 +12,7 @@ from nonsuch.scenarios.plans import Member
 from nonsuch.web.rows import Direction
 
 
-class Processes(DirectedFleet, ProcessFleet):
+class ContestProcesses(DirectedFleet, ProcessFleet):
     """Each node is a process. The fleet types the buttons into the contest's standard input."""
 
     members_listen = False
@@ -26,6 +26,6 @@ class Processes(DirectedFleet, ProcessFleet):
         folder = self.kept("--data", "contest")
         return "contest", *self.listens(member.name), "--headless", *lesson, *folder
 
-    def _press(self, direction: Direction, control: Control, word: str) -> None:
-        button = next(each for each, meant in BUTTONS.items() if meant == direction)
+    def _send_control(self, direction: Direction, control: Control, word: str) -> None:
+        button = next(word for word, meant in BUTTONS.items() if meant == direction)
         self._children.write(PLAN.hub, f"{button} {word}")

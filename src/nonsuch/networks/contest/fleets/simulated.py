@@ -22,7 +22,7 @@ LOOKS = 2.0
 """How often a simulated contest reports its table in a real second, at most."""
 
 
-class Simulated(DirectedFleet, SimulatedFleet):
+class ContestSimulation(DirectedFleet, SimulatedFleet):
     """Each node is a simulated machine."""
 
     def core(self, member: Member) -> Core:
@@ -37,5 +37,5 @@ class Simulated(DirectedFleet, SimulatedFleet):
         self.keep_reporting(PLAN.hub, contest, self._speed / LOOKS, partial(reports_of, contest))
         return contest
 
-    def _press(self, direction: Direction, control: Control, word: str) -> None:
+    def _send_control(self, direction: Direction, control: Control, word: str) -> None:
         self.world.deliver(PLAN.hub, Received(LOCAL, control))

@@ -20,7 +20,7 @@ from nonsuch.networks.contest.player import AnswerCounted
 from nonsuch.networks.contest.records import Answer
 from nonsuch.networks.contest.scenarios.reference_model import has_work
 from nonsuch.node import Connected, Received
-from nonsuch.scenarios.cores import Repeater
+from nonsuch.scenarios.cores import PeriodicClient
 
 CHEATS = ("guesses", "steals", "repeats", "borrows", "delays", "overtakes")
 ABSENT = "absent"
@@ -30,7 +30,7 @@ TRIES = 128
 """Nonces that a cheat tries after each pause."""
 
 
-class Cheat(Repeater):
+class ContestCheat(PeriodicClient):
     """A player whose name and code begin with one of `CHEATS`. It can read all `answers`."""
 
     def __init__(self, name: str, answers: Sequence[Answer], rng: random.Random) -> None:
@@ -39,7 +39,7 @@ class Cheat(Repeater):
         self._answers = answers
         self._rng = rng
         self._work: Work | None = None
-        self._found: list[str] = []
+        self._earlier_answers: list[str] = []
         self._own, self._is_behind = "", False
 
     def on_connected(self, event: Connected) -> None:
@@ -63,34 +63,33 @@ class Cheat(Repeater):
     def speak(self) -> None:
         """Send answers; more of them while its own branch must catch up."""
         for _ in range(3 if self._is_behind and self._own else 1):
-            for text in self._texts(self._work) if self._work else ():
+            for text in self._answers_to_send(self._work) if self._work else ():
                 self.send(self.peer, Block(text))
 
-    def _texts(self, work: Work) -> list[str]:
-        rng, found = self._rng, self._found
+    def _answers_to_send(self, work: Work) -> list[str]:
+        rng, earlier = self._rng, self._earlier_answers
         match self._name:
             case "guesses":
-                return self._search(work.first, self._name, 0)
+                return self._try_nonces(work.first, self._name, 0)
             case "steals":
                 first, name, nonce = rng.choice(self._answers[-5:]).text.split()
                 return [f"{first} {rng.choice([name, self._name])} {nonce}"]
             case "borrows":
-                return self._search(work.first, ABSENT, work.bits)
+                return self._try_nonces(work.first, ABSENT, work.bits)
             case "repeats" | "delays" if rng.random() < 0.3:
-                new = self._search(work.first, self._name, work.bits)
-                found += new
+                new = self._try_nonces(work.first, self._name, work.bits)
+                earlier += new
                 return new if self._name == "repeats" else []
             case "repeats" | "delays":
-                return [rng.choice(found[-rng.choice([1, 3, 100]) :])] if found else []
+                return [rng.choice(earlier[-rng.choice([1, 3, 100]) :])] if earlier else []
             case _ if not self._is_behind and rng.random() < 0.6:
                 return []
             case _:
-                new = self._search(self._own or work.first, self._name, work.bits)
+                new = self._try_nonces(self._own or work.first, self._name, work.bits)
                 self._own = sha256(new[0].encode()).hexdigest() if new else self._own
                 return new
 
-    def _search(self, first: str, name: str, bits: int) -> list[str]:
-        """One answer, or none."""
+    def _try_nonces(self, first: str, name: str, bits: int) -> list[str]:
         start = self._rng.getrandbits(40)
         texts = (f"{first} {name} {nonce}" for nonce in range(start, start + TRIES))
-        return next(([each] for each in texts if has_work(each, bits)), [])
+        return next(([text] for text in texts if has_work(text, bits)), [])

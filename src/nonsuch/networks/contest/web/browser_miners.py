@@ -25,7 +25,7 @@ from nonsuch.networks.contest.player import (
 from nonsuch.networks.contest.records import BROWSER
 from nonsuch.networks.contest.web.projector import aliases
 from nonsuch.web.fleet import NotAdmitted
-from nonsuch.web.mining.messages import State, Visit
+from nonsuch.web.mining.messages import TabState, Visit
 from nonsuch.web.mining.tabs import MinerCore, Mining, Tab
 
 
@@ -44,27 +44,27 @@ class ContestTab(Tab):
         super().greet(structs.replace(visit, name=""))
         self.code = visit.name
 
-    def _core(self, size: int) -> MinerCore:
+    def _create_miner(self, size: int) -> MinerCore:
         rng = random.Random(secrets.randbits(64))
         self._player = ContestPlayer(self.code, rng, agent=BROWSER)
         return self._player
 
-    def _observe(self, fact: object) -> None:
+    def _on_miner_fact(self, fact: object) -> None:
         match fact:
             case ContestReached():
-                self._set_pool("reached")
+                self._set_pool_state("reached")
             case ContestLost(why=why):
-                self._set_pool("lost", why)
+                self._set_pool_state("lost", why)
             case AnswerCounted():
                 self._counted += 1
             case _:
                 pass
 
-    def _state(self) -> State:
+    def _page_state(self) -> TabState:
         word = "" if self._player is None else self._player.statistics().name
         alias = aliases(self._people).get(word)  # The name in blocks may be the full name.
         name = self.name if alias is None else alias.name
-        return structs.replace(super()._state(), name=name, counted=self._counted)
+        return structs.replace(super()._page_state(), name=name, counted=self._counted)
 
 
 class ContestMining(Mining):
@@ -82,7 +82,7 @@ class ContestMining(Mining):
         Both are checked here, because the contest sees only the address of this server.
         """
         try:
-            self.people.check(visit.name, host, asyncio.get_running_loop().time())
+            self.people.validate_code(visit.name, host, asyncio.get_running_loop().time())
         except Refusal as refusal:
             raise NotAdmitted(str(refusal)) from None
         word = "" if self.people.has_code(visit.name) else word_of(visit.name)

@@ -64,11 +64,11 @@ def control_of(
     Raises `LocalError` for an unknown task or person.
     """
     if direction in _PLAIN:
-        return _PLAIN[direction], _result(direction, stage)
+        return _PLAIN[direction], _sentence_for(direction, stage)
     if direction == "task":
         if word not in map(str, TASKS):
             raise LocalError(f"there is no task {word[:40]!r}; choose one from 1 to {len(TASKS)}")
-        return controls.ChooseTask(int(word)), _begins(int(word), stage)
+        return controls.ChooseTask(int(word)), _task_begins_sentence(int(word), stage)
     if word not in names:
         raise LocalError(f"there is no person {word[:40]!r} in this contest")
     is_muted = direction == "mute"
@@ -76,24 +76,23 @@ def control_of(
     return controls.Mute(word, is_muted), f"{names[word]} {result}."
 
 
-def _result(direction: Direction, stage: Stage) -> str:
-    """What a direction without a task or a person does."""
+def _sentence_for(direction: Direction, stage: Stage) -> str:
     match direction:
         case "again":
-            return _begins(stage.task, stage)
+            return _task_begins_sentence(stage.task, stage)
         case "begin" | "next" if stage.finished:
-            return _begins(FIND, stage)
+            return _task_begins_sentence(FIND, stage)
         case "begin":
             return "The contest continues."
         case "next" if stage.task + 1 in TASKS:
-            return _begins(stage.task + 1, stage)
+            return _task_begins_sentence(stage.task + 1, stage)
         case "pause" if not stage.finished:
             return "The contest is paused: blocks do not count now."
         case _:
             return FINISHED
 
 
-def _begins(task: int, stage: Stage) -> str:
+def _task_begins_sentence(task: int, stage: Stage) -> str:
     if (round_ := stage.round_of(task)) != stage.round:
         return f"Round {round_} begins with task {task}, and with all points at zero."
     return f"Task {task} begins: {TASKS[task]}."
@@ -105,16 +104,16 @@ def reports_of(core: Contest, now: float) -> tuple[object, ...]:
     def seen(entries: Iterable[Entry[TextBlock]]) -> tuple[BlockSeen, ...]:
         return tuple(
             BlockSeen(block.id.hex(), block.parent.hex(), height, block.name, block.at)
-            for height, block in ((each.height, each.block) for each in entries)
+            for height, block in ((entry.height, entry.block) for entry in entries)
             if block.name in core.people.by_word
         )
 
     marks = core.shown
-    chain, lost = seen(marks.last(BLOCKS_MAX)), seen(_lost(marks.tree))
+    chain, lost = seen(marks.last(BLOCKS_MAX)), seen(_stale_blocks(marks.tree))
     return core.statistics(now), ChainSeen(chain), LostSeen(lost)
 
 
-def _lost(tree: BlockTree[TextBlock]) -> Iterable[Entry[TextBlock]]:
+def _stale_blocks(tree: BlockTree[TextBlock]) -> Iterable[Entry[TextBlock]]:
     """The blocks of the last branches beside the chain. Of two that overlap, the longer one."""
     lowest = tree.height - BLOCKS_MAX
 
@@ -124,6 +123,6 @@ def _lost(tree: BlockTree[TextBlock]) -> Iterable[Entry[TextBlock]]:
     branches = [list(takewhile(is_lost, branch(leaf))) for leaf in reversed(tree.leaves())]
     by_height: dict[int, Entry[TextBlock]] = {}
     for entries in sorted(branches, key=len, reverse=True):
-        if not any(each.height in by_height for each in entries):
-            by_height |= {each.height: each for each in entries}
+        if not any(entry.height in by_height for entry in entries):
+            by_height |= {entry.height: entry for entry in entries}
     return by_height.values()

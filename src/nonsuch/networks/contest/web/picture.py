@@ -65,31 +65,32 @@ class ContestPart(Part):
                     row.presence = "left"
                     self.people.touch(word)
 
-    def _described(self, now: Observation, fact: ContestStatistics) -> None:
+    def _on_statistics(self, now: Observation, fact: ContestStatistics) -> None:
         if (node := self._board.nodes.get(now.node)) is not None and node.state in GONE:
             return  # The last lines of a process may come after its end.
-        self._set(**{name: getattr(fact, name) for name in ContestTotals.__struct_fields__})
+        self._set_totals(**{name: getattr(fact, name) for name in ContestTotals.__struct_fields__})
         attacked = math.fsum(map(_blocks_in_attack, fact.people))
-        gain = self._gain(math.fsum(each.share for each in fact.people if each.longest_attack))
+        shares = (person.share for person in fact.people if person.longest_attack)
+        gain = self._attackers_gain(math.fsum(shares))
         people = fact.people[:PEOPLE_MAX]
-        self.people.replace({each.word: self._row(each, attacked, gain) for each in people})
-        for each in people:
-            if (player := self._board.nodes.get(each.word)) and player.kept != each.blocks:
-                player.kept = each.blocks
-                self._board.nodes.touch(each.word)
+        self.people.replace({row.word: self._person_row(row, attacked, gain) for row in people})
+        for person in people:
+            if (player := self._board.nodes.get(person.word)) and player.kept != person.blocks:
+                player.kept = person.blocks
+                self._board.nodes.touch(person.word)
 
-    def _accepted(self, now: Observation, fact: facts.BlockAccepted) -> None:
+    def _on_block_accepted(self, now: Observation, fact: facts.BlockAccepted) -> None:
         """Only the players of `nonsuch up` and of a simulation are nodes too."""
         if player := self._board.nodes.get(fact.word):
             player.mined += 1
             self._board.nodes.touch(fact.word)
 
-    def _set(self, **fields: object) -> None:
+    def _set_totals(self, **fields: object) -> None:
         """Change the totals. A fact does so at once, or the buttons would be a second late."""
         if (totals := replace(self.totals.row, **fields)) != self.totals.row:
             self.totals.put(TOTALS, totals)
 
-    def _gain(self, share: float) -> float:
+    def _attackers_gain(self, share: float) -> float:
         """What attackers with this share of the work get of the chain, in multiples of the share.
 
         The formula holds for one attacker. Applied to each, it would give more than the chain has.
@@ -98,7 +99,7 @@ class ContestPart(Part):
             return 0.0
         return (self._selfish(share, 0.0) if share < MAJORITY else 1.0) / share
 
-    def _row(self, person: PersonStatistics, attacked: float, gain: float) -> Person:
+    def _person_row(self, person: PersonStatistics, attacked: float, gain: float) -> Person:
         """The row of a person. All people have found `attacked` blocks in the task *attack*."""
         share, attacks = person.share, person.longest_attack > 0
         is_unsaid = self._board.about.row.public and person.presence == "connected"
@@ -126,54 +127,53 @@ class ContestPart(Part):
             outside=person.outside,
         )
 
-    def _chain(self, now: Observation, fact: ChainSeen) -> None:
-        self.blocks.replace(_blocks(fact.blocks, best=True))
+    def _on_chain_seen(self, now: Observation, fact: ChainSeen) -> None:
+        self.blocks.replace(_block_rows(fact.blocks, best=True))
 
-    def _beside(self, now: Observation, fact: LostSeen) -> None:
-        self.lost.replace(_blocks(fact.blocks, best=False))
+    def _on_lost_blocks_seen(self, now: Observation, fact: LostSeen) -> None:
+        self.lost.replace(_block_rows(fact.blocks, best=False))
 
-    def _refused(self, now: Observation, fact: RefusalsSeen) -> None:
+    def _on_refusals_seen(self, now: Observation, fact: RefusalsSeen) -> None:
         self.refusals.replace({TOTALS: Refusals(fact.reasons)})
 
     # What happened.
 
-    def _began(self, now: Observation, fact: facts.TaskBegan) -> None:
+    def _on_task_began(self, now: Observation, fact: facts.TaskBegan) -> None:
         text = f"Round {fact.round}, task {fact.number} begins: {fact.task}."
-        self._board.tell(now.at, "", text, weight=Weight.MAJOR)
-        self._set(round=fact.round, number=fact.number, task=fact.task)
-        self._set(paused=False, finished=False)
+        self._board.notify(now.at, "", text, weight=Weight.MAJOR)
+        self._set_totals(round=fact.round, number=fact.number, task=fact.task)
+        self._set_totals(paused=False, finished=False)
 
-    def _paused(self, now: Observation, fact: facts.TaskPaused) -> None:
-        self._board.tell(now.at, "", "The lecturer has paused the contest.", weight=Weight.MAJOR)
-        self._set(paused=True)
+    def _on_task_paused(self, now: Observation, fact: facts.TaskPaused) -> None:
+        self._board.notify(now.at, "", "The lecturer has paused the contest.", weight=Weight.MAJOR)
+        self._set_totals(paused=True)
 
-    def _finished(self, now: Observation, fact: facts.ContestFinished) -> None:
-        self._board.tell(now.at, "", FINISHED, weight=Weight.MAJOR)
-        self._set(paused=True, finished=True)
+    def _on_finished(self, now: Observation, fact: facts.ContestFinished) -> None:
+        self._board.notify(now.at, "", FINISHED, weight=Weight.MAJOR)
+        self._set_totals(paused=True, finished=True)
 
-    def _reached(self, now: Observation, fact: ContestReached) -> None:
+    def _on_contest_reached(self, now: Observation, fact: ContestReached) -> None:
         self._board.set_linked(now.node, now.at, linked=True)
-        self._board.tell_of(now, " connected to the contest.")
+        self._board.notify_of(now, " connected to the contest.")
 
-    def _lost(self, now: Observation, fact: ContestLost) -> None:
+    def _on_contest_lost(self, now: Observation, fact: ContestLost) -> None:
         self._board.set_linked(now.node, now.at, linked=False)
-        self._board.tell_of(now, " lost the contest.", "bad")
+        self._board.notify_of(now, " lost the contest.", "bad")
 
-    def _replaced(self, now: Observation, fact: facts.ChainReplaced) -> None:
+    def _on_chain_replaced(self, now: Observation, fact: facts.ChainReplaced) -> None:
         text = f"{fact.name} had a longer branch: {plural(fact.blocks, 'block')} left the chain."
-        self._board.tell(now.at, "", text, "bad", Weight.NOTABLE)
+        self._board.notify(now.at, "", text, "bad", Weight.NOTABLE)
         self.attacks.append(Attack(now.at, fact.word, fact.name, fact.blocks))
 
 
-def _blocks(seen: tuple[BlockSeen, ...], *, best: bool) -> dict[str, Block]:
+def _block_rows(seen: tuple[BlockSeen, ...], *, best: bool) -> dict[str, Block]:
     return {
-        each.id: Block(each.id, each.parent, each.height, each.finder, each.at, best=best)
-        for each in seen[-BLOCKS_MAX:]
+        block.id: Block(block.id, block.parent, block.height, block.finder, block.at, best=best)
+        for block in seen[-BLOCKS_MAX:]
     }
 
 
 def _blocks_in_attack(person: PersonStatistics) -> float:
-    """Blocks in the chain that a person has found in the task *attack*."""
     if person.total_rank:
         return person.attack_blocks
     # Earlier recordings have neither of these fields.

@@ -49,20 +49,20 @@ def public_facts(people: People, fact: object) -> Iterator[object]:
             alias = aliases(people).get(fact.word, HIDDEN)
             yield replace(fact, word=alias.key, name=alias.name)
         case ChainSeen() | LostSeen():
-            known = aliases(people)
-            blocks = (replace(b, finder=known.get(b.finder, HIDDEN).key) for b in fact.blocks)
+            by_word = aliases(people)
+            blocks = (replace(b, finder=by_word.get(b.finder, HIDDEN).key) for b in fact.blocks)
             yield replace(fact, blocks=tuple(blocks))
         case ContestStatistics():
-            known = aliases(people)
-            shown = [each for each in fact.people if each.word in known]
-            came = (each for each in shown if each.presence != "absent")
-            yield replace(fact, people=tuple(_public(each, known[each.word]) for each in came))
+            by_word = aliases(people)
+            shown = [person for person in fact.people if person.word in by_word]
+            came = (person for person in shown if person.presence != "absent")
+            yield replace(fact, people=tuple(_anonymised(row, by_word[row.word]) for row in came))
             yield _last_refusals(shown)
         case _:
             pass
 
 
-def _public(person: PersonStatistics, alias: Alias) -> PersonStatistics:
+def _anonymised(person: PersonStatistics, alias: Alias) -> PersonStatistics:
     """A student who has left, is silent or was refused looks like one who only listens."""
     return replace(
         person,
@@ -76,8 +76,8 @@ def _public(person: PersonStatistics, alias: Alias) -> PersonStatistics:
 
 
 def _last_refusals(people: list[PersonStatistics]) -> RefusalsSeen:
-    newest = sorted(people, key=lambda each: -each.refusal_at)
-    texts = dict.fromkeys(e.refusal for e in newest if e.refusal and e.kind != BUILT_IN)
+    newest = sorted(people, key=lambda person: -person.refusal_at)
+    texts = dict.fromkeys(row.refusal for row in newest if row.refusal and row.kind != BUILT_IN)
     return RefusalsSeen(tuple(texts)[:REFUSALS_MAX])
 
 
@@ -87,7 +87,8 @@ def aliases(people: People) -> dict[str, Alias]:
     A student's name in blocks may be the full name, so the key is made of the short one. Its blank
     keeps it apart from all names in blocks.
     """
-    students = {e.word: e.person.name for e in people if e.is_listed and not e.person.kind}
+    listed = (player for player in people if player.is_listed)
+    students = {player.word: player.person.name for player in listed if not player.person.kind}
     short = dict(zip(students, short_names(tuple(students.values())), strict=True))
     return {
         word: Alias(f"student {short[word]}", short[word])
@@ -101,23 +102,23 @@ def aliases(people: People) -> dict[str, Alias]:
 @lru_cache(maxsize=1)
 def short_names(names: tuple[str, ...]) -> tuple[str, ...]:
     """`Anna B.` for `Anna Berg`. Equal ones get more letters, or else a number."""
-    forms = [_forms(name) for name in names]
-    counts = Counter(form for each in forms for form in set(each))
+    forms = [_short_forms(name) for name in names]
+    counts = Counter(form for choices in forms for form in set(choices))
     numbers: Counter[str] = Counter()
     short = []
-    for each in forms:
-        form = next((form for form in each if counts[form] == 1), "")
+    for choices in forms:
+        form = next((form for form in choices if counts[form] == 1), "")
         if not form:
-            numbers[each[0]] += 1
-        short.append(form or f"{each[0]} ({numbers[each[0]]})")
+            numbers[choices[0]] += 1
+        short.append(form or f"{choices[0]} ({numbers[choices[0]]})")
     return tuple(short)
 
 
-def _forms(name: str) -> list[str]:
+def _short_forms(name: str) -> list[str]:
     """The short forms of a name, the shortest first. None spells a surname of several letters."""
     plain = re.sub(r"\(.*\)|@\S*", "", unicodedata.normalize("NFC", name))
-    surname, _, given = plain.partition(",")
-    words = re.findall(r"[^\s._,]+", f"{given} {surname}") or ["?"]
+    surname, _, first_names = plain.partition(",")
+    words = re.findall(r"[^\s._,]+", f"{first_names} {surname}") or ["?"]
     if len(words) > 1:
         first, last = f"{words[0]} ", words[-1]
     elif unicodedata.east_asian_width(words[0][0]) == "W":  # A full name has no blank there.

@@ -46,7 +46,7 @@ _EXAMPLE = "2026-11-21 18:40:14.059100"
 Fields = dict[str, object]
 
 
-class Race(NamedTuple):
+class FinishedRace(NamedTuple):
     """A `text`, sent at the Unix time `sent_at`. The first of its `entries` came in `seconds`."""
 
     text: str
@@ -67,7 +67,7 @@ class Race(NamedTuple):
 class _Times(NamedTuple):
     """The times of an entry. `start` and `end` are seconds after its text was sent."""
 
-    race: Race
+    race: FinishedRace
     start: float
     end: float
     taken: float
@@ -79,7 +79,7 @@ class _Times(NamedTuple):
     @property
     def is_during_race(self) -> bool:
         last = self.race.seconds + CLOCK_SECONDS
-        return all(-CLOCK_SECONDS <= each <= last for each in (self.start, self.end))
+        return all(-CLOCK_SECONDS <= at <= last for at in (self.start, self.end))
 
     @property
     def has_possible_duration(self) -> bool:
@@ -100,11 +100,11 @@ def as_json(value: object) -> str:
     return shown(text if text.isprintable() else json.dumps(value))
 
 
-def check_proofs(races: Sequence[Race], target: Target) -> None:
+def check_proofs(races: Sequence[FinishedRace], target: Target) -> None:
     """Judge all but the times. Without a sign of a search, no later step gives points."""
-    for each in races:
-        if fault := fault_in_proof(each.entry, each.text, target):
-            raise each.wrong(fault, goes_on=_show_a_search(races))
+    for ended in races:
+        if fault := fault_in_proof(ended.entry, ended.text, target):
+            raise ended.wrong(fault, goes_on=_all_show_a_search(races))
 
 
 def fault_in_proof(entry: Fields, text: str, target: Target) -> str:
@@ -112,10 +112,10 @@ def fault_in_proof(entry: Fields, text: str, target: Target) -> str:
     return _fault_in_fields(entry, text) or _fault_in_hash(entry, target)
 
 
-def check_difficulty(races: Sequence[Race], target: Target) -> None:
+def check_difficulty(races: Sequence[FinishedRace], target: Target) -> None:
     """A program must also accept a hash that has no more zeros than necessary."""
     needed = 65 - len(f"{target.value + 1:x}")
-    fewest = min(_zeros(str(each.entry["hash"])) for each in races)
+    fewest = min(_leading_zeros(str(ended.entry["hash"])) for ended in races)
     if len(races) >= RACES and fewest > needed:
         raise races[0].wrong(
             f"All {len(races)} hashes begin with {fewest} or more zeros, but {needed} are enough."
@@ -123,31 +123,31 @@ def check_difficulty(races: Sequence[Race], target: Target) -> None:
         )
 
 
-def check_times(races: Sequence[Race]) -> None:
+def check_times(races: Sequence[FinishedRace]) -> None:
     """Any time zone and most formats count, and so does a clock with milliseconds only."""
-    times = [_times(each) for each in races]
+    times = [_times_of(ended) for ended in races]
     if len(races) >= RACES:
         for key in ("start_time", "end_time"):
-            _check_clock(races, key)
+            _check_clock_advances(races, key)
     # A single race is no evidence, since the system may set its clock at any time.
     if not any(timing.is_during_race for timing in times):
         raise races[0].wrong("Your start_time and end_time are not the time of day of the search.")
     if any(timing.span < 0 for timing in times) and not any(timing.span > 0 for timing in times):
         raise races[0].wrong("Your end_time is before your start_time.")
-    if len(times) >= RACES and _start_early(times):
+    if len(times) >= RACES and _do_starts_come_early(times):
         raise races[-1].wrong(
             "Your start_time is earlier than the transaction. Read the clock when the search"
             " begins, not before the node waits for a client."
         )
-    if false := _with_false_duration(times):
-        raise false[0].race.wrong(
-            f"Your time_taken is {false[0].taken:g}, and your end_time is {false[0].span:.6f} s"
+    if flawed := _false_durations(times):
+        raise flawed[0].race.wrong(
+            f"Your time_taken is {flawed[0].taken:g}, and your end_time is {flawed[0].span:.6f} s"
             " after your start_time. Measure all three around the search, in seconds, and do not"
             " round them."
         )
 
 
-def advise_on_form(first: Race) -> None:
+def advise_on_form(first: FinishedRace) -> None:
     """Raise `Advice` if a valid entry differs from those of other programs."""
     if first.entry["transaction_data"] != first.text:
         raise Advice(
@@ -160,14 +160,14 @@ def advise_on_form(first: Race) -> None:
         raise Advice(f"Other programs write times like {_EXAMPLE}.", came=as_json(first.entry))
 
 
-def _show_a_search(races: Sequence[Race]) -> bool:
+def _all_show_a_search(races: Sequence[FinishedRace]) -> bool:
     """Whether each entry has a new hash that begins with a zero, or the nonce of such a hash."""
-    hashes = {tuple(re.findall(r"\b0[0-9a-fA-F]{63}\b", str(each.entry))) for each in races}
+    hashes = {tuple(re.findall(r"\b0[0-9a-fA-F]{63}\b", str(ended.entry))) for ended in races}
     return len(hashes - {()}) == len(races) or all(map(_has_nonce_with_zero, races))
 
 
-def _has_nonce_with_zero(each: Race) -> bool:
-    puzzle, nonce = race(each.text), each.entry.get("nonce")
+def _has_nonce_with_zero(ended: FinishedRace) -> bool:
+    puzzle, nonce = race(ended.text), ended.entry.get("nonce")
     if not isinstance(nonce, int) or not 0 <= nonce < puzzle.nonce.count:
         return False
     return puzzle.prove(nonce).hexdigest.startswith("0")
@@ -190,7 +190,7 @@ def _fault_in_hash(entry: Fields, target: Target) -> str:
         return f"Your nonce is {as_json(nonce)}. The task writes a whole number, from 0."
     proof = puzzle.prove(nonce)
     if proof.hexdigest != digits:
-        if digits in (race(each).prove(nonce).hexdigest for each in (text.strip(), f"{text}\n")):
+        if digits in (race(form).prove(nonce).hexdigest for form in (text.strip(), f"{text}\n")):
             return (
                 "Your transaction_data and the text that you hash differ by a line feed, so the"
                 " hash does not fit the entry. Use the same text for both."
@@ -203,57 +203,59 @@ def _fault_in_hash(entry: Fields, target: Target) -> str:
         )
     if not target.admits(proof.rank):
         return (
-            f"Your hash begins with {plural(_zeros(digits), 'zero')}, and must not be above"
+            f"Your hash begins with {plural(_leading_zeros(digits), 'zero')}, and must not be above"
             f" {target}. Each step of the difficulty asks for two zeros."
         )
     return ""
 
 
-def _zeros(digits: str) -> int:
+def _leading_zeros(digits: str) -> int:
     return len(digits) - len(digits.lstrip("0"))
 
 
-def _seconds(each: Race, key: str) -> float:
+def _parse_seconds(ended: FinishedRace, key: str) -> float:
     """A number, or the seconds of a time of day since its full hour."""
-    text = str(each.entry[key])
-    if found := _TIME_OF_DAY.search(text):
-        return 60 * int(found[1]) + float(f"{found[2]}.{found[3] or 0}")
-    found = _NUMBER.fullmatch(text)
-    if found and (seconds := real_numeral(found[1], decimal_comma=True)) is not None:
+    text = str(ended.entry[key])
+    if match := _TIME_OF_DAY.search(text):
+        return 60 * int(match[1]) + float(f"{match[2]}.{match[3] or 0}")
+    match = _NUMBER.fullmatch(text)
+    if match and (seconds := real_numeral(match[1], decimal_comma=True)) is not None:
         return seconds
     wanted = "a number of seconds" if key == "time_taken" else f"a time like {_EXAMPLE}"
-    raise each.wrong(f"Your {key} is {as_json(each.entry[key])}. Write {wanted}.")
+    raise ended.wrong(f"Your {key} is {as_json(ended.entry[key])}. Write {wanted}.")
 
 
-def _moment(each: Race, key: str) -> float:
+def _parse_timestamp(ended: FinishedRace, key: str) -> float:
     """The same, but a Unix time may also count milliseconds, microseconds or nanoseconds."""
-    value = _seconds(each, key)
-    return min((value / unit for unit in (1, 1e3, 1e6, 1e9)), key=lambda at: abs(at - each.sent_at))
+    value = _parse_seconds(ended, key)
+    return min(
+        (value / unit for unit in (1, 1e3, 1e6, 1e9)), key=lambda at: abs(at - ended.sent_at)
+    )
 
 
-def _check_clock(races: Sequence[Race], key: str) -> None:
-    moments = {_moment(each, key) for each in races}
-    fractions = {round(each % 1, 6) for each in moments}
+def _check_clock_advances(races: Sequence[FinishedRace], key: str) -> None:
+    moments = {_parse_timestamp(ended, key) for ended in races}
+    fractions = {round(moment % 1, 6) for moment in moments}
     # A clock with whole seconds may show the same true time in all races.
-    if len(moments) == 1 and (fractions != {0} or not _times(races[0]).is_during_race):
+    if len(moments) == 1 and (fractions != {0} or not _times_of(races[0]).is_during_race):
         raise races[0].wrong(f"Your {key} is the same in each race. Read the clock each time.")
     if len(fractions) == 1:
         raise races[0].wrong(f"Your {key} counts whole seconds. Add microseconds: {_EXAMPLE}.")
 
 
-def _times(each: Race) -> _Times:
-    moments = (_moment(each, key) for key in ("start_time", "end_time"))
-    start, end = (math.remainder(at - each.sent_at, ZONE_SECONDS) for at in moments)
-    return _Times(each, start, end, _seconds(each, "time_taken"))
+def _times_of(ended: FinishedRace) -> _Times:
+    moments = (_parse_timestamp(ended, key) for key in ("start_time", "end_time"))
+    start, end = (math.remainder(at - ended.sent_at, ZONE_SECONDS) for at in moments)
+    return _Times(ended, start, end, _parse_seconds(ended, "time_taken"))
 
 
-def _start_early(times: list[_Times]) -> bool:
-    """An end_time is not later than its entry, which tells how far the program's clock is ahead."""
+def _do_starts_come_early(times: list[_Times]) -> bool:
+    """An end_time is not later than its entry, which shows how far the program's clock is ahead."""
     ahead = median(timing.end - timing.race.seconds for timing in times)
     return median(timing.start for timing in times) < ahead - EARLY_SECONDS
 
 
-def _with_false_duration(times: list[_Times]) -> list[_Times]:
+def _false_durations(times: list[_Times]) -> list[_Times]:
     """The races whose time_taken cannot be true. A pause beside the search may count or not."""
     impossible = [timing for timing in times if not timing.has_possible_duration]
     if 2 * len(impossible) > len(times):
@@ -264,11 +266,11 @@ def _with_false_duration(times: list[_Times]) -> list[_Times]:
     if len(in_milliseconds) >= RACES - 1:
         return in_milliseconds
     counted = [timing for timing in times if timing.is_long and timing.nonce < COUNTED_NONCE_MAX]
-    if len(counted) > 1 and all(0 < e.taken < e.nonce / HASHES_SECOND_MAX for e in counted):
+    if len(counted) > 1 and all(0 < run.taken < run.nonce / HASHES_SECOND_MAX for run in counted):
         return counted
     long = [timing for timing in times if timing.is_long and timing.taken > TICKS_SECONDS]
-    if len(long) > 1 and all(each.span < each.taken / 100 for each in long):
+    if len(long) > 1 and all(timing.span < timing.taken / 100 for timing in long):
         return long
     is_unmeasured = len(times) >= RACES and len({timing.taken % 1 for timing in times}) == 1
     clear = [timing for timing in times if timing.is_long or timing.taken > TICKS_SECONDS]
-    return [each for each in clear if is_unmeasured and abs(each.taken - each.span) > TICKS_SECONDS]
+    return [run for run in clear if is_unmeasured and abs(run.taken - run.span) > TICKS_SECONDS]

@@ -14,15 +14,15 @@ from nonsuch.checking import CannotTell, Link, Trial, Wrong
 from nonsuch.checking.links import shown
 from nonsuch.checking.trial import HASH_RATE_MIN, IDLE_BYTES, WORK_FACTOR_MAX
 from nonsuch.errors import LocalError
-from nonsuch.networks.race.check.entry_mistakes import Fields, Race
+from nonsuch.networks.race.check.entry_mistakes import Fields, FinishedRace
 from nonsuch.networks.race.check.histories import (
     ALL_NODES,
     NODES,
     Event,
+    LedgerRule,
+    MockText,
     Repeat,
-    Rule,
     Send,
-    Transaction,
     Wait,
 )
 from nonsuch.networks.race.check.transactions import (
@@ -64,11 +64,11 @@ SEARCHES_MAX = WORK_FACTOR_MAX * NODES
 """Three nodes need more than this multiple of a target's work once in a million races."""
 
 
-class Invalid(Wrong):
+class InvalidLedger(Wrong):
     """The program has written an invalid ledger."""
 
 
-class Ledger:
+class LedgerReader:
     """The file as it was last read. If its `text` is invalid, `fault` says why."""
 
     def __init__(self, trial: Trial) -> None:
@@ -88,9 +88,9 @@ class Ledger:
         return not self.fault
 
     def check_form(self) -> None:
-        """Raise `Invalid` if the file was invalid when it was last read."""
+        """Raise `InvalidLedger` if the file was invalid when it was last read."""
         if self.fault:
-            raise Invalid(
+            raise InvalidLedger(
                 f"Your {LEDGER} is not one JSON array of objects ({self.fault}). Read the array,"
                 " append the entry, and write the whole array, all under one lock.",
                 came=shown(self.text.encode()),
@@ -106,7 +106,7 @@ class Ledger:
         ]
 
 
-class Clients:
+class MockClients:
     """The clients of a program that was just started.
 
     `earlier` are the entries before that, and `links` the connections that have sent the last text.
@@ -114,7 +114,7 @@ class Clients:
 
     def __init__(self, trial: Trial) -> None:
         self._trial = trial
-        self.ledger = Ledger(trial)
+        self.ledger = LedgerReader(trial)
         if not self.ledger.read():
             raise CannotTell(
                 f"The {LEDGER} of an earlier run is invalid ({self.ledger.fault}), and your program"
@@ -126,7 +126,7 @@ class Clients:
         self._pauses = 0
 
     @classmethod
-    async def of(cls, trial: Trial) -> Clients:
+    async def of(cls, trial: Trial) -> MockClients:
         """Start the program, and wait until all its nodes listen."""
         self = cls(trial)
         await trial.start(self._port)
@@ -147,14 +147,14 @@ class Clients:
             link.send(data)
         self.links = links
         if self._pauses < PAUSES_MIN:
-            self._pauses += 1 if await self._waits_for_end() else -1
+            self._pauses += 1 if await self._nodes_await_eof() else -1
         for link in links:
             # If the program has closed first, a second end would block its port for a minute.
             if not link.is_closed:
                 link.end_input()
         await trial.wait(lambda: self.are_answered, REPLY_SECONDS)
 
-    async def _waits_for_end(self) -> bool:
+    async def _nodes_await_eof(self) -> bool:
         """Let the nodes close first. True if they idly wait, as if for more input."""
         trial, links, program = self._trial, self.links, self._trial.program
         began, cpu_seconds = program.clock, program.cpu_seconds
@@ -176,7 +176,7 @@ class Clients:
 
     async def race(
         self, text: str, missing: str, nodes: Iterable[int] = ALL_NODES, *, is_bounded: bool = True
-    ) -> Race:
+    ) -> FinishedRace:
         """Send a text to these nodes at once, and wait until the race is over."""
         ledger, sent_at, began = self.ledger, time.time(), monotonic()
         hashes = SEARCHES_MAX * self._trial.target.work if is_bounded else None
@@ -185,9 +185,9 @@ class Clients:
         seconds = monotonic() - began
         await self._trial.calms(LOSERS_SECONDS)
         entries = await self.expect(lambda: ledger.winners(text), missing, hashes=0)
-        return Race(text, entries, sent_at, seconds)
+        return FinishedRace(text, entries, sent_at, seconds)
 
-    async def short_race(self, missing: str) -> Race:
+    async def short_race(self, missing: str) -> FinishedRace:
         """A race that is short even for a slow program, so that an endless search is wrong."""
         program, target = self._trial.program, self._trial.target
         if target.work > PREPARED_WORK_MAX:
@@ -207,7 +207,7 @@ class Clients:
             " first valid hash."
         )
 
-    async def head_start(self, node: int) -> tuple[Race, Wrong | CannotTell | None]:
+    async def head_start(self, node: int) -> tuple[FinishedRace, Wrong | CannotTell | None]:
         """A race that one node begins alone, and the finding if it writes no entry alone."""
         text, failure = strict_text(self._trial.target), None
         missing = (
@@ -221,22 +221,26 @@ class Clients:
         return await self.race(text, MISSING, sorted({*ALL_NODES} - {node})), failure
 
 
-class Player:
+class RacePlayer:
     """Plays the events of a history with these `texts`, and lets the rule judge the ledger."""
 
     def __init__(
-        self, trial: Trial, clients: Clients, texts: dict[Transaction, str], names: Sequence[object]
+        self,
+        trial: Trial,
+        clients: MockClients,
+        texts: dict[MockText, str],
+        names: Sequence[object],
     ) -> None:
         self._trial, self._clients, self._texts = trial, clients, texts
-        self._rule = Rule(texts, names, trial.target)
+        self._rule = LedgerRule(texts, names, trial.target)
         self._earlier = clients.ledger.entries
 
     async def play(self, events: Iterable[Event]) -> None:
         """At the end, the losers get time to write an entry too."""
         try:
-            for moment in _moments(events):
-                await self._play(moment)
-            await self._settle()
+            for moment in _group_by_moment(events):
+                await self._play_moment(moment)
+            await self._await_losers()
         except Wrong:
             # The end of the step kills the program, which must not be writing the ledger then.
             if await self._trial.calms(LOSERS_SECONDS):
@@ -244,17 +248,17 @@ class Player:
                 self._clients.ledger.check_form()
             raise
 
-    async def _play(self, moment: list[Event]) -> None:
+    async def _play_moment(self, moment: list[Event]) -> None:
         match moment:
             case [Wait()]:
-                await self._wait()
+                await self._await_entries()
             case [Repeat(transaction)]:
-                await self._settle()
-                await self._send([Send(transaction)])
+                await self._await_losers()
+                await self._send_texts([Send(transaction)])
             case _:
-                await self._send([event for event in moment if isinstance(event, Send)])
+                await self._send_texts([event for event in moment if isinstance(event, Send)])
 
-    async def _send(self, events: list[Send]) -> None:
+    async def _send_texts(self, events: list[Send]) -> None:
         messages = []
         for event in events:
             self._rule.receivers[event.transaction] += event.nodes
@@ -262,14 +266,14 @@ class Player:
             messages += [(node, data) for node in event.nodes]
         await self._clients.send(messages)
         if not self._clients.are_answered:  # Further connections could fill the node's backlog.
-            await self._settle()
+            await self._await_losers()
 
-    async def _settle(self) -> None:
-        await self._wait()
+    async def _await_losers(self) -> None:
+        await self._await_entries()
         await self._trial.calms(LOSERS_SECONDS)
-        await self._wait()
+        await self._await_entries()
 
-    async def _wait(self) -> None:
+    async def _await_entries(self) -> None:
         """Give each new transaction the time for a search, and then judge the ledger."""
         ledger, rule = self._clients.ledger, self._rule
         sent = [*rule.receivers]
@@ -283,19 +287,19 @@ class Player:
             except Wrong as finding:
                 if ledger.fault or not sent:
                     raise
-                raise rule.missing(ledger.entries, self._earlier, finding) from None
+                raise rule.why_missing(ledger.entries, self._earlier, finding) from None
         rule.judge(ledger.entries)
 
-    def _has_entries(self, transactions: Sequence[Transaction]) -> bool:
+    def _has_entries(self, transactions: Sequence[MockText]) -> bool:
         ledger = self._clients.ledger
-        return ledger.read() and not self._rule.lacking(transactions, ledger.entries)
+        return ledger.read() and not self._rule.without_entry(transactions, ledger.entries)
 
 
 def _is_answered(link: Link) -> bool:
     return bool(link.received) or link.is_closed
 
 
-def _moments(events: Iterable[Event]) -> list[list[Event]]:
+def _group_by_moment(events: Iterable[Event]) -> list[list[Event]]:
     moments: list[list[Event]] = []
     for event in events:
         if isinstance(event, Send) and event.joins:

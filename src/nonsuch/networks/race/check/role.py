@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from nonsuch.checking import Advice, CannotTell, Role, Skipped, Trial, Wrong, history_step, step
 from nonsuch.networks.race.check.entry_mistakes import (
     RACES,
-    Race,
+    FinishedRace,
     advise_on_form,
     as_json,
     check_difficulty,
@@ -23,17 +23,17 @@ from nonsuch.networks.race.check.histories import (
     Event,
     Misnamed,
     Send,
-    draw,
+    draw_history,
     new_texts,
-    possible,
+    playable_events,
 )
 from nonsuch.networks.race.check.mock_clients import (
     LEDGER,
     LOSERS_SECONDS,
     MISSING,
-    Clients,
-    Invalid,
-    Player,
+    InvalidLedger,
+    MockClients,
+    RacePlayer,
 )
 from nonsuch.networks.race.check.transactions import PREPARED_WORK_MAX, strict_text
 from nonsuch.networks.race.settings import RACE_PORT, RaceSettings
@@ -56,31 +56,32 @@ class RaceRole(Role):
     limits_computing = True
 
     def __init__(self) -> None:
-        self._races: list[Race] = []
-        self._invalid: Invalid | None = None
+        self._races: list[FinishedRace] = []
+        self._invalid: InvalidLedger | None = None
         self._has_proofs = self._keeps_all = False
-        self._head_starts: list[tuple[Race, Wrong | CannotTell | None]] = []
+        self._head_starts: list[tuple[FinishedRace, Wrong | CannotTell | None]] = []
         self._breaking_history: Sequence[Event] = ()
 
     @step("A transaction gets an entry with a valid hash and correct times", weight=3)
     async def ledger(self, trial: Trial) -> None:
         """`again` judges a later race without an entry, and `late_node` the number of entries."""
-        clients, self._races = await self._started(trial), []
+        clients, self._races = await self._start_clients(trial), []
         try:
             self._races.append(await clients.short_race(MISSING))
             while len(self._races) < RACES:
                 self._races.append(await clients.race(strict_text(trial.target), MISSING))
         except (Wrong, CannotTell) as finding:
-            self._invalid = finding if isinstance(finding, Invalid) else None
+            self._invalid = finding if isinstance(finding, InvalidLedger) else None
             if not self._races:
                 raise
-        self._keeps_all = sum(each.text in clients.ledger.text for each in self._races) == RACES
+        self._keeps_all = sum(ended.text in clients.ledger.text for ended in self._races) == RACES
         check_proofs(self._races, trial.target)
         self._has_proofs = True
         check_difficulty(self._races, trial.target)
         check_times(self._races)
         advise_on_form(self._races[0])
-        if len(self._races) == RACES and not all(e.received and e.is_closed for e in clients.links):
+        has_replies = all(link.received and link.is_closed for link in clients.links)
+        if len(self._races) == RACES and not has_replies:
             raise Advice(
                 "A node does not answer its client and then close the connection. So `nc` prints"
                 " nothing, or keeps waiting."
@@ -89,7 +90,7 @@ class RaceRole(Role):
     @step("Further transactions are added, and the earlier ones stay", ledger, weight=2)
     async def again(self, trial: Trial) -> None:
         """The task does not say whether a ledger outlives its program."""
-        clients = await self._started(trial)
+        clients = await self._start_clients(trial)
         texts = []
         for number in range(1, (2 if self._keeps_all else RACES) + 1):
             missing = f"Transaction {number} gets no entry. Each transaction begins a new race."
@@ -110,19 +111,19 @@ class RaceRole(Role):
     @step("Each node can win, and a late node does not win again", ledger, weight=2)
     async def late_node(self, trial: Trial) -> None:
         """Each node gets a text before the others. It wins, or all nodes wait for each other."""
-        for each in self._races:
-            _check_one(each, "to all nodes at once")
-        clients = await Clients.of(trial)
+        for ended in self._races:
+            _check_one_entry(ended, "to all nodes at once")
+        clients = await MockClients.of(trial)
         races, failures, self._head_starts = [], [], []
         for number in range(HEAD_STARTS_MAX):
             late, failure = await clients.head_start(number % NODES)
             self._head_starts.append((late, failure))
-            _check_one(late, "to one node before the others")
+            _check_one_entry(late, "to one node before the others")
             if len(self._races) < RACES:  # It takes only a few transactions, which `again` names.
                 return
             races.append(late)
             failures += [failure] if failure else []
-            if len(races) >= NODES and (failures or not self._has_one_name(races)):
+            if len(races) >= NODES and (failures or not self._has_one_winner(races)):
                 break
         else:
             raise CannotTell(
@@ -137,8 +138,8 @@ class RaceRole(Role):
     @history_step(
         "Each of many overlapping transactions gets one right entry",
         ledger,
-        draw=draw,
-        possible=possible,
+        draw=draw_history,
+        possible=playable_events,
         count=1,
         weight=2,
     )
@@ -147,15 +148,15 @@ class RaceRole(Role):
         if self._invalid and events != self._breaking_history:
             raise Skipped(_BROKEN)
         check_proofs(self._races, trial.target)  # If they fail, the history would fail too.
-        clients = await self._started(trial)
+        clients = await self._start_clients(trial)
         try:
             try:
-                await self._play(trial, clients, events)
+                await self._play_events(trial, clients, events)
             except Misnamed:
-                if not await self._passes_on(clients):
+                if not await self._do_nodes_forward(clients):
                     raise
-                await self._play(trial, clients, events)  # Now the names are not judged.
-        except Invalid as finding:
+                await self._play_events(trial, clients, events)  # Now the names are not judged.
+        except InvalidLedger as finding:
             self._invalid, self._breaking_history = finding, events
             raise
 
@@ -164,7 +165,7 @@ class RaceRole(Role):
         """All nodes get them, since one that survives would hide the others."""
         if self._invalid:
             raise Skipped(_BROKEN)
-        clients = await Clients.of(trial)
+        clients = await MockClients.of(trial)
         await clients.send([(node, b"caf\xe9\n") for node in ALL_NODES])
         await trial.calms(LOSERS_SECONDS)
         try:
@@ -176,47 +177,49 @@ class RaceRole(Role):
                 sent=r"caf\xe9\n, and then a transaction",
             ) from None
 
-    async def _play(self, trial: Trial, clients: Clients, events: Sequence[Event]) -> None:
+    async def _play_events(
+        self, trial: Trial, clients: MockClients, events: Sequence[Event]
+    ) -> None:
         while len(self._head_starts) < NODES:  # `--only` has left out the step `late_node`.
             self._head_starts.append(await clients.head_start(len(self._head_starts)))
         nodes_wait = all(failure for _, failure in self._head_starts)
         if nodes_wait or trial.target.work > PREPARED_WORK_MAX:
             events = events[:SLOW_EVENTS_MAX]
         texts = await new_texts(events, trial.target)
-        player = Player(trial, clients, texts, () if nodes_wait else self._names())
+        player = RacePlayer(trial, clients, texts, () if nodes_wait else self._node_names())
         if nodes_wait:
             for transaction in texts:
                 await player.play([Send(transaction)])
         else:
             await player.play(events)
 
-    def _names(self) -> list[object]:
+    def _node_names(self) -> list[object]:
         """The name of each node; none unless each has won all its head starts under one name."""
         winners = [ended.entry.get("node") for ended, _ in self._head_starts]
         names = winners[:NODES]
         is_regular = all(name == names[number % NODES] for number, name in enumerate(winners))
         return names if is_regular and len({*map(str, names)}) == NODES else []
 
-    async def _passes_on(self, clients: Clients) -> bool:
+    async def _do_nodes_forward(self, clients: MockClients) -> bool:
         """Whether nodes also win transactions that only another node has received."""
-        while self._names() and len(self._head_starts) < HEAD_STARTS_MAX:
+        while self._node_names() and len(self._head_starts) < HEAD_STARTS_MAX:
             self._head_starts.append(await clients.head_start(len(self._head_starts) % NODES))
-        return not self._names()
+        return not self._node_names()
 
-    async def _started(self, trial: Trial) -> Clients:
+    async def _start_clients(self, trial: Trial) -> MockClients:
         if self._invalid:  # The program itself has left that file, in an earlier step.
             raise self._invalid
-        return await Clients.of(trial)
+        return await MockClients.of(trial)
 
-    def _has_one_name(self, races: list[Race]) -> bool:
-        names = {str(each.entry.get("node")) for each in (*self._races, *races)}
+    def _has_one_winner(self, races: list[FinishedRace]) -> bool:
+        names = {str(ended.entry.get("node")) for ended in (*self._races, *races)}
         return self._has_proofs and len(names) == 1
 
 
 _BROKEN = f"Your program has left an invalid {LEDGER}."
 
 
-def _check_one(ended: Race, how: str) -> None:
+def _check_one_entry(ended: FinishedRace, how: str) -> None:
     if len(ended.entries) > 1:
         raise Wrong(
             f"A transaction that is sent {how} has {len(ended.entries)} entries. Only the first"

@@ -12,7 +12,7 @@ from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import TARGET_MAX, Target
 
 NUMBER = "#"
-"""The place of that number in the form of a text."""
+"""What stands for that number in the form of a text."""
 
 USUAL_FORM = f"Alice pays Bob {NUMBER} coins"
 
@@ -30,7 +30,7 @@ BATCH_MAX = 2048
 
 def new_text(form: str = USUAL_FORM) -> str:
     """A text of this form, with any nonce."""
-    return form.replace(NUMBER, str(_new_number()))
+    return form.replace(NUMBER, str(_random_number()))
 
 
 def strict_text(target: Target) -> str:
@@ -48,8 +48,8 @@ async def quick_text(form: str, nonce: int, target: Target) -> str:
     before, after = form.strip().split(NUMBER)
     numbers = Puzzle(before, suffix=f"{after}{nonce}")
     while True:
-        first = _new_number()
-        if number := await _first_valid(numbers, range(first, first + BATCH_MAX), target):
+        first = _random_number()
+        if number := await _first_valid_in(numbers, range(first, first + BATCH_MAX), target):
             text = form.replace(NUMBER, str(number))
             if nonce > target.work or await _first_nonce(text, nonce, target) is None:
                 return text
@@ -64,15 +64,15 @@ async def slow_text(form: str, target: Target) -> str:
     return new_text(form)
 
 
-def _new_number() -> int:
+def _random_number() -> int:
     return 10**11 + secrets.randbelow(8 * 10**11)
 
 
 async def _first_nonce(text: str, stop: int, target: Target) -> int | None:
-    return await _first_valid(race(text.strip()), range(stop), target)
+    return await _first_valid_in(race(text.strip()), range(stop), target)
 
 
-async def _first_valid(puzzle: Puzzle, nonces: range, target: Target) -> int | None:
+async def _first_valid_in(puzzle: Puzzle, nonces: range, target: Target) -> int | None:
     size = min(target.work, BATCH_MAX)
     for start in range(0, len(nonces), size):
         await asyncio.sleep(0)

@@ -19,10 +19,10 @@ from nonsuch.networks.race.ledger import has_own_hash
 from nonsuch.networks.race.ledger_position import LedgerIndex
 from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.networks.race.ledgers.entries import Entry
-from nonsuch.text.drawing import SUFFIXES, check_file, write_file
-from nonsuch.text.figure_files import check_library, file_of, new_figure
+from nonsuch.text.drawing import SUFFIXES, validate_output_path, write_file
+from nonsuch.text.figure_files import encode_figure, new_figure, require_matplotlib
 from nonsuch.text.formatting import plural
-from nonsuch.text.tables import aligned
+from nonsuch.text.tables import align_columns
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -61,17 +61,17 @@ def ledger(
 
     Example: nonsuch race ledger ledger.json --plot times.png
     """
-    entries = _read(file)
-    changed = [number for number, each in enumerate(entries, 1) if not has_own_hash(each)]
-    times = _times(entries)
+    entries = _read_entries(file)
+    changed = [number for number, entry in enumerate(entries, 1) if not has_own_hash(entry)]
+    times = _times_by_node(entries)
     if plot is not None:
-        check_file(plot, "--plot", SUFFIXES)
-        check_library("--plot")
+        validate_output_path(plot, "--plot", SUFFIXES)
+        require_matplotlib("--plot")
         with new_figure(PLOT_INCHES) as figure:
-            _draw(figure, entries, times)
-            plot = write_file(plot, file_of(figure, plot.suffix[1:].lower()))
+            _plot_win_times(figure, entries, times)
+            plot = write_file(plot, encode_figure(figure, plot.suffix[1:].lower()))
     if json:
-        nodes = [msgspec.structs.asdict(each) for each in times]
+        nodes = [msgspec.structs.asdict(node) for node in times]
         # `json` keeps lone surrogates, which other programs may have written; msgspec refuses them.
         output.print(json_dumps({"entries": entries, "nodes": nodes, "changed": changed}))
         return 0
@@ -90,7 +90,7 @@ def ledger(
     return 0
 
 
-def _read(name: str) -> list[Entry]:
+def _read_entries(name: str) -> list[Entry]:
     path = Path(name.removeprefix("sqlite:"))
     if not path.exists():
         raise LocalError(
@@ -105,24 +105,24 @@ def _read(name: str) -> list[Entry]:
     return entries
 
 
-def _times(entries: Sequence[Entry]) -> list[NodeTimes]:
+def _times_by_node(entries: Sequence[Entry]) -> list[NodeTimes]:
     """The times of all nodes, the node with the most wins first."""
     nodes: dict[str, list[float | None]] = {}
     for entry in entries:
-        nodes.setdefault(str(entry["node"]), []).append(_seconds(entry))
+        nodes.setdefault(str(entry["node"]), []).append(_seconds_taken(entry))
     ordered = sorted(nodes, key=lambda node: (-len(nodes[node]), node))
-    return [_times_of(node, nodes[node]) for node in ordered]
+    return [_summarise_wins(node, nodes[node]) for node in ordered]
 
 
-def _times_of(node: str, wins: Sequence[float | None]) -> NodeTimes:
-    seconds = [each for each in wins if each is not None]
+def _summarise_wins(node: str, wins: Sequence[float | None]) -> NodeTimes:
+    seconds = [seconds for seconds in wins if seconds is not None]
     if not seconds:
         return NodeTimes(node, len(wins), None, None, None, None)
     mean, median = statistics.fmean(seconds), statistics.median(seconds)
     return NodeTimes(node, len(wins), mean, median, min(seconds), max(seconds))
 
 
-def _seconds(entry: Entry) -> float | None:
+def _seconds_taken(entry: Entry) -> float | None:
     """The time of an entry; None if it is missing or invalid. Other programs write ledgers too."""
     taken = entry.get("time_taken")
     if not isinstance(taken, int | float):
@@ -137,44 +137,44 @@ def _seconds(entry: Entry) -> float | None:
 def _entry_table(entries: Sequence[Entry]) -> str:
     lines = [["#", "node", "transaction", "nonce", "hash", "seconds", "finished"]]
     for number, entry in enumerate(entries, 1):
-        texts = (_shown(entry, key) for key in ("node", "transaction_data", "nonce"))
-        times = _time_text(_seconds(entry)), _shown(entry, "end_time")
-        lines.append([str(number), *texts, _shown(entry, "hash", HASH_DIGITS_SHOWN), *times])
-    return aligned(lines, left=["node", "transaction", "hash", "finished"])
+        texts = (_shown_field(entry, key) for key in ("node", "transaction_data", "nonce"))
+        times = _format_seconds(_seconds_taken(entry)), _shown_field(entry, "end_time")
+        lines.append([str(number), *texts, _shown_field(entry, "hash", HASH_DIGITS_SHOWN), *times])
+    return align_columns(lines, left=["node", "transaction", "hash", "finished"])
 
 
-def _shown(entry: Entry, key: str, limit: int = TEXT_CHARACTERS_SHOWN) -> str:
+def _shown_field(entry: Entry, key: str, limit: int = TEXT_CHARACTERS_SHOWN) -> str:
     text = printable(str(entry.get(key, "")))
     return text if len(text) <= limit else text[: limit - 1] + "…"
 
 
-def _time_text(seconds: float | None) -> str:
+def _format_seconds(seconds: float | None) -> str:
     return "" if seconds is None else f"{seconds:.6f}"
 
 
 def _node_table(times: Sequence[NodeTimes]) -> str:
     lines = [["node", "wins", "mean s", "median s", "least s", "most s"]]
-    for each in times:
-        seconds = each.seconds_mean, each.seconds_median, each.seconds_least, each.seconds_most
-        lines.append([printable(each.node), str(each.wins), *map(_time_text, seconds)])
-    return aligned(lines, left=["node"])
+    for node in times:
+        seconds = node.seconds_mean, node.seconds_median, node.seconds_least, node.seconds_most
+        lines.append([printable(node.node), str(node.wins), *map(_format_seconds, seconds)])
+    return align_columns(lines, left=["node"])
 
 
-def _draw(figure: Figure, entries: Sequence[Entry], times: Sequence[NodeTimes]) -> None:
-    """Draw one row for each node, with a dot at the time of each race that it won."""
+def _plot_win_times(figure: Figure, entries: Sequence[Entry], times: Sequence[NodeTimes]) -> None:
+    """One row for each node, with a dot for each race that it won."""
     figure.set_layout_engine("constrained")
     axes = figure.add_subplot()
-    rows = {each.node: row for row, each in enumerate(times)}
-    taken = [(_seconds(entry), rows[str(entry["node"])]) for entry in entries]
+    rows = {node.node: row for row, node in enumerate(times)}
+    taken = [(_seconds_taken(entry), rows[str(entry["node"])]) for entry in entries]
     points = [(seconds, row) for seconds, row in taken if seconds is not None]
     axes.scatter([x for x, _ in points], [y for _, y in points], alpha=0.5)
-    medians = [(each.seconds_median, row) for row, each in enumerate(times)]
-    known = [(seconds, row) for seconds, row in medians if seconds is not None]
-    axes.scatter([x for x, _ in known], [y for _, y in known], marker="|", s=400, label="median")
+    medians = [(node.seconds_median, row) for row, node in enumerate(times)]
+    ticks = [(seconds, row) for seconds, row in medians if seconds is not None]
+    axes.scatter([x for x, _ in ticks], [y for _, y in ticks], marker="|", s=400, label="median")
     axes.set_yticks(
-        list(rows.values()), [f"{printable(each.node)}: {each.wins} won" for each in times]
+        list(rows.values()), [f"{printable(node.node)}: {node.wins} won" for node in times]
     )
     axes.set_xlabel("seconds from the start of the search to the nonce")
     axes.set_title(plural(len(entries), "race"))
-    if known:
+    if ticks:
         axes.legend()

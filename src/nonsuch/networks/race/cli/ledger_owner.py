@@ -4,7 +4,7 @@ The questions of a core are answered in order; all that wait are answered under 
 file. While a race runs, the owner checks the file for changes by other processes, so that a node
 that has lost can stop its search. If the ledger cannot be used at the start, the node ends. If that
 happens later, the owner tries again and keeps the waiting questions. Their number is bounded: a
-keeper tells further nodes to ask again later.
+keeper disconnects further nodes, which ask again later.
 """
 
 from __future__ import annotations
@@ -22,16 +22,16 @@ from nonsuch.live.driver import Node
 from nonsuch.networks.race.facts import LedgerUnusable as LedgerUnusable
 from nonsuch.networks.race.facts import LedgerUsable
 from nonsuch.networks.race.ledger import POSTING_SECONDS
-from nonsuch.networks.race.ledger_requests import Overfull, RaceLedger, asker_of
+from nonsuch.networks.race.ledger_requests import Overfull, ServedLedger, asker_of
 from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.networks.race.messages import Asked, Claim, Question
 from nonsuch.node import LOCAL, Received
 from nonsuch.system.durable_files import discard
 
-LOOK_SECONDS = 0.02
+POLL_SECONDS = 0.02
 """Time between two checks for a winner in another process."""
 
-AGAIN_SECONDS = 1.0
+RETRY_SECONDS = 1.0
 """Time between two attempts to use a ledger that failed."""
 
 SERVED_MAX = 256
@@ -41,40 +41,40 @@ SERVED_MAX = 256
 class LedgerOwner:
     """Answers the questions of one core. Raises `LocalError` if the ledger cannot be used now.
 
-    `RaceLedger` decides the answers. A thread runs `RaceLedger.serve` and uses the file; there is
-    one such thread at a time. The event loop does all the rest. `log` hears when the ledger
-    becomes unusable, and usable again. With `tells_core`, the core hears that too.
+    `ServedLedger` decides the answers. A thread runs its `serve` and uses the file; there is one
+    such thread at a time. The event loop does all the rest. `log` gets a fact when the ledger
+    becomes unusable, and usable again. With `notifies_core`, the core gets it too.
     """
 
-    def __init__(self, name: str, log: Logger, *, tells_core: bool = False) -> None:
+    def __init__(self, name: str, log: Logger, *, notifies_core: bool = False) -> None:
         self._file = open_ledger(name)
         self._name = name.removeprefix("sqlite:")
         self._log = log
-        self._tells_core = tells_core
-        self._ledger = RaceLedger()
-        self._using = threading.Lock()
-        self._asked = asyncio.Event()
+        self._notifies_core = notifies_core
+        self._ledger = ServedLedger()
+        self._file_lock = threading.Lock()
+        self._has_question = asyncio.Event()
         self._posted: dict[Question | Asked, Path] = {}
-        self._told_reason = ""
+        self._outage = ""
         self._node: Node | None = None
         try:
-            self._serve(self._ledger.begin(0))
-            self._ledger.finish()
+            self._serve_under_lock(self._ledger.begin_turn(0))
+            self._ledger.finish_turn()
         except BaseException:
             self.close()
             raise
 
-    def hear(self, message: object) -> None:
+    def enqueue(self, message: object) -> None:
         """Take a question that the core has sent to `LOCAL`."""
         assert isinstance(message, Question | Asked)
         if isinstance(message, Claim) and message not in self._posted:
             self._posted[message] = self._file.post(msgspec.msgpack.encode(message))
         if self._ledger.ask(message):
-            self._asked.set()
+            self._has_question.set()
         elif isinstance(message, Asked):
-            asyncio.get_running_loop().call_soon(self._turn_away, message.connection)
+            asyncio.get_running_loop().call_soon(self._report_overfull, message.connection)
 
-    def _turn_away(self, connection: int) -> None:
+    def _report_overfull(self, connection: int) -> None:
         if self._node is not None:
             self._node.deliver([Received(LOCAL, Overfull(connection))])
 
@@ -83,59 +83,57 @@ class LedgerOwner:
         self._node = node
         try:
             while True:
-                await self._wait()
+                await self._wait_for_work()
                 try:
-                    await self._turn(node)
+                    await self._run_turn(node)
                 except LocalError as error:
-                    await self._bear(error)
+                    await self._report_and_back_off(error)
         finally:
             self._file.interrupt()
             await asyncio.to_thread(self.close)
 
     @property
     def _has_work(self) -> bool:
-        """Whether questions wait, or the last turn has failed."""
-        return bool(self._ledger.questions or self._told_reason)
+        return bool(self._ledger.questions or self._outage)
 
-    async def _wait(self) -> None:
-        """Wait for a question, or for the time of the next check."""
+    async def _wait_for_work(self) -> None:
         if not self._has_work:
-            self._asked.clear()
+            self._has_question.clear()
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(LOOK_SECONDS if self._ledger.watches else None):
-                    await self._asked.wait()
+                async with asyncio.timeout(POLL_SECONDS if self._ledger.watches else None):
+                    await self._has_question.wait()
 
-    async def _turn(self, node: Node) -> None:
+    async def _run_turn(self, node: Node) -> None:
         """Answer the waiting questions, or check the file. Answers wait until they are on disk."""
         if not self._has_work and not self._file.changed():
             return
-        questions = self._ledger.begin(SERVED_MAX)
+        questions = self._ledger.begin_turn(SERVED_MAX)
         own_claims = self._posted.keys() & questions
         if own_claims:
             await asyncio.sleep(POSTING_SECONDS)
-        await asyncio.to_thread(self._serve, questions)
+        await asyncio.to_thread(self._serve_under_lock, questions)
         for claim in own_claims:
             discard(self._posted.pop(claim))
-        if self._told_reason:
-            self._told_reason = ""
-            self._tell(LedgerUsable())
-        node.deliver([Received(LOCAL, answer) for answer in self._ledger.finish()])
+        if self._outage:
+            self._outage = ""
+            self._report_usability(LedgerUsable())
+        node.deliver([Received(LOCAL, answer) for answer in self._ledger.finish_turn()])
 
-    async def _bear(self, error: LocalError) -> None:
-        if str(error) != self._told_reason:
-            self._told_reason = str(error)
-            self._tell(LedgerUnusable(str(error)))
-        await asyncio.sleep(AGAIN_SECONDS)
+    async def _report_and_back_off(self, error: LocalError) -> None:
+        if str(error) != self._outage:
+            self._outage = str(error)
+            self._report_usability(LedgerUnusable(str(error)))
+        await asyncio.sleep(RETRY_SECONDS)
 
-    def _tell(self, fact: LedgerUnusable | LedgerUsable) -> None:
+    def _report_usability(self, fact: LedgerUnusable | LedgerUsable) -> None:
         self._log(fact)
-        if self._tells_core and self._node is not None:
+        if self._notifies_core and self._node is not None:
             self._node.deliver([Received(LOCAL, fact)])
 
-    def _serve(self, questions: list[Question | Asked]) -> None:
+    def _serve_under_lock(self, questions: list[Question | Asked]) -> None:
         """In a thread: read the new winners and answer the questions, under one lock."""
-        has_claim = any(isinstance(asker_of(each)[1], Claim) for each in questions)
-        with self._using, self._file.locked() as entries:
+        has_claim = any(isinstance(asker_of(request)[1], Claim) for request in questions)
+        with self._file_lock, self._file.locked() as entries:
             posted = []
             for data in self._file.posted() if has_claim else ():
                 with contextlib.suppress(ValueError):  # Its process may still be writing it.
@@ -149,7 +147,7 @@ class LedgerOwner:
 
     def close(self) -> None:
         """Close the file when the thread has finished."""
-        with self._using:
+        with self._file_lock:
             self._file.close()
         while self._posted:
             discard(self._posted.popitem()[1])

@@ -26,9 +26,9 @@ from nonsuch.cli.access import (
     server_tls,
     without_key,
 )
-from nonsuch.cli.join_instructions import WITH_TOKEN, WITHOUT_TOKEN, Way, joined
+from nonsuch.cli.join_instructions import WITH_TOKEN, WITHOUT_TOKEN, JoinMethod, joinable
 from nonsuch.cli.logs import Logger, fact_logger
-from nonsuch.cli.node_dashboard import Page, Watching, check_dashboard
+from nonsuch.cli.node_dashboard import NodeDashboard, Page, check_dashboard
 from nonsuch.cli.options import argument, flag, option
 from nonsuch.cli.serving import (
     Job,
@@ -37,12 +37,12 @@ from nonsuch.cli.serving import (
     open_journal,
     opened_engine,
     origin_seconds,
+    send_time,
     serve_metrics,
-    tell_time,
 )
 from nonsuch.cli.terminal import output, printable
 from nonsuch.live.tcp import Address, Listener
-from nonsuch.live.user_identity import own_person
+from nonsuch.live.user_identity import own_user_secret
 from nonsuch.networks.race import facts, records
 from nonsuch.networks.race.cli.ledger_owner import LedgerOwner
 from nonsuch.networks.race.ledger import time_text
@@ -53,7 +53,7 @@ from nonsuch.networks.race.settings import KeeperSettings, RaceSettings
 from nonsuch.networks.race.wire import KeeperWire, TextWire
 from nonsuch.protocols import service_detection
 from nonsuch.search.engines.factory import THREADS
-from nonsuch.text.addresses import Place
+from nonsuch.text.addresses import HostPort
 from nonsuch.text.formatting import plural
 
 KEEPER_PORT = service_detection.KEEPER.port
@@ -68,7 +68,7 @@ LedgerName = Annotated[str, option("FILE", "Ledger that all nodes share: FILE or
 Finish = Annotated[bool, flag("Full searches of losing nodes, to compare times", "--finish")]
 Insecure = Annotated[bool, options.insecure("clients")]
 
-_KEEPER = Way(
+_KEEPER = JoinMethod(
     "nodes",
     WITH_TOKEN,
     "{program} race node NAME 5000 --keeper {place}",
@@ -76,7 +76,7 @@ _KEEPER = Way(
     ("difficulty",),
     is_secret=True,
 )
-CLIENTS = Way(
+CLIENTS = JoinMethod(
     "clients",
     WITHOUT_TOKEN,
     '{program} race send "Your transaction data" {places}',
@@ -85,7 +85,7 @@ CLIENTS = Way(
 """How others send a transaction, and use the ledger that a node keeps for them."""
 
 
-@joined(CLIENTS)
+@joinable(CLIENTS)
 def node(
     name: Annotated[str, argument("NAME", "Name of this node in the ledger")],
     port: Annotated[int, options.port_argument("Port for clients")],
@@ -148,50 +148,50 @@ def node(
         finishes=finish,
         has_keeper=keeper is not None,
         token=token,
-        person="" if keeper is None else own_person(),
+        person="" if keeper is None else own_user_secret(),
     )
-    where = _identity(ledger)
+    ledger_id = _absolute_ledger_name(ledger)
     dial: dict[str, Address] = {}
     if keeper is not None:
-        place = parse_address(keeper, "--keeper", KEEPER_PORT)
-        where = str(place)
+        address = parse_address(keeper, "--keeper", KEEPER_PORT)
+        ledger_id = str(address)
         dial[KEEPER] = Address(
-            *place, lambda: KeeperWire(dialled=True), secure, needed=True, has_token=bool(token)
+            *address, lambda: KeeperWire(dialled=True), secure, needed=True, has_token=bool(token)
         )
-    identity = f"{name}\n{where}".encode("utf-8", "surrogateescape")
+    identity = f"{name}\n{ledger_id}".encode("utf-8", "surrogateescape")
     digest = hashlib.sha256(identity).hexdigest()[:DIGEST_DIGITS]
-    kept = open_journal(journal, records, "race node", "race", name, digest)
+    node_journal = open_journal(journal, records, "race node", "race", name, digest)
     log = fact_logger(json=True) if json else _line_logger(name)
     core = RaceNode(settings, new_rng(), origin_seconds())
     page = Page("race", name, "race", f"Race node {name}", host, token, json=json)
-    tell = _holding_start(log, lambda: keeper is not None or bool(core.races.history.known))
-    watching = Watching(dashboard, page, tell)
-    jobs: list[Job] = [tell_time, serve_metrics(metrics, core.statistics, log)]
+    emit = _delay_start_fact(log, lambda: keeper is not None or bool(core.races.history.joined))
+    watching = NodeDashboard(dashboard, page, emit)
+    jobs: list[Job] = [send_time, serve_metrics(metrics, core.statistics, log)]
     local = None
     if keeper is None:
         owner = LedgerOwner(ledger, watching.log)
         jobs.append(owner.serve)
-        local = owner.hear
+        local = owner.enqueue
     if keep_at is not None:
-        keeping = KeeperSettings(name=name, difficulty=difficulty, token=token)
+        keeper_settings = KeeperSettings(name=name, difficulty=difficulty, token=token)
         listener = _keeper_listener(keep_at, server_tls(tls_cert, tls_key))
-        jobs.append(_keeper_service(Keeper(keeping), ledger, listener, log).run_beside)
+        jobs.append(_keeper_service(Keeper(keeper_settings), ledger, listener, log).run_beside)
     with opened_engine(THREADS, threads) as engine:
         return Service(
             core,
-            tell,
+            emit,
             *jobs,
             watching=watching,
-            started=lambda running: tell(NodeStarted(name, running.addresses[0][1])),
+            started=lambda running: emit(NodeStarted(name, running.addresses[0][1])),
             listeners=[Listener(host, port, TextWire)],
             dial=dial,
-            journal=kept,
+            journal=node_journal,
             engine=engine,
             local=local,
         ).run(refused=f"the ledger server at {keeper} refused this node")
 
 
-@joined(_KEEPER)
+@joinable(_KEEPER)
 def keeper(
     ledger: LedgerName = "ledger.json",
     host: options.Host = "127.0.0.1",
@@ -215,24 +215,22 @@ def keeper(
     settings = KeeperSettings(difficulty=difficulty, token=read_token(token_file))
     log = fact_logger(json=json)
     check_exposure(host, settings.token, insecure=insecure)
-    listener = _keeper_listener(Place(host, port), server_tls(tls_cert, tls_key))
+    listener = _keeper_listener(HostPort(host, port), server_tls(tls_cert, tls_key))
     core = Keeper(settings)
     title = f"Ledger server on {socket.gethostname()}"
     page = Page("race", settings.name, "keeper", title, host, settings.token, json=json)
-    watching = Watching(dashboard, page, log)
+    watching = NodeDashboard(dashboard, page, log)
     metered = serve_metrics(metrics, lambda _now: core.statistics(), log)
     return _keeper_service(core, ledger, listener, log, metered, watching=watching).run()
 
 
-def _identity(ledger: str) -> str:
-    """A name for the ledger that does not depend on the current folder."""
+def _absolute_ledger_name(ledger: str) -> str:
     file = ledger.removeprefix("sqlite:")
     return ledger.removesuffix(file) + str(Path(file).resolve())
 
 
-def _keeper_listener(place: Place, tls: ssl.SSLContext | None) -> Listener:
-    """The port of a keeper for nodes."""
-    return Listener(*place, lambda: KeeperWire(dialled=False), tls, write_bytes_max=WRITE_BYTES_MAX)
+def _keeper_listener(bind: HostPort, tls: ssl.SSLContext | None) -> Listener:
+    return Listener(*bind, lambda: KeeperWire(dialled=False), tls, write_bytes_max=WRITE_BYTES_MAX)
 
 
 def _keeper_service(
@@ -241,12 +239,11 @@ def _keeper_service(
     listener: Listener,
     log: Logger,
     *jobs: Job,
-    watching: Watching | None = None,
+    watching: NodeDashboard | None = None,
 ) -> Service:
-    """A keeper with its ledger."""
-    owner = LedgerOwner(ledger, log if watching is None else watching.log, tells_core=True)
+    owner = LedgerOwner(ledger, log if watching is None else watching.log, notifies_core=True)
     jobs = (owner.serve, *jobs)
-    return Service(core, log, *jobs, watching=watching, listeners=[listener], local=owner.hear)
+    return Service(core, log, *jobs, watching=watching, listeners=[listener], local=owner.enqueue)
 
 
 class NodeStarted(msgspec.Struct, frozen=True):
@@ -256,7 +253,7 @@ class NodeStarted(msgspec.Struct, frozen=True):
     port: int
 
 
-def _holding_start(log: Logger, has_read: Callable[[], bool]) -> Logger:
+def _delay_start_fact(log: Logger, has_read: Callable[[], bool]) -> Logger:
     """A logger that holds `NodeStarted` back until the node has read its ledger file.
 
     If a client sent a transaction to several nodes before that, one of them could win the race
@@ -264,7 +261,7 @@ def _holding_start(log: Logger, has_read: Callable[[], bool]) -> Logger:
     """
     held: list[NodeStarted] = []
 
-    def tell(fact: object) -> None:
+    def emit(fact: object) -> None:
         if isinstance(fact, NodeStarted):
             held.append(fact)
         else:
@@ -272,7 +269,7 @@ def _holding_start(log: Logger, has_read: Callable[[], bool]) -> Logger:
         if held and has_read():
             log(held.pop())
 
-    return tell
+    return emit
 
 
 _LINES: Mapping[type, str] = {
@@ -297,16 +294,14 @@ _LINES: Mapping[type, str] = {
 
 
 def _line_logger(node: str) -> Logger:
-    """A function that prints the facts of this node on standard output, as lines for people."""
-
-    def tell(fact: object) -> None:
-        if text := _line(node, fact):
+    def print_fact(fact: object) -> None:
+        if text := _format_fact(node, fact):
             output.print(printable(text))
 
-    return tell
+    return print_fact
 
 
-def _line(node: str, fact: object) -> str:
+def _format_fact(node: str, fact: object) -> str:
     match fact:
         case facts.ClientConnected(address=address):
             host, _, port_text = address.rpartition(":")
@@ -318,7 +313,7 @@ def _line(node: str, fact: object) -> str:
         case facts.RaceStopped(at=at, winner=winner):
             return f"{node} stopped POW at {time_text(at, None)}, because {winner} already won."
         case facts.LedgerUpdated(entry=entry):
-            return f"Ledger updated with: {entry.plain()}"
+            return f"Ledger updated with: {entry.as_dict()}"
         case facts.Restored(waiting=waiting) if waiting:
             return f"{node} continues with {plural(waiting, 'transaction')} from its journal"
         case msgspec.Struct() if type(fact) in _LINES:

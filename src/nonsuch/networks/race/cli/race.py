@@ -11,7 +11,7 @@ import msgspec
 from nonsuch import LocalError
 from nonsuch.cli import EXIT_BAD_INPUT, options
 from nonsuch.cli.access import check_strangers
-from nonsuch.cli.join_instructions import invite, joined
+from nonsuch.cli.join_instructions import joinable, print_invitation
 from nonsuch.cli.options import option
 from nonsuch.cli.terminal import output, print_json, printable
 from nonsuch.live.child_processes import Child, Children
@@ -25,7 +25,7 @@ NODES_MAX = 16
 """Each node is a process."""
 
 
-@joined(CLIENTS)
+@joinable(CLIENTS)
 def race(
     ledger: LedgerName = "ledger.json",
     nodes: Annotated[int, option("N", "Number of nodes", least=1, most=NODES_MAX)] = RACE_NODES,
@@ -61,13 +61,13 @@ def race(
         Child(f"Node{number}", ("race", "node", f"Node{number}", str(port + number - 1), *shared))
         for number in range(1, nodes + 1)
     ]
-    invite([(host, port + number) for number in range(nodes)])
-    nodes_run = _Nodes(json=json)
+    print_invitation([(host, port + number) for number in range(nodes)])
+    nodes_run = _NodeProcesses(json=json)
     run_until_signal(lambda: nodes_run.run(children))
     return nodes_run.code
 
 
-class _Nodes:
+class _NodeProcesses:
     """Runs the processes of the nodes, and prints their lines.
 
     If one ends because of invalid input, such as a port in use, the others are stopped, and the
@@ -76,40 +76,39 @@ class _Nodes:
 
     def __init__(self, *, json: bool) -> None:
         self._json = json
-        self._left = 0
-        self._over = asyncio.Event()
+        self._running = 0
+        self._has_ended = asyncio.Event()
         self.code = 0
 
     async def run(self, children: Sequence[Child]) -> None:
         """Run the processes until this is cancelled. Raises `LocalError` if all have ended."""
-        processes = Children(self._hear, self._died)
-        self._left = len(children)
+        processes = Children(self._print_line, self._on_exit)
+        self._running = len(children)
         try:
             for child in children:
                 await processes.start(child)
-            await self._over.wait()
+            await self._has_ended.wait()
         finally:
             await processes.close()
         if not self.code:
             raise LocalError("all nodes have exited; the lines above say why")
 
-    def _hear(self, name: str, line: str) -> None:
+    def _print_line(self, name: str, line: str) -> None:
         if self._json:
-            print_json(_named(line, name))
+            print_json(_with_process_name(line, name))
         else:
             output.print(printable(line))
 
-    def _died(self, name: str, status: int) -> None:
-        self._hear(name, f"{name} has exited with status {status}")
-        self._left -= 1
+    def _on_exit(self, name: str, status: int) -> None:
+        self._print_line(name, f"{name} has exited with status {status}")
+        self._running -= 1
         if status == EXIT_BAD_INPUT:
             self.code = EXIT_BAD_INPUT
-        if not self._left or status == EXIT_BAD_INPUT:
-            self._over.set()
+        if not self._running or status == EXIT_BAD_INPUT:
+            self._has_ended.set()
 
 
-def _named(line: str, name: str) -> str:
-    """Add the name of the process to a JSON line of its log."""
+def _with_process_name(line: str, name: str) -> str:
     observed = observed_line(line, name, 0.0)
     if observed.fact == LINE:
         return msgspec.json.encode({"event": LINE, "process": name, "text": line}).decode()

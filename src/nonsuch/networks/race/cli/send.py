@@ -17,7 +17,7 @@ from nonsuch.live.run import run_until_signal
 from nonsuch.networks.race.messages import ACCEPTED
 from nonsuch.networks.race.settings import RACE_NODES, RACE_PORT
 from nonsuch.networks.race.submitting import send_text
-from nonsuch.text.addresses import Place
+from nonsuch.text.addresses import HostPort
 from nonsuch.text.encodings import decode_text
 
 
@@ -37,31 +37,31 @@ def send(
     check_text(text, "TEXT")
     typed = nodes or [str(RACE_PORT + number) for number in range(RACE_NODES)]
     # A node that got the text twice would begin a second race.
-    places = list(dict.fromkeys(parse_address(each, "NODE", RACE_PORT) for each in typed))
+    addresses = list(dict.fromkeys(parse_address(node, "NODE", RACE_PORT) for node in typed))
     codes = {0}
 
     async def send_all() -> None:
         if text != "-":
-            codes.update(await _send(text, places))
+            codes.update(await _send_to_all(text, addresses))
         elif sys.stdin is not None:
             if sys.stdin.isatty():
                 errors.print("type one transaction in each line; Ctrl-C ends", dim=True)
             async for line in read_lines(sys.stdin.fileno()):
                 if line.strip():
-                    codes.update(await _send(decode_text(line, "standard input"), places))
+                    codes.update(await _send_to_all(decode_text(line, "standard input"), addresses))
 
     signal = run_until_signal(send_all)
     return EXIT_SIGNAL + signal if signal else max(codes)
 
 
-async def _send(text: str, places: Sequence[Place]) -> list[int]:
+async def _send_to_all(text: str, addresses: Sequence[HostPort]) -> list[int]:
     """Send one transaction and print the answers. Returns an exit code for each node."""
-    return list(map(_tell, places, await send_text(text, places)))
+    return list(map(_print_reply, addresses, await send_text(text, addresses)))
 
 
-def _tell(place: Place, reply: str | LocalError) -> int:
+def _print_reply(address: HostPort, reply: str | LocalError) -> int:
     if isinstance(reply, LocalError):
         errors.print(printable(f"nonsuch: {reply}: start the node, or correct its address"))
         return EXIT_BAD_INPUT
-    output.print(printable(f"{place}  {' '.join(reply.split())}"))
+    output.print(printable(f"{address}  {' '.join(reply.split())}"))
     return 0 if reply == ACCEPTED else EXIT_NO

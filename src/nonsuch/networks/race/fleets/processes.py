@@ -14,7 +14,7 @@ from nonsuch.networks.race.messages import ACCEPTED
 from nonsuch.networks.race.plan import PLAN
 from nonsuch.networks.race.submitting import send_text
 from nonsuch.scenarios.plans import Member, Plan
-from nonsuch.text.addresses import Place
+from nonsuch.text.addresses import HostPort
 
 DIFFICULTY = 3
 """Six zero digits, which take some seconds. The default would take ten milliseconds."""
@@ -24,7 +24,7 @@ RATE_MIN = 1e6
 """If a node has fewer hashes a second than this, six digits take too long."""
 
 
-class Processes(RaceFleet, ProcessFleet):
+class RaceProcesses(RaceFleet, ProcessFleet):
     """Each node is a process. Without `--control`, they share a ledger file and have no keeper."""
 
     listening = ("listening", "node started")
@@ -67,10 +67,10 @@ class Processes(RaceFleet, ProcessFleet):
         receivers = self.receivers()
         self.host.rng.shuffle(receivers)
         self._raced_until = self._clock() + RACE_SECONDS_MAX
-        places = [Place(HOST, self.host.port(name)) for name in receivers]
-        replies = await send_text(payment.text, places)
-        took = [name for name, reply in zip(receivers, replies, strict=True) if reply == ACCEPTED]
-        if not took:
+        addresses = [HostPort(HOST, self.host.port(name)) for name in receivers]
+        replies = await send_text(payment.text, addresses)
+        takers = [name for name, reply in zip(receivers, replies, strict=True) if reply == ACCEPTED]
+        if not takers:
             self._raced_until = 0.0
             raise LocalError(f"no node accepted the transaction: {replies[0]}")
-        return f"{', '.join(sorted(took))} accepted the transaction."
+        return f"{', '.join(sorted(takers))} accepted the transaction."

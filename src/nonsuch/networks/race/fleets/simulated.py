@@ -9,15 +9,15 @@ from nonsuch.errors import LocalError
 from nonsuch.fleets.base import CLIENT
 from nonsuch.fleets.random_payments import Payment
 from nonsuch.fleets.simulated import SimulatedFleet
-from nonsuch.networks.race.client_sessions import transaction_of
+from nonsuch.networks.race.client_sessions import parse_transaction
 from nonsuch.networks.race.facts import TransactionRefused
 from nonsuch.networks.race.fleets import RACE_SECONDS_MAX, RaceFleet
 from nonsuch.networks.race.ledger_link import KEEPER
 from nonsuch.networks.race.ledger_server import Keeper
 from nonsuch.networks.race.messages import End, Fragment
 from nonsuch.networks.race.node import RaceNode
-from nonsuch.networks.race.scenarios.client import Client
-from nonsuch.networks.race.scenarios.ledger import LedgerFile, Owner
+from nonsuch.networks.race.scenarios.client import RaceClient
+from nonsuch.networks.race.scenarios.ledger import FileOwner, MemoryFile
 from nonsuch.networks.race.settings import KeeperSettings, RaceSettings, race_target
 from nonsuch.node import Core
 from nonsuch.scenarios.plans import Member
@@ -35,7 +35,7 @@ KEEPER_CONNECTIONS_MAX = 2_000
 """Twice the largest number of nodes, since a node may call again before its old connection ends."""
 
 
-class Simulated(RaceFleet, SimulatedFleet):
+class RaceSimulation(RaceFleet, SimulatedFleet):
     """Each node is a simulated machine."""
 
     rate_spread = 0.05  # Otherwise the fastest machine would always win.
@@ -46,9 +46,9 @@ class Simulated(RaceFleet, SimulatedFleet):
 
     delay_seconds_max = 4.0  # A round trip must be shorter than `WELCOME_SECONDS`.
 
-    def local(self, member: Member) -> Owner | None:
+    def local(self, member: Member) -> FileOwner | None:
         """See `SimulatedFleet`."""
-        return Owner(LedgerFile(self.world, []), KEEPER) if member.role == "keeper" else None
+        return FileOwner(MemoryFile(self.world, []), KEEPER) if member.role == "keeper" else None
 
     def core(self, member: Member) -> Core:
         """See `SimulatedFleet`."""
@@ -68,17 +68,17 @@ class Simulated(RaceFleet, SimulatedFleet):
 
     def send(self, payment: Payment) -> str:
         """Send it to all nodes, each from its own client."""
-        transaction_of(payment.text.encode())
+        parse_transaction(payment.text.encode())
         receivers = self.receivers()
         pieces = [(0.0, Fragment(payment.text.encode())), (0.0, End())]
-        clients = {name: self._client_of(name) for name in receivers}
+        clients = {name: self._new_client_name(name) for name in receivers}
         for name, client in clients.items():
-            self.start_client(client, name, lambda: Client(pieces))
+            self.start_client(client, name, lambda: RaceClient(pieces))
         self._raced_until = self._clock() + RACE_SECONDS_MAX
         were = "was" if len(receivers) == 1 else "were"
         return f"{plural(len(receivers), 'node')} {were} given the text."
 
-    def _client_of(self, node: str) -> str:
+    def _new_client_name(self, node: str) -> str:
         if client := self._free_client(f"{CLIENT}-{node}", CLIENTS_MAX):
             return client
         raise LocalError(f"{CLIENTS_MAX:,} transactions are on their way: let some time pass")

@@ -23,7 +23,7 @@ class Entries(Sequence[Entry]):
 
     def __init__(self, entries: list[Entry]) -> None:
         self._entries = entries.copy()
-        self._known = len(entries)
+        self._stored_count = len(entries)
 
     def __len__(self) -> int:
         return len(self._entries)
@@ -38,7 +38,7 @@ class Entries(Sequence[Entry]):
     @property
     def added(self) -> list[Entry]:
         """The entries that are not on disk yet."""
-        return self._entries[self._known :]
+        return self._entries[self._stored_count :]
 
     def append(self, entry: Entry) -> None:
         """Add a copy of an entry. It is on disk after the `locked` block.
@@ -53,31 +53,31 @@ class Entries(Sequence[Entry]):
 
 
 def parse_entries(text: str) -> list[Entry]:
-    """The objects of a JSON array. Raises `JSONDecodeError`, with the place, for anything else."""
+    """The objects of a JSON array. Raises `JSONDecodeError`, with the offset, for anything else."""
     entries: list[Entry] = []
-    at = _found(text, 0, "[", "expected the beginning of an array")
-    if text.startswith("]", end := _skipped(text, at + 1)):
+    at = _expect_character(text, 0, "[", "expected the beginning of an array")
+    if text.startswith("]", end := _skip_blanks(text, at + 1)):
         at = end
     while text[at] != "]":
-        at = _found(text, at + 1, "{", "expected an object")
+        at = _expect_character(text, at + 1, "{", "expected an object")
         entry, at = _parse_entry(text, at)
         entries.append(entry)
-        at = _found(text, at, ",]", "expected a comma or the end of the array")
-    if (rest := _skipped(text, at + 1)) < len(text):
+        at = _expect_character(text, at, ",]", "expected a comma or the end of the array")
+    if (rest := _skip_blanks(text, at + 1)) < len(text):
         raise json.JSONDecodeError("unexpected text after the end of the array", text, rest)
     return entries
 
 
-def _skipped(text: str, at: int) -> int:
-    found = _SOME_BLANKS.match(text, at)
-    return found.end() if found else at
+def _skip_blanks(text: str, at: int) -> int:
+    blanks = _SOME_BLANKS.match(text, at)
+    return blanks.end() if blanks else at
 
 
-def _found(text: str, at: int, marks: str, otherwise: str) -> int:
-    """The place of the next character, which must be one of `marks`."""
-    at = _skipped(text, at)
+def _expect_character(text: str, at: int, marks: str, complaint: str) -> int:
+    """The offset of the next character, which must be one of `marks`."""
+    at = _skip_blanks(text, at)
     if not text.startswith(tuple(marks), at):
-        raise json.JSONDecodeError(otherwise, text, at)
+        raise json.JSONDecodeError(complaint, text, at)
     return at
 
 
@@ -94,24 +94,24 @@ def _parse_entry(text: str, at: int) -> tuple[Entry, int]:
     return entry, end
 
 
-def _object(pairs: list[tuple[str, object]]) -> Entry:
+def _strict_dict(pairs: list[tuple[str, object]]) -> Entry:
     entry = dict(pairs)
     if len(entry) < len(pairs):
         raise ValueError("a key occurs twice in this object")
     return entry
 
 
-def _finite(text: str) -> float:
+def _parse_finite_float(text: str) -> float:
     number = float(text)
     if number in (float("inf"), float("-inf")):
         raise ValueError(f"{text} is too large a number")
     return number
 
 
-def _no_number(text: str) -> float:
+def _reject_constant(text: str) -> float:
     raise ValueError(f"{text} is not a number")
 
 
 _decoder = json.JSONDecoder(
-    object_pairs_hook=_object, parse_float=_finite, parse_constant=_no_number
+    object_pairs_hook=_strict_dict, parse_float=_parse_finite_float, parse_constant=_reject_constant
 )

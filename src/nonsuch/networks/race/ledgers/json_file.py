@@ -21,16 +21,16 @@ from nonsuch.networks.race.ledgers.ledger_file import LedgerDamaged, LedgerFile,
 from nonsuch.system.durable_files import Version, discard, version_of
 from nonsuch.system.files import (
     RENAMING_KEEPS_NUMBER,
-    patiently,
     remove,
     replace,
+    retry_while_in_use,
     sync,
     sync_folder,
 )
-from nonsuch.system.locks import try_to_hold
+from nonsuch.system.locks import try_lock_file
 from nonsuch.system.permissions import copy_rights, create
 from nonsuch.text.encodings import declared_encoding, decode_text
-from nonsuch.work.json_messages import CONTAINERS_MAX, has_more
+from nonsuch.work.json_messages import CONTAINERS_MAX, has_too_many_signs
 
 INDENT = 4
 
@@ -45,139 +45,139 @@ class JsonLedger(LedgerFile):
     def __init__(self, path: Path) -> None:
         super().__init__(path)
         self._lock = self.path.with_name(f".{self.path.name}.lock")
-        self._new = self.path.with_name(f".{self.path.name}.new")
+        self._temporary = self.path.with_name(f".{self.path.name}.new")
         self._data = b""
-        self._known: Stamp | None = None
-        self._locked: Stamp | tuple[()] | None = ()  # No file has this one.
+        self._loaded_stamp: Stamp | None = None
+        self._locked_stamp: Stamp | tuple[()] | None = ()  # No file has this one.
 
     @contextlib.contextmanager
     def locked(self) -> Iterator[Entries]:
         """See `LedgerFile`."""
         try:
-            handle = self._patiently(lambda: try_to_hold(self._lock), self._lock)
+            handle = self._retry_while_locked(lambda: try_lock_file(self._lock), self._lock)
         except OSError as error:
-            raise self._unusable(error) from None
+            raise self._unusable_error(error) from None
         try:
-            self._patiently(self._loaded, self.path)
+            self._retry_while_locked(self._try_to_load, self.path)
             entries = Entries(self._entries)
             yield entries
             if added := entries.added:
-                self._replace(_spliced(self._data, added))
+                self._replace_file(_with_entries_added(self._data, added))
                 self._entries += added
-            self._locked = self._known
+            self._locked_stamp = self._loaded_stamp
         finally:
             os.close(handle)
 
     def changed(self) -> bool:
         """See `LedgerFile`."""
-        return self._stamp() != self._locked
+        return self._read_stamp() != self._locked_stamp
 
     def read(self) -> list[Entry]:
         """See `LedgerFile`."""
-        self._load(self._stamp())
+        self._load_if_changed(self._read_stamp())
         return self._entries.copy()
 
     def close(self) -> None:
         """See `LedgerFile`. There is nothing to close: no file is open between two calls."""
 
-    def _loaded(self) -> bool | None:
+    def _try_to_load(self) -> bool | None:
         """Load the entries; None if another program is writing the file."""
-        stamp = self._stamp()
-        if self._awaits_copy(stamp):
+        stamp = self._read_stamp()
+        if self._was_just_emptied(stamp):
             return None
-        self._load(stamp)
-        return self._stamp() == stamp or None
+        self._load_if_changed(stamp)
+        return self._read_stamp() == stamp or None
 
-    def _load(self, stamp: Stamp | None) -> None:
-        """Bring the entries in memory up to date."""
-        if stamp is None or stamp != self._known:
-            data = b"" if stamp is None else self._utf_8(self._bytes())
-            self._entries = self._understood(data)
-            self._data, self._known = data, stamp
+    def _load_if_changed(self, stamp: Stamp | None) -> None:
+        if stamp is None or stamp != self._loaded_stamp:
+            data = b"" if stamp is None else self._as_utf_8(self._read_bytes())
+            self._entries = self._parse_file(data)
+            self._data, self._loaded_stamp = data, stamp
             if stamp is not None and not stamp.version.size:
-                self._tell_empty()
+                self._warn_of_empty_file()
 
-    def _bytes(self) -> bytes:
+    def _read_bytes(self) -> bytes:
         try:
-            with patiently(lambda: self.path.open("rb"), self.path) as file:
+            with retry_while_in_use(lambda: self.path.open("rb"), self.path) as file:
                 # Python first allocates all that is asked for, which is slow on Windows.
                 data = file.read(min(os.fstat(file.fileno()).st_size, self.bytes_max) + 1)
         except OSError as error:
-            raise self._unusable(error) from None
+            raise self._unusable_error(error) from None
         self._check_size(len(data))
         return data
 
-    def _utf_8(self, data: bytes) -> bytes:
+    def _as_utf_8(self, data: bytes) -> bytes:
         """The ledger in UTF-8 without a byte-order mark, which an editor may have added."""
-        return data if declared_encoding(data) == "utf-8" else self._text(data).encode()
+        return data if declared_encoding(data) == "utf-8" else self._decode_text(data).encode()
 
-    def _text(self, data: bytes) -> str:
+    def _decode_text(self, data: bytes) -> str:
         try:
             return decode_text(data, f"the ledger {self.path}")
         except LocalError as error:
             raise LedgerDamaged(str(error)) from None
 
-    def _understood(self, data: bytes) -> list[Entry]:
+    def _parse_file(self, data: bytes) -> list[Entry]:
         if not data:
             return []
-        if has_more(data, b"[{", most := max(CONTAINERS_MAX, len(data) // CONTAINER_BYTES_MIN)):
-            raise self._damaged(f"it has more than {most} lists and objects")
+        most = max(CONTAINERS_MAX, len(data) // CONTAINER_BYTES_MIN)
+        if has_too_many_signs(data, b"[{", most):
+            raise self._damaged_error(f"it has more than {most} lists and objects")
         try:
-            return self._continued(data) or parse_entries(self._text(data))
+            return self._parse_if_appended(data) or parse_entries(self._decode_text(data))
         except json.JSONDecodeError as error:
             where = f"line {error.lineno}, column {error.colno}"
-            raise self._damaged(f"{where}: {error.msg}") from None
+            raise self._damaged_error(f"{where}: {error.msg}") from None
 
-    def _continued(self, data: bytes) -> list[Entry]:
+    def _parse_if_appended(self, data: bytes) -> list[Entry]:
         """The entries, if the file only has new ones at its end: only those are parsed."""
-        head = _head(self._data)
+        head = _without_closing(self._data)
         if self._entries and data.startswith(head):
             rest = data[len(head) :].lstrip(BLANKS)
             if rest.startswith(b","):
-                with contextlib.suppress(ValueError):  # Parsing the whole file finds the place.
+                with contextlib.suppress(ValueError):  # Parsing the whole file finds the offset.
                     return self._entries + parse_entries(f"[{rest[1:].decode()}")
         return []
 
-    def _replace(self, data: bytes) -> None:
+    def _replace_file(self, data: bytes) -> None:
         self._check_size(len(data))
-        self._check_unchanged(self._known)
-        if self._known is not None and not os.access(self.path, os.W_OK):
+        self._check_unchanged(self._loaded_stamp)
+        if self._loaded_stamp is not None and not os.access(self.path, os.W_OK):
             raise LocalError(f"cannot use the ledger {self.path}: no permission to write it")
         try:
-            remove(self._new)
-            written = self._write_new(data)
-            self._check_unchanged(self._known)
-            replace(self._new, self.path)
+            remove(self._temporary)
+            written = self._write_temporary(data)
+            self._check_unchanged(self._loaded_stamp)
+            replace(self._temporary, self.path)
             sync_folder(self.path.parent)
         except OSError as error:
-            raise self._unusable(error) from None
+            raise self._unusable_error(error) from None
         finally:
-            discard(self._new)
-        stamp = self._stamp()
+            discard(self._temporary)
+        stamp = self._read_stamp()
         if stamp is not None and not RENAMING_KEEPS_NUMBER:
             written = written._replace(number=stamp.version.number)
         if stamp is None or stamp.version != written:
-            raise self._overwritten()
-        self._data, self._known = data, stamp
+            raise self._overwritten_error()
+        self._data, self._loaded_stamp = data, stamp
 
-    def _write_new(self, data: bytes) -> Version:
-        with create(self._new, is_private=self._known is not None) as file:
-            if self._known is not None:
-                copy_rights(self.path, self._new)
+    def _write_temporary(self, data: bytes) -> Version:
+        with create(self._temporary, is_private=self._loaded_stamp is not None) as file:
+            if self._loaded_stamp is not None:
+                copy_rights(self.path, self._temporary)
             file.write(data)
             file.flush()
             sync(file.fileno())
-        return version_of(self._new.stat())
+        return version_of(self._temporary.stat())
 
 
-def _head(data: bytes) -> bytes:
+def _without_closing(data: bytes) -> bytes:
     """An array up to the end of its last entry, or up to its opening bracket if it is empty."""
     return data.rstrip(BLANKS)[:-1].rstrip(BLANKS) or b"["
 
 
-def _spliced(data: bytes, added: list[Entry]) -> bytes:
+def _with_entries_added(data: bytes, added: list[Entry]) -> bytes:
     """An array with more entries, as `json.dump` with an indent would have written them."""
-    head = _head(data)
+    head = _without_closing(data)
     comma = b"" if head.endswith(b"[") else b","  # An entry would end in a brace.
     behind = data[len(data.rstrip(BLANKS)) :]
     return b"".join([head, comma, json.dumps(added, indent=INDENT)[1:].encode(), behind])

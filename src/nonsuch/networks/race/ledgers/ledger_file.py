@@ -27,7 +27,7 @@ from nonsuch.errors import LocalError
 from nonsuch.networks.race.ledgers.entries import Entries, Entry
 from nonsuch.system.clock import Stopwatch, monotonic
 from nonsuch.system.durable_files import Version, discard, version_of
-from nonsuch.system.locks import NO_LOCKS, has_locks, holder_finder
+from nonsuch.system.locks import NO_LOCKS, has_locks, holder_lookup_tool
 from nonsuch.system.permissions import create_private, is_ours
 
 LOCK_SECONDS = 10.0
@@ -73,13 +73,13 @@ class LedgerFile(ABC):
     def __init__(self, path: Path) -> None:
         self.path = path
         try:
-            self._named = path.absolute()
+            self._given_path = path.absolute()
             self.path = path.resolve()
             if self.path.is_symlink():  # Since Python 3.13, `resolve` accepts a circle of links.
                 self.path.stat()
             folder_is_there = self.path.parent.is_dir()
         except (OSError, RuntimeError, ValueError) as error:  # a circle of links, a zero byte
-            raise self._unusable(error) from None
+            raise self._unusable_error(error) from None
         if not folder_is_there or not self.path.name:
             folder = self.path.parent
             raise LocalError(f"cannot use the ledger {path}: the folder {folder} does not exist")
@@ -134,28 +134,28 @@ class LedgerFile(ABC):
     def close(self) -> None:
         """Close the file."""
 
-    def _patiently(self, attempt: Callable[[], T | None], lock: Path) -> T:
+    def _retry_while_locked(self, attempt: Callable[[], T | None], lock: Path) -> T:
         """Repeat `attempt` until it returns something other than None, and return that.
 
         Raises `LocalError` if another process holds `lock` for too long, or after `interrupt`.
         """
         stopwatch = Stopwatch()
-        while (gave := attempt()) is None:
+        while (result := attempt()) is None:
             if stopwatch.read() >= LOCK_SECONDS:
                 if not has_locks(lock):
                     raise LocalError(f"cannot use the ledger {self.path}: {NO_LOCKS}")
                 beside = "" if lock == self.path else f", which holds {lock.name} beside it"
                 raise LocalError(
                     f"the ledger {self.path} has been locked for {LOCK_SECONDS:g} s by another"
-                    f" process{beside}; end that process ({holder_finder(lock)} finds it)"
+                    f" process{beside}; end that process ({holder_lookup_tool(lock)} finds it)"
                 )
             if self._interrupted.wait(TRY_SECONDS):
                 raise LocalError(
                     f"the ledger {self.path} is locked, and waiting for it was interrupted"
                 )
-        return gave
+        return result
 
-    def _stamp(self) -> Stamp | None:
+    def _read_stamp(self) -> Stamp | None:
         """Numbers that change when the file changes; None if it does not exist."""
         try:
             status = self.path.stat()
@@ -163,14 +163,14 @@ class LedgerFile(ABC):
             self._empty_until = 0.0
             return None
         except OSError as error:
-            raise self._unusable(error) from None
+            raise self._unusable_error(error) from None
         if not stat.S_ISREG(status.st_mode):
             raise LocalError(f"cannot use the ledger {self.path}: it is not a regular file")
         if status.st_size:
             self._empty_until = None
         return Stamp(version_of(status), status.st_ctime_ns)
 
-    def _awaits_copy(self, stamp: Stamp | None) -> bool:
+    def _was_just_emptied(self, stamp: Stamp | None) -> bool:
         """Whether the file was just emptied, so that another program may be about to fill it."""
         if stamp is None or stamp.version.size:
             return False
@@ -178,26 +178,26 @@ class LedgerFile(ABC):
             self._empty_until = monotonic() + EMPTY_SECONDS
         return monotonic() < self._empty_until
 
-    def _tell_empty(self) -> None:
+    def _warn_of_empty_file(self) -> None:
         _log.warning(
             f"the ledger {self.path} is an empty file, so the next entry is its first. If it had"
             " entries, stop the nodes and restore a copy"
         )
 
-    def _check_unchanged(self, known: Stamp | None) -> None:
+    def _check_unchanged(self, expected: Stamp | None) -> None:
         """Call this just before writing."""
-        if self._stamp() != known:
+        if self._read_stamp() != expected:
             raise LocalError(
                 f"the ledger {self.path} was moved or changed by a program that does not lock it;"
                 " nothing was written"
             )
-        if self._named != self.path and os.path.realpath(self._named) != str(self.path):
+        if self._given_path != self.path and os.path.realpath(self._given_path) != str(self.path):
             raise LocalError(
-                f"{self._named} no longer leads to the ledger {self.path}, and nothing was written;"
-                " make the link again, or start the nodes again"
+                f"{self._given_path} no longer leads to the ledger {self.path}, and nothing was"
+                " written; make the link again, or start the nodes again"
             )
 
-    def _overwritten(self) -> LocalError:
+    def _overwritten_error(self) -> LocalError:
         return LocalError(
             f"another program has moved or changed the ledger {self.path} while an entry was"
             " written, so that entry does not count yet. To restore a copy while nodes run, put it"
@@ -210,11 +210,11 @@ class LedgerFile(ABC):
                 f"the ledger {self.path} is full: its limit is {self.bytes_max:,} bytes"
             )
 
-    def _unusable(self, error: Exception) -> LocalError:
+    def _unusable_error(self, error: Exception) -> LocalError:
         why = (error.strerror if isinstance(error, OSError) else None) or str(error)
         return LocalError(f"cannot use the ledger {self.path}: {why[:1].lower()}{why[1:]}")
 
-    def _damaged(self, why: str) -> LedgerDamaged:
+    def _damaged_error(self, why: str) -> LedgerDamaged:
         return LedgerDamaged(
             f"the ledger {self.path} is damaged: {why}; restore a copy, repair it or move it"
             " away (nothing was changed)"

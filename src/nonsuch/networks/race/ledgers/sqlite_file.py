@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import TypeVar
 from zlib import crc32
 
-from nonsuch.live.sqlite_files import HERE, has_damaged_log, keep_apart
+from nonsuch.live.sqlite_files import OPEN_DATABASES, has_damaged_log, warn_of_stray_log
 from nonsuch.networks.race.ledgers.entries import Entries, Entry, parse_entries
 from nonsuch.networks.race.ledgers.ledger_file import LedgerFile, Stamp
 
@@ -55,46 +55,46 @@ class SqliteLedger(LedgerFile):
     def __init__(self, path: Path) -> None:
         super().__init__(path)
         self._database: sqlite3.Connection | None = None
-        self._left: Stamp | None = None
-        self._seen: int | None = None
+        self._last_stamp: Stamp | None = None
+        self._data_version: int | None = None
 
     @contextlib.contextmanager
     def locked(self) -> Iterator[Entries]:
         """See `LedgerFile`."""
         try:
-            with self._translated():
-                database = self._unhindered(self._begin)
-                self._load(database)
-                seen = _number(database, "PRAGMA data_version")
+            with self._translating_errors():
+                database = self._retry_sql(self._try_to_lock)
+                self._load_new_entries(database)
+                seen = _query_int(database, "PRAGMA data_version")
             entries = Entries(self._entries)
             yield entries
-            with self._translated():
+            with self._translating_errors():
                 self._commit(database, entries.added)
-                if entries.added or self._stamp() != self._left:
-                    self._confirm(entries)
+                if entries.added or self._read_stamp() != self._last_stamp:
+                    self._confirm_commit(entries)
             self._entries += entries.added
-            self._seen = seen
+            self._data_version = seen
         finally:
             if self._database is not None and self._database.in_transaction:
-                with self._translated():
+                with self._translating_errors():
                     self._database.execute("ROLLBACK")
 
     def changed(self) -> bool:
         """See `LedgerFile`."""
         database = self._database
-        if database is None or self._seen is None or self._stamp() != self._left:
+        if database is None or self._data_version is None or self._read_stamp() != self._last_stamp:
             return True
-        with self._translated():
+        with self._translating_errors():
             # None if another process is writing: then the ledger is about to change.
-            seen = _unless_locked(lambda: _number(database, "PRAGMA data_version"))
-        return seen != self._seen
+            seen = _unless_locked(lambda: _query_int(database, "PRAGMA data_version"))
+        return seen != self._data_version
 
     def read(self) -> list[Entry]:
         """See `LedgerFile`."""
-        if self._stamp() is None:
+        if self._read_stamp() is None:
             return []
-        with self._translated():
-            self._unhindered(self._read)
+        with self._translating_errors():
+            self._retry_sql(self._read_snapshot)
         return self._entries.copy()
 
     def close(self) -> None:
@@ -105,33 +105,33 @@ class SqliteLedger(LedgerFile):
     def _disconnect(self) -> None:
         if self._database is not None:
             self._database.close()
-        self._database = self._seen = None
+        self._database = self._data_version = None
 
-    def _begin(self) -> sqlite3.Connection | None:
+    def _try_to_lock(self) -> sqlite3.Connection | None:
         """Lock the database that is at the path now; None if it must be tried again."""
-        database = self._opened()
-        if self._awaits_copy(self._left):
+        database = self._current_database()
+        if self._was_just_emptied(self._last_stamp):
             return None
         # Entries in a write-ahead log would be lost if a person moved the file.
         if _unless_locked(lambda: _journal_mode(database, "=DELETE")) != b"delete":
             self.close()  # Another process may wait for the same, and have it open.
             return None
         database.execute("BEGIN IMMEDIATE")
-        if self._stamp() != self._left:
+        if self._read_stamp() != self._last_stamp:
             self._disconnect()  # It was moved or written meanwhile.
             return None
-        if not self._has_length(database):
+        if not self._has_right_length(database):
             raise sqlite3.DatabaseError("its length is not the one in its first page")
         if not _is_ledger(database):
             if self._entries:
-                self._tell_empty()
+                self._warn_of_empty_file()
             database.execute(_TABLE)
             database.execute(f"PRAGMA application_id={APPLICATION_ID}")
             database.execute(f"PRAGMA user_version={FORMAT}")
         return database
 
     def _commit(self, database: sqlite3.Connection, added: list[Entry]) -> None:
-        self._check_unchanged(self._left)  # SQLite would call a moved file read-only.
+        self._check_unchanged(self._last_stamp)  # SQLite would call a moved file read-only.
         if added and not _has_checksums(database):
             database.execute("ALTER TABLE entries ADD COLUMN checksum INTEGER")
             database.create_function("checksum_of", 2, _checksum)
@@ -142,45 +142,44 @@ class SqliteLedger(LedgerFile):
             database.execute("INSERT INTO entries (rowid, body, checksum) VALUES (?, ?, ?)", row)
 
         def commit() -> sqlite3.Cursor:
-            self._check_unchanged(self._left)
+            self._check_unchanged(self._last_stamp)
             return database.execute("COMMIT")
 
-        self._unhindered(commit)
+        self._retry_sql(commit)
 
-    def _confirm(self, entries: Entries) -> None:
-        """Raise `LocalError` unless the file at the path has these entries after a commit."""
-        stamp = self._stamp()  # First, so that it lacks a change meanwhile.
-        if not (self._is_there() and self._unhindered(lambda: self._has_all(entries))):
+    def _confirm_commit(self, entries: Entries) -> None:
+        """Raise `LocalError` unless the file at the path has these entries."""
+        stamp = self._read_stamp()  # First, so that it lacks a change meanwhile.
+        if not (self._is_same_file() and self._retry_sql(lambda: self._file_has_entries(entries))):
             self.close()
-            raise self._overwritten()
-        self._left = stamp
+            raise self._overwritten_error()
+        self._last_stamp = stamp
 
-    def _has_all(self, entries: Entries) -> bool:
+    def _file_has_entries(self, entries: Entries) -> bool:
         # SQLite takes the server of a network drive only as a part of the path.
-        address = re.sub(r"^file://(?!/)", "file:////", self.path.as_uri()) + "?mode=rw"
-        with contextlib.closing(sqlite3.connect(address, timeout=0, uri=True)) as database:
+        uri = re.sub(r"^file://(?!/)", "file:////", self.path.as_uri()) + "?mode=rw"
+        with contextlib.closing(sqlite3.connect(uri, timeout=0, uri=True)) as database:
             database.text_factory = bytes
             database.execute("BEGIN")
             return (
                 _is_ledger(database)
-                and self._has_length(database)
-                and self._has_last(database, entries)
+                and self._has_right_length(database)
+                and self._has_last_entries(database, entries)
             )
 
-    def _has_length(self, database: sqlite3.Connection) -> bool:
+    def _has_right_length(self, database: sqlite3.Connection) -> bool:
         """Whether the file is empty or as long as its pages. SQLite ignores what is behind them."""
-        stamp = self._stamp()
-        return stamp is not None and stamp.version.size in (0, _size(database))
+        stamp = self._read_stamp()
+        return stamp is not None and stamp.version.size in (0, _database_bytes(database))
 
-    def _has_last(self, database: sqlite3.Connection, entries: Sequence[Entry]) -> bool:
-        """Whether the last of these entries are in the file, in their places."""
+    def _has_last_entries(self, database: sqlite3.Connection, entries: Sequence[Entry]) -> bool:
         number, compared = len(entries), 0
-        query = f"{_rows(database)} WHERE rowid <= ? ORDER BY rowid DESC"
+        query = f"{_rows_query(database)} WHERE rowid <= ? ORDER BY rowid DESC"
         with contextlib.closing(database.execute(query, (number,))) as rows:
             for sequence, body, checksum in rows:
                 if sequence != number or not number:
                     return False
-                if self._understood(number, body, checksum) != entries[number - 1]:
+                if self._parse_row(number, body, checksum) != entries[number - 1]:
                     return False
                 compared += len(body) if number <= len(self._entries) else 0
                 if compared > COMPARED_BYTES:
@@ -188,13 +187,12 @@ class SqliteLedger(LedgerFile):
                 number -= 1
         return number == 0
 
-    def _read(self) -> bool:
-        """Read all entries, as they are at one moment."""
-        database = self._opened()
+    def _read_snapshot(self) -> bool:
+        database = self._current_database()
         database.execute("BEGIN")
         try:
             if _is_ledger(database):
-                self._load(database)
+                self._load_new_entries(database)
             else:
                 self._entries = []
         finally:
@@ -204,47 +202,46 @@ class SqliteLedger(LedgerFile):
             self._disconnect()  # An open database keeps others from merging its log.
         return True
 
-    def _unhindered(self, attempt: Callable[[], T | None]) -> T:
-        """Repeat `attempt` until no other process has the database locked."""
-        return self._patiently(lambda: _unless_locked(attempt), self.path)
+    def _retry_sql(self, attempt: Callable[[], T | None]) -> T:
+        return self._retry_while_locked(lambda: _unless_locked(attempt), self.path)
 
     @contextlib.contextmanager
-    def _translated(self) -> Iterator[None]:
+    def _translating_errors(self) -> Iterator[None]:
         """Turn SQLite's errors into ours. After an error the database is opened again."""
         try:
             yield
         except sqlite3.OperationalError as error:
             self.close()
-            raise self._unusable(error) from None
+            raise self._unusable_error(error) from None
         except sqlite3.Error as error:
             self.close()
-            raise self._damaged(str(error)) from None
+            raise self._damaged_error(str(error)) from None
         except UnicodeDecodeError:  # SQLite's message quotes a name that has changed.
             self.close()
-            raise self._damaged("a name in its first page has changed") from None
+            raise self._damaged_error("a name in its first page has changed") from None
 
-    def _opened(self) -> sqlite3.Connection:
+    def _current_database(self) -> sqlite3.Connection:
         """The database that is at the path now: a person may have replaced it."""
-        if not self._is_there():
+        if not self._is_same_file():
             self.close()
-        elif self._stamp() != self._left:
+        elif self._read_stamp() != self._last_stamp:
             self._disconnect()
         if self._database is None:
-            before = self._stamp()
-            self._database = self._connected()
-            self._left = before or self._stamp()
+            before = self._read_stamp()
+            self._database = self._connect()
+            self._last_stamp = before or self._read_stamp()
         return self._database
 
-    def _connected(self) -> sqlite3.Connection:
-        _keep_apart(self.path)
+    def _connect(self) -> sqlite3.Connection:
+        _rename_foreign_log(self.path)
         if has_damaged_log(self.path):
-            raise self._damaged("the log beside it has changed")
+            raise self._damaged_error("the log beside it has changed")
         database = sqlite3.connect(
             self.path, timeout=0, isolation_level=None, check_same_thread=False
         )
         try:
             database.text_factory = bytes
-            pages = self.bytes_max // _number(database, "PRAGMA page_size")
+            pages = self.bytes_max // _query_int(database, "PRAGMA page_size")
             database.execute(f"PRAGMA max_page_count={pages}")
             database.execute("PRAGMA cache_spill=OFF")  # So that only a commit writes the file.
             database.execute("PRAGMA synchronous=EXTRA")
@@ -255,26 +252,24 @@ class SqliteLedger(LedgerFile):
             raise
         return database
 
-    def _is_there(self) -> bool:
-        """Whether the open file is still the one at the path."""
-        there, left = self._stamp(), self._left
+    def _is_same_file(self) -> bool:
+        there, left = self._read_stamp(), self._last_stamp
         return there is not None and left is not None and there.version[:2] == left.version[:2]
 
-    def _load(self, database: sqlite3.Connection) -> None:
-        """Bring the entries in memory up to date."""
-        self._check_size(_size(database))
-        if not self._has_last(database, self._entries):
+    def _load_new_entries(self, database: sqlite3.Connection) -> None:
+        self._check_size(_database_bytes(database))
+        if not self._has_last_entries(database, self._entries):
             self._entries = []  # Entries have changed or are missing.
         count = len(self._entries)
         if not count and database.execute("PRAGMA quick_check(1)").fetchone() != (b"ok",):
-            raise self._damaged("its pages contradict each other")
-        rows = database.execute(f"{_rows(database)} WHERE rowid > ? ORDER BY rowid", (count,))
+            raise self._damaged_error("its pages contradict each other")
+        rows = database.execute(f"{_rows_query(database)} WHERE rowid > ? ORDER BY rowid", (count,))
         for number, (sequence, body, checksum) in enumerate(rows, count + 1):
             if sequence != number:
-                raise self._damaged(f"entry {number} is missing")
-            self._entries.append(self._understood(number, body, checksum))
+                raise self._damaged_error(f"entry {number} is missing")
+            self._entries.append(self._parse_row(number, body, checksum))
 
-    def _understood(self, number: int, body: object, checksum: int | None) -> Entry:
+    def _parse_row(self, number: int, body: object, checksum: int | None) -> Entry:
         try:
             if not isinstance(body, bytes):
                 raise ValueError("it is not text")
@@ -282,44 +277,43 @@ class SqliteLedger(LedgerFile):
                 raise ValueError("it has changed since it was written")
             (entry,) = parse_entries(f"[{body.decode()}]")
         except ValueError as error:
-            raise self._damaged(f"entry {number}: {error}") from None
+            raise self._damaged_error(f"entry {number}: {error}") from None
         return entry
 
 
-_looking = threading.Lock()
+_rename_lock = threading.Lock()
 
 
-def _keep_apart(path: Path) -> None:
+def _rename_foreign_log(path: Path) -> None:
     """Rename a log of another database, only once: later this process may have the ledger open."""
-    with _looking:
-        if path not in HERE:
+    with _rename_lock:
+        if path not in OPEN_DATABASES:
             with contextlib.suppress(OSError):  # The folder may be read-only.
-                keep_apart(path, APPLICATION_ID)
-            HERE.add(path)
+                warn_of_stray_log(path, APPLICATION_ID)
+            OPEN_DATABASES.add(path)
 
 
 def _is_ledger(database: sqlite3.Connection) -> bool:
     """Whether this is a ledger; false if it is empty. Raises `DatabaseError` for all else."""
     # In this order, because another process may be making the ledger.
-    tables = _number(database, "SELECT count(*) FROM sqlite_master")
-    application = _number(database, "PRAGMA application_id")
+    tables = _query_int(database, "SELECT count(*) FROM sqlite_master")
+    application = _query_int(database, "PRAGMA application_id")
     # A view can have endless rows.
     view = "SELECT count(*) FROM sqlite_master WHERE type = 'view' AND lower(name) = 'entries'"
-    if (application != APPLICATION_ID and (tables or application)) or _number(database, view):
+    if (application != APPLICATION_ID and (tables or application)) or _query_int(database, view):
         raise sqlite3.DatabaseError("it is not a ledger of nonsuch")
-    if _number(database, "PRAGMA user_version") > FORMAT:
+    if _query_int(database, "PRAGMA user_version") > FORMAT:
         raise sqlite3.DatabaseError("a newer nonsuch made it: update this one")
-    if application and not _number(database, "SELECT count(*) FROM sqlite_master"):
+    if application and not _query_int(database, "SELECT count(*) FROM sqlite_master"):
         raise sqlite3.DatabaseError("its first page has changed")
     return tables > 0
 
 
-def _size(database: sqlite3.Connection) -> int:
-    return _number(database, "PRAGMA page_count") * _number(database, "PRAGMA page_size")
+def _database_bytes(database: sqlite3.Connection) -> int:
+    return _query_int(database, "PRAGMA page_count") * _query_int(database, "PRAGMA page_size")
 
 
-def _rows(database: sqlite3.Connection) -> str:
-    """The query for the number, the text and the checksum of each entry."""
+def _rows_query(database: sqlite3.Connection) -> str:
     # `rowid` is the sequence, also if that name has changed in the text of the table.
     return f"SELECT rowid, body, {'checksum' if _has_checksums(database) else 'NULL'} FROM entries"
 
@@ -348,5 +342,5 @@ def _unless_locked(attempt: Callable[[], T]) -> T | None:
         return None
 
 
-def _number(database: sqlite3.Connection, query: str) -> int:
+def _query_int(database: sqlite3.Connection, query: str) -> int:
     return int(database.execute(query).fetchone()[0])

@@ -16,7 +16,7 @@ import msgspec
 from nonsuch.networks.race.ledger import Entry
 from nonsuch.networks.race.messages import RACES_MAX, Claim, Enter, Hello, Join, Leave, Won
 from nonsuch.node import Connected
-from nonsuch.scenarios.cores import Repeater
+from nonsuch.scenarios.cores import PeriodicClient
 
 CHEATS = ("forges", "impersonates", "skips ahead", "enters", "floods", "babbles")
 
@@ -28,7 +28,7 @@ REDIAL_SECONDS = 2.0
 TIME = "2023-11-14 22:13:20.250000"
 
 
-class Cheat(Repeater):
+class RaceCheat(PeriodicClient):
     """A liar of one kind, among nodes that race for these texts."""
 
     def __init__(
@@ -48,20 +48,20 @@ class Cheat(Repeater):
 
     def speak(self) -> None:
         """Lie."""
-        for lie in self._lies():
+        for lie in self._draw_lies():
             self.send(self.peer, lie)
 
-    def _lies(self) -> list[object]:
+    def _draw_lies(self) -> list[object]:
         text = self._rng.choice(self._texts)
-        proof = solved(text, self._prefix)
+        proof = first_proof(text, self._prefix)
         entry = Entry(self._kind, text, *proof, 0.001, TIME, TIME)
         match self._kind:
             case "forges":
                 if self._rng.random() < 0.5:
-                    return [_claim(msgspec.structs.replace(entry, nonce=entry.nonce + 1))]
-                return [_claim(msgspec.structs.replace(entry, hash="0" * 64))]
+                    return [_claim_of(msgspec.structs.replace(entry, nonce=entry.nonce + 1))]
+                return [_claim_of(msgspec.structs.replace(entry, hash="0" * 64))]
             case "impersonates":
-                return [_claim(msgspec.structs.replace(entry, node="Node1"))]
+                return [_claim_of(msgspec.structs.replace(entry, node="Node1"))]
             case "skips ahead":
                 return [Claim(0, "", 9, 1, entry), Claim(0, "0" * 64, 9, 1, entry)]
             case "enters":
@@ -73,12 +73,12 @@ class Cheat(Repeater):
                 return [Won(0, "", 1, bytes(32)), Leave(), self._hello]
 
 
-def _claim(entry: Entry) -> Claim:
+def _claim_of(entry: Entry) -> Claim:
     return Claim(0, "", 0, 1, entry)
 
 
 @functools.cache
-def solved(text: str, prefix: str) -> tuple[int, str]:
+def first_proof(text: str, prefix: str) -> tuple[int, str]:
     """The first nonce whose hash begins so, and that hash, found apart from everything else."""
     nonce = 0
     while True:

@@ -9,7 +9,7 @@ from nonsuch.core import BaseCore
 from nonsuch.node import Connected, Dial, Disconnected, Started
 
 
-class Client(BaseCore):
+class RaceClient(BaseCore):
     """A client that sends these pieces, each after a wait, and then waits for its reply."""
 
     def __init__(self, pieces: Sequence[tuple[float, object]]) -> None:

@@ -12,8 +12,7 @@ or puts an older copy of it back. Then all is mended, and what must hold is chec
 * whatever happened to the ledger, a text that all nodes take at the end gets one entry more;
 * a client that watches a race hears that it is lost as soon as the ledger says so;
 * every entry is right: the first nonce, its hash, and all keys in their order;
-* each entry that a client was told of is in the ledger, the client was told once, and no node loses
-  to itself;
+* each win that a node reports is in the ledger and is reported once, and no node loses to itself;
 * no honest node was taken for a liar;
 * every core's own `check_invariants` held after every event (the world sees to that).
 
@@ -27,21 +26,22 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from datetime import UTC
 from functools import partial
+from operator import itemgetter
 
 from nonsuch.networks.race import facts
 from nonsuch.networks.race.ledger import Entry, key_of
 from nonsuch.networks.race.ledger_link import KEEPER
-from nonsuch.networks.race.ledger_position import Past
+from nonsuch.networks.race.ledger_position import PastRaces
 from nonsuch.networks.race.ledger_server import Keeper
 from nonsuch.networks.race.messages import End, Fragment
 from nonsuch.networks.race.node import ANSWER_SECONDS, RaceNode
 from nonsuch.networks.race.plan import PLAN
-from nonsuch.networks.race.scenarios.cheats import CHEATS, Cheat, solved
-from nonsuch.networks.race.scenarios.client import Client
-from nonsuch.networks.race.scenarios.ledger import LedgerFile
+from nonsuch.networks.race.scenarios.cheats import CHEATS, RaceCheat, first_proof
+from nonsuch.networks.race.scenarios.client import RaceClient
+from nonsuch.networks.race.scenarios.ledger import MemoryFile
 from nonsuch.networks.race.settings import KeeperSettings, RaceSettings
 from nonsuch.node import Core
-from nonsuch.scenarios.base import BaseStory, Broken, Scenario, some_clock
+from nonsuch.scenarios.base import BaseStory, Broken, Scenario, random_clock
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
 
 CLIENTS_SECONDS = 20.0
@@ -81,7 +81,7 @@ TEXTS = (
 )
 
 
-class Story(BaseStory, frozen=True):
+class RaceStory(BaseStory, frozen=True):
     """A seed that ended well. `arrivals` at all nodes together, and `wins` in the ledger."""
 
     keeper: bool
@@ -92,7 +92,7 @@ class Story(BaseStory, frozen=True):
     stopped: int
 
 
-class Play(Scenario[Story]):
+class RaceScenario(Scenario[RaceStory]):
     """One run of the scenario."""
 
     network = "race"
@@ -103,9 +103,9 @@ class Play(Scenario[Story]):
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
         rng = self.rng
-        self._keeper = rng.random() < 0.5
+        self._has_keeper = rng.random() < 0.5
         cheats = rng.sample(CHEATS, rng.choice([0, 0, 1, 2]))
-        self.cheats = tuple(cheats) if self._keeper else ()
+        self.cheats = tuple(cheats) if self._has_keeper else ()
         self._replaced, self._went_back = rng.choices(
             [(False, False), (True, False), (False, True)], [6, 2, 2]
         )[0]
@@ -113,84 +113,85 @@ class Play(Scenario[Story]):
         self._texts = rng.sample(TEXTS, rng.randint(1, 4))
         self._clients: dict[str, tuple[str, str]] = {}
         olds = [_old_entry(rng.choice(self._texts)) for _ in range(rng.choice([0, 0, 1, 3]))]
-        self._file = LedgerFile(self.world, olds)
-        if self._keeper:
+        self._file = MemoryFile(self.world, olds)
+        if self._has_keeper:
             settings = KeeperSettings(difficulty=DIFFICULTY)
-            self._add(KEEPER, lambda: Keeper(settings), has_file=True)
+            self._add_machine(KEEPER, lambda: Keeper(settings), has_file=True)
         for name in NODES:
-            self._add(name, partial(self._node, name), has_file=not self._keeper)
+            self._add_machine(name, partial(self._new_node, name), has_file=not self._has_keeper)
         for kind in self.cheats:
-            self.world.add(kind, partial(self._cheat, kind), dials=KEEPER)
+            self.world.add(kind, partial(self._new_cheat, kind), dials=KEEPER)
 
-    def play(self) -> Story:
+    def play(self) -> RaceStory:
         """See `Scenario`."""
         world, rng = self.world, self.rng
-        keeper_seconds = KEEPER_WAIT_SECONDS_MAX * (3 if self._conditions == "hostile" else 1)
-        self.bound_waits(self._waits, keeper_seconds if self._keeper else FILE_WAIT_SECONDS_MAX)
-        self.wait_until(self._all_joined, JOINED_SECONDS, "the nodes do not find the ledger")
+        keeper_seconds = KEEPER_WAIT_SECONDS_MAX * (3 if self._conditions_name == "hostile" else 1)
+        wait_seconds = keeper_seconds if self._has_keeper else FILE_WAIT_SECONDS_MAX
+        self.bound_waits(self._pending_waits, wait_seconds)
+        self.wait_until(self._have_all_joined, JOINED_SECONDS, "the nodes do not find the ledger")
         begins = world.seconds
         for number in range(rng.randint(3, 20)):
-            self._customer(number, begins)
+            self._schedule_clients(number, begins)
         self.draw_faults()
         if self._by_hand:
-            world.at(begins + rng.uniform(1, self.trouble_seconds), self._replace)
+            world.at(begins + rng.uniform(1, self.trouble_seconds), self._replace_ledger)
         world.run(begins + self.trouble_seconds)
-        self.end_faults((*NODES, KEEPER) if self._keeper else NODES)
+        self.end_faults((*NODES, KEEPER) if self._has_keeper else NODES)
         for name in NODES:
             world.set_hash_rate(name, HASH_RATE)
-        self._end_races()
+        self._run_until_races_end()
         world.run(world.seconds + 1)
-        self._judge()
-        self._once_more()
-        return Story(
+        self._check_outcome()
+        self._check_last_round()
+        return RaceStory(
             *self.story_fields(),
-            self._keeper,
+            self._has_keeper,
             self._replaced,
             self._went_back,
-            sum(self._arrivals().values()),
+            sum(self._arrival_counts().values()),
             len(self._file.entries),
             self.count_facts(facts.RaceStopped),
         )
 
     # The nodes.
 
-    def _add(self, name: str, factory: Callable[[], Core], *, has_file: bool) -> None:
+    def _add_machine(self, name: str, factory: Callable[[], Core], *, has_file: bool) -> None:
         rate = HASH_RATE * self.world.rng.uniform(0.3, 1.5)
-        links, clock = self.plan.links((KEEPER,)), some_clock(self.world.rng)
+        links, clock = self.plan.links((KEEPER,)), random_clock(self.world.rng)
         owner = self._file.slow_owner(name) if has_file else None
         self.world.add(name, factory, hash_rate=rate, local=owner, **links, **clock)
 
-    def _node(self, name: str) -> RaceNode:
+    def _new_node(self, name: str) -> RaceNode:
         settings = RaceSettings(
             name=name,
             difficulty=DIFFICULTY,
-            has_keeper=self._keeper,
+            has_keeper=self._has_keeper,
             finishes=self.seed % 4 == 0,
             zone=UTC,
         )
         return RaceNode(settings, self.world.new_rng(), ORIGIN_SECONDS)
 
-    def _cheat(self, kind: str) -> Cheat:
-        return Cheat(kind, self._texts, DIFFICULTY, self.world.new_rng())
+    def _new_cheat(self, kind: str) -> RaceCheat:
+        return RaceCheat(kind, self._texts, DIFFICULTY, self.world.new_rng())
 
-    def _customer(self, number: int, begins: float) -> None:
+    def _schedule_clients(self, number: int, begins: float) -> None:
         """A client sends a text to all nodes, as `tee` does, or to some of them, or late."""
         rng = self.rng
         text = rng.choice(self._texts)
-        whom = rng.sample(NODES, rng.choice([1, 2, 3, 3, 3]))
+        receivers = rng.sample(NODES, rng.choice([1, 2, 3, 3, 3]))
         at = begins + rng.uniform(0, self.trouble_seconds)
-        for name in whom:
+        for name in receivers:
             client = f"client-{number}-{name}"
-            pieces = self._pieces(text)
+            pieces = self._draw_pieces(text)
             self._clients[client] = name, text
             late = rng.choice([0, 0, rng.uniform(0, 0.01), rng.uniform(0, 10)])
-            begin = partial(self._client, client, name, pieces)
+            begin = partial(self._start_client, client, name, pieces)
             self.world.at(at + late, begin)
 
-    def _client(self, client: str, name: str, pieces: list[tuple[float, object]]) -> None:
-        self.world.add(client, lambda: Client(pieces), dials=name, storage=False)
+    def _start_client(self, client: str, name: str, pieces: list[tuple[float, object]]) -> None:
+        self.world.add(client, lambda: RaceClient(pieces), dials=name, storage=False)
 
-    def _pieces(self, text: str) -> list[tuple[float, object]]:
+    def _draw_pieces(self, text: str) -> list[tuple[float, object]]:
         rng = self.rng
         data = rng.choice(["", " ", "\n"]).encode() + text.encode()
         # A newline in the middle would end it: it comes with what is behind it.
@@ -211,7 +212,7 @@ class Play(Scenario[Story]):
                 pass
         return pieces
 
-    def _replace(self) -> None:
+    def _replace_ledger(self) -> None:
         """A person puts an older copy back, deletes the ledger, or brings another one."""
         rng, entries = self.rng, self._file.entries
         if self._went_back:
@@ -222,7 +223,7 @@ class Play(Scenario[Story]):
     def draw_fault(self) -> Callable[[], object]:
         """See `Scenario`."""
         rng = self.rng
-        nodes = [*NODES, KEEPER] if self._keeper else [*NODES]
+        nodes = [*NODES, KEEPER] if self._has_keeper else [*NODES]
         victim = rng.choice(nodes)
         seconds = rng.uniform(0.1, 15)
         rate = rng.choice([0.0, HASH_RATE / 10, HASH_RATE * 10])
@@ -238,116 +239,112 @@ class Play(Scenario[Story]):
 
     # What must hold.
 
-    def _waits(self) -> Iterator[str]:
+    def _pending_waits(self) -> Iterator[str]:
         for name in NODES:
-            races = self._core(name).races
-            if self.world.in_touch(name, KEEPER if self._keeper else name):
+            races = self._node_core(name).races
+            if self.world.in_touch(name, KEEPER if self._has_keeper else name):
                 # A text may wait in the queue while others are searched.
                 for text in races.claims if races.searches else races.waiting:
-                    yield f"{name} waits in race {races.history.number(text)} for {text:.40}"
+                    yield f"{name} waits in race {races.history.race_number(text)} for {text:.40}"
 
-    def _core(self, name: str) -> RaceNode:
+    def _node_core(self, name: str) -> RaceNode:
         return self.world.core_of(name, RaceNode)
 
-    def _all_joined(self) -> bool:
+    def _have_all_joined(self) -> bool:
         return {name for name, _ in self.facts_of(facts.LedgerJoined)} == set(NODES)
 
-    def _end_races(self) -> None:
-        """Wait for the clients, and then for the nodes."""
+    def _run_until_races_end(self) -> None:
         self.world.run(self.world.seconds + CLIENTS_SECONDS)
-        self.wait_until(self._all_done, MENDED_SECONDS, "races that do not end")
+        self.wait_until(self._are_all_races_over, MENDED_SECONDS, "races that do not end")
 
     def progress(self) -> object:
         """See `Scenario`."""
-        return {name: self._core(name).statistics(0.0) for name in NODES}
+        return {name: self._node_core(name).statistics(0.0) for name in NODES}
 
-    def _all_done(self) -> bool:
-        return not any(self._core(name).races.waiting for name in NODES)
+    def _are_all_races_over(self) -> bool:
+        return not any(self._node_core(name).races.waiting for name in NODES)
 
-    def _arrivals(self) -> Counter[tuple[str, str]]:
-        """How often each node has said that it received each text."""
+    def _arrival_counts(self) -> Counter[tuple[str, str]]:
         return Counter((name, fact.text) for name, fact in self.facts_of(facts.TransactionReceived))
 
-    def _judge(self) -> None:
+    def _check_outcome(self) -> None:
         for entry in self._file.entries:
             if entry["node"] != "old":
-                self._judge_entry(entry)
-        claims = Counter((e["node"], e["start_time"], e["end_time"]) for e in self._file.entries)
+                self._check_entry(entry)
+        claims = Counter(map(itemgetter("node", "start_time", "end_time"), self._file.entries))
         if any(count > 1 for (node, _, _), count in claims.items() if node != "old"):
             raise Broken("one claim is in the ledger twice")
-        arrivals = self._arrivals()
+        arrivals = self._arrival_counts()
         texts = {text for _, text in arrivals}
-        if self._conditions != "hostile" and not texts <= set(self._texts):
+        if self._conditions_name != "hostile" and not texts <= set(self._texts):
             raise Broken(f"a text that no client has sent: {texts - set(self._texts)}")
         for text in sorted(texts):
-            self._judge_text(text, [arrivals[name, text] for name in NODES])
-        self._judge_told()
+            self._check_wins_of(text, [arrivals[name, text] for name in NODES])
+        self._check_reported_wins()
         for _, dropped in self.facts_of(facts.PeerDropped):
             if dropped.address in NODES and not dropped.reason.startswith(BLAMELESS):
                 raise Broken(f"{dropped.address} is honest, and was dropped: {dropped.reason}")
 
-    def _judge_told(self) -> None:
-        """What people were told is in the ledger, and they were told once."""
+    def _check_reported_wins(self) -> None:
         entries = [fact.entry for _, fact in self.facts_of(facts.LedgerUpdated)]
         if len(set(entries)) < len(entries):
             raise Broken("a node has told twice that it has won a race")
         if self._by_hand:
             return
-        if any(entry.plain() not in self._file.entries for entry in entries):
+        if any(entry.as_dict() not in self._file.entries for entry in entries):
             raise Broken("a node has told that it has won, and has not")
         losers = [(name, lost.winner) for name, lost in self.facts_of(facts.RaceLost)]
         losers += [(name, stopped.winner) for name, stopped in self.facts_of(facts.RaceStopped)]
         if any(name == winner for name, winner in losers):
             raise Broken("a node has lost to itself")
 
-    def _judge_text(self, text: str, arrived: list[int]) -> None:
-        """`arrived` is how often each node told a client that the text was taken.
+    def _check_wins_of(self, text: str, arrived: list[int]) -> None:
+        """`arrived` is how often each node replied to a client that the text was accepted.
 
         A node may have taken one more: it crashed behind the disk and before the reply.
         """
-        wins = self._entered(text) - self._olds(text)
-        pasts = (self._core(name).races.history.closed for name in NODES)
-        finished = [past.get(key_of(text), Past()).finished for past in pasts]
-        stands = f"{text[:40]!r}: taken {arrived}, finished {finished}, {wins} won"
+        wins = self._entry_count(text) - self._old_entry_count(text)
+        pasts = (self._node_core(name).races.history.closed for name in NODES)
+        finished = [past.get(key_of(text), PastRaces()).finished for past in pasts]
+        summary = f"{text[:40]!r}: taken {arrived}, finished {finished}, {wins} won"
         if self._by_hand:
-            sent = Counter(name for name, said in self._clients.values() if said == text)
+            sent = Counter(name for name, sent_text in self._clients.values() if sent_text == text)
             if text in self._texts and wins > max(sent.values(), default=0):
-                raise Broken(f"more winners than races: {stands}")
+                raise Broken(f"more winners than races: {summary}")
             return
         if any(done < taken for done, taken in zip(finished, arrived, strict=True)):
-            raise Broken(f"an arrival is lost: {stands}")
+            raise Broken(f"an arrival is lost: {summary}")
         if wins != max(finished):
-            raise Broken(f"not one winner a race: {stands}")
+            raise Broken(f"not one winner a race: {summary}")
 
-    def _olds(self, text: str) -> int:
-        """How many entries of this text no node of ours has won."""
+    def _old_entry_count(self, text: str) -> int:
         olds = (entry for entry in self._file.entries if entry["node"] == "old")
         return sum(entry["transaction_data"] == text for entry in olds)
 
-    def _entered(self, text: str) -> int:
+    def _entry_count(self, text: str) -> int:
         return sum(entry["transaction_data"] == text for entry in self._file.entries)
 
-    def _once_more(self) -> None:
+    def _check_last_round(self) -> None:
         """Every text comes once more, to all nodes: it gets one entry, and not two."""
-        counts = {text: self._entered(text) for text in self._texts}
-        before = self._arrivals()
+        counts = {text: self._entry_count(text) for text in self._texts}
+        before = self._arrival_counts()
         for text in self._texts:
             for name in NODES:
                 pieces: list[tuple[float, object]] = [(0.0, Fragment(text.encode())), (0.0, End())]
-                self._client(f"last {text} {name}", name, pieces)
-        self._end_races()
-        arrivals = self._arrivals()
+                self._start_client(f"last {text} {name}", name, pieces)
+        self._run_until_races_end()
+        arrivals = self._arrival_counts()
         for text, count in counts.items():
             everywhere = all(arrivals[name, text] == before[name, text] + 1 for name in NODES)
-            history = self._replaced and self._olds(text)
-            if everywhere and not history and self._entered(text) != count + 1:
-                found = f"{self._entered(text) - count} winners of {text[:40]!r}"
-                raise Broken(f"not one winner a race: {found}")
+            history = self._replaced and self._old_entry_count(text)
+            if everywhere and not history and self._entry_count(text) != count + 1:
+                counted = f"{self._entry_count(text) - count} winners of {text[:40]!r}"
+                raise Broken(f"not one winner a race: {counted}")
 
-    def _judge_entry(self, entry: dict[str, object]) -> None:
+    def _check_entry(self, entry: dict[str, object]) -> None:
         text = entry["transaction_data"]
         assert isinstance(text, str)
-        if (entry["nonce"], entry["hash"]) != solved(text, "00" * DIFFICULTY):
+        if (entry["nonce"], entry["hash"]) != first_proof(text, "00" * DIFFICULTY):
             raise Broken(f"a wrong entry: {entry}")
         if tuple(entry) != Entry.__struct_fields__ or entry["node"] not in NODES:
             raise Broken(f"no entry: {entry}")

@@ -13,11 +13,11 @@ from typing import ClassVar
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.networks.race import facts
 from nonsuch.networks.race.ledger import Entry
 from nonsuch.networks.race.web.rows import Lane, LaneState, Race, RaceTotals
-from nonsuch.tally import HashesCounted, key_of
+from nonsuch.tally import HashesCounted, prefix_key
 from nonsuch.text.formatting import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
@@ -44,7 +44,7 @@ TEXT_CHARACTERS_MAX = 200
 _ENDED: frozenset[LaneState] = frozenset({"won", "lost", "stopped"})
 
 
-class _Count(msgspec.Struct):
+class _Arrivals(msgspec.Struct):
     """How often a node got a text, and which of these races still wait."""
 
     last: int = 0
@@ -59,8 +59,8 @@ class RacePart(Part):
 
     def __init__(self, board: Board) -> None:
         super().__init__(board)
-        self._counts = Recent[tuple[str, str], _Count](COUNTED_MAX)
-        self._searches = Recent[tuple[str, str], str](COUNTED_MAX)
+        self._arrivals = BoundedDict[tuple[str, str], _Arrivals](COUNTED_MAX)
+        self._searches = BoundedDict[tuple[str, str], str](COUNTED_MAX)
         self.races = Table("races", Race, RACES_MAX)
         self.ledger = Table("ledger", Entry, LEDGER_MAX)
         self.totals = Single("race_totals", RaceTotals())
@@ -83,76 +83,76 @@ class RacePart(Part):
 
     # Facts of nodes about themselves.
 
-    def _restored(self, now: Observation, fact: facts.Restored) -> None:
+    def _on_restored(self, now: Observation, fact: facts.Restored) -> None:
         if fact.waiting:
             races = plural(fact.waiting, "race")
-            self._board.tell_of(now, f" read its journal: {races} to continue.")
+            self._board.notify_of(now, f" read its journal: {races} to continue.")
 
-    def _ledger_replaced(self, now: Observation, fact: facts.LedgerReplaced) -> None:
+    def _on_ledger_replaced(self, now: Observation, fact: facts.LedgerReplaced) -> None:
         races = plural(fact.waiting, "open race")
         after = f" found another ledger than before, and starts again there with {races}."
-        self._board.tell_of(now, after, "fault", cause="")
+        self._board.notify_of(now, after, "fault", cause="")
 
-    def _keeper_lost(self, now: Observation, fact: facts.KeeperLost) -> None:
+    def _on_keeper_lost(self, now: Observation, fact: facts.KeeperLost) -> None:
         self._board.set_linked(now.node, now.at, linked=False)
         after = f" lost the ledger server: {fact.why}."
-        self._board.tell_of(now, after, "fault", weight=Weight.ROUTINE)
+        self._board.notify_of(now, after, "fault", weight=Weight.ROUTINE)
 
     # Facts of the keeper.
 
-    def _node_joined(self, now: Observation, fact: facts.NodeJoined) -> None:
+    def _on_node_joined(self, now: Observation, fact: facts.NodeJoined) -> None:
         self._board.is_role(now.node, "keeper")
         self._board.node(fact.name, "race")
         self._board.set_linked(fact.name, now.at, linked=True)
         self._board.set_state(fact.name, "up", now.at)
         after = f" joined the ledger server, which has {plural(fact.nodes, 'node')} now."
-        self._board.tell_of(now, after, of=fact.name, again=Again(" joined the ledger server"))
+        self._board.notify_of(now, after, of=fact.name, again=Again(" joined the ledger server"))
 
-    def _node_left(self, now: Observation, fact: facts.NodeLeft) -> None:
+    def _on_node_left(self, now: Observation, fact: facts.NodeLeft) -> None:
         if not fact.others:
             self._board.set_state(fact.name, "left", now.at)
-        self._board.tell_of(now, f" left the ledger server: {fact.why}.", "bad", of=fact.name)
+        self._board.notify_of(now, f" left the ledger server: {fact.why}.", "bad", of=fact.name)
 
-    def _entry_written(self, now: Observation, fact: facts.EntryWritten) -> None:
+    def _on_entry_written(self, now: Observation, fact: facts.EntryWritten) -> None:
         self._board.is_role(now.node, "keeper")
 
-    def _entry_kept(self, now: Observation, fact: facts.EntryKept) -> None:
+    def _on_entry_kept(self, now: Observation, fact: facts.EntryKept) -> None:
         """The keeper's own dashboard shows all entries. Otherwise the winners report them."""
         if not self._board.about.row.reporter:
             return
         entry = fact.entry
-        self._keep(entry)
+        self._add_entry(entry)
         self._board.travel(now, entry.node, "", "answer")
         self._count_win(entry.node)
-        text = f"{entry.node} won the race for {_quoted(entry.transaction_data)}."
-        self._board.tell_frequent(now, entry.node, text, "races were won")
+        text = f"{entry.node} won the race for {_quoted_excerpt(entry.transaction_data)}."
+        self._board.notify_frequent(now, entry.node, text, "races were won")
 
     # Races.
 
-    def _received(self, now: Observation, fact: facts.TransactionReceived) -> None:
-        count = self._count(now.node, fact.text)
+    def _on_transaction(self, now: Observation, fact: facts.TransactionReceived) -> None:
+        count = self._arrivals_of(now.node, fact.text)
         count.last += 1
         count.waiting.append(count.last)
-        self._lane(now, fact.text, count.last).received = now.at
+        self._lane_of(now, fact.text, count.last).received = now.at
 
-    def _pow_started(self, now: Observation, fact: facts.PowStarted) -> None:
-        count = self._count(now.node, fact.text)
+    def _on_pow_started(self, now: Observation, fact: facts.PowStarted) -> None:
+        count = self._arrivals_of(now.node, fact.text)
         guess = count.waiting.popleft() if count.waiting else fact.number
         received = None
         if guess != fact.number:
-            received = self._withdraw(now.node, fact.text, guess)
+            received = self._remove_lane(now.node, fact.text, guess)
         count.last = max(fact.number + len(count.waiting), 0)
-        lane = self._lane(now, fact.text, fact.number)
+        lane = self._lane_of(now, fact.text, fact.number)
         lane.received = lane.received or received
         lane.started = fact.at
         if lane.state not in _ENDED:
             lane.state = "searching"
-        search = key_of(race_puzzle(fact.text.encode(errors="replace")).prefix)
-        self._searches[now.node, search] = _key(fact.text, fact.number)
+        search = prefix_key(race_puzzle(fact.text.encode(errors="replace")).prefix)
+        self._searches[now.node, search] = _race_key(fact.text, fact.number)
 
-    def _counted(self, now: Observation, fact: HashesCounted) -> None:
+    def _on_hashes_counted(self, now: Observation, fact: HashesCounted) -> None:
         """A node searches one race of a text at a time, so a count is for the latest."""
-        self._board.counted(now, fact)
+        self._board.on_hashes_counted(now, fact)
         for search, hashes in fact.searches.items():
             key = self._searches.get((now.node, search), "")
             race = self.races.get(key)
@@ -160,14 +160,14 @@ class RacePart(Part):
                 race.lanes[now.node].hashes = whole(hashes)
                 self.races.touch(key)
 
-    def _pow_completed(self, now: Observation, fact: facts.PowCompleted) -> None:
+    def _on_pow_completed(self, now: Observation, fact: facts.PowCompleted) -> None:
         self._board.node(now.node).mined += 1
-        race = self._race(now, fact.text, fact.number)
+        race = self._race_row(now, fact.text, fact.number)
         if now.node not in race.lanes and len(race.lanes) >= LANES_MAX:
             # This node may win, so it takes the lane of one that has found nothing.
             others = (name for name, lane in race.lanes.items() if lane.completed is None)
             race.lanes.pop(next(others, ""), None)
-        lane = self._lane(now, fact.text, fact.number)
+        lane = self._lane_of(now, fact.text, fact.number)
         lane.completed, lane.seconds = fact.at, fact.seconds
         lane.hashes = whole(fact.nonce + 1)  # The search begins at 0. The node's count follows.
         if lane.started is None:
@@ -175,14 +175,14 @@ class RacePart(Part):
         if race.nonce is None or race.winner == now.node:
             race.nonce, race.hash = whole(fact.nonce), fact.hash
 
-    def _won(self, now: Observation, fact: facts.RaceWon) -> None:
-        self._lane(now, fact.text, fact.number).state = "won"
+    def _on_race_won(self, now: Observation, fact: facts.RaceWon) -> None:
+        self._lane_of(now, fact.text, fact.number).state = "won"
         self._board.travel(now, now.node, "", "answer")
-        race = self._race(now, fact.text, fact.number)
+        race = self._race_row(now, fact.text, fact.number)
         race.winner = now.node
         nonce = "" if race.nonce is None else f" with nonce {race.nonce:,}"
-        text = f"{now.node} won the race for {_quoted(fact.text)}{nonce}."
-        self._board.tell_frequent(now, now.node, text, "races were won")
+        text = f"{now.node} won the race for {_quoted_excerpt(fact.text)}{nonce}."
+        self._board.notify_frequent(now, now.node, text, "races were won")
         self._count_win(now.node)
 
     def _count_win(self, name: str) -> None:
@@ -190,51 +190,50 @@ class RacePart(Part):
         winner.kept += 1
         winner.mined = max(winner.mined, winner.kept)  # The keeper hears only of winning proofs.
         nodes = self._board.of_role("race")
-        self._board.share_out(nodes, sum(each.kept for each in nodes))
+        self._board.share_out(nodes, sum(node.kept for node in nodes))
 
-    def _lost(self, now: Observation, fact: facts.RaceLost) -> None:
-        self._lane(now, fact.text, fact.number).state = "lost"
+    def _on_race_lost(self, now: Observation, fact: facts.RaceLost) -> None:
+        self._lane_of(now, fact.text, fact.number).state = "lost"
         self._board.travel(now, "", now.node, "message")
-        self._race(now, fact.text, fact.number).winner = fact.winner
+        self._race_row(now, fact.text, fact.number).winner = fact.winner
 
-    def _stopped(self, now: Observation, fact: facts.RaceStopped) -> None:
-        lane = self._lane(now, fact.text, fact.number)
+    def _on_race_stopped(self, now: Observation, fact: facts.RaceStopped) -> None:
+        lane = self._lane_of(now, fact.text, fact.number)
         lane.state, lane.seconds = "stopped", fact.seconds
         self._board.travel(now, "", now.node, "message")
-        self._race(now, fact.text, fact.number).winner = fact.winner
+        self._race_row(now, fact.text, fact.number).winner = fact.winner
 
-    def _ledger_updated(self, now: Observation, fact: facts.LedgerUpdated) -> None:
-        self._keep(fact.entry)
+    def _on_ledger_updated(self, now: Observation, fact: facts.LedgerUpdated) -> None:
+        self._add_entry(fact.entry)
 
-    def _keep(self, entry: Entry) -> None:
-        """Add an entry of the ledger."""
+    def _add_entry(self, entry: Entry) -> None:
         self.totals.change().entries += 1
         self.ledger.append(entry)
 
-    def _count(self, node: str, text: str) -> _Count:
-        key = node, _named(text)
-        self._counts[key] = count = self._counts.get(key) or _Count()
+    def _arrivals_of(self, node: str, text: str) -> _Arrivals:
+        key = node, _shortened_text(text)
+        self._arrivals[key] = count = self._arrivals.get(key) or _Arrivals()
         return count
 
-    def _race(self, now: Observation, text: str, number: int) -> Race:
-        key = _key(text, number)
+    def _race_row(self, now: Observation, text: str, number: int) -> Race:
+        key = _race_key(text, number)
         race = self.races.get(key)
         if race is None:
-            race = Race(_named(text), number, now.at, lanes={})
+            race = Race(_shortened_text(text), number, now.at, lanes={})
             self.totals.change().races += 1
         self.races.put(key, race)
         return race
 
-    def _lane(self, now: Observation, text: str, number: int) -> Lane:
+    def _lane_of(self, now: Observation, text: str, number: int) -> Lane:
         """The node's lane in this race. If there are too many lanes, it is not shown."""
-        lanes = self._race(now, text, number).lanes
+        lanes = self._race_row(now, text, number).lanes
         if now.node in lanes or len(lanes) < LANES_MAX:
             return lanes.setdefault(now.node, Lane())
         return Lane()
 
-    def _withdraw(self, node: str, text: str, number: int) -> float | None:
+    def _remove_lane(self, node: str, text: str, number: int) -> float | None:
         """Remove a lane that was assumed wrongly. Returns the time when the transaction came."""
-        key = _key(text, number)
+        key = _race_key(text, number)
         race = self.races.get(key)
         lane = None if race is None else race.lanes.get(node)
         if race is None or lane is None or lane.started is not None:
@@ -252,11 +251,11 @@ class RacePart(Part):
         assert all(len(race.lanes) <= LANES_MAX for race in self.races.rows.values())
 
 
-def _key(text: str, number: int) -> str:
-    return f"{_named(text)}#{number}"
+def _race_key(text: str, number: int) -> str:
+    return f"{_shortened_text(text)}#{number}"
 
 
-def _named(text: str) -> str:
+def _shortened_text(text: str) -> str:
     """A text as it is shown: long ones are cut, with a part of their hash."""
     if len(text) <= TEXT_CHARACTERS_MAX:
         return text
@@ -264,5 +263,5 @@ def _named(text: str) -> str:
     return f"{text[:TEXT_CHARACTERS_MAX]}… {digest[:8]}"
 
 
-def _quoted(text: str) -> str:
+def _quoted_excerpt(text: str) -> str:
     return repr(text if len(text) <= 40 else f"{text[:40]}…")

@@ -21,18 +21,11 @@ import msgspec
 from nonsuch import LocalError
 from nonsuch.class_lists.cells import first_name_first
 from nonsuch.class_lists.columns import GUESSED, Column, Roles, columns_of, roles_of
-from nonsuch.class_lists.headers import (
-    CODE,
-    KNOWN_BY,
-    SHOWN_AS,
-    Kind,
-    exact_kind,
-    words_of,
-)
-from nonsuch.class_lists.rows import BY_NAME, Entry, check_codes, entries_of, matcher_of
-from nonsuch.networks.contest.student_matching import check_steady
+from nonsuch.class_lists.headers import CODE, KNOWN_BY, SHOWN_AS, Kind, exact_kind, words_of
+from nonsuch.class_lists.rows import BY_NAME, ListRow, check_codes, entries_of, matcher_of
+from nonsuch.networks.contest.student_matching import validate_ids
 from nonsuch.system.durable_files import has_content, write_private
-from nonsuch.text.csv_files import FILE_BYTES_MAX, folded, is_workbook, read_table, table_bytes
+from nonsuch.text.csv_files import FILE_BYTES_MAX, fold_name, is_workbook, read_table, table_bytes
 
 CODE_DIGITS = 8
 """Digits are read aloud and typed in the same way in all languages. In a lesson of 90 minutes, ten
@@ -48,11 +41,11 @@ _OURS = (CODE, SHOWN_AS, *KNOWN_BY)
 _NUMBERED = re.compile(r" \(\d+\)$")
 
 
-class Kept(NamedTuple):
+class CodesFile(NamedTuple):
     """What a codes file has."""
 
     titles: Sequence[str] = ()
-    entries: Sequence[Entry] = ()
+    entries: Sequence[ListRow] = ()
 
 
 def codes_path(path: Path) -> Path:
@@ -65,13 +58,13 @@ def codes_path(path: Path) -> Path:
 # Reading.
 
 
-def read_kept(path: Path, roles: Roles) -> Kept:
+def read_codes(path: Path, roles: Roles) -> CodesFile:
     """Read a codes file. `roles` are those of today's list."""
-    table = read_table(path, [*map(folded, _OURS), "pin"], CODES_BYTES_MAX)
+    table = read_table(path, [*map(fold_name, _OURS), "pin"], CODES_BYTES_MAX)
     columns = columns_of(table)
     entries = entries_of(table, columns, _earlier_roles(path.name, columns, roles))
-    known = zip(entries, entries_of(table, columns, Roles()), strict=True)
-    for at, (entry, stored) in enumerate(known):
+    both = zip(entries, entries_of(table, columns, Roles()), strict=True)
+    for at, (entry, stored) in enumerate(both):
         if stored.identity.name:
             entry.identity = stored.identity.completed(entry.identity)
         elif not entry.identity.name:
@@ -80,7 +73,7 @@ def read_kept(path: Path, roles: Roles) -> Kept:
         elif _is_misread(entry, columns, at):
             entry.shown = ""
     check_codes(path.name, entries)
-    return Kept(table.columns, entries)
+    return CodesFile(table.columns, entries)
 
 
 def _earlier_roles(file: str, columns: Sequence[Column], today: Roles) -> Roles:
@@ -88,13 +81,13 @@ def _earlier_roles(file: str, columns: Sequence[Column], today: Roles) -> Roles:
     roles = Roles()
     with suppress(LocalError):
         roles = roles_of(file, columns, GUESSED)
-    by_title = {each.title: each for each in reversed(columns) if each.title}
-    if today.names and all(each.title in by_title for each in today.names):
-        roles.names = [by_title[each.title] for each in today.names]
-        for earlier, each in zip(roles.names, today.names, strict=True):
-            earlier.kind = each.kind
+    by_title = {column.title: column for column in reversed(columns) if column.title}
+    if today.names and all(column.title in by_title for column in today.names):
+        roles.names = [by_title[column.title] for column in today.names]
+        for earlier, column in zip(roles.names, today.names, strict=True):
+            earlier.kind = column.kind
     roles.ids = [
-        *(by_title[each.title] for each in today.ids if each.title in by_title),
+        *(by_title[column.title] for column in today.ids if column.title in by_title),
         *roles.ids,
     ]
     if today.mail is not None:
@@ -102,36 +95,36 @@ def _earlier_roles(file: str, columns: Sequence[Column], today: Roles) -> Roles:
     return roles
 
 
-def _is_misread(entry: Entry, columns: Sequence[Column], at: int) -> bool:
+def _is_misread(entry: ListRow, columns: Sequence[Column], at: int) -> bool:
     """Whether the shown name is a number or a part of the name that an earlier version took."""
     shown = _NUMBERED.sub("", entry.shown)
-    kinds = [(exact_kind(each.title), first_name_first(each.cells[at])) for each in columns]
+    kinds = [(exact_kind(column.title), first_name_first(column.cells[at])) for column in columns]
     parts = [cell for kind, cell in kinds if kind in (Kind.NAME, Kind.LAST)]
     firsts = [cell for kind, cell in kinds if kind in (Kind.NAME, Kind.FIRST)]
-    made = [*parts, *(f"{first} {last}" for first in firsts for last in parts)]
-    return shown != entry.identity.name and shown in made
+    misreadings = [*parts, *(f"{first} {last}" for first in firsts for last in parts)]
+    return shown != entry.identity.name and shown in misreadings
 
 
 # Codes and names.
 
 
-def recall(
-    file: str, entries: Sequence[Entry], earlier: Sequence[Entry]
-) -> tuple[list[Entry], list[str]]:
+def recall_earlier_codes(
+    file: str, entries: Sequence[ListRow], earlier: Sequence[ListRow]
+) -> tuple[list[ListRow], list[str]]:
     """Give the students their earlier codes and shown names.
 
     Returns the rows of other students, and remarks for the lecturer.
     """
     remarks = []
-    given = {each.code.lower(): each for each in entries if each.code}
+    by_code = {entry.code.lower(): entry for entry in entries if entry.code}
     left = dict.fromkeys(earlier)
-    pairs = _pairs(entries, earlier)
-    check_steady(
-        ((new.identity, old.identity) for new, old in pairs), (e.identity for e in entries)
+    pairs = _pair_with_earlier(entries, earlier)
+    validate_ids(
+        ((new.identity, old.identity) for new, old in pairs), (row.identity for row in entries)
     )
     for entry, old in pairs:
         del left[old]
-        if old.code.lower() not in given:
+        if old.code.lower() not in by_code:
             entry.code = entry.code or old.code
         if set(words_of(entry.identity.name)).isdisjoint(words_of(old.identity.name)):
             remarks.append(
@@ -147,8 +140,8 @@ def recall(
         if is_chosen or old.identity.name == entry.identity.name:
             entry.shown = entry.shown or old.shown
         entry.identity = entry.identity.completed(old.identity)
-    for old in [each for each in left if each.code.lower() in given]:
-        entry = given[old.code.lower()]
+    for old in [row for row in left if row.code.lower() in by_code]:
+        entry = by_code[old.code.lower()]
         if not entry.identity.sureness(
             msgspec.structs.replace(old.identity, name=entry.identity.name)
         ):
@@ -157,86 +150,88 @@ def recall(
                 " codes file: give the new student another code, or none"
             )
         del left[old]  # The lecturer has corrected the name.
-    return list(left), [*remarks, *_remarks_about(entries, list(left))]
+    return list(left), [*remarks, *_leftover_remarks(entries, list(left))]
 
 
-def _pairs(entries: Sequence[Entry], earlier: Sequence[Entry]) -> list[tuple[Entry, Entry]]:
+def _pair_with_earlier(
+    entries: Sequence[ListRow], earlier: Sequence[ListRow]
+) -> list[tuple[ListRow, ListRow]]:
     """Students with their earlier rows. The surest pairs come first, and then the most similar."""
     matcher = matcher_of(earlier)
-    pairs: dict[Entry, Entry] = {}
-    taken = set[Entry]()
+    pairs: dict[ListRow, ListRow] = {}
+    taken = set[ListRow]()
 
-    def sureness(new: Entry, old: Entry) -> int:
+    def sureness(new: ListRow, old: ListRow) -> int:
         return 0 if old in taken else new.identity.sureness(old.identity)
 
-    def best(new: Entry) -> tuple[int, int, Entry] | None:
+    def best(new: ListRow) -> tuple[int, int, ListRow] | None:
         cells = set(new.cells)
-        found = [
+        matches = [
             (level, len(cells.intersection(old.cells)), old)
-            for old in matcher.like(new.identity.keys)
+            for old in matcher.candidates(new.identity.keys)
             if (level := sureness(new, old))
         ]
         # Rows with the same ID are one student, whose first code counts.
-        return max(found, key=lambda f: (f[0], f[1] * (f[0] == BY_NAME), -f[2].row), default=None)
+        return max(matches, key=lambda f: (f[0], f[1] * (f[0] == BY_NAME), -f[2].row), default=None)
 
-    ranked = [(found[:2], new) for new in entries if (found := best(new))]
-    for _, new in sorted(ranked, key=lambda each: each[0], reverse=True):
-        if found := best(new):
-            pairs[new] = found[2]
-            taken.add(found[2])
+    ranked = [(match[:2], new) for new in entries if (match := best(new))]
+    for _, new in sorted(ranked, key=lambda pair: pair[0], reverse=True):
+        if match := best(new):
+            pairs[new] = match[2]
+            taken.add(match[2])
     return list(pairs.items())
 
 
-def _remarks_about(entries: Sequence[Entry], left: Sequence[Entry]) -> Iterator[str]:
-    """What the lecturer should know about the rows of the codes file that no student has got."""
+def _leftover_remarks(entries: Sequence[ListRow], left: Sequence[ListRow]) -> Iterator[str]:
+    """Remarks about the rows of the codes file that no student has got."""
     matcher = matcher_of(entries)
     for old in left:
-        for each in matcher.like(old.identity.keys):
-            if each.identity.sureness(old.identity):
+        for entry in matcher.candidates(old.identity.keys):
+            if entry.identity.sureness(old.identity):
                 yield (
-                    f"row {each.row}: the codes file has a second code for this student;"
+                    f"row {entry.row}: the codes file has a second code for this student;"
                     " only the first one works. Delete the row with the code that is not in use"
                 )
-            elif not each.code:
+            elif not entry.code:
                 yield (
-                    f"row {each.row} gets a new code: an earlier student was similar, but had"
+                    f"row {entry.row} gets a new code: an earlier student was similar, but had"
                     " another ID or mail address"
                 )
             break
 
 
-def make_codes(entries: Sequence[Entry], left: Sequence[Entry]) -> None:
+def make_codes(entries: Sequence[ListRow], left: Sequence[ListRow]) -> None:
     """Make the missing codes. None begins with a zero, which spreadsheets would remove."""
-    taken = {each.code for each in (*entries, *left)}
+    taken = {entry.code for entry in (*entries, *left)}
     least = 10 ** (CODE_DIGITS - 1)
-    for each in entries:
-        while not each.code:
+    for entry in entries:
+        while not entry.code:
             code = str(least + secrets.randbelow(9 * least))
             if code not in taken:
                 taken.add(code)
-                each.code = code
+                entry.code = code
 
 
-def tell_apart(entries: Sequence[Entry]) -> None:
+def number_namesakes(entries: Sequence[ListRow]) -> None:
     """Number equal names. A name that was shown before stays."""
     taken = set[str]()
-    for each in sorted(entries, key=lambda each: not each.shown):
-        wanted = each.shown or each.identity.name
+    for entry in sorted(entries, key=lambda entry: not entry.shown):
+        wanted = entry.shown or entry.identity.name
         numbered = (f"{wanted} ({number})" for number in itertools.count(2))
         names = itertools.chain([wanted], numbered)
-        each.shown = next(name for name in names if name.casefold() not in taken)
-        taken.add(each.shown.casefold())
+        entry.shown = next(name for name in names if name.casefold() not in taken)
+        taken.add(entry.shown.casefold())
 
 
 # Writing.
 
 
-def write_kept(path: Path, separator: str, today: Kept, left: Kept) -> None:
+def write_codes(path: Path, separator: str, today: CodesFile, left: CodesFile) -> None:
     """Write the codes file. It keeps the columns that only students of earlier lists have."""
-    rows = [*_rows(today), *_rows(left)]
-    titles = dict(zip(_keys(today.titles), today.titles, strict=True))
+    rows = [*_cells_by_column(today), *_cells_by_column(left)]
+    titles = dict(zip(_column_keys(today.titles), today.titles, strict=True))
     for title, key in zip(
-        (*_OURS, *left.titles), (*_keys(_OURS), *_keys(left.titles)), strict=True
+        (*_OURS, *left.titles), (*_column_keys(_OURS), *_column_keys(left.titles)), strict=True
     ):
         if title in _OURS or any(row.get(key) for row in rows):
             titles.setdefault(key, title)
@@ -252,21 +247,21 @@ def write_kept(path: Path, separator: str, today: Kept, left: Kept) -> None:
         ) from None
 
 
-def _rows(kept: Kept) -> Iterator[dict[tuple[str, int], str]]:
+def _cells_by_column(content: CodesFile) -> Iterator[dict[tuple[str, int], str]]:
     """The cells of each student by their columns. Ours replace those of the list."""
-    keys = [*_keys(kept.titles), *_keys(_OURS)]
-    for each in kept.entries:
-        who = each.identity
-        cells = *each.cells, each.code, each.shown, who.name, who.id, who.mail
+    keys = [*_column_keys(content.titles), *_column_keys(_OURS)]
+    for entry in content.entries:
+        who = entry.identity
+        cells = *entry.cells, entry.code, entry.shown, who.name, who.id, who.mail
         yield dict(zip(keys, cells, strict=True))
 
 
-def _keys(titles: Sequence[str]) -> list[tuple[str, int]]:
+def _column_keys(titles: Sequence[str]) -> list[tuple[str, int]]:
     """What tells columns apart, also those with the same header."""
     seen = Counter[str]()
     keys = []
     for title in titles:
-        name = CODE if exact_kind(title) is Kind.CODE else folded(title)
+        name = CODE if exact_kind(title) is Kind.CODE else fold_name(title)
         seen[name] += 1
         keys.append((name, seen[name]))
     return keys

@@ -8,13 +8,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from nonsuch.class_lists.class_list import read_list
-from nonsuch.class_lists.columns import (
-    GUESSED,
-    NONE,
-    Chosen,
-)
+from nonsuch.class_lists.columns import GUESSED, NONE, Chosen
 from nonsuch.class_lists.identity import NAME_CHARACTERS_MAX, Identity
-from nonsuch.class_lists.rows import Entry
+from nonsuch.class_lists.rows import ListRow
 from nonsuch.class_lists.table_layout import LeftOut
 from nonsuch.networks.contest.cli.lists import codes
 from nonsuch.networks.contest.student_matching import Person
@@ -63,59 +59,60 @@ def read_people(path: Path, chosen: Chosen = GUESSED, *, writes: bool = True) ->
     """
     read = read_list(path, chosen)
     roles, rows, students, titles = read.roles, read.rows, read.students, read.titles
-    given = [(each.shown or each.identity.name, each.code) for each in students]
-    kept = codes.codes_path(path)
-    earlier = codes.read_kept(kept, roles) if kept != path and kept.exists() else codes.Kept()
+    as_listed = [(entry.shown or entry.identity.name, entry.code) for entry in students]
+    codes_file = codes.codes_path(path)
+    has_codes = codes_file != path and codes_file.exists()
+    earlier = codes.read_codes(codes_file, roles) if has_codes else codes.CodesFile()
     if chosen.id == NONE:  # The codes file has the IDs of earlier starts too.
-        for each in (*students, *earlier.entries):
-            each.identity = Identity(each.identity.name, mail=each.identity.mail)
-    left, changes = codes.recall(path.name, students, earlier.entries)
-    new_codes = sum(not each.code for each in students)
+        for entry in (*students, *earlier.entries):
+            entry.identity = Identity(entry.identity.name, mail=entry.identity.mail)
+    left, changes = codes.recall_earlier_codes(path.name, students, earlier.entries)
+    new_codes = sum(not entry.code for entry in students)
     codes.make_codes(students, left)
-    codes.tell_apart(students)
-    if [(each.shown, each.code) for each in students] == given:
-        kept = path
+    codes.number_namesakes(students)
+    if [(entry.shown, entry.code) for entry in students] == as_listed:
+        codes_file = path
     elif writes:
-        if kept == path:  # Writing must not drop a row of the file that was read.
+        if codes_file == path:  # Writing must not drop a row of the file that was read.
             listed = set(students)
-            left = [each for each in rows if each not in listed]
-            earlier = codes.Kept(titles)
-        today = codes.Kept(titles, students)
-        codes.write_kept(kept, read.separator, today, earlier._replace(entries=left))
-    hide = _Hider(each.code for each in (*rows, *left))
+            left = [row for row in rows if row not in listed]
+            earlier = codes.CodesFile(titles)
+        today = codes.CodesFile(titles, students)
+        codes.write_codes(codes_file, read.separator, today, earlier._replace(entries=left))
+    hide = _CodeMasker(row.code for row in (*rows, *left))
     return Listed(
-        tuple(Person(each.shown, each.code, identity=each.identity) for each in students),
-        kept,
+        tuple(Person(entry.shown, entry.code, identity=entry.identity) for entry in students),
+        codes_file,
         read.separator,
         read.identifying(titles),
-        tuple(read.identifying(each.cells) for each in students),
-        tuple(Person(each.shown, each.code, identity=each.identity) for each in left if each.code),
+        tuple(read.identifying(entry.cells) for entry in students),
+        tuple(Person(row.shown, row.code, identity=row.identity) for row in left if row.code),
         Account(
             " + ".join(map(str, filter(None, (*roles.names, roles.spare_name)))),
             str(roles.ids[0]) if roles.ids else "",
             str(roles.mail or ""),
-            [hide.student(each) for each in students],
+            [hide.student(entry) for entry in students],
             new_codes,
-            [each._replace(name=hide(each.name)) for each in read.left_out],
+            [row._replace(name=hide(row.name)) for row in read.left_out],
             [*read.remarks, *changes],
         ),
     )
 
 
-class _Hider:
+class _CodeMasker:
     """Takes codes out of cells that are shown: a lecturer may use student numbers as codes."""
 
     def __init__(self, secrets: Iterable[str]) -> None:
-        forms = {form for each in secrets for form in (each, each.lstrip("0")) if form}
+        forms = {form for code in secrets for form in (code, code.lstrip("0")) if form}
         patterns = (
-            re.escape(each) if len(each) >= _PART_CHARACTERS_MIN else rf"\b{re.escape(each)}\b"
-            for each in sorted(forms, key=len, reverse=True)
+            re.escape(form) if len(form) >= _PART_CHARACTERS_MIN else rf"\b{re.escape(form)}\b"
+            for form in sorted(forms, key=len, reverse=True)
         )
         self._codes = re.compile("|".join(patterns), re.IGNORECASE)
 
     def __call__(self, text: str) -> str:
         return self._codes.sub(HIDDEN, text[: 2 * NAME_CHARACTERS_MAX])
 
-    def student(self, entry: Entry) -> tuple[int, str, str, str]:
+    def student(self, entry: ListRow) -> tuple[int, str, str, str]:
         """What is shown of a student."""
         return entry.row, self(entry.shown), self(entry.identity.id), self(entry.identity.mail)
