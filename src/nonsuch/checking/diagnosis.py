@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from nonsuch.checking.program import Program
-from nonsuch.system.processes import ending_of
+from nonsuch.system.processes import describe_exit
 
 COMMAND_NOT_FOUND = 127
 """The exit code of a shell, and of `env`."""
@@ -36,15 +36,15 @@ _ERROR = re.compile(r"^(?!\s).*(?:error|exception|panic|fatal).*", re.IGNORECASE
 def error_of(program: Program) -> str:
     """The line of its output that says why it has ended; or else its exit status."""
     lines = _ERROR.findall(program.output) or program.output.strip().splitlines()
-    status = ending_of(program.exit_code or 0)
+    status = describe_exit(program.exit_code or 0)
     return f"{lines[-1].strip()[:ERROR_CHARACTERS_MAX]} ({status})" if lines else status
 
 
 def fault_of_machine(program: Program) -> str:
     """Sentences that name what this machine lacks for the program; empty if there is no sign."""
     for sign, text in _SIGNS.items():
-        if found := re.search(sign, program.output, re.MULTILINE):
-            return text.format(*found.groups())
+        if match := re.search(sign, program.output, re.MULTILINE):
+            return text.format(*match.groups())
     if program.exit_code == COMMAND_NOT_FOUND:
         return "This machine lacks a command that the program starts. Install it."
     return ""

@@ -6,13 +6,13 @@ from xml.etree import ElementTree
 
 import msgspec
 
-from nonsuch.checking.results import Report, Result, Verdict, details, summary
+from nonsuch.checking.results import CheckReport, Result, Verdict, details, summary
 from nonsuch.text.encodings import escape_controls
 
 _UNDECIDED = "Steps that cannot tell have no points yet. Submit again, or ask your lecturer."
 
 
-def gradescope_of(report: Report) -> str:
+def gradescope_of(report: CheckReport) -> str:
     """The file that an autograder leaves in `/autograder/results/`. Gradescope adds the scores."""
     results = {
         "execution_time": round(report.seconds),
@@ -20,13 +20,14 @@ def gradescope_of(report: Report) -> str:
         "output_format": "text",
         "test_output_format": "text",
         "test_name_format": "text",
-        "tests": [_test(each) for each in report.steps],
+        "tests": [_gradescope_test(result) for result in report.steps],
     }
     return msgspec.json.format(msgspec.json.encode(results).decode()) + "\n"
 
 
-def _test(result: Result) -> dict[str, object]:
-    test: dict[str, object] = {"name": f"{result.step}: {result.claim}", "output": _told(result)}
+def _gradescope_test(result: Result) -> dict[str, object]:
+    name = f"{result.step}: {result.claim}"
+    test: dict[str, object] = {"name": name, "output": _result_text(result)}
     if result.points_max:
         test |= {"score": result.points, "max_score": result.points_max}
     if result.points_max or result.verdict in (Verdict.RIGHT, Verdict.WRONG):
@@ -35,12 +36,12 @@ def _test(result: Result) -> dict[str, object]:
     return test
 
 
-def _told(result: Result) -> str:
+def _result_text(result: Result) -> str:
     lines = [f"{result.verdict}: {result.text or result.claim}", *details(result)]
     return escape_controls("\n".join(lines))  # XML forbids these characters.
 
 
-def junit_of(report: Report) -> str:
+def junit_of(report: CheckReport) -> str:
     """One test case for each step. A required step that cannot tell is an error; advice passes."""
     suite = ElementTree.Element("testsuite", name=report.role, time=f"{report.seconds}")
     for result in report.steps:
@@ -53,11 +54,10 @@ def junit_of(report: Report) -> str:
             Verdict.SKIPPED: "skipped",
         }
         if tag := tags.get(result.verdict):
-            ElementTree.SubElement(case, tag, message=escape_controls(result.text)).text = _told(
-                result
-            )
+            child = ElementTree.SubElement(case, tag, message=escape_controls(result.text))
         else:
-            ElementTree.SubElement(case, "system-out").text = _told(result)
+            child = ElementTree.SubElement(case, "system-out")
+        child.text = _result_text(result)
     counted = {"tests": "testcase", "failures": "failure", "errors": "error", "skipped": "skipped"}
     for name, tag in counted.items():
         suite.set(name, f"{len(list(suite.iter(tag)))}")

@@ -58,10 +58,10 @@ class Histories:
         draw = self.draws[seed % len(self.draws)]
         return tuple(self.possible(draw(Random(seed))))
 
-    async def worst(self, play: Play, first_seed: int) -> Attempt:
+    async def worst_attempt(self, play: Play, first_seed: int) -> Attempt:
         """Play all histories. Returns the first that is wrong, or else the first with a finding."""
         seeds = range(first_seed, first_seed + self.count)
-        tasks = [asyncio.create_task(self._confirmed(play, seed)) for seed in seeds]
+        tasks = [asyncio.create_task(self._play_and_confirm(play, seed)) for seed in seeds]
         try:
             for task in tasks:
                 if (attempt := await task).is_wrong:
@@ -73,7 +73,7 @@ class Histories:
         attempts = [task.result() for task in tasks]
         return min(attempts, key=lambda a: (a.finding is None, isinstance(a.finding, Advice)))
 
-    async def _confirmed(self, play: Play, seed: int) -> Attempt:
+    async def _play_and_confirm(self, play: Play, seed: int) -> Attempt:
         history = self.of_seed(seed)
         attempt = await play(history)
         for _ in range(REPLAYS_MAX * attempt.is_wrong):
@@ -81,12 +81,12 @@ class Histories:
                 break
         return attempt._replace(seed=seed)
 
-    async def shortest(self, play: Play, failure: Attempt) -> Attempt:
+    async def shrink_failure(self, play: Play, failure: Attempt) -> Attempt:
         """Remove halves, quarters and at last single events, as long as the program fails."""
         timer, played = Timer(SHRINK_SECONDS), {failure.history, ()}
 
         def shorter() -> History | None:
-            options = (tuple(self.possible(rest)) for rest in _without_a_part(failure.history))
+            options = (tuple(self.possible(rest)) for rest in _shorter_histories(failure.history))
             return next((history for history in options if history not in played), None)
 
         try:
@@ -99,7 +99,7 @@ class Histories:
         return failure
 
 
-def _without_a_part(history: History) -> list[History]:
+def _shorter_histories(history: History) -> list[History]:
     """Long parts come first, and of equal parts the last: events after a failure are useless."""
     sizes = [len(history) >> halvings for halvings in range(1, len(history).bit_length())]
     return [

@@ -9,15 +9,15 @@ from collections.abc import Iterator, Sequence
 
 from nonsuch.checking.results import (
     PROGRAM,
-    Message,
-    Report,
+    CheckReport,
+    LoggedMessage,
     Result,
     evidence,
     heading,
     points,
     summary,
 )
-from nonsuch.text.tables import markup
+from nonsuch.text.tables import escape_markup
 
 _BEGINNING = """<!doctype html>
 <html lang="en">
@@ -59,67 +59,67 @@ PAUSE_SECONDS = 0.5
 """A longer time between two messages gets a row of its own."""
 
 
-def page_of(report: Report) -> str:
+def page_of(report: CheckReport) -> str:
     """The page of a report."""
-    title = markup(f"Check of a program in the role {report.role}")
-    whose = markup(f"{report.student}: ") if report.student else ""
+    title = escape_markup(f"Check of a program in the role {report.role}")
+    whose = escape_markup(f"{report.student}: ") if report.student else ""
     return (
         f"{_BEGINNING}<title>{whose}{title}</title>\n<main>\n<h1>{title}</h1>\n"
-        f"<p>{'<br>'.join(map(markup, heading(report)))}\n"
-        f"<p><code>{markup(report.command)}</code>\n<p><b>{markup(summary(report))}</b>\n"
+        f"<p>{'<br>'.join(map(escape_markup, heading(report)))}\n"
+        f"<p><code>{escape_markup(report.command)}</code>\n<p><b>{escape_markup(summary(report))}</b>\n"
         "<p>Open a step to see its messages. Time runs down, and blue arrows are the checker's.\n"
-        f"{''.join(map(_step, report.steps))}</main>\n</html>\n"
+        f"{''.join(map(_step_html, report.steps))}</main>\n</html>\n"
     )
 
 
-def _step(result: Result) -> str:
-    rows = (f"<dt>{name}<dd><pre>{markup(text)}</pre>" for name, text in evidence(result).items())
-    found = f"<p>{markup(result.text)}" if result.text else ""
-    found += f"<dl>{''.join(rows)}</dl>" if result.is_finding else ""
+def _step_html(result: Result) -> str:
+    texts = evidence(result).items()
+    rows = (f"<dt>{name}<dd><pre>{escape_markup(text)}</pre>" for name, text in texts)
+    finding = f"<p>{escape_markup(result.text)}" if result.text else ""
+    finding += f"<dl>{''.join(rows)}</dl>" if result.is_finding else ""
     return (
         f'<details class="{result.verdict}"{" open" * result.is_finding}><summary>'
         f'<small>{points(result)}</small><b class="verdict">{result.verdict}</b>'
-        f" <b>{markup(result.step)}</b> {markup(result.claim)}</summary>\n"
-        f"{found}{_diagram(result) if result.messages else ''}</details>\n"
+        f" <b>{escape_markup(result.step)}</b> {escape_markup(result.claim)}</summary>\n"
+        f"{finding}{_sequence_diagram(result) if result.messages else ''}</details>\n"
     )
 
 
-def _diagram(result: Result) -> str:
+def _sequence_diagram(result: Result) -> str:
     """A lane for each node, and a row for each message."""
-    names = (name for each in result.messages for name in (each.sender, each.receiver) if name)
+    names = (name for row in result.messages for name in (row.sender, row.receiver) if name)
     lanes = {
         name: _TIME_WIDTH + _LANE_WIDTH * number + _LANE_WIDTH // 2
         for number, name in enumerate(dict.fromkeys([PROGRAM, *names]))
     }
     left = max(lanes.values()) + _LANE_WIDTH // 2
-    rows = list(_rows(result.messages, result.messages_left_out))
+    rows = list(_diagram_rows(result.messages, result.messages_left_out))
     width, height = left + _LABEL_CHARACTERS_MAX * _CHARACTER_WIDTH, _ROW_HEIGHT * (len(rows) + 1.5)
     parts = [
-        f'<text x="{x}" y="12" text-anchor="middle">{markup(name)}</text>'
+        f'<text x="{x}" y="12" text-anchor="middle">{escape_markup(name)}</text>'
         f'<path class="lane" d="M{x} 18V{height}"/>'
         for name, x in lanes.items()
     ]
     for number, row in enumerate(rows, 2):
-        drawn = _row(row, lanes, left)
+        drawn = _row_svg(row, lanes, left)
         parts.append(f'<g transform="translate(0 {number * _ROW_HEIGHT - 6})">{drawn}</g>\n')
     return (
-        f'<figure tabindex="0" aria-label="Messages of the step {markup(result.step)}">'
+        f'<figure tabindex="0" aria-label="Messages of the step {escape_markup(result.step)}">'
         f'<svg width="{width:.0f}" height="{height:.0f}">\n{"".join(parts)}</svg></figure>'
     )
 
 
-def _rows(messages: Sequence[Message], left_out: int) -> Iterator[Message | str]:
-    """The messages, and remarks between them."""
-    for number, message in enumerate(messages):
-        pause = message.seconds - messages[max(number - 1, 0)].seconds
-        if left_out and number == len(messages) // 2:
+def _diagram_rows(log: Sequence[LoggedMessage], left_out: int) -> Iterator[LoggedMessage | str]:
+    for number, message in enumerate(log):
+        pause = message.seconds - log[max(number - 1, 0)].seconds
+        if left_out and number == len(log) // 2:
             yield f"… {left_out:,} messages are left out"
         elif pause > PAUSE_SECONDS:
             yield f"… {pause:.1f} s later"
         yield message
 
 
-def _row(row: Message | str, lanes: dict[str, int], left: int) -> str:
+def _row_svg(row: LoggedMessage | str, lanes: dict[str, int], left: int) -> str:
     if isinstance(row, str):
         return f'<text class="note" x="{left}" y="4">{row}</text>'
     start = lanes[row.sender]
@@ -131,8 +131,8 @@ def _row(row: Message | str, lanes: dict[str, int], left: int) -> str:
         drawn = f'<path d="M{start} 0H{end}"/><path d="M{end} 0l{back} -3v6z"/>'
     cut = len(row.text) > _LABEL_CHARACTERS_MAX
     label = f"{row.text[: _LABEL_CHARACTERS_MAX - 1]}…" if cut else row.text
-    whole = f"<title>{markup(row.text)}</title>" if cut else ""
+    whole = f"<title>{escape_markup(row.text)}</title>" if cut else ""
     return (
         f'<text class="time" x="{_TIME_WIDTH}" y="4" text-anchor="end">{row.seconds:.3f} s</text>'
-        f'<g class="{kind}">{drawn}<text x="{left}" y="4">{whole}{markup(label)}</text></g>'
+        f'<g class="{kind}">{drawn}<text x="{left}" y="4">{whole}{escape_markup(label)}</text></g>'
     )

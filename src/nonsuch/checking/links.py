@@ -9,8 +9,8 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from typing import cast
 
-from nonsuch.checking.results import PROGRAM, CannotTell, Message, Wrong
-from nonsuch.checking.shared_resources import crowd
+from nonsuch.checking.results import PROGRAM, CannotTell, LoggedMessage, Wrong
+from nonsuch.checking.shared_resources import shared_resources
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.system.clock import monotonic
 from nonsuch.system.sockets import reset_at_close
@@ -63,17 +63,17 @@ class Log:
         self.count = self.received_bytes = 0
         self.sent = self.came = ""
         self._began = monotonic()
-        self._first: list[Message] = []
-        self._last: deque[Message] = deque(maxlen=LOGGED_MAX)
+        self._first: list[LoggedMessage] = []
+        self._last: deque[LoggedMessage] = deque(maxlen=LOGGED_MAX)
 
     @property
-    def messages(self) -> tuple[Message, ...]:
+    def messages(self) -> tuple[LoggedMessage, ...]:
         """The first and the last messages."""
         return (*self._first, *self._last)
 
     def add(self, sender: str, receiver: str, message: object) -> None:
         """Log a message; without a `receiver`, something that the sender does."""
-        entry = Message(round(monotonic() - self._began, 3), sender, receiver, shown(message))
+        entry = LoggedMessage(round(monotonic() - self._began, 3), sender, receiver, shown(message))
         (self._first if self.count < LOGGED_MAX else self._last).append(entry)
         self.count += 1
         if receiver == PROGRAM:
@@ -116,8 +116,8 @@ class Link(asyncio.Protocol):
         self.messages: deque[object] = deque()
         self.is_closed = False
         self._log = log
-        self._opened = opened
-        self._count = 0
+        self._on_opened = opened
+        self._received_bytes = 0
         self._transport: asyncio.Transport | None = None
 
     def send(self, data: bytes, message: object = None) -> None:
@@ -151,20 +151,20 @@ class Link(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """The connection is open."""
         self._transport = cast(asyncio.Transport, transport)
-        self._opened(self)
+        self._on_opened(self)
 
     def data_received(self, data: bytes) -> None:
         """Log and keep what has come."""
-        self._count += len(data)
+        self._received_bytes += len(data)
         self._log.received_bytes += len(data)
         with self._log.callback():
-            if self._count > RECEIVED_BYTES_MAX:
+            if self._received_bytes > RECEIVED_BYTES_MAX:
                 self.close()
                 raise Wrong(f"Your program sends more than {RECEIVED_BYTES_MAX:,} bytes.")
-            self._take(data)
+            self._log_and_store(data)
             self.handle()
 
-    def _take(self, data: bytes) -> None:
+    def _log_and_store(self, data: bytes) -> None:
         if self.reader is None:
             self._log.add(PROGRAM, self.name, data)
             self.received += data
@@ -189,7 +189,7 @@ class Link(asyncio.Protocol):
         self._log.changed.set()
 
 
-class Entrance(socket.socket):
+class Acceptor(socket.socket):
     """Takes over a bound socket. If few files are left, it accepts no call, and the step fails."""
 
     def __init__(self, log: Log, own: socket.socket) -> None:
@@ -208,7 +208,7 @@ class Entrance(socket.socket):
         if not self._is_accepting:
             raise BlockingIOError
         try:
-            crowd().need_files()
+            shared_resources().need_files()
         except OSError as error:
             self._log.failure = self._log.failure or error
             self._log.changed.set()
@@ -229,9 +229,9 @@ class Listener:
 
     def accept(self) -> Link:
         """The link for a call of the program."""
-        return Link(self._log, self.name, opened=self._opened)
+        return Link(self._log, self.name, opened=self._on_link_opened)
 
-    def _opened(self, link: Link) -> None:
+    def _on_link_opened(self, link: Link) -> None:
         self.links.append(link)
         self._log.add(PROGRAM, "", f"connects to {self.name}")
         with self._log.callback():

@@ -1,11 +1,11 @@
 """The checked program: its processes, the end of its output, and its own clock.
 
 **Its clock** stands still while the program waits for a processor, and while the checker does. So a
-time limit means the same on a busy machine. `system/process_activity.py` finds its processes, and tells
-whether they wait.
+time limit means the same on a busy machine. `system/process_activity.py` finds its processes, and
+says whether they wait.
 
 If the checker itself is killed, `main` ends these processes, which have the variable NONSUCH_CHECK;
-`swept` starts it.
+`sweeping_on_exit` starts it.
 """
 
 from __future__ import annotations
@@ -25,12 +25,13 @@ from typing import cast
 import psutil
 
 from nonsuch.checking.links import Log
-from nonsuch.checking.resource_limits import Limits
+from nonsuch.checking.resource_limits import ResourceLimits
 from nonsuch.live.child_processes import OUTPUT_VARIABLES
 from nonsuch.subprocesses.interpreters import command_of, environment
+from nonsuch.system import process_activity
 from nonsuch.system.clock import monotonic
-from nonsuch.system.process_activity import GONE, Activity, addresses_of, kill, variable_of, wakeups
-from nonsuch.system.processes import Group, take_children_along
+from nonsuch.system.process_activity import GONE, Activity, addresses_of, kill, variable_of
+from nonsuch.system.processes import Group, kill_children_at_exit
 from nonsuch.system.programs import startable
 
 MARK_VARIABLE = "NONSUCH_CHECK"
@@ -53,7 +54,7 @@ PRUNED_AFTER = 1000
 """After this number of new processes, `main` forgets those that have ended."""
 
 _NOISE = re.compile(r"\x1b\[[0-9;]*m|Picked up JAVA_TOOL_OPTIONS.*\n")
-"""Colours, and Java's answer to the variable of `Limits`."""
+"""Colours, and Java's answer to the variable of `ResourceLimits`."""
 
 _checker = secrets.token_hex(8)
 _numbers = itertools.count()
@@ -69,7 +70,7 @@ class Program(asyncio.SubprocessProtocol):
     `limits`, it is killed, and `excess` says why.
     """
 
-    def __init__(self, log: Log, limits: Limits) -> None:
+    def __init__(self, log: Log, limits: ResourceLimits) -> None:
         self.clock = self.cpu_seconds = 0.0
         self.ticks = self.output_bytes = 0
         self.is_alive = True
@@ -89,13 +90,13 @@ class Program(asyncio.SubprocessProtocol):
 
     async def start(self, words: Sequence[str], folder: Path) -> None:
         """Start it. Its standard input stays open, since prompts end with it. Raises `OSError`."""
-        variables = self._variables(folder)
+        variables = self._environment_for(folder)
         await self._group.start_in_loop(
             self, startable(words, folder), stdin=subprocess.PIPE, env=variables, cwd=folder
         )
-        self._tick()
+        self._on_tick()
 
-    def _variables(self, folder: Path) -> dict[str, str]:
+    def _environment_for(self, folder: Path) -> dict[str, str]:
         variables = {**os.environ, **OUTPUT_VARIABLES, **self._limits.variables}
         variables |= {MARK_VARIABLE: self._mark, "PWD": str(folder.resolve())}
         variables.pop("OLDPWD", None)  # Both would name the folders of a class's originals.
@@ -135,7 +136,7 @@ class Program(asyncio.SubprocessProtocol):
         count = 0
         for member in self._members:
             with contextlib.suppress(*GONE):
-                count += wakeups(member)
+                count += process_activity.count_wakeups(member)
         return count
 
     @contextlib.contextmanager
@@ -161,7 +162,7 @@ class Program(asyncio.SubprocessProtocol):
             return
         try:
             for _ in range(KILL_ROUNDS_MAX):
-                self._find_members()
+                self._find_new_processes()
                 if not self._activity.kill(self._members):
                     break
                 await asyncio.sleep(TICK_SECONDS[0])
@@ -171,16 +172,16 @@ class Program(asyncio.SubprocessProtocol):
             self._transport.close()
             self._group.close()
 
-    def _tick(self) -> None:
+    def _on_tick(self) -> None:
         with self._log.callback():
-            self._advance()
+            self._advance_clock()
             self._enforce_limits()
-        self._timer = asyncio.get_running_loop().call_later(self._pause, self._tick)
+        self._timer = asyncio.get_running_loop().call_later(self._pause, self._on_tick)
 
-    def _advance(self) -> None:
+    def _advance_clock(self) -> None:
         now = monotonic()
         passed = self._pause  # If this tick is late, the checker has waited for a processor.
-        used = self._measure()
+        used = self._sample_processes()
         self.ticks += 1
         self.cpu_seconds += used
         self.clock += min(passed, used) if self.is_runnable else passed
@@ -194,10 +195,10 @@ class Program(asyncio.SubprocessProtocol):
         if self.excess:
             self._activity.kill(self._members)
 
-    def _measure(self) -> float:
+    def _sample_processes(self) -> float:
         """Look at all its processes. Returns the processor time that they have used meanwhile."""
         had_ended = self.exit_code is not None
-        self._find_members()
+        self._find_new_processes()
         used, is_alive = 0.0, not had_ended
         for member, before in list(self._members.items()):
             try:
@@ -213,7 +214,7 @@ class Program(asyncio.SubprocessProtocol):
         self.is_runnable = is_alive and self._activity.is_runnable(self._members, used)
         return used
 
-    def _find_members(self) -> None:
+    def _find_new_processes(self) -> None:
         for process in self._activity.new_processes(self._members):
             self._members[process] = 0.0
             for sweeper in _sweepers:
@@ -241,9 +242,9 @@ class Program(asyncio.SubprocessProtocol):
 
 
 @contextlib.contextmanager
-def swept() -> Iterator[None]:
+def sweeping_on_exit() -> Iterator[None]:
     """Let no checked program outlive this block, even if this process is killed with -9."""
-    if take_children_along():
+    if kill_children_at_exit():
         yield
         return
     command = [*command_of(__name__), _checker]
@@ -258,19 +259,19 @@ def swept() -> Iterator[None]:
 
 def main() -> None:
     """Wait until the checker has ended, and kill the processes that it has named or marked."""
-    known: set[psutil.Process] = set()
+    victims: set[psutil.Process] = set()
     for count, line in enumerate(sys.stdin.buffer, 1):
         with contextlib.suppress(*GONE):
-            known.add(psutil.Process(int(line)))
+            victims.add(psutil.Process(int(line)))
         if count % PRUNED_AFTER == 0:
-            known = {each for each in known if each.is_running()}
+            victims = {process for process in victims if process.is_running()}
     for _ in range(KILL_ROUNDS_MAX):
-        known = {each for each in known if each.is_running()}
+        victims = {process for process in victims if process.is_running()}
         everyone = list(psutil.process_iter(["ppid"], ad_value=None))
-        for each in everyone:
-            if variable_of(each, MARK_VARIABLE).startswith(sys.argv[1]):
-                known.add(each)
-        parents = {each.pid for each in known}
-        known.update(each for each in everyone if each.info["ppid"] in parents)
-        if not [each for each in known if kill(each)]:
+        for candidate in everyone:
+            if variable_of(candidate, MARK_VARIABLE).startswith(sys.argv[1]):
+                victims.add(candidate)
+        parents = {process.pid for process in victims}
+        victims.update(child for child in everyone if child.info["ppid"] in parents)
+        if not [process for process in victims if kill(process)]:
             break

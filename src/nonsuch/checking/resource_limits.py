@@ -17,7 +17,7 @@ from pathlib import Path
 
 import psutil
 
-from nonsuch.checking.shared_resources import crowd
+from nonsuch.checking.shared_resources import shared_resources
 from nonsuch.system.process_activity import memory_bytes, open_paths
 
 MIB = 2**20
@@ -32,7 +32,7 @@ ENTRIES_MAX, TICK_ENTRIES_MAX = 200_000, 500
 """Files of the program's folder that are measured: in all, and in one tick."""
 
 
-class Limits:
+class ResourceLimits:
     """Those of one check. The memory counts for each start, and the files for all together."""
 
     def __init__(
@@ -40,7 +40,7 @@ class Limits:
     ) -> None:
         self._folder, self._memory_mib, self._files_mib = folder, memory_mib, files_mib
         self._began = time.time()
-        self._disks = _disks(folder, Path(tempfile.gettempdir()))
+        self._disk_folders = _one_folder_per_disk(folder, Path(tempfile.gettempdir()))
         self._free = self._free_bytes()
         self._listing: Iterator[str] = iter(())
         self._sizes: dict[str, int] = {}
@@ -57,32 +57,33 @@ class Limits:
 
         Raises `MemoryError` if the machine has too little memory left for it.
         """
-        self._too_large = self._too_large or self._files(processes)
-        return self._too_large or self._memory(processes)
+        self._too_large = self._too_large or self._file_size_excess(processes)
+        return self._too_large or self._memory_excess(processes)
 
-    def _memory(self, processes: Collection[psutil.Process]) -> str:
+    def _memory_excess(self, processes: Collection[psutil.Process]) -> str:
         limit = self._memory_mib * MIB
         used = memory_bytes(processes, exact_above=limit)
         if used > limit:
             return f"uses more than {self._memory_mib:,} MiB of memory (--memory-limit)"
         if used > limit / 4 and psutil.virtual_memory().available < SPARE_MIB * MIB:
-            crowd().note_shortage("This machine has too little free memory for this program.")
+            shortage = "This machine has too little free memory for this program."
+            shared_resources().note_shortage(shortage)
             raise MemoryError
         return ""
 
-    def _files(self, processes: Collection[psutil.Process]) -> str:
+    def _file_size_excess(self, processes: Collection[psutil.Process]) -> str:
         """Listing a folder is slow. So it begins after the disk has lost room, and takes turns."""
         free, limit = self._free_bytes(), self._files_mib * MIB
         self._free = max(self._free, free)
         paths = list(itertools.islice(self._listing, TICK_ENTRIES_MAX))
         if self._free - free >= limit / 4:
             self._free = free
-            self._listing = self._listing if paths else self._paths()
+            self._listing = self._listing if paths else self._walk_folder()
             paths += open_paths(processes)
-        self._sizes.update(self._written(paths))
+        self._sizes.update(self._written_sizes(paths))
         if not paths or sum(self._sizes.values()) <= limit:
             return ""
-        self._sizes = dict(self._written(self._sizes))  # The program may have deleted some.
+        self._sizes = dict(self._written_sizes(self._sizes))  # The program may have deleted some.
         if sum(self._sizes.values()) <= limit:
             return ""
         largest = Path(max(self._sizes, key=self._sizes.__getitem__)).name
@@ -90,15 +91,15 @@ class Limits:
 
     def _free_bytes(self) -> int:
         with contextlib.suppress(OSError):
-            return sum(shutil.disk_usage(folder).free for folder in self._disks)
+            return sum(shutil.disk_usage(folder).free for folder in self._disk_folders)
         return 0
 
-    def _paths(self) -> Iterator[str]:
+    def _walk_folder(self) -> Iterator[str]:
         folders = os.walk(self._folder.resolve())
         paths = (str(Path(folder, name)) for folder, _, names in folders for name in names)
         return itertools.islice(paths, ENTRIES_MAX)
 
-    def _written(self, paths: Collection[str]) -> Iterator[tuple[str, int]]:
+    def _written_sizes(self, paths: Collection[str]) -> Iterator[tuple[str, int]]:
         for path in paths:
             with contextlib.suppress(OSError):
                 status = os.lstat(path)
@@ -106,7 +107,7 @@ class Limits:
                     yield path, status.st_size
 
 
-def _disks(*folders: Path) -> list[Path]:
+def _one_folder_per_disk(*folders: Path) -> list[Path]:
     """One of these folders for each disk; the last, since a program may delete its own."""
     with contextlib.suppress(OSError):
         return list({folder.stat().st_dev: folder for folder in folders}.values())

@@ -75,7 +75,7 @@ class Skipped(Finding):
     verdict = Verdict.SKIPPED
 
 
-class Message(msgspec.Struct, frozen=True):
+class LoggedMessage(msgspec.Struct, frozen=True):
     """A message, `seconds` after its step began. Without a `receiver`, the `sender` did this."""
 
     seconds: float
@@ -105,7 +105,7 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     came: str = ""
     output: str = ""
     again: str = ""
-    messages: tuple[Message, ...] = ()
+    messages: tuple[LoggedMessage, ...] = ()
     messages_left_out: int = 0
     seed: int | None = None
     history: tuple[str, ...] = ()
@@ -118,11 +118,11 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
         return self.verdict not in (Verdict.RIGHT, Verdict.SKIPPED)
 
 
-def _now() -> str:
+def _local_time_text() -> str:
     return datetime.now().astimezone().isoformat(" ", "minutes")
 
 
-class Report(msgspec.Struct, frozen=True):
+class CheckReport(msgspec.Struct, frozen=True):
     """The check of one program. Its `verdict` is right, wrong or cannot tell.
 
     `date` is that of the check. The fields after it are known only in the check of a class.
@@ -135,7 +135,7 @@ class Report(msgspec.Struct, frozen=True):
     points_max: float
     seconds: float
     steps: tuple[Result, ...]
-    date: str = msgspec.field(default_factory=_now)
+    date: str = msgspec.field(default_factory=_local_time_text)
     student: str = ""
     file: str = ""
     handed_in: str = ""
@@ -144,7 +144,7 @@ class Report(msgspec.Struct, frozen=True):
     @property
     def is_open(self) -> bool:
         """Whether a step with points cannot tell, so that the program may deserve more."""
-        return any(each.is_required and each.verdict is Verdict.CANNOT_TELL for each in self.steps)
+        return any(step.is_required and step.verdict is Verdict.CANNOT_TELL for step in self.steps)
 
     @property
     def first_ending(self) -> Result | None:
@@ -152,15 +152,15 @@ class Report(msgspec.Struct, frozen=True):
         return next((step for step in self.steps if step.is_required and step.ending), None)
 
 
-def heading(report: Report) -> list[str]:
+def heading(report: CheckReport) -> list[str]:
     """Lines that say whose program was checked, and when."""
-    known = {
+    facts = {
         "Student": report.student,
         "File": report.file,
         "Handed in": ", ".join(filter(None, (report.handed_in, report.late))),
         "Checked": report.date,
     }
-    return [f"{name}: {text}" for name, text in known.items() if text]
+    return [f"{name}: {text}" for name, text in facts.items() if text]
 
 
 def evidence(result: Result) -> dict[str, str]:
@@ -187,10 +187,10 @@ def details(result: Result) -> list[str]:
     ]
 
 
-def summary(report: Report) -> str:
+def summary(report: CheckReport) -> str:
     """One line with the verdict and the points."""
     counts = (
-        (sum(each.verdict is verdict for each in report.steps), verdict) for verdict in Verdict
+        (sum(step.verdict is verdict for step in report.steps), verdict) for verdict in Verdict
     )
     steps = ", ".join(f"{count} {verdict}" for count, verdict in counts if count)
     return (

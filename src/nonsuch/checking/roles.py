@@ -45,7 +45,7 @@ def step(
             return method(cast(R, role), trial)
 
         points = 0 if advice else weight
-        return Step(_name(method.__name__), claim, run, needs, not advice, points, only_with)
+        return Step(_step_name(method.__name__), claim, run, needs, not advice, points, only_with)
 
     return marked
 
@@ -69,14 +69,14 @@ def history_step(
 
     def marked(method: Callable[[R, Trial, Sequence[E]], Awaitable[None]]) -> Step:
         run = cast(Callable[[Role, Trial, History], Awaitable[None]], method)
-        kept = cast(Callable[[Sequence[object]], Sequence[object]], possible)
-        histories = Histories([draw] if callable(draw) else draw, kept, count)
-        return Step(_name(method.__name__), claim, run, needs, True, weight, "", histories)
+        playable = cast(Callable[[Sequence[object]], Sequence[object]], possible)
+        histories = Histories([draw] if callable(draw) else draw, playable, count)
+        return Step(_step_name(method.__name__), claim, run, needs, True, weight, "", histories)
 
     return marked
 
 
-def _name(method: str) -> str:
+def _step_name(method: str) -> str:
     return method.strip("_").replace("_", "-")
 
 
@@ -106,13 +106,13 @@ class Role:
     @classmethod
     def steps(cls) -> list[Step]:
         """All steps, in the order of their methods."""
-        members = {name: each for base in cls.__mro__[::-1] for name, each in vars(base).items()}
-        return [each for each in members.values() if isinstance(each, Step)]
+        members = {name: value for base in cls.__mro__[::-1] for name, value in vars(base).items()}
+        return [value for value in members.values() if isinstance(value, Step)]
 
     @classmethod
     def named(cls, name: str, option: str) -> Step:
         """The step of this name. For an unknown name, a `LocalError` names the option."""
-        steps = {each.name: each for each in cls.steps()}
+        steps = {known_step.name: known_step for known_step in cls.steps()}
         if name not in steps:
             raise LocalError(f"{option}: there is no step {name[:80]!r}; use {', '.join(steps)}")
         return steps[name]

@@ -13,20 +13,20 @@ from msgspec.structs import replace
 
 from nonsuch.checking.diagnosis import error_of, fault_of_machine
 from nonsuch.checking.histories import FIRST_SEED, Attempt, Histories, History
-from nonsuch.checking.resource_limits import FILES_MIB, MEMORY_MIB, Limits
+from nonsuch.checking.resource_limits import FILES_MIB, MEMORY_MIB, ResourceLimits
 from nonsuch.checking.results import (
     Advice,
     CannotTell,
+    CheckReport,
     Ending,
     Finding,
-    Report,
     Result,
     Skipped,
     Verdict,
     Wrong,
 )
 from nonsuch.checking.roles import Role, Step
-from nonsuch.checking.shared_resources import crowd
+from nonsuch.checking.shared_resources import shared_resources
 from nonsuch.checking.trial import Setup, Trial, placeholders_in
 from nonsuch.errors import LocalError
 from nonsuch.system import quoting
@@ -44,12 +44,12 @@ OUTPUT_LINES_MAX = 8
 
 
 @dataclass(frozen=True)
-class Order:
+class CheckOrder:
     """What to check: a `command` in a `folder`, in a `role` with this `name`.
 
     `only` are names of steps, and `weights` their points. `port` replaces a port that the task
     prescribes. `typed` is what to type before `--only`. `seed` is that of the first random history.
-    `memory_mib` and `files_mib` are its `Limits`. Raises `LocalError` if a value is invalid.
+    `memory_mib` and `files_mib` are its limits. Raises `LocalError` if a value is invalid.
     """
 
     name: str
@@ -73,10 +73,10 @@ class Order:
             role.named(name, "--only")
         for name in self.weights:
             role.named(name, "--weights")
-        known = self._of_role | ({"{target}"} if role.usual_target else set())
-        if unknown := (self._own - known) & _FILLED:
+        filled = self._role_placeholders | ({"{target}"} if role.usual_target else set())
+        if unknown := (self._own_placeholders - filled) & _FILLED:
             raise LocalError(
-                f"the role {self.name} has no {min(unknown)}; it fills {', '.join(sorted(known))}"
+                f"the role {self.name} has no {min(unknown)}; it fills {', '.join(sorted(filled))}"
             )
         if self.port and not self.fixed_ports:
             raise LocalError("--port is of no use here: the command gets its port as an argument")
@@ -88,38 +88,38 @@ class Order:
             raise LocalError(f"--target must be at most {role.easiest_target}, not {self.target}")
 
     @property
-    def _own(self) -> set[str]:
+    def _own_placeholders(self) -> set[str]:
         return placeholders_in(self.command)
 
     @property
-    def _of_role(self) -> set[str]:
+    def _role_placeholders(self) -> set[str]:
         return {*self.role.placeholders, *placeholders_in(self.role.arguments)}
 
     @property
     def words(self) -> tuple[str, ...]:
         """The command; with the task's arguments, unless it says where its own belong."""
-        is_complete = self._own & self._of_role
+        is_complete = self._own_placeholders & self._role_placeholders
         return self.command if is_complete else (*self.command, *self.role.arguments)
 
     @property
     def fixed_ports(self) -> range:
-        """The ports that the program uses without being told. Such checks take turns."""
-        is_told = placeholders_in(self.words) & {"{address}", "{port}"}
-        first = 0 if is_told else self.port or self.role.usual_port
+        """The ports that the program uses without an argument. Such checks take turns."""
+        gets_port = placeholders_in(self.words) & {"{address}", "{port}"}
+        first = 0 if gets_port else self.port or self.role.usual_port
         return range(first, first + self.role.ports if first else 0)
 
     @property
     def steps(self) -> list[Step]:
         """The steps that are asked for, and those that they need."""
         steps = self.role.steps()
-        chosen = {each for each in steps if each.name in self.only or not self.only}
-        for each in reversed(steps):
-            chosen.update(each.needs if each in chosen else ())
-        return [each for each in steps if each in chosen]
+        chosen = {step for step in steps if step.name in self.only or not self.only}
+        for step in reversed(steps):
+            chosen.update(step.needs if step in chosen else ())
+        return [step for step in steps if step in chosen]
 
     def applies(self, step: Step) -> bool:
         """Whether the command has the placeholder that a step needs, if it needs one."""
-        return step.only_with in ("", *self._own)
+        return step.only_with in ("", *self._own_placeholders)
 
     def requires(self, step: Step) -> bool:
         """Whether a step can be wrong. One for advice can if `weights` gives it points."""
@@ -134,41 +134,43 @@ _FILLED = {"{address}", "{port}", "{peers}", "{genesis}", "{config}", "{target}"
 """What some role fills. Other words in braces may be the program's own."""
 
 
-async def check(order: Order, tell: Callable[[Result], object] = lambda _: None) -> Report:
-    """Run the steps of an order. `tell` gets each result, in the order of the steps."""
-    began, run = monotonic(), _Run(order)
+async def check(
+    order: CheckOrder, notify: Callable[[Result], object] = lambda _: None
+) -> CheckReport:
+    """Run the steps of an order. `notify` gets each result, in the order of the steps."""
+    began, run = monotonic(), _CheckRun(order)
     results: list[Result] = []
     try:
         for task in run.tasks.values():
             results.append(await task)
-            tell(results[-1])
+            notify(results[-1])
     finally:
         run.timer.cancel()
         for task in run.tasks.values():
             task.cancel()
         await asyncio.gather(*run.tasks.values(), return_exceptions=True)
-    return Report(
+    return CheckReport(
         order.name,
         quoting.join(order.command),
-        _verdict(results),
-        round(sum(each.points for each in results), 6),
-        round(sum(each.points_max for each in results), 6),
+        _overall_verdict(results),
+        round(sum(result.points for result in results), 6),
+        round(sum(result.points_max for result in results), 6),
         round(monotonic() - began, 1),
         tuple(results),
     )
 
 
-def _verdict(results: list[Result]) -> Verdict:
-    verdicts = {each.verdict for each in results if each.is_required}
+def _overall_verdict(results: list[Result]) -> Verdict:
+    verdicts = {result.verdict for result in results if result.is_required}
     if Verdict.WRONG in verdicts:
         return Verdict.WRONG
     # With `--only`, a step may skip itself for a mistake that no other step has named.
-    is_short = any(each.points < each.points_max for each in results)
+    is_short = any(result.points < result.points_max for result in results)
     return Verdict.CANNOT_TELL if is_short or Verdict.CANNOT_TELL in verdicts else Verdict.RIGHT
 
 
 @functools.lru_cache(maxsize=1)
-def _beginning(_loop: asyncio.AbstractEventLoop) -> asyncio.Lock:
+def _step_start_lock(_loop: asyncio.AbstractEventLoop) -> asyncio.Lock:
     """Lets only one step of all checks begin in each round of the loop.
 
     The start of a process blocks the loop. Many starts in a row would hold up the steps that run.
@@ -176,10 +178,10 @@ def _beginning(_loop: asyncio.AbstractEventLoop) -> asyncio.Lock:
     return asyncio.Lock()
 
 
-class _Run:
+class _CheckRun:
     """The steps of one check, each a task that waits for those that it needs."""
 
-    def __init__(self, order: Order) -> None:
+    def __init__(self, order: CheckOrder) -> None:
         self._order = order
         role, self._role = order.role, order.role()
         target = order.target or role.usual_target or Target(TARGET_MAX)
@@ -192,7 +194,7 @@ class _Run:
             role.limits_computing,
             order.seed,
         )
-        self._limits = Limits(order.folder, order.memory_mib, order.files_mib)
+        self._limits = ResourceLimits(order.folder, order.memory_mib, order.files_mib)
         self.timer = Timer(order.seconds_max)
         self._trials: dict[Step, Trial] = {}
         self._blocked_by: dict[Step, str] = {}
@@ -202,9 +204,9 @@ class _Run:
         self._gathering = asyncio.Lock()
         self.tasks: dict[Step, asyncio.Task[Result]] = {}
         for step in order.steps:
-            self.tasks[step] = asyncio.create_task(self._result(step, [*self.tasks.values()]))
+            self.tasks[step] = asyncio.create_task(self._run_step(step, [*self.tasks.values()]))
 
-    async def _result(self, step: Step, earlier: list[asyncio.Task[Result]]) -> Result:
+    async def _run_step(self, step: Step, earlier: list[asyncio.Task[Result]]) -> Result:
         if before := earlier if self._is_serial else [self.tasks[need] for need in step.needs]:
             await asyncio.wait(before)
         skipped = Result(
@@ -221,15 +223,16 @@ class _Run:
             self._blocked_by[step] = causes[0]
             return replace(skipped, text=causes[0])
         if step.histories is None:
-            return self._judged(step, await self._attempt(step), skipped)
-        return self._judged(step, await self._explored(step, step.histories, earlier), skipped)
+            return self._build_result(step, await self._run_attempt(step), skipped)
+        attempt = await self._run_histories(step, step.histories, earlier)
+        return self._build_result(step, attempt, skipped)
 
-    async def _explored(
+    async def _run_histories(
         self, step: Step, histories: Histories, earlier: list[asyncio.Task[Result]]
     ) -> Attempt:
         """The histories run beside the earlier steps, whose messages name a mistake better."""
-        began, play = monotonic(), functools.partial(self._attempt, step)
-        attempt = await histories.worst(play, self._order.seed)
+        began, play = monotonic(), functools.partial(self._run_attempt, step)
+        attempt = await histories.worst_attempt(play, self._order.seed)
         if attempt.is_wrong:
             results = [await asyncio.shield(task) for task in earlier]
             wrong = [result for result in results if result.verdict is Verdict.WRONG]
@@ -239,28 +242,28 @@ class _Run:
                 skipped = Skipped(f"The step {cause.step} must pass first.")
                 attempt = Attempt(skipped if cause.points_max else excused, attempt.trial, 0)
             else:
-                attempt = await histories.shortest(play, attempt)
+                attempt = await histories.shrink_failure(play, attempt)
         return attempt._replace(seconds=monotonic() - began)
 
-    async def _attempt(self, step: Step, history: History = ()) -> Attempt:
+    async def _run_attempt(self, step: Step, history: History = ()) -> Attempt:
         async with self._turns:
             began = monotonic()
-            finding, trial = await self._finding(step, history)
+            finding, trial = await self._try_and_diagnose(step, history)
         has_ended = any(not program.is_alive for program in trial.programs)
-        has_company = step.needs or sum(not other.needs for other in self.tasks) > 1
+        has_company = step.needs or sum(not task_step.needs for task_step in self.tasks) > 1
         if finding and has_ended and has_company and not self._is_serial:
             # Another copy of the program may have had a file or a further port that it needs.
             async with self._gathering, AsyncExitStack() as all_turns:
                 for _ in range(self._turn_count):
                     await all_turns.enter_async_context(self._turns)
-                finding, trial = await self._finding(step, history)
+                finding, trial = await self._try_and_diagnose(step, history)
         return Attempt(finding, trial, monotonic() - began, history)
 
-    async def _finding(
+    async def _try_and_diagnose(
         self, step: Step, history: History, tries: int = TRIES_MAX
     ) -> tuple[Finding | None, Trial]:
-        finding, trial = await self._tried_without_shortage(step, history)
-        if excess := _excess(trial):
+        finding, trial = await self._try_without_shortage(step, history)
+        if excess := _exceeded_limit(trial):
             return Wrong(f"Your program {excess}, so the check has stopped it."), trial
         faults = filter(None, map(fault_of_machine, trial.programs))
         # If later steps go on, the program works: it may only lack an optional module.
@@ -271,32 +274,32 @@ class _Run:
         if finding is None or isinstance(finding, CannotTell) or not was_held_up:
             return finding, trial
         if tries > 1:
-            return await self._finding(step, history, tries - 1)
+            return await self._try_and_diagnose(step, history, tries - 1)
         return CannotTell("This machine is too busy for this step. Try it again later."), trial
 
-    async def _tried_without_shortage(
+    async def _try_without_shortage(
         self, step: Step, history: History, *, is_alone: bool = False
     ) -> tuple[Finding | None, Trial]:
         """A finding counts only if open files and memory sufficed during the whole step."""
-        async with crowd().turn(is_alone=is_alone):
-            shortages = crowd().shortages
+        async with shared_resources().turn(is_alone=is_alone):
+            shortages = shared_resources().shortages
             trial = Trial(self._setup, self._limits)
             try:
-                finding = await self._tried(step, trial, history)
-                had_enough = crowd().shortages == shortages
+                finding = await self._try_once(step, trial, history)
+                had_enough = shared_resources().shortages == shortages
             finally:
                 await trial.close()
         if finding is None or had_enough:
             return finding, trial
         if not is_alone:
-            return await self._tried_without_shortage(step, history, is_alone=True)
-        return CannotTell(crowd().shortage), trial
+            return await self._try_without_shortage(step, history, is_alone=True)
+        return CannotTell(shared_resources().shortage), trial
 
-    async def _tried(self, step: Step, trial: Trial, history: History) -> Finding | None:
+    async def _try_once(self, step: Step, trial: Trial, history: History) -> Finding | None:
         limit = None
         try:
             async with timeout(self.timer.seconds_left) as limit:
-                async with _beginning(asyncio.get_running_loop()):
+                async with _step_start_lock(asyncio.get_running_loop()):
                     await asyncio.sleep(0)  # After the deadline, no program is started.
                 await step.run(self._role, trial, history)
         except Finding as finding:
@@ -307,7 +310,7 @@ class _Run:
             return CannotTell(f"The checker has failed: {type(error).__name__}: {error}")
         return None
 
-    def _judged(self, step: Step, attempt: Attempt, result: Result) -> Result:
+    def _build_result(self, step: Step, attempt: Attempt, result: Result) -> Result:
         finding, trial = attempt.finding, attempt.trial
         if not trial.programs and step.needs:  # It has looked at the messages of an earlier step.
             trial = self._trials[step.needs[0]]
@@ -330,7 +333,7 @@ class _Run:
         is_advice = finding.verdict is Verdict.WRONG and not result.is_required
         output = trial.program.output if trial.programs else ""
         typed = self._order.typed or f"nonsuch check {self._order.name}"
-        ending, error = (None, "") if is_passed else _ending(step, trial)
+        ending, error = (None, "") if is_passed else _ending_and_error(step, trial)
         seed = "" if attempt.seed is None else f" --seed {attempt.seed}"
         return replace(
             result,
@@ -348,13 +351,12 @@ class _Run:
         )
 
 
-def _excess(trial: Trial) -> str:
+def _exceeded_limit(trial: Trial) -> str:
     return next((program.excess for program in trial.programs if program.excess), "")
 
 
-def _ending(step: Step, trial: Trial) -> tuple[Ending | None, str]:
-    """How the program has ended by itself or by a limit, and why."""
-    if excess := _excess(trial):
+def _ending_and_error(step: Step, trial: Trial) -> tuple[Ending | None, str]:
+    if excess := _exceeded_limit(trial):
         return Ending.LIMIT, f"it {excess}"
     if trial.programs and not trial.program.is_alive:
         if not (step.needs or trial.log.came):

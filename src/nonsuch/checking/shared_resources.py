@@ -20,7 +20,7 @@ STEP_FILES = 32
 """The open files of an average step. Each step of a correct peer has about 25."""
 
 
-class Crowd:
+class SharedResources:
     """The steps of all checks. It counts the `shortages`, and `shortage` describes the last."""
 
     def __init__(self) -> None:
@@ -62,10 +62,10 @@ class Crowd:
 
 
 @functools.lru_cache(maxsize=1)
-def _crowd_of(_loop: asyncio.AbstractEventLoop) -> Crowd:
-    return Crowd()
+def _resources_of_loop(_loop: asyncio.AbstractEventLoop) -> SharedResources:
+    return SharedResources()
 
 
-def crowd() -> Crowd:
+def shared_resources() -> SharedResources:
     """That of the running loop."""
-    return _crowd_of(asyncio.get_running_loop())
+    return _resources_of_loop(asyncio.get_running_loop())

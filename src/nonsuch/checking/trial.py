@@ -14,13 +14,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
-from nonsuch.checking.links import Datagrams, Entrance, Link, Listener, Log, Reader, unreachable
+from nonsuch.checking.links import Acceptor, Datagrams, Link, Listener, Log, Reader, unreachable
 from nonsuch.checking.program import Program
-from nonsuch.checking.resource_limits import Limits
+from nonsuch.checking.resource_limits import ResourceLimits
 from nonsuch.checking.results import PROGRAM, CannotTell, Wrong
-from nonsuch.checking.shared_resources import crowd
+from nonsuch.checking.shared_resources import shared_resources
 from nonsuch.live.data_folders import temporary_folder
-from nonsuch.system.sockets import REUSE, bound, taken_advice, taken_among
+from nonsuch.system.sockets import REUSE, bound_socket, port_taken_advice, taken_ports
 from nonsuch.work.target import Target
 
 T = TypeVar("T")
@@ -70,7 +70,7 @@ usually sleeps for 0.1 s or longer."""
 
 def placeholders_in(words: Iterable[str]) -> set[str]:
     """The placeholders of a command, with their braces."""
-    return {found[0] for word in words for found in PLACEHOLDER.finditer(word)}
+    return {match[0] for word in words for match in PLACEHOLDER.finditer(word)}
 
 
 @dataclass(frozen=True)
@@ -95,7 +95,7 @@ class Trial:
     All `seconds` are those of the program's own clock, which stands still on a busy machine.
     """
 
-    def __init__(self, setup: Setup, limits: Limits | None = None) -> None:
+    def __init__(self, setup: Setup, limits: ResourceLimits | None = None) -> None:
         self.target = setup.target
         self.folder = setup.folder
         self.seed = setup.seed
@@ -104,9 +104,9 @@ class Trial:
         self.log = Log()
         self.programs: list[Program] = []
         self._setup = setup
-        self._limits = limits or Limits(setup.folder)
+        self._limits = limits or ResourceLimits(setup.folder)
         self._hosts: dict[int, str] = {}
-        self._entrances: list[Entrance] = []
+        self._entrances: list[Acceptor] = []
         self._opened = contextlib.ExitStack()
 
     @property
@@ -122,23 +122,23 @@ class Trial:
 
     def port(self) -> int:
         """A free port for the program; the eight after it are free too."""
-        crowd().need_files()
+        shared_resources().need_files()
         if fixed := self._setup.fixed_ports:
-            if taken := list(taken_among(fixed)):
-                raise CannotTell(f"Port {taken[0]} is in use{taken_advice(taken[0])}.")
+            if taken := list(taken_ports(fixed)):
+                raise CannotTell(f"Port {taken[0]} is in use{port_taken_advice(taken[0])}.")
             return fixed[0]
         for first in random.sample(PORTS, len(PORTS)):
             with contextlib.suppress(OSError):
-                # The last port of a group tells other checks that the group is taken.
+                # The last port of a group shows other checks that the group is taken.
                 last = HOST, first + PORTS.step - 1
-                self._opened.enter_context(bound(socket.AF_INET, socket.SOCK_DGRAM, last))
-                if not any(taken_among(range(first, last[1]))):
+                self._opened.enter_context(bound_socket(socket.AF_INET, socket.SOCK_DGRAM, last))
+                if not any(taken_ports(range(first, last[1]))):
                     return first
         raise CannotTell(f"No port from {PORTS.start} to {PORTS.stop} is free.")
 
     def file(self, name: str, text: str) -> Path:
         """A temporary file with this text."""
-        crowd().need_files()
+        shared_resources().need_files()
         folder = self._opened.enter_context(temporary_folder())
         (path := folder / name).write_bytes(text.encode())
         return path
@@ -150,7 +150,7 @@ class Trial:
         """
         if self.programs:
             await self.program.stop()
-        crowd().need_files()
+        shared_resources().need_files()
         values = {"address": f"{HOST}:{port}", "port": port, "target": self.target.value, **values}
         words = [
             filled
@@ -177,8 +177,8 @@ class Trial:
             return self.program.host_of(port, kind) if is_due else ""
 
         missing = f"Your program does not listen on {kind.upper()} port {port}."
-        found = self._hosts[port] = await self.expect(host, missing, idle=START_SECONDS)
-        return _ANY_HOST.get(found, found), port
+        own_host = self._hosts[port] = await self.expect(host, missing, idle=START_SECONDS)
+        return _ANY_HOST.get(own_host, own_host), port
 
     # The other nodes.
 
@@ -186,11 +186,11 @@ class Trial:
         """Connect to the program as the node `name`, when it listens."""
         if port not in self._hosts:
             await self.listening(port)
-        crowd().need_files()
+        shared_resources().need_files()
         link = Link(self.log, name, reader)
         self._opened.callback(link.close)
         self.log.add(name, "", "connects")
-        call = asyncio.create_task(_call(link, self._hosts[port], port))
+        call = asyncio.create_task(_connect_link(link, self._hosts[port], port))
         call.add_done_callback(lambda _: self.log.changed.set())
         self._opened.callback(call.cancel)
         missing = f"Your program accepts no more connections on port {port}."
@@ -199,7 +199,7 @@ class Trial:
             if not isinstance(error, ConnectionError | TimeoutError):
                 raise unreachable(self._hosts[port], error)
             await self.wait(lambda: None, IDLE_SECONDS)  # If it is ending, the finding says how.
-            raise self._silent(missing)
+            raise self._silence_finding(missing)
         return link
 
     async def listen(
@@ -210,12 +210,12 @@ class Trial:
         The node listens on ::1 too if it can, since that is "localhost" for some programs.
         """
 
-        def entrance(family: socket.AddressFamily, address: tuple[str, int]) -> Entrance:
-            own = bound(family, socket.SOCK_STREAM, address, *REUSE * bool(port))
-            self._entrances.append(self._opened.enter_context(Entrance(self.log, own)))
+        def entrance(family: socket.AddressFamily, address: tuple[str, int]) -> Acceptor:
+            own = bound_socket(family, socket.SOCK_STREAM, address, *REUSE * bool(port))
+            self._entrances.append(self._opened.enter_context(Acceptor(self.log, own)))
             return self._entrances[-1]
 
-        crowd().need_files()
+        shared_resources().need_files()
         sockets = [entrance(socket.AF_INET, (HOST, port))]
         listener = Listener(self.log, name, sockets[0].getsockname()[1], accepted)
         with contextlib.suppress(OSError):
@@ -251,14 +251,14 @@ class Trial:
 
     async def datagrams(self, name: str) -> Datagrams:
         """Take the program's datagrams as the node `name`."""
-        crowd().need_files()
-        own = self._opened.enter_context(bound(socket.AF_INET, socket.SOCK_DGRAM, (HOST, 0)))
+        shared_resources().need_files()
+        own = self._opened.enter_context(bound_socket(socket.AF_INET, socket.SOCK_DGRAM, (HOST, 0)))
         loop = asyncio.get_running_loop()
-        transport, made = await loop.create_datagram_endpoint(
+        transport, endpoint = await loop.create_datagram_endpoint(
             lambda: Datagrams(self.log, name, own), sock=own
         )
         self._opened.callback(transport.abort)
-        return made
+        return endpoint
 
     # Waiting.
 
@@ -284,19 +284,19 @@ class Trial:
         program, patience = self.program, self.patience
         cpu_seconds = program.cpu_seconds
         idleness = Idleness(program, self.log, idle * patience, searches=searches)
-        if value := await self._wait(
+        if value := await self._wait_for_value(
             condition, max(seconds, 2 * idle) * patience, idleness.is_long
         ):
             return value
         if not program.is_alive:
-            raise self._silent(missing)
+            raise self._silence_finding(missing)
         if idleness.is_long():
             slept = f"It was idle for {idle * patience:g} s; --patience waits longer."
-            raise self._silent(f"{missing} {slept}")
+            raise self._silence_finding(f"{missing} {slept}")
         used = program.cpu_seconds - cpu_seconds
         needed = (math.inf if searches else 0) if hashes is None else hashes / HASH_RATE_MIN
         if self._setup.limits_computing and used > needed * patience:
-            raise self._silent(
+            raise self._silence_finding(
                 f"{missing} It has run for {max(seconds, 2 * idle) * patience:g} s, far longer than"
                 " this needs. Look for an endless loop; --patience waits longer."
             )
@@ -306,12 +306,12 @@ class Trial:
 
     async def wait(self, condition: Callable[[], T | None], seconds: float) -> T | None:
         """The first true value of `condition`; None after `seconds` or the program's end."""
-        return await self._wait(condition, seconds * self.patience)
+        return await self._wait_for_value(condition, seconds * self.patience)
 
     async def pause(self, seconds: float) -> None:
         """Give the program some time."""
         end = self.program.clock + seconds
-        await self._until(lambda: None, lambda: self._is_over(end))
+        await self._wait_until(lambda: None, lambda: self._is_dead_or_past(end))
 
     async def calms(self, seconds: float) -> bool:
         """Wait until the program hardly computes, or has ended. False if not after `seconds`."""
@@ -324,24 +324,26 @@ class Trial:
                 return True
         return False
 
-    async def _wait(
+    async def _wait_for_value(
         self,
         condition: Callable[[], T | None],
         seconds: float,
         gives_up: Callable[[], bool] = lambda: False,
     ) -> T | None:
         end = self.program.clock + seconds
-        value = await self._until(condition, lambda: self._is_over(end) or gives_up())
+        value = await self._wait_until(condition, lambda: self._is_dead_or_past(end) or gives_up())
         ticks = self.program.ticks  # What the program has sent is read until the next tick.
-        value = value or await self._until(condition, lambda: self.program.ticks > ticks)
+        value = value or await self._wait_until(condition, lambda: self.program.ticks > ticks)
         for _ in range(0 if value else ACCEPT_ROUNDS):
             await asyncio.sleep(0)
-        return value or await self._until(condition, lambda: True)
+        return value or await self._wait_until(condition, lambda: True)
 
-    def _is_over(self, end: float) -> bool:
+    def _is_dead_or_past(self, end: float) -> bool:
         return not self.program.is_alive or self.program.clock >= end
 
-    async def _until(self, condition: Callable[[], T | None], ends: Callable[[], bool]) -> T | None:
+    async def _wait_until(
+        self, condition: Callable[[], T | None], ends: Callable[[], bool]
+    ) -> T | None:
         while True:
             self.log.changed.clear()
             if self.log.failure is not None:
@@ -351,7 +353,7 @@ class Trial:
                 return value or None
             await self.log.changed.wait()
 
-    def _silent(self, missing: str) -> Wrong:
+    def _silence_finding(self, missing: str) -> Wrong:
         code = self.program.exit_code
         if not self.program.is_alive and code is not None:
             how = f"has exited with code {code}" if code >= 0 else f"was killed by signal {-code}"
@@ -370,7 +372,7 @@ class Trial:
             await asyncio.sleep(0)  # asyncio closes sockets in its next round.
 
 
-async def _call(link: Link, host: str, port: int) -> None:
+async def _connect_link(link: Link, host: str, port: int) -> None:
     """Connect to a listener at `host`. One on all addresses of IPv6 may refuse IPv4."""
     connect = asyncio.get_running_loop().create_connection
     if host == "::":
@@ -385,26 +387,27 @@ class Idleness:
 
     def __init__(self, program: Program, log: Log, seconds: float, *, searches: bool) -> None:
         self._program, self._log, self._seconds, self._searches = program, log, seconds, searches
-        self._begin()
+        self._restart_watch()
 
-    def _begin(self) -> None:
-        self._since = self._now()
+    def _restart_watch(self) -> None:
+        self._since = self._usage_now()
         self._wakeups = self._program.wakeups() if self._searches else 0
 
-    def _now(self) -> tuple[float, float, int]:
+    def _usage_now(self) -> tuple[float, float, int]:
         program = self._program
         return program.clock, program.cpu_seconds, program.output_bytes + self._log.received_bytes
 
     def is_long(self) -> bool:
         """Whether the program has been idle for the whole time. Ask at each tick of its clock."""
-        passed, used, written = (n - o for n, o in zip(self._now(), self._since, strict=True))
+        passed, used, written = (n - o for n, o in zip(self._usage_now(), self._since, strict=True))
         part = SEARCH_PART if self._searches else IDLE_PART
         is_long = passed > self._seconds
-        if used > part * self._seconds or written > IDLE_BYTES or (is_long and self._wakes(passed)):
-            self._begin()
+        is_busy = used > part * self._seconds or written > IDLE_BYTES
+        if is_busy or (is_long and self._wakes_often(passed)):
+            self._restart_watch()
             return False
         return is_long
 
-    def _wakes(self, seconds: float) -> bool:
+    def _wakes_often(self, seconds: float) -> bool:
         most = self._wakeups + SEARCH_WAKEUPS_SECOND * seconds
         return self._searches and self._program.wakeups() > most

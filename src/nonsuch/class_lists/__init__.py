@@ -1,1 +1,1 @@
-"""A lecturer's list of students, as course systems and people write it. Begin with `reading`."""
+"""A list of students, as course systems and lecturers write it. Begin with `class_list.py`."""

@@ -7,7 +7,7 @@ import unicodedata
 from collections.abc import Callable, Iterable
 
 from nonsuch.class_lists.headers import phrases, words_of
-from nonsuch.text.csv_files import COMPARED_CHARACTERS_MAX, folded
+from nonsuch.text.csv_files import COMPARED_CHARACTERS_MAX, fold_name
 
 WORD_CHARACTERS_MAX = 24
 
@@ -85,7 +85,7 @@ def is_mark(sign: str) -> bool:
 
 def mostly(test: Callable[[str], object], cells: Iterable[str]) -> bool:
     """Whether at least half of the cells that are not empty pass the test."""
-    results = [bool(test(each)) for each in cells if each]
+    results = [bool(test(cell)) for cell in cells if cell]
     return any(results) and 2 * sum(results) >= len(results)
 
 
@@ -101,7 +101,7 @@ def id_in(cell: str) -> str:
     It is empty for a placeholder, an error of a spreadsheet such as `#REF!`, and a rounded number.
     """
     text = cell.lstrip("#='").strip('"').removesuffix(".0")
-    word = folded(text)
+    word = fold_name(text)
     is_none = not word.strip("0") or word in _NOTHING or word in _SUMMARY
     if is_none or ROUNDED.fullmatch(text) or _ERROR.fullmatch(cell):
         return ""
@@ -110,14 +110,14 @@ def id_in(cell: str) -> str:
 
 def digits_in(cell: str) -> int:
     """The count of digits of a cell that looks like a student number, such as `s1234`; else 0."""
-    found = _NUMBER.fullmatch(id_in(cell))
-    return len(found[1].replace("-", "")) if found else 0
+    match = _NUMBER.fullmatch(id_in(cell))
+    return len(match[1].replace("-", "")) if match else 0
 
 
 def is_name(cell: str) -> bool:
     """Whether the cell has only what names have: letters of any script, and a few signs."""
     return any(map(str.isalpha, cell)) and all(
-        unicodedata.category(each)[0] in "LM" or each in f" .,-'’·・(){_JOINERS}" for each in cell
+        unicodedata.category(sign)[0] in "LM" or sign in f" .,-'’·・(){_JOINERS}" for sign in cell
     )
 
 
@@ -128,18 +128,18 @@ def is_whole_name(cell: str) -> bool:
 
 def is_summary(name: str) -> bool:
     """Whether this stands for points, a date or a mean, and not for a student."""
-    words = [each for each in words_of(name) if not each.isdigit()]
+    words = [word for word in words_of(name) if not word.isdigit()]
     return bool(set(words) & _SUMMARY) and set(words) <= {*_SUMMARY, "max"}  # Max is a name too.
 
 
 def why_no_student(name: str, role: str) -> str:
     """Why this person of a course is no student; an empty text for a student."""
-    if folded(name) in _TEST_STUDENTS or "previewuser" in folded(name):
+    if fold_name(name) in _TEST_STUDENTS or "previewuser" in fold_name(name):
         return "the test student of the course"
-    return f"the role is {role}" if folded(role) in _STAFF else ""
+    return f"the role is {role}" if fold_name(role) in _STAFF else ""
 
 
 def first_name_first(name: str) -> str:
     """`Anna Berg` for `Berg, Anna`."""
-    family, comma, given = name.partition(", ")
-    return f"{given} {family}".strip() if comma and folded(given) not in _SUFFIXES else name
+    family, comma, first = name.partition(", ")
+    return f"{first} {family}".strip() if comma and fold_name(first) not in _SUFFIXES else name

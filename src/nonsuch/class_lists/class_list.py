@@ -13,11 +13,11 @@ from nonsuch.class_lists.columns import (
     Column,
     Roles,
     columns_of,
-    identifying,
+    identifying_columns,
     roles_of,
 )
 from nonsuch.class_lists.headers import KNOWN_BY
-from nonsuch.class_lists.rows import Entry, doubts_about, entries_of, students_in
+from nonsuch.class_lists.rows import ListRow, doubts_about, entries_of, students_in
 from nonsuch.class_lists.table_layout import Layout, LeftOut, layout_of
 from nonsuch.errors import LocalError
 
@@ -29,23 +29,23 @@ class ClassList(NamedTuple):
     titles: Sequence[str]
     columns: Sequence[Column]
     roles: Roles
-    rows: Sequence[Entry]
-    students: Sequence[Entry]
+    rows: Sequence[ListRow]
+    students: Sequence[ListRow]
     left_out: Sequence[LeftOut]
     remarks: Sequence[str]
-    places: Sequence[int]
+    key_indices: Sequence[int]
     """Those of the columns by which a gradebook finds its students."""
 
     def identifying(self, cells: Sequence[str]) -> tuple[str, ...]:
         """The cells of a row by which a gradebook finds its student."""
-        return tuple(cells[place] for place in self.places)
+        return tuple(cells[index] for index in self.key_indices)
 
 
 def read_list(path: Path, chosen: Chosen = GUESSED) -> ClassList:
     """Read a list of students. Raises `LocalError`."""
     layout = layout_of(path, [*chosen.names, chosen.id or "", chosen.mail or ""])
     try:
-        return _class_list(path.name, layout, chosen)
+        return _build_class_list(path.name, layout, chosen)
     except LocalError as error:
         if not layout.remarks:
             raise
@@ -53,12 +53,12 @@ def read_list(path: Path, chosen: Chosen = GUESSED) -> ClassList:
         raise LocalError(f"{error} ({'; '.join(layout.remarks)})") from None
 
 
-def _class_list(file: str, layout: Layout, chosen: Chosen) -> ClassList:
+def _build_class_list(file: str, layout: Layout, chosen: Chosen) -> ClassList:
     table, around, remarks = layout
     if not table.rows:
         raise LocalError(f"{file} has no names: write one in each row")
     columns = columns_of(table)
-    roles = _roles(file, columns, chosen)
+    roles = _roles_with_fallback(file, columns, chosen)
     rows = entries_of(table, columns, roles)
     students, left_out = students_in(file, rows)
     if not students:
@@ -68,24 +68,24 @@ def _class_list(file: str, layout: Layout, chosen: Chosen) -> ClassList:
         )
     return ClassList(
         table.separator,
-        _titles(columns, roles),
+        _titles_or_defaults(columns, roles),
         columns,
         roles,
         rows,
         students,
         sorted([*around, *left_out]),
         [*remarks, *roles.remarks, *doubts_about(students)],
-        [each.place for each in identifying(columns, roles)],
+        [column.index for column in identifying_columns(columns, roles)],
     )
 
 
-def _roles(file: str, columns: Sequence[Column], chosen: Chosen) -> Roles:
-    if chosen == GUESSED and any(each.title == KNOWN_BY[0] for each in columns):
+def _roles_with_fallback(file: str, columns: Sequence[Column], chosen: Chosen) -> Roles:
+    if chosen == GUESSED and any(column.title == KNOWN_BY[0] for column in columns):
         with suppress(LocalError):
             return roles_of(file, columns, chosen)
-        return Roles([each for each in columns if each.title == KNOWN_BY[0]])
+        return Roles([column for column in columns if column.title == KNOWN_BY[0]])
     roles = roles_of(file, columns, chosen)
-    if not any(each.title for each in columns):
+    if not any(column.title for column in columns):
         roles.remarks.append(
             'no header was found, so the first row counts too; if it is one, write "name" above the'
             " names"
@@ -93,12 +93,11 @@ def _roles(file: str, columns: Sequence[Column], chosen: Chosen) -> Roles:
     return roles
 
 
-def _titles(columns: Sequence[Column], roles: Roles) -> list[str]:
-    """The headers. A list without any gets them from the roles of its columns."""
-    if any(each.title for each in columns):
-        return [each.title for each in columns]
+def _titles_or_defaults(columns: Sequence[Column], roles: Roles) -> list[str]:
+    if any(column.title for column in columns):
+        return [column.title for column in columns]
     titles: dict[Column | None, str] = {roles.mail: "email"}
     titles |= dict.fromkeys(roles.ids[:1], "ID number")
-    for number, each in enumerate(roles.names, 1):
-        titles[each] = "name" if len(roles.names) == 1 else f"name {number}"
-    return [titles.get(each, str(each)) for each in columns]
+    for number, column in enumerate(roles.names, 1):
+        titles[column] = "name" if len(roles.names) == 1 else f"name {number}"
+    return [titles.get(column, str(column)) for column in columns]

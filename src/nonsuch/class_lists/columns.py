@@ -30,7 +30,7 @@ from nonsuch.class_lists.cells import (
 from nonsuch.class_lists.headers import IDS, NAMES, Kind, header_of, phrases
 from nonsuch.class_lists.table_layout import NUMBER_DIGITS_MIN
 from nonsuch.errors import LocalError
-from nonsuch.text.csv_files import Table, folded
+from nonsuch.text.csv_files import CsvTable, fold_name
 
 NONE = "none"
 """The value of an option for "no column"."""
@@ -67,14 +67,14 @@ GUESSED = Chosen()
 class Column:
     """A column with its `cleaned` cells."""
 
-    place: int
+    index: int
     title: str
     cells: Sequence[str]
     kind: Kind
     is_exact: bool
 
     def __str__(self) -> str:
-        return cleaned(self.title) or f"column {self.place + 1}"
+        return cleaned(self.title) or f"column {self.index + 1}"
 
     @property
     def has_mail(self) -> bool:
@@ -86,7 +86,7 @@ class Column:
         """Whether its cells look like names of different people, whatever its header is."""
         if not any(map(is_name, set(self.cells))):  # This is quick for a column of marks.
             return False
-        cells = [each for each in self.cells if each and not is_summary(each)]
+        cells = [cell for cell in self.cells if cell and not is_summary(cell)]
         is_varied = 2 * len(set(cells)) > len(cells)
         return is_varied and mostly(lambda c: is_name(c) and len(c) > 1 and not c.islower(), cells)
 
@@ -105,24 +105,24 @@ class Roles:
 
     def name(self, row: int) -> str:
         """The whole name. A column `name` beside one for first names may have last names alone."""
-        parts = {each: each.cells[row] for each in self.names if each.cells[row]}
-        kinds = {each.kind for each in parts}
-        whole = next((each for each in parts if each.kind is Kind.NAME), None)
+        parts = {column: column.cells[row] for column in self.names if column.cells[row]}
+        kinds = {column.kind for column in parts}
+        whole = next((column for column in parts if column.kind is Kind.NAME), None)
         if whole is not None:
             text = first_name_first(_NUMBERING.sub("", parts.pop(whole)))
             if not {Kind.FIRST, Kind.LAST} <= kinds:
                 if parts and set(" ".join(parts.values()).split()) <= set(text.split()):
                     return text
                 parts[whole] = text
-        name = " ".join(parts[each] for each in self.names if each in parts)
+        name = " ".join(parts[column] for column in self.names if column in parts)
         return name or (self.spare_name.cells[row] if self.spare_name else "")
 
 
-def columns_of(table: Table) -> list[Column]:
+def columns_of(table: CsvTable) -> list[Column]:
     """The columns of a table, each with the kind that its header proposes."""
     return [
-        Column(place, title, [cell and cleaned(cell) for cell in cells], *header_of(title))
-        for place, (title, *cells) in enumerate(
+        Column(index, title, [cell and cleaned(cell) for cell in cells], *header_of(title))
+        for index, (title, *cells) in enumerate(
             zip(table.columns, *(row.cells for row in table.rows), strict=True)
         )
     ]
@@ -132,94 +132,96 @@ def roles_of(file: str, columns: Sequence[Column], chosen: Chosen) -> Roles:
     """Judge the columns. Raises `LocalError` if it is not clear which ones have the names."""
     roles = Roles()
     if chosen.names:
-        roles.names = [_named(file, columns, "--name-column", each) for each in chosen.names]
-        for each in roles.names:
-            each.kind = Kind.NAME if len(roles.names) == 1 else Kind.MIDDLE
-    elif {"identifier", "githubusername"} <= {folded(each.title) for each in columns}:
-        _as_repository_roster(roles, columns)
+        roles.names = [_chosen_column(file, columns, "--name-column", key) for key in chosen.names]
+        for column in roles.names:
+            column.kind = Kind.NAME if len(roles.names) == 1 else Kind.MIDDLE
+    elif {"identifier", "githubusername"} <= {fold_name(column.title) for column in columns}:
+        _assign_roster_roles(roles, columns)
     elif _is_anonymous_worksheet(columns):
         columns[0].kind = Kind.NAME
         roles.names = columns[:1]
     else:
-        roles.names = _names(file, columns)
-        places = [each.place for each in roles.names]
+        roles.names = _find_name_columns(file, columns)
+        indices = [column.index for column in roles.names]
         roles.remarks += (
-            f"{each} is not used; if it has a part of the name, give --name-column for each part"
-            for each in columns[min(places) : max(places)]
-            if each.kind is Kind.UNKNOWN and each not in roles.names and mostly(is_name, each.cells)
+            f"{column} is not used; if it has a part of the name, give --name-column for each part"
+            for column in columns[min(indices) : max(indices)]
+            if column.kind is Kind.UNKNOWN
+            and column not in roles.names
+            and mostly(is_name, column.cells)
         )
-    rest = [each for each in columns if each not in roles.names]
-    names = _students(columns, roles)
+    rest = [column for column in columns if column not in roles.names]
+    names = _student_names(columns, roles)
     if chosen.mail is None:
-        _add_mail(roles, rest, names)
+        _choose_mail_column(roles, rest, names)
     elif chosen.mail != NONE:
-        roles.mail = _named(file, columns, "--mail-column", chosen.mail)
+        roles.mail = _chosen_column(file, columns, "--mail-column", chosen.mail)
         if not roles.mail.has_mail:
             raise LocalError(f"{file}: {roles.mail} has no mail addresses; check --mail-column")
     if chosen.id is None:
-        _add_ids(roles, [each for each in rest if not each.has_mail], names)
+        _choose_id_columns(roles, [column for column in rest if not column.has_mail], names)
     elif chosen.id != NONE:
-        roles.ids = [_named(file, columns, "--id-column", chosen.id)]
+        roles.ids = [_chosen_column(file, columns, "--id-column", chosen.id)]
     return roles
 
 
-def identifying(columns: Sequence[Column], roles: Roles) -> list[Column]:
+def identifying_columns(columns: Sequence[Column], roles: Roles) -> list[Column]:
     """The columns by which a gradebook finds its students."""
-    titles = [folded(each.title) for each in columns]
+    titles = [fold_name(column.title) for column in columns]
     if {"sisloginid", "sisuserid"} & set(titles) or titles[:3] == ["student", "id", "section"]:
-        canvas = [each for each in columns if folded(each.title) in _CANVAS]
-        if {"id", "section", *(folded(each.title) for each in roles.names)} <= {
-            folded(each.title) for each in canvas
+        canvas = [column for column in columns if fold_name(column.title) in _CANVAS]
+        if {"id", "section", *(fold_name(column.title) for column in roles.names)} <= {
+            fold_name(column.title) for column in canvas
         }:
             return canvas
     used = {*roles.names, *roles.ids, roles.mail, roles.spare_name}
     return [
-        each
-        for each in columns
-        if each.kind is not Kind.CODE
+        column
+        for column in columns
+        if column.kind is not Kind.CODE
         and (
-            each in used
-            or (each.is_exact and each.kind in (*NAMES, *IDS, Kind.MAIL))
-            or (each.kind in (*IDS, Kind.MAIL) and each.has_mail)
+            column in used
+            or (column.is_exact and column.kind in (*NAMES, *IDS, Kind.MAIL))
+            or (column.kind in (*IDS, Kind.MAIL) and column.has_mail)
         )
     ]
 
 
-def _named(file: str, columns: Sequence[Column], option: str, text: str) -> Column:
-    """The column that an option names."""
+def _chosen_column(file: str, columns: Sequence[Column], option: str, text: str) -> Column:
     if text.isdecimal():
-        found = [each for each in columns if str(each.place + 1) == text]
+        matches = [column for column in columns if str(column.index + 1) == text]
     else:
-        found = [each for each in columns if each.title.strip() == text.strip()]
-        found = found or [each for each in columns if folded(each.title) == folded(text) != ""]
-    if len(found) != 1:
+        matches = [column for column in columns if column.title.strip() == text.strip()]
+        if not matches and (folded := fold_name(text)):
+            matches = [column for column in columns if fold_name(column.title) == folded]
+    if len(matches) != 1:
         raise LocalError(
-            f"{option} {text}: {file} has {len(found) or 'no'} such columns; give a header or a"
-            f" number: {_listed(columns)}"
+            f"{option} {text}: {file} has {len(matches) or 'no'} such columns; give a header or a"
+            f" number: {_column_list(columns)}"
         )
-    if found[0].kind is Kind.CODE:
+    if matches[0].kind is Kind.CODE:
         raise LocalError(f"{option} {text}: this column has the secret codes; name another one")
-    return found[0]
+    return matches[0]
 
 
-def _listed(columns: Sequence[Column]) -> str:
+def _column_list(columns: Sequence[Column]) -> str:
     """Numbers and headers for a message. It shows no cell, which could be a code."""
     return ", ".join(
-        f"{each.place + 1} {cleaned(each.title)[:30]}".strip() for each in columns[:20]
+        f"{column.index + 1} {cleaned(column.title)[:30]}".strip() for column in columns[:20]
     )
 
 
 # Names.
 
 
-def _as_repository_roster(roles: Roles, columns: Sequence[Column]) -> None:
+def _assign_roster_roles(roles: Roles, columns: Sequence[Column]) -> None:
     """In a roster of repositories, the lecturer types `identifier`; `name` is from a profile."""
-    identifier = next(each for each in columns if folded(each.title) == "identifier")
+    identifier = next(column for column in columns if fold_name(column.title) == "identifier")
     if mostly(is_whole_name, identifier.cells):
         identifier.kind = Kind.NAME
         roles.names = [identifier]
     else:
-        roles.names = [each for each in columns if each.kind is Kind.NAME][:1]
+        roles.names = [column for column in columns if column.kind is Kind.NAME][:1]
         roles.spare_name = identifier
 
 
@@ -233,100 +235,100 @@ def _is_anonymous_worksheet(columns: Sequence[Column]) -> bool:
     return first.kind in (*IDS, Kind.UNKNOWN) and not has_names and not is_named
 
 
-def _names(file: str, columns: Sequence[Column]) -> Sequence[Column]:
+def _find_name_columns(file: str, columns: Sequence[Column]) -> Sequence[Column]:
     """The columns of the name, in the order in which they are joined."""
     if len(columns) == 1 and columns[0].kind is not Kind.CODE:
         columns[0].kind = Kind.NAME
         return columns
-    named = [best for kind in NAMES if (best := _best_of_kind(file, columns, kind))]
-    kinds = {each.kind for each in named}
+    named = [best for kind in NAMES if (best := _best_name_column(file, columns, kind))]
+    kinds = {column.kind for column in named}
     if Kind.NAME not in kinds and kinds.isdisjoint((Kind.FIRST, Kind.LAST)):
         named = []
-    unknown = [each for each in columns if each.kind is Kind.UNKNOWN and each.has_names]
+    unknown = [column for column in columns if column.kind is Kind.UNKNOWN and column.has_names]
     if named:
         is_half = len(named) == 1 and (
             Kind.LAST in kinds or not mostly(is_whole_name, named[0].cells)
         )
-        beside = [each for each in unknown if abs(each.place - named[0].place) == 1]
+        beside = [column for column in unknown if abs(column.index - named[0].index) == 1]
         rivals = beside if is_half else []
-        if not any(each.is_exact for each in named):  # `Name of the mother` is a name too.
-            rivals += (each for each in unknown if mostly(is_whole_name, each.cells))
+        if not any(column.is_exact for column in named):  # `Name of the mother` is a name too.
+            rivals += (column for column in unknown if mostly(is_whole_name, column.cells))
         if not rivals:
             return named
-        unknown = sorted({*named, *rivals}, key=lambda each: each.place)
+        unknown = sorted({*named, *rivals}, key=lambda column: column.index)
     elif len(unknown) == 1 and mostly(is_whole_name, unknown[0].cells):
         unknown[0].kind = Kind.NAME
         return unknown
-    elif not unknown and (numbers := [each for each in columns if each.kind is Kind.NAME]):
+    elif not unknown and (numbers := [column for column in columns if column.kind is Kind.NAME]):
         return numbers[:1]  # The lecturer may want no real names.
-    if spelled := _spelled_in_mail(unknown, columns):
+    if spelled := _columns_in_mail_user(unknown, columns):
         return spelled
-    raise _doubt(file, unknown, columns)
+    raise _names_error(file, unknown, columns)
 
 
-def _best_of_kind(file: str, columns: Sequence[Column], kind: Kind) -> Column | None:
+def _best_name_column(file: str, columns: Sequence[Column], kind: Kind) -> Column | None:
     """The column of this kind that has names: `Student` may also have numbers."""
-    found = [
-        each
-        for each in columns
-        if each.kind is kind
-        and mostly(lambda cell: not digits_in(cell) and not mail_in(cell), each.cells)
-        and (each.is_exact or mostly(is_name, each.cells))
+    matches = [
+        column
+        for column in columns
+        if column.kind is kind
+        and mostly(lambda cell: not digits_in(cell) and not mail_in(cell), column.cells)
+        and (column.is_exact or mostly(is_name, column.cells))
     ]
-    if len({each.title for each in found}) < len({tuple(each.cells) for each in found}):
+    if len({column.title for column in matches}) < len({tuple(column.cells) for column in matches}):
         raise LocalError(
-            f"{file} has several columns {found[0]}: write the students below each other, or add"
-            f" --name-column with one of: {_listed(found)}"
+            f"{file} has several columns {matches[0]}: write the students below each other, or add"
+            f" --name-column with one of: {_column_list(matches)}"
         )
-    if kind is Kind.NAME and len(found) > 1:
-        whole = [each for each in found if mostly(is_whole_name, each.cells)]
-        exact = [each for each in whole or found if each.is_exact]
+    if kind is Kind.NAME and len(matches) > 1:
+        whole = [column for column in matches if mostly(is_whole_name, column.cells)]
+        exact = [column for column in whole or matches if column.is_exact]
         if not (len(whole) == 1 or (whole and exact) or len(exact) == 1):
-            raise _doubt(file, found, columns)
-        found = exact or whole
-    return max(found, key=lambda each: each.is_exact, default=None)
+            raise _names_error(file, matches, columns)
+        matches = exact or whole
+    return max(matches, key=lambda column: column.is_exact, default=None)
 
 
-def _spelled_in_mail(candidates: Sequence[Column], columns: Sequence[Column]) -> list[Column]:
+def _columns_in_mail_user(candidates: Sequence[Column], columns: Sequence[Column]) -> list[Column]:
     """The columns that addresses such as `anna.berg@` spell completely, in their order."""
-    mail = next((each for each in columns if each.has_mail), None)
+    mail = next((column for column in columns if column.has_mail), None)
     if mail is None:
         return []
-    found: list[tuple[Column, ...]] = []
+    orders: list[tuple[Column, ...]] = []
     rows = [(row, cell.partition("@")[0]) for row, cell in enumerate(mail.cells) if mail_in(cell)]
     for row, user in rows:
         spelled = word_of(re.sub(r"\d", "", user))
-        words = {each: word for each in candidates if (word := word_of(each.cells[row]))}
+        words = {column: word for column in candidates if (word := word_of(column.cells[row]))}
         parts = sorted(
-            (each for each in words if words[each] in spelled),
-            key=lambda each: spelled.index(words[each]),
+            (column for column in words if words[column] in spelled),
+            key=lambda column: spelled.index(words[column]),
         )
-        if "".join(words[each] for each in parts) == spelled:
-            found.append(tuple(parts))
-    if 2 * found.count(found[0] if found else ()) < len(rows):
+        if "".join(words[column] for column in parts) == spelled:
+            orders.append(tuple(parts))
+    if 2 * orders.count(orders[0] if orders else ()) < len(rows):
         return []
-    return list(found[0]) if len(found[0]) > 1 else []
+    return list(orders[0]) if len(orders[0]) > 1 else []
 
 
-def _doubt(file: str, candidates: Sequence[Column], columns: Sequence[Column]) -> LocalError:
+def _names_error(file: str, candidates: Sequence[Column], columns: Sequence[Column]) -> LocalError:
     if not candidates:
         return LocalError(
             f'{file} has no column with names: write "name" above it, or add --name-column with'
-            f" one of: {_listed(columns)}"
+            f" one of: {_column_list(columns)}"
         )
     return LocalError(
-        f"{file}: it is not clear which columns have the whole name ({_listed(candidates)}); add,"
-        f" for example, --name-column {candidates[0].place + 1}. If the name has several columns,"
-        " repeat the option, the first name first"
+        f"{file}: it is not clear which columns have the whole name ({_column_list(candidates)});"
+        f" add, for example, --name-column {candidates[0].index + 1}. If the name has several"
+        " columns, repeat the option, the first name first"
     )
 
 
 # Identities.
 
 
-def _students(columns: Sequence[Column], roles: Roles) -> list[str]:
+def _student_names(columns: Sequence[Column], roles: Roles) -> list[str]:
     """The name in each row; an empty text if the row has no student."""
-    role = next((each.cells for each in columns if each.kind is Kind.ROLE), None)
+    role = next((column.cells for column in columns if column.kind is Kind.ROLE), None)
     names = (roles.name(row).casefold() for row in range(len(columns[0].cells)))
     return [
         "" if is_summary(name) or why_no_student(name, role[row] if role else "") else name
@@ -340,55 +342,58 @@ def _owners_per_value(values: Sequence[str], names: Sequence[str]) -> float:
     return len(pairs) / len({value for value, _ in pairs}) if pairs else float("inf")
 
 
-def _is_personal(column: Column, values: Sequence[str], names: Sequence[str]) -> bool:
+def _is_unique_enough(column: Column, values: Sequence[str], names: Sequence[str]) -> bool:
     """Below a known header, a student may have two spellings."""
     return _owners_per_value(values, names) <= (
         2 if column.is_exact or column.kind is Kind.MAIL else 1
     )
 
 
-def _add_mail(roles: Roles, columns: Sequence[Column], names: Sequence[str]) -> None:
-    found = [
-        each
-        for each in columns
-        if each.kind not in (Kind.OTHER, Kind.OURS, Kind.CODE) and each.has_mail
+def _choose_mail_column(roles: Roles, columns: Sequence[Column], names: Sequence[str]) -> None:
+    mails = [
+        column
+        for column in columns
+        if column.kind not in (Kind.OTHER, Kind.OURS, Kind.CODE) and column.has_mail
     ]
-    own = (each for each in found if _is_personal(each, [*map(mail_in, each.cells)], names))
-    roles.mail = max(own, key=lambda each: (each.kind is Kind.MAIL, each.is_exact), default=None)
-    if found and roles.mail is None:
+    own = (mail for mail in mails if _is_unique_enough(mail, [*map(mail_in, mail.cells)], names))
+    roles.mail = max(own, key=lambda mail: (mail.kind is Kind.MAIL, mail.is_exact), default=None)
+    if mails and roles.mail is None:
         roles.remarks.append(
-            f"{found[0]} is not used, because students share its addresses; to use it, add"
-            f" --mail-column {found[0].place + 1}"
+            f"{mails[0]} is not used, because students share its addresses; to use it, add"
+            f" --mail-column {mails[0].index + 1}"
         )
 
 
-def _add_ids(roles: Roles, columns: Sequence[Column], names: Sequence[str]) -> None:
+def _choose_id_columns(roles: Roles, columns: Sequence[Column], names: Sequence[str]) -> None:
     """Add the columns with IDs, the best first; or remarks about those that may have some."""
     sure: dict[Column, tuple[int, int]] = {}
     likely: list[Column] = []
     doubtful: list[Column] = []
-    for each in columns:
-        if not _may_have_ids(each, names):
+    for column in columns:
+        if not _may_have_ids(column, names):
             continue
-        values = [id_in(cell) if name else "" for cell, name in zip(each.cells, names, strict=True)]
+        pairs = zip(column.cells, names, strict=True)
+        values = [id_in(cell) if name else "" for cell, name in pairs]
         digits = {digits_in(value) for value in values if value}
-        is_own = _is_personal(each, values, names) and not _is_running(values)
-        if each.kind is Kind.ID and mostly(PARTICIPANT.fullmatch, values):
+        is_own = _is_unique_enough(column, values, names) and not _are_row_numbers(values)
+        if column.kind is Kind.ID and mostly(PARTICIPANT.fullmatch, values):
             continue
-        if each.kind in IDS and any(map(ROUNDED.fullmatch, each.cells)):
-            roles.remarks.append(f"a spreadsheet has rounded IDs in {each}: export the list again")
-        if each.kind in IDS and is_own:
-            sure[each] = values.count(""), IDS.index(each.kind)
-        elif each.kind in IDS:
-            doubtful.append(each)
+        if column.kind in IDS and any(map(ROUNDED.fullmatch, column.cells)):
+            roles.remarks.append(
+                f"a spreadsheet has rounded IDs in {column}: export the list again"
+            )
+        if column.kind in IDS and is_own:
+            sure[column] = values.count(""), IDS.index(column.kind)
+        elif column.kind in IDS:
+            doubtful.append(column)
         elif is_own:
-            is_likely = each.kind is not Kind.UNKNOWN or _are_student_numbers(values, digits)
-            (likely if is_likely else doubtful).append(each)
+            is_likely = column.kind is not Kind.UNKNOWN or _are_student_numbers(values, digits)
+            (likely if is_likely else doubtful).append(column)
     roles.ids = sorted(sure, key=sure.__getitem__) or (likely if len(likely) == 1 else [])
     if not roles.ids:
         roles.remarks += (
-            f"{each} is not used; if it has student numbers, add --id-column {each.place + 1}"
-            for each in (*likely, *doubtful)
+            f"{column} is not used; if it has student numbers, add --id-column {column.index + 1}"
+            for column in (*likely, *doubtful)
         )
 
 
@@ -397,14 +402,14 @@ def _may_have_ids(column: Column, names: Sequence[str]) -> bool:
     if column.kind not in (*IDS, Kind.NAME, Kind.NUMBER, Kind.UNKNOWN) or not any(column.cells):
         return False
     values = filter(None, map(id_in, compress(column.cells, names)))
-    return column.kind in IDS or all(digits_in(each) >= NUMBER_DIGITS_MIN for each in values)
+    return column.kind in IDS or all(digits_in(value) >= NUMBER_DIGITS_MIN for value in values)
 
 
-def _is_running(values: Sequence[str]) -> bool:
+def _are_row_numbers(values: Sequence[str]) -> bool:
     """Whether the values only count the rows: 1, 2, 3."""
     most = max(RUNNING_NUMBER_MAX, 2 * len(values))
-    numbers = [each.rstrip(".") for each in values if each]
-    return all(each.isdecimal() and len(each) < 6 and int(each) <= most for each in numbers)
+    numbers = [value.rstrip(".") for value in values if value]
+    return all(number.isdecimal() and len(number) < 6 and int(number) <= most for number in numbers)
 
 
 def _are_student_numbers(values: Sequence[str], digits: set[int]) -> bool:

@@ -10,8 +10,8 @@ from nonsuch.class_lists.cells import cleaned, id_in
 from nonsuch.class_lists.class_list import ClassList
 from nonsuch.class_lists.columns import PARTICIPANT
 from nonsuch.class_lists.headers import phrases, words_of
-from nonsuch.class_lists.rows import Entry
-from nonsuch.text.csv_files import folded
+from nonsuch.class_lists.rows import ListRow
+from nonsuch.text.csv_files import fold_name
 
 END_OF_LINE = "End-of-Line Indicator"
 """The last column of Brightspace."""
@@ -36,7 +36,7 @@ class System(StrEnum):
 
 
 class Worksheet(NamedTuple):
-    """Places of columns in Moodle's grading worksheet. The maximum follows the `grade`.
+    """Indices of columns in Moodle's grading worksheet. The maximum follows the `grade`.
 
     `graded` is "Last modified (grade)", which the feedback follows. `handed_in` is "Last modified
     (submission)". `about` are the status and other columns before the grade.
@@ -47,14 +47,15 @@ class Worksheet(NamedTuple):
     handed_in: int | None
     graded: int
 
-    def time(self, student: Entry) -> str:
+    def time(self, student: ListRow) -> str:
         """When the student has handed in."""
         return "" if self.handed_in is None else student.cells[self.handed_in].strip("-")
 
-    def lateness(self, student: Entry) -> str:
+    def lateness(self, student: ListRow) -> str:
         """The duration in a status such as `Submitted for grading - 2 hours late - Graded`."""
         parts = (part for at in self.about for part in student.cells[at].split(" - ")[1:2])
-        return next((e for e in parts if re.search(r"\d", e) and not re.search(_CLOCK, e)), "")
+        timed = (part for part in parts if re.search(r"\d", part) and not re.search(_CLOCK, part))
+        return next(timed, "")
 
 
 def worksheet_of(listed: ClassList) -> Worksheet | None:
@@ -62,10 +63,10 @@ def worksheet_of(listed: ClassList) -> Worksheet | None:
 
     The order is that of `mod/assign/gradingtable.php`.
     """
-    columns = [set(each) for each in zip(*(e.cells for e in listed.students), strict=True)]
+    columns = [set(cells) for cells in zip(*(row.cells for row in listed.students), strict=True)]
 
-    def has(place: int, form: str) -> bool:
-        return all(re.fullmatch(form, cell.strip()) for cell in columns[place])
+    def has(index: int, form: str) -> bool:
+        return all(re.fullmatch(form, cell.strip()) for cell in columns[index])
 
     dates = [at for at in range(len(columns)) if has(at, _DATE)]
     word = min(columns[0]).rstrip("0123456789")
@@ -75,20 +76,20 @@ def worksheet_of(listed: ClassList) -> Worksheet | None:
         is_maximum = has(at, NUMBER) and has(at - 1, f"({NUMBER})?")
         is_scale = has(at, r".+(\n.+)+")
         if len(columns[at]) == 1 and (is_maximum or is_scale) and has(at + 1, r"[^\d-]\D*"):
-            others = {*listed.places, *group_places(listed)}
-            about = [each for each in range(at - 2, 0, -1) if each not in others]
+            others = {*listed.key_indices, *group_indices(listed)}
+            about = [index for index in range(at - 2, 0, -1) if index not in others]
             return Worksheet(
-                about, at - 1, next((e for e in dates[:-1] if e > at), None), dates[-1]
+                about, at - 1, next((date for date in dates[:-1] if date > at), None), dates[-1]
             )
     return None
 
 
 def system_of(listed: ClassList) -> System | None:
     """Moodle's export of grades counts as a plain list: its importer takes any columns."""
-    titles = set(map(folded, listed.titles))
+    titles = set(map(fold_name, listed.titles))
     if {"id", "section"} <= titles and titles & {"student", "sisloginid", "sisuserid"}:
         return System.CANVAS
-    if titles & {"orgdefinedid", folded(END_OF_LINE)}:
+    if titles & {"orgdefinedid", fold_name(END_OF_LINE)}:
         return System.BRIGHTSPACE
     has_participants = all(
         PARTICIPANT.fullmatch(cleaned(student.cells[0])) for student in listed.students
@@ -96,28 +97,28 @@ def system_of(listed: ClassList) -> System | None:
     return System.MOODLE if has_participants or worksheet_of(listed) else None
 
 
-def numbers_of(listed: ClassList) -> dict[Entry, str]:
+def numbers_of(listed: ClassList) -> dict[ListRow, str]:
     """The numbers that the list's system also writes into the names of submissions."""
     match system_of(listed):
         case System.CANVAS:
-            place = [*map(folded, listed.titles)].index("id")
-            return {student: id_in(cleaned(student.cells[place])) for student in listed.students}
+            index = [*map(fold_name, listed.titles)].index("id")
+            return {student: id_in(cleaned(student.cells[index])) for student in listed.students}
         case System.MOODLE:
-            return {each: re.sub(r"\D", "", each.cells[0]) for each in listed.students}
+            return {row: re.sub(r"\D", "", row.cells[0]) for row in listed.students}
         case _:
             return {}
 
 
-def group_places(listed: ClassList) -> list[int]:
+def group_indices(listed: ClassList) -> list[int]:
     """The columns with a header such as `Group` or `Project teams`, but not `Group work (123)`."""
-    words = ([e for e in words_of(title) if e != "name"] for title in listed.titles)
-    return [place for place, each in enumerate(words) if _GROUP.intersection(each[-1:])]
+    words = ([word for word in words_of(title) if word != "name"] for title in listed.titles)
+    return [index for index, title in enumerate(words) if _GROUP.intersection(title[-1:])]
 
 
-def groups_of(listed: ClassList) -> list[tuple[str, tuple[Entry, ...]]]:
+def groups_of(listed: ClassList) -> list[tuple[str, tuple[ListRow, ...]]]:
     """The name and the members of each group."""
-    groups: dict[tuple[int, str], list[Entry]] = {}
-    for place in group_places(listed):
+    groups: dict[tuple[int, str], list[ListRow]] = {}
+    for index in group_indices(listed):
         for student in listed.students:
-            groups.setdefault((place, cleaned(student.cells[place])), []).append(student)
+            groups.setdefault((index, cleaned(student.cells[index])), []).append(student)
     return [(name, tuple(members)) for (_, name), members in groups.items() if name]

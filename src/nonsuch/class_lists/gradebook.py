@@ -14,11 +14,11 @@ from typing import NamedTuple
 from nonsuch.basics.numerals import real_numeral
 from nonsuch.class_lists.class_list import ClassList
 from nonsuch.class_lists.course_systems import END_OF_LINE, NUMBER, System, system_of, worksheet_of
-from nonsuch.class_lists.rows import Entry
+from nonsuch.class_lists.rows import ListRow
 from nonsuch.errors import LocalError
-from nonsuch.text.csv_files import folded, table_bytes
+from nonsuch.text.csv_files import fold_name, table_bytes
 from nonsuch.text.formatting import plural
-from nonsuch.text.tables import markup
+from nonsuch.text.tables import escape_markup
 
 GRADEBOOK = "gradebook.csv"
 
@@ -65,16 +65,17 @@ class Gradebook:
     def __init__(self, listed: ClassList, title: str, points_max: float) -> None:
         self._listed, self._points_max = listed, points_max
         self._system, self._sheet = system_of(listed), worksheet_of(listed)
-        self._place = self._sheet.grade if self._sheet else _place_of(listed, title)
-        self._title = title if self._place is None else listed.titles[self._place]
-        self._maximum = None if self._place is None else self._maximum_of(self._place)
+        self._column = self._sheet.grade if self._sheet else _find_column(listed, title)
+        self._title = title if self._column is None else listed.titles[self._column]
+        self._maximum = None if self._column is None else self._maximum_points_of(self._column)
 
-    def _maximum_of(self, place: int) -> float | None:
+    def _maximum_points_of(self, index: int) -> float | None:
         if self._sheet:
-            texts = [self._listed.students[0].cells[place + 1]]
+            texts = [self._listed.students[0].cells[index + 1]]
         else:
             texts = re.findall(f"MaxPoints:({NUMBER})", self._title)
-            texts += (e.cells[place] for e in self._listed.rows if _POINTS_POSSIBLE in e.cells[0])
+            rows = self._listed.rows
+            texts += (row.cells[index] for row in rows if _POINTS_POSSIBLE in row.cells[0])
         # Canvas separates thousands: 1,000.00 or 1.000,00.
         return real_numeral(texts[0], decimal_comma=True) if texts else None
 
@@ -82,7 +83,7 @@ class Gradebook:
     def remarks(self) -> Iterator[str]:
         """What an import will do."""
         points = f"{self._points_max:g} points"
-        if self._place is None:
+        if self._column is None:
             yield (
                 f'It has a new assignment "{self._title}" with {points}. To fill an assignment of'
                 " your list, add --assignment with its name."
@@ -94,68 +95,68 @@ class Gradebook:
             yield "It has only feedback, because the assignment in Moodle has no points."
         else:
             yield f'It fills "{self._title}": check that this assignment has {points}.'
-        if count := sum(self._earlier(e) not in ("", "-", _EXCUSED) for e in self._listed.students):
+        old_marks = list(map(self._old_mark, self._listed.students))
+        if count := sum(mark not in ("", "-", _EXCUSED) for mark in old_marks):
             yield f"The list has {plural(count, 'mark')} there, which an import may replace."
-        if count := sum(self._earlier(each) == _EXCUSED for each in self._listed.students):
+        if count := old_marks.count(_EXCUSED):
             yield f"It leaves out {plural(count, 'excused student')}."
 
-    def _earlier(self, student: Entry) -> str:
-        return "" if self._place is None else student.cells[self._place].strip()
+    def _old_mark(self, student: ListRow) -> str:
+        return "" if self._column is None else student.cells[self._column].strip()
 
-    def file(self, grades: Mapping[Entry, Grade]) -> bytes:
+    def file(self, grades: Mapping[ListRow, Grade]) -> bytes:
         """The content of the file."""
         if self._sheet:
             return gradebook_bytes(self._worksheet_rows(grades))
-        titles, places, title = self._listed.titles, self._listed.places, self._title
+        titles, indices, title = self._listed.titles, self._listed.key_indices, self._title
         if self._system is System.BRIGHTSPACE:  # Its manual forbids names and mail addresses.
-            places = [
-                at for at, e in enumerate(titles) if folded(e) in ("orgdefinedid", "username")
-            ]
+            wanted = "orgdefinedid", "username"
+            indices = [at for at, text in enumerate(titles) if fold_name(text) in wanted]
             title += _POINTS_GRADE * (_POINTS_GRADE not in title)
         marks = [
-            ([student.cells[at] for at in places], self._number(grade.points))
+            ([student.cells[at] for at in indices], self._format_mark(grade.points))
             for student, grade in grades.items()
-            if self._earlier(student) != _EXCUSED
+            if self._old_mark(student) != _EXCUSED
         ]
-        if self._system is System.CANVAS and self._place is None:
-            cells = [_POINTS_POSSIBLE, *[""] * (len(places) - 1)]
-            marks.insert(0, (cells, self._number(self._points_max)))
-        rows = plain_rows([titles[at] for at in places], title, marks)
+        if self._system is System.CANVAS and self._column is None:
+            cells = [_POINTS_POSSIBLE, *[""] * (len(indices) - 1)]
+            marks.insert(0, (cells, self._format_mark(self._points_max)))
+        rows = plain_rows([titles[at] for at in indices], title, marks)
         if self._system is System.BRIGHTSPACE:
             rows = [(*row, "#" if at else END_OF_LINE) for at, row in enumerate(rows)]
         return gradebook_bytes(rows).removeprefix(codecs.BOM_UTF8 if self._system else b"")
 
-    def _worksheet_rows(self, grades: Mapping[Entry, Grade]) -> Iterator[Sequence[str]]:
+    def _worksheet_rows(self, grades: Mapping[ListRow, Grade]) -> Iterator[Sequence[str]]:
         """Moodle needs its own headers, and the time by which it protects a newer mark."""
         assert self._sheet is not None
         feedback = self._sheet.graded + 1
         yield (titles := self._listed.titles[: feedback + 1])
         for student, grade in grades.items():
-            cells = [*student.cells[:feedback], "".join(map(_paragraph, grade.feedback))]
+            cells = [*student.cells[:feedback], "".join(map(_html_paragraph, grade.feedback))]
             if self._maximum:
-                cells[self._sheet.grade] = self._number(grade.points)
+                cells[self._sheet.grade] = self._format_mark(grade.points)
             yield cells[: len(titles)]
 
-    def _number(self, points: float) -> str:
+    def _format_mark(self, points: float) -> str:
         if self._maximum and self._points_max:  # Moodle skips a mark above the maximum.
             points = min(round(points / self._points_max * self._maximum, 2), self._maximum)
         return f"{points:.5f}".rstrip("0").removesuffix(".")
 
 
-def _place_of(listed: ClassList, title: str) -> int | None:
+def _find_column(listed: ClassList, title: str) -> int | None:
     """The column of an assignment, by its whole header or its name."""
-    others = {at: each for at, each in enumerate(listed.titles) if at not in listed.places}
+    others = {at: text for at, text in enumerate(listed.titles) if at not in listed.key_indices}
     wanted = title.strip().casefold()
-    found = [
-        at for at, e in others.items() if wanted in (e.casefold(), _ADDED.sub("", e).casefold())
-    ]
-    if len(found) > 1:
-        headers = ", ".join(f'"{others[at]}"' for at in found)
+    names = {at: (text.casefold(), _ADDED.sub("", text).casefold()) for at, text in others.items()}
+    matches = [at for at in names if wanted in names[at]]
+    if len(matches) > 1:
+        headers = ", ".join(f'"{others[at]}"' for at in matches)
         raise LocalError(f"--assignment {title} matches several columns: give one of {headers}")
-    return found[0] if found else None
+    return matches[0] if matches else None
 
 
-def _paragraph(text: str) -> str:
+def _html_paragraph(text: str) -> str:
     """Moodle shows feedback as HTML. As an entity, a sign begins no formula in a spreadsheet."""
-    safe = _LIKE_FORMULA.sub(lambda found: "".join(f"&#{ord(e)};" for e in found[0]), markup(text))
+    html = escape_markup(text)
+    safe = _LIKE_FORMULA.sub(lambda match: "".join(f"&#{ord(sign)};" for sign in match[0]), html)
     return f"<p>{safe}</p>"

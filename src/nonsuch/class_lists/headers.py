@@ -7,7 +7,7 @@ from enum import Enum, auto
 from functools import lru_cache
 from typing import NamedTuple
 
-from nonsuch.text.csv_files import COMPARED_CHARACTERS_MAX, folded
+from nonsuch.text.csv_files import COMPARED_CHARACTERS_MAX, fold_name
 
 CODE = "code"
 SHOWN_AS = "shown as"
@@ -48,7 +48,7 @@ IDS = (Kind.STUDENT_NUMBER, Kind.ID, Kind.USER)
 """The best first: a student number is the same in all systems of a school."""
 
 
-class Header(NamedTuple):
+class HeaderKind(NamedTuple):
     """With `is_exact`, the whole header is known, and not only some of its words."""
 
     kind: Kind
@@ -56,14 +56,14 @@ class Header(NamedTuple):
 
 
 def words_of(text: str) -> list[str]:
-    """The `folded` words of a text, also of `studentName` and `STUDENT_NAME`."""
+    """The `fold_name` words of a text, also of `studentName` and `STUDENT_NAME`."""
     words = re.split(r"[\s_/().,:'-]+|(?<=[a-z])(?=[A-Z])", text[:COMPARED_CHARACTERS_MAX])
-    return [word for word in map(folded, words) if word]
+    return [word for word in map(fold_name, words) if word]
 
 
 def phrases(text: str) -> frozenset[str]:
-    """The `folded` phrases of a text that has commas between them."""
-    return frozenset(map(folded, text.split(",")))
+    """The `fold_name` phrases of a text that has commas between them."""
+    return frozenset(map(fold_name, text.split(",")))
 
 
 _PARTS = {
@@ -133,7 +133,7 @@ _WHOLE = {
     Kind.NUMBER: phrases("number, no, nr, Nummer, numéro"),
     Kind.ROLE: phrases("role, roles, Rolle, Rolle/Status, Role/Status, rol"),
     Kind.CODE: phrases(f"{CODE}, PIN"),
-    Kind.OURS: frozenset(map(folded, (SHOWN_AS, *KNOWN_BY))),
+    Kind.OURS: frozenset(map(fold_name, (SHOWN_AS, *KNOWN_BY))),
 }
 
 _OTHER = phrases(
@@ -148,28 +148,26 @@ _OTHER = phrases(
 )
 """A header with one of these words is about something else, or about another person."""
 
-_EXACT = {
-    phrase: kind for table in (_PARTS, _WHOLE) for kind, known in table.items() for phrase in known
-}
+_EXACT = {title: kind for kind, titles in (*_PARTS.items(), *_WHOLE.items()) for title in titles}
 
 
 @lru_cache(maxsize=4096)  # Each cell is tested, and marks repeat.
 def exact_kind(text: str) -> Kind | None:
     """The kind of a column whose whole header is known."""
-    return _EXACT.get(folded(text[:CHARACTERS_MAX]))
+    return _EXACT.get(fold_name(text[:CHARACTERS_MAX]))
 
 
 @lru_cache(maxsize=1024)
-def header_of(text: str) -> Header:
+def header_of(text: str) -> HeaderKind:
     """What this header says."""
     if kind := exact_kind(text):
-        return Header(kind, is_exact=True)
+        return HeaderKind(kind, is_exact=True)
     words = words_of(text)
     if len(words) > WORDS_MAX or not _OTHER.isdisjoint(words):
-        return Header(Kind.OTHER)
+        return HeaderKind(Kind.OTHER)
     ends = range(len(words) + 1)
     runs = {"".join(words[start:end]) for end in ends for start in range(end)}
-    kinds = [kind for kind, known in _PARTS.items() if runs & known]
+    kinds = [kind for kind, titles in _PARTS.items() if runs & titles]
     if Kind.FIRST in kinds and Kind.LAST in kinds:
-        return Header(Kind.NAME)
-    return Header(kinds[0] if kinds else Kind.UNKNOWN)
+        return HeaderKind(Kind.NAME)
+    return HeaderKind(kinds[0] if kinds else Kind.UNKNOWN)

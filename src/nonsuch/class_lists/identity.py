@@ -24,7 +24,7 @@ class Identity(msgspec.Struct, frozen=True, array_like=True):
     @classmethod
     def of(cls, name: str, id_: str = "", mail: str = "", others: Iterable[str] = ()) -> Identity:
         """Without capitals, and without the zeros at the beginning, which spreadsheets remove."""
-        id_, *rest = (each.strip().casefold().lstrip("0") for each in (id_, *others))
+        id_, *rest = (text.strip().casefold().lstrip("0") for text in (id_, *others))
         return cls(name, id_, mail.strip().casefold(), tuple(sorted(set(rest) - {id_, ""})))
 
     @property
@@ -35,7 +35,7 @@ class Identity(msgspec.Struct, frozen=True, array_like=True):
     @property
     def keys(self) -> list[str]:
         """Texts for an index: two identities of one person share at least one."""
-        return [each for each in (*sorted(self.ids), self.mail, self.name.casefold()) if each]
+        return [key for key in (*sorted(self.ids), self.mail, self.name.casefold()) if key]
 
     def completed(self, other: Identity) -> Identity:
         """This identity, with the parts that only another one of the same person has."""

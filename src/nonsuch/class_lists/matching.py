@@ -14,26 +14,26 @@ T = TypeVar("T")
 
 
 class Matcher(Generic[T]):
-    """Finds `known` people by their `keys`."""
+    """Finds `people` people by their `keys`."""
 
-    def __init__(self, known: Iterable[T], keys: Callable[[T], Iterable[str]]) -> None:
+    def __init__(self, people: Iterable[T], keys: Callable[[T], Iterable[str]]) -> None:
         self._keys = keys
-        self._known = defaultdict[str, list[T]](list)
-        for each in known:
-            self.add(each)
+        self._by_key = defaultdict[str, list[T]](list)
+        for person in people:
+            self.add(person)
 
     def add(self, person: T) -> None:
         """Add a person, or add one again who has more keys now."""
         for key in self._keys(person):
-            self._known[key].append(person)
+            self._by_key[key].append(person)
 
-    def like(self, keys: Iterable[str]) -> list[T]:
+    def candidates(self, keys: Iterable[str]) -> list[T]:
         """Those who have one of these keys."""
-        return list(dict.fromkeys(each for key in keys for each in self._known.get(key, ())))
+        return list(dict.fromkeys(person for key in keys for person in self._by_key.get(key, ())))
 
 
 def surest(candidates: Iterable[T], sureness: Callable[[T], int]) -> list[T]:
     """The candidates with the highest sureness above 0. More than one is a doubt."""
-    levels = {each: sureness(each) for each in candidates}
+    levels = {person: sureness(person) for person in candidates}
     best = max(levels.values(), default=0)
-    return [each for each, level in levels.items() if level == best > 0]
+    return [person for person, level in levels.items() if level == best > 0]

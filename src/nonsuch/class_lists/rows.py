@@ -22,7 +22,7 @@ from nonsuch.class_lists.identity import NAME_CHARACTERS_MAX, Identity
 from nonsuch.class_lists.matching import Matcher, surest
 from nonsuch.class_lists.table_layout import LeftOut
 from nonsuch.errors import LocalError
-from nonsuch.text.csv_files import COMPARED_CHARACTERS_MAX, Table, folded
+from nonsuch.text.csv_files import COMPARED_CHARACTERS_MAX, CsvTable, fold_name
 
 STUDENTS_MAX = 2000
 CODE_CHARACTERS_MAX = 32
@@ -35,7 +35,7 @@ _NO_NAME = re.compile(r"[@;|\t:]|\d{4}")
 
 
 @dataclass(eq=False)
-class Entry:
+class ListRow:
     """A row with a student. A code or a shown name that is not known yet is empty."""
 
     row: int
@@ -51,45 +51,46 @@ class Entry:
         return bool(self.identity.ids or self.identity.mail)
 
 
-def matcher_of(entries: Iterable[Entry] = ()) -> Matcher[Entry]:
+def matcher_of(entries: Iterable[ListRow] = ()) -> Matcher[ListRow]:
     """Finds the entries with an ID, a mail address or a name."""
-    return Matcher(entries, lambda each: each.identity.keys)
+    return Matcher(entries, lambda entry: entry.identity.keys)
 
 
-def entries_of(table: Table, columns: Sequence[Column], roles: Roles) -> list[Entry]:
+def entries_of(table: CsvTable, columns: Sequence[Column], roles: Roles) -> list[ListRow]:
     """An entry for each row. A codes file has the identities that its other columns may lack."""
-    by_title = {folded(each.title): each for each in reversed(columns)}
-    by_kind = {each.kind: each for each in reversed(columns)}
-    known = [by_title.get(folded(each)) for each in KNOWN_BY]
-    others = by_kind.get(Kind.CODE), by_title.get(folded(SHOWN_AS)), by_kind.get(Kind.ROLE)
+    by_title = {fold_name(column.title): column for column in reversed(columns)}
+    by_kind = {column.kind: column for column in reversed(columns)}
+    id_columns = [by_title.get(fold_name(title)) for title in KNOWN_BY]
+    others = by_kind.get(Kind.CODE), by_title.get(fold_name(SHOWN_AS)), by_kind.get(Kind.ROLE)
     entries = []
     for at, row in enumerate(table.rows):
-        ids = [id_in(each.cells[at]) for each in roles.ids]
-        mail = mail_in(_cell(roles.mail, at))
+        ids = [id_in(column.cells[at]) for column in roles.ids]
+        mail = mail_in(_cell_at(roles.mail, at))
         read = Identity.of(roles.name(at), ids[0] if ids else "", mail, ids)
-        name, id_, mail = (_cell(each, at) for each in known)
+        name, id_, mail = (_cell_at(column, at) for column in id_columns)
         identity = read.completed(Identity.of(name, id_in(id_), mail))
-        entries.append(Entry(row.number, row.cells, identity, *(_cell(e, at) for e in others)))
+        cells = (_cell_at(column, at) for column in others)
+        entries.append(ListRow(row.number, row.cells, identity, *cells))
     return entries
 
 
-def _cell(column: Column | None, row: int) -> str:
+def _cell_at(column: Column | None, row: int) -> str:
     return "" if column is None else column.cells[row]
 
 
-def students_in(file: str, entries: Sequence[Entry]) -> tuple[list[Entry], list[LeftOut]]:
+def students_in(file: str, entries: Sequence[ListRow]) -> tuple[list[ListRow], list[LeftOut]]:
     """One entry for each student, and the other rows. Raises `LocalError` for an invalid row."""
-    identified = [each.identity.name for each in entries if each.is_identified]
+    identified = [entry.identity.name for entry in entries if entry.is_identified]
     is_strict = 2 * len(identified) >= len(entries) - 2 and mostly(is_whole_name, identified)
-    students: list[Entry] = []
+    students: list[ListRow] = []
     left_out: list[LeftOut] = []
     matcher = matcher_of()
     for entry in entries:
-        why = _why_no_student(entry, is_strict=is_strict) or _merged(entry, matcher)
+        why = _why_no_student(entry, is_strict=is_strict) or _merge_duplicate(entry, matcher)
         if why:
             left_out.append(LeftOut(entry.row, why, entry.identity.name))
             continue
-        _check(f"{file}, row {entry.row}", entry)
+        _validate_name(f"{file}, row {entry.row}", entry)
         students.append(entry)
         matcher.add(entry)
         if len(students) > STUDENTS_MAX:
@@ -98,7 +99,7 @@ def students_in(file: str, entries: Sequence[Entry]) -> tuple[list[Entry], list[
     return students, left_out
 
 
-def _why_no_student(entry: Entry, *, is_strict: bool) -> str:
+def _why_no_student(entry: ListRow, *, is_strict: bool) -> str:
     """With `is_strict`, the students of this list have whole names, and an ID or an address."""
     name = entry.identity.name
     # A tutor to whom the lecturer has given a code takes part.
@@ -116,12 +117,12 @@ def _why_no_student(entry: Entry, *, is_strict: bool) -> str:
     return ""
 
 
-def _merged(entry: Entry, matcher: Matcher[Entry]) -> str:
+def _merge_duplicate(entry: ListRow, matcher: Matcher[ListRow]) -> str:
     """If an earlier row is the same student, complete it, and say so."""
     if not entry.is_identified:
         return ""
-    like = matcher.like(entry.identity.keys)
-    same = next(iter(surest(like, lambda each: entry.identity.sureness(each.identity))), None)
+    like = matcher.candidates(entry.identity.keys)
+    same = next(iter(surest(like, lambda row: entry.identity.sureness(row.identity))), None)
     if same is None or entry.identity.sureness(same.identity) <= BY_NAME:
         return ""
     what = "ID" if entry.identity.ids & same.identity.ids else "mail address"
@@ -133,7 +134,7 @@ def _merged(entry: Entry, matcher: Matcher[Entry]) -> str:
     return f"the same {what} as row {same.row}{unused}"
 
 
-def _check(where: str, entry: Entry) -> None:
+def _validate_name(where: str, entry: ListRow) -> None:
     if not entry.identity.name:
         raise LocalError(f"{where} has no name: write one, or delete the row")
     if (longest := max(len(entry.identity.name), len(entry.shown))) > NAME_CHARACTERS_MAX:
@@ -144,46 +145,46 @@ def _check(where: str, entry: Entry) -> None:
         )
 
 
-def check_codes(file: str, entries: Iterable[Entry]) -> None:
+def check_codes(file: str, entries: Iterable[ListRow]) -> None:
     """Raise `LocalError` for an invalid or repeated code. The message has only its row."""
     rows: dict[str, int] = {}
-    for each in entries:
-        if len(each.code) > CODE_CHARACTERS_MAX or " " in each.code:
+    for entry in entries:
+        if len(entry.code) > CODE_CHARACTERS_MAX or " " in entry.code:
             raise LocalError(
-                f"{file}, row {each.row}: the code must be one word of at most"
+                f"{file}, row {entry.row}: the code must be one word of at most"
                 f" {CODE_CHARACTERS_MAX} characters"
             )
-        code = each.code.lower()  # Small letters and capitals are the same for a contest.
-        if code and rows.setdefault(code, each.row) != each.row:
+        code = entry.code.lower()  # Small letters and capitals are the same for a contest.
+        if code and rows.setdefault(code, entry.row) != entry.row:
             raise LocalError(
-                f"{file}: rows {rows[code]} and {each.row} have the same code: delete one, or"
+                f"{file}: rows {rows[code]} and {entry.row} have the same code: delete one, or"
                 " rename the column if it has other codes"
             )
 
 
-def doubts_about(students: Sequence[Entry]) -> Iterator[str]:
+def doubts_about(students: Sequence[ListRow]) -> Iterator[str]:
     """Remarks about rows that count as students, and that the lecturer should look at."""
-    is_usual = 2 * sum(each.is_identified for each in students) >= len(students)
-    usual_role = Counter(each.role for each in students).most_common(1)[0][0]
-    firsts: dict[tuple[str, str], Entry] = {}
-    for each in students:
-        name, id_ = each.identity.name, each.identity.id
-        namesake = firsts.setdefault(("name", name.casefold()), each)
-        holder = firsts.setdefault(("ID", id_), each)
-        if namesake is not each and each.identity.sureness(namesake.identity):
+    is_usual = 2 * sum(row.is_identified for row in students) >= len(students)
+    usual_role = Counter(row.role for row in students).most_common(1)[0][0]
+    firsts: dict[tuple[str, str], ListRow] = {}
+    for row in students:
+        name, id_ = row.identity.name, row.identity.id
+        namesake = firsts.setdefault(("name", name.casefold()), row)
+        holder = firsts.setdefault(("ID", id_), row)
+        if namesake is not row and row.identity.sureness(namesake.identity):
             yield (
-                f"rows {namesake.row} and {each.row} have the same name and count as two students;"
+                f"rows {namesake.row} and {row.row} have the same name and count as two students;"
                 " delete one if they are the same student"
             )
-        elif id_ and holder is not each:
+        elif id_ and holder is not row:
             yield (
-                f"rows {holder.row} and {each.row} have the same ID, but other names and mail"
+                f"rows {holder.row} and {row.row} have the same ID, but other names and mail"
                 " addresses: they count as two students"
             )
-        elif is_usual and not each.is_identified:
-            yield f"row {each.row} has no ID and no mail address: check that it is a student"
-        elif each.role != usual_role:
-            yield f"row {each.row} has another role than most rows: check that it is a student"
+        elif is_usual and not row.is_identified:
+            yield f"row {row.row} has no ID and no mail address: check that it is a student"
+        elif row.role != usual_role:
+            yield f"row {row.row} has another role than most rows: check that it is a student"
     named = (student for student in students if not PARTICIPANT.fullmatch(student.identity.name))
     if odd := [student.row for student in named if _NO_NAME.search(student.identity.name)]:
         yield (

@@ -8,26 +8,19 @@ from itertools import takewhile, zip_longest
 from pathlib import Path
 from typing import NamedTuple
 
-from nonsuch.class_lists.cells import (
-    cleaned,
-    digits_in,
-    is_name,
-    is_whole_name,
-    mail_in,
-    mostly,
-)
+from nonsuch.class_lists.cells import cleaned, digits_in, is_name, is_whole_name, mail_in, mostly
 from nonsuch.class_lists.headers import NAMES, Kind, exact_kind, header_of
 from nonsuch.errors import LocalError
 from nonsuch.text.csv_files import (
     SEPARATORS,
+    CsvTable,
     Reading,
     Row,
-    Table,
     find_header,
-    folded,
+    fold_name,
     is_workbook,
     readings_of,
-    too_large,
+    too_large_error,
 )
 
 LINES_MAX = 20_000
@@ -56,137 +49,138 @@ class LeftOut(NamedTuple):
 class Layout(NamedTuple):
     """The table, and the rows around it. Without a header, the names of its columns are empty."""
 
-    table: Table
+    table: CsvTable
     left_out: Sequence[LeftOut] = ()
     remarks: Sequence[str] = ()
 
 
 def layout_of(path: Path, chosen: Collection[str] = ()) -> Layout:
     """Find the table. `chosen` are headers that the lecturer has named. Raises `LocalError`."""
-    score = partial(_score, {folded(each) for each in chosen if not each.isdigit()} - {""})
+    titles = {fold_name(title) for title in chosen if not title.isdigit()}
+    score = partial(_header_score, titles - {""})
     if not is_workbook(path):
-        return _layout(path.name, readings_of(path, lines_max=LINES_MAX), score)
+        return _find_layout(path.name, readings_of(path, lines_max=LINES_MAX), score)
     from nonsuch.class_lists.workbooks import read_sheet
 
     def has_header(rows: Sequence[Row]) -> bool:
-        return any(score(rows, place) > _NAME_SCORE for place in range(len(rows)))
+        return any(score(rows, index) > _NAME_SCORE for index in range(len(rows)))
 
     rows, remarks = read_sheet(path, has_header, LINES_MAX)
-    return _layout(path.name, [Reading(SEPARATORS[0], rows, "")], score)._replace(remarks=remarks)
+    layout = _find_layout(path.name, [Reading(SEPARATORS[0], rows, "")], score)
+    return layout._replace(remarks=remarks)
 
 
-def _layout(
+def _find_layout(
     file: str, readings: Sequence[Reading], score: Callable[[Sequence[Row], int], int]
 ) -> Layout:
-    if not any(each.rows or each.broken for each in readings):
+    if not any(reading.rows or reading.broken for reading in readings):
         raise LocalError(f"{file} is empty: write one name on each line")
-    if any(len(row.cells) > COLUMNS_MAX for each in readings for row in each.rows):
-        raise too_large(file, COLUMNS_MAX, "columns")
-    found = find_header(readings, score)
-    if found is None:
-        reading = _by_separators(readings)
-        place = _header_by_contents(reading.rows)
-        if place is None:
-            return _without_header(file, reading)
-        found = reading, place
-    reading, place = found
-    header = reading.rows[place]
-    above = [LeftOut(row.number, "above the header") for row in reading.rows[:place]]
-    rows, below = _until_next_table(header, reading.rows[place + 1 :])
+    if any(len(row.cells) > COLUMNS_MAX for reading in readings for row in reading.rows):
+        raise too_large_error(file, COLUMNS_MAX, "columns")
+    located = find_header(readings, score)
+    if located is None:
+        reading = _best_split_reading(readings)
+        index = _guess_header_index(reading.rows)
+        if index is None:
+            return _headerless_layout(file, reading)
+        located = reading, index
+    reading, index = located
+    header = reading.rows[index]
+    above = [LeftOut(row.number, "above the header") for row in reading.rows[:index]]
+    rows, below = _split_at_next_table(header, reading.rows[index + 1 :])
     return Layout(reading.table(file, header.cells, rows), above + below)
 
 
-def _without_header(file: str, reading: Reading) -> Layout:
+def _headerless_layout(file: str, reading: Reading) -> Layout:
     width = max((len(row.cells) for row in reading.rows), default=1)
     titles: list[Row] = []
-    if any(len(_filled(row)) > 1 for row in reading.rows):
-        titles += takewhile(lambda row: len(_filled(row)) == 1 and _is_title(row), reading.rows)
+    if any(len(_values_in(row)) > 1 for row in reading.rows):
+        titles += takewhile(lambda row: len(_values_in(row)) == 1 and _is_title(row), reading.rows)
     table = reading.table(file, [""] * width, reading.rows[len(titles) :])
     return Layout(table, [LeftOut(row.number, "a title") for row in titles])
 
 
-def _score(chosen: Collection[str], rows: Sequence[Row], place: int) -> int:
-    """How much the row at this place looks like a header.
+def _header_score(chosen: Collection[str], rows: Sequence[Row], index: int) -> int:
+    """How much the row at this index looks like a header.
 
     A word that a row beside it has too is a value, such as the role `Student`. A word above a
     number is no header of names: Zoom begins with a count of `Participants`.
     """
-    cells = rows[place].cells
-    if any(mail_in(each.strip()) for each in cells):
+    cells = rows[index].cells
+    if any(mail_in(cell.strip()) for cell in cells):
         return 0
-    above, below = (rows[at].cells if 0 <= at < len(rows) else () for at in (place - 1, place + 1))
-    known = [
+    above, below = (rows[at].cells if 0 <= at < len(rows) else () for at in (index - 1, index + 1))
+    kinds = [
         (kind, under.strip())
         for cell, over, under in zip_longest(cells, above, below, fillvalue="")
         if (kind := exact_kind(cell)) and (cell not in (over, under) or cells in (above, below))
     ]
-    has_names = any(kind in NAMES and not under.isdigit() for kind, under in known)
-    named = sum(folded(each) in chosen for each in cells) if chosen else 0
-    return len(known) + _NAME_SCORE * has_names + _CHOSEN_SCORE * named
+    has_names = any(kind in NAMES and not under.isdigit() for kind, under in kinds)
+    named = sum(fold_name(cell) in chosen for cell in cells) if chosen else 0
+    return len(kinds) + _NAME_SCORE * has_names + _CHOSEN_SCORE * named
 
 
-def _by_separators(readings: Sequence[Reading]) -> Reading:
+def _best_split_reading(readings: Sequence[Reading]) -> Reading:
     """The reading that splits the most rows. A comma loses a tie, because names have commas too."""
-    split = {each.separator: [row for row in each.rows if row.cells[1:]] for each in readings}
-    best = max(readings, key=lambda each: (len(split[each.separator]), each.separator != ","))
+    split = {read.separator: [row for row in read.rows if row.cells[1:]] for read in readings}
+    best = max(readings, key=lambda read: (len(split[read.separator]), read.separator != ","))
     rows = split[best.separator]
-    if rows and best.separator == "," and _are_turned_names([row.cells for row in rows]):
+    if rows and best.separator == "," and _are_last_comma_first([row.cells for row in rows]):
         return readings[0]
     return best if rows else readings[0]
 
 
-def _are_turned_names(rows: Sequence[Sequence[str]]) -> bool:
-    """Whether these are lines such as `Berg, Anna`."""
+def _are_last_comma_first(rows: Sequence[Sequence[str]]) -> bool:
     return all(
         len(cells) == 2 and cells[1].startswith(" ") and all(map(is_name, cells)) for cells in rows
     ) and mostly(lambda last: " " not in last, (cells[0] for cells in rows))
 
 
-def _header_by_contents(rows: Sequence[Row]) -> int | None:
-    """The place of a header in unknown words: it has text above numbers or mail addresses."""
-    place = next((at for at, row in enumerate(rows) if len(_filled(row)) > 1), None)
-    if place is None:
+def _guess_header_index(rows: Sequence[Row]) -> int | None:
+    """The index of a header in unknown words: it has text above numbers or mail addresses."""
+    index = next((at for at, row in enumerate(rows) if len(_values_in(row)) > 1), None)
+    if index is None:
         return None
-    first, *below = ([cleaned(cell) for cell in row.cells] for row in rows[place:])
-    if any(mail_in(each) or digits_in(each) >= NUMBER_DIGITS_MIN for each in first):
+    first, *below = ([cleaned(cell) for cell in row.cells] for row in rows[index:])
+    if any(mail_in(text) or digits_in(text) >= NUMBER_DIGITS_MIN for text in first):
         return None
     for at, cell in enumerate(first):
         column = [cells[at] for cells in below if at < len(cells)]
-        has_values = mostly(lambda each: mail_in(each) or digits_in(each), column)
+        has_values = mostly(lambda text: mail_in(text) or digits_in(text), column)
         if (is_name(cell) and has_values) or header_of(cell).kind in NAMES:
-            return place
+            return index
     return None
 
 
-def _filled(row: Row) -> list[str]:
-    return [each for each in row.cells if each.strip()]
+def _values_in(row: Row) -> list[str]:
+    return [cell for cell in row.cells if cell.strip()]
 
 
-def _until_next_table(header: Row, rows: Sequence[Row]) -> tuple[list[Row], list[LeftOut]]:
+def _split_at_next_table(header: Row, rows: Sequence[Row]) -> tuple[list[Row], list[LeftOut]]:
     """The rows that belong to this header, and the others. Teams writes several tables."""
     own: list[Row] = []
     others: list[LeftOut] = []
-    for place, row in enumerate(rows):
-        is_again = _filled(row) == _filled(header)
+    for index, row in enumerate(rows):
+        is_again = _values_in(row) == _values_in(header)
         if not is_again and not _is_header(row):
             own.append(row)
             continue
-        if own and len(_filled(own[-1])) == 1 < len(_filled(row)) and _is_title(own[-1]):
+        if own and len(_values_in(own[-1])) == 1 < len(_values_in(row)) and _is_title(own[-1]):
             others.append(LeftOut(own.pop().number, "a title"))
         if not is_again:
             why = "part of another table, with other columns"
-            return own, others + [LeftOut(each.number, why) for each in rows[place:]]
+            return own, others + [LeftOut(rest.number, why) for rest in rows[index:]]
         others.append(LeftOut(row.number, "the header again"))
     return own, others
 
 
 def _is_header(row: Row) -> bool:
     """Whether the row names a column of names, and one more. `Student` may also be a role."""
-    headers = (each for each in row.cells if exact_kind(each) not in (None, Kind.NUMBER))
-    known = [each for each in headers if is_name(each) and folded(each) != "student"]
-    return len(known) > 1 and _score((), [row], 0) > _NAME_SCORE
+    headers = (cell for cell in row.cells if exact_kind(cell) not in (None, Kind.NUMBER))
+    titles = [cell for cell in headers if is_name(cell) and fold_name(cell) != "student"]
+    return len(titles) > 1 and _header_score((), [row], 0) > _NAME_SCORE
 
 
 def _is_title(row: Row) -> bool:
-    text = cleaned(_filled(row)[0])
+    text = cleaned(_values_in(row)[0])
     return not (is_name(text) and is_whole_name(text)) or header_of(text).kind is Kind.OTHER

@@ -14,7 +14,7 @@ from xml.parsers import expat
 from zipfile import ZipFile, ZipInfo
 
 from nonsuch.errors import LocalError
-from nonsuch.text.csv_files import CELLS_MAX, ROW_NUMBER_MAX, too_large
+from nonsuch.text.csv_files import CELLS_MAX, ROW_NUMBER_MAX, too_large_error
 
 PARTS_MAX = 2**16
 """Files in a workbook. Each sheet, chart and picture has a few."""
@@ -43,30 +43,30 @@ _ATTRIBUTES_FREE = 16
 """A row has at most twelve attributes. Further ones count as tags."""
 
 
-class Parts(ZipFile):
+class WorkbookArchive(ZipFile):
     """A workbook's archive. Raises `LocalError` for one that would need too much memory."""
 
     def __init__(self, file: str, content: bytes) -> None:
         self.fp = None  # For `__del__`.
         if content.count(b"PK\x01\x02") > PARTS_MAX:  # Each entry of the directory begins so.
-            raise too_large(file, PARTS_MAX, "parts")
+            raise too_large_error(file, PARTS_MAX, "parts")
         self.stream = io.BytesIO(content)
         super().__init__(self.stream)
         self._file = file
         self._checked: set[tuple[str | ZipInfo, bool]] = set()
-        self._kept = 0
+        self._kept_tags = 0
         if sum(part.file_size for part in self.infolist()) > UNPACKED_BYTES_MAX:
-            raise too_large(file, UNPACKED_BYTES_MAX, "bytes after unpacking")
+            raise too_large_error(file, UNPACKED_BYTES_MAX, "bytes after unpacking")
         self._tags = {part: self._count_tags(part) for part in self.infolist()}
         if sum(self._tags.values()) > TAGS_MAX:
-            raise too_large(file, TAGS_MAX, "XML tags")
+            raise too_large_error(file, TAGS_MAX, "XML tags")
 
     def read(self, name: str | ZipInfo, pwd: bytes | None = None) -> bytes:
         """A part that openpyxl keeps whole, such as the styles."""
         part = self.getinfo(name) if isinstance(name, str) else name
         if self._tags[part] > 2 * KEPT_TAGS_MAX:  # With end tags; this is known without parsing.
-            raise _too_many_kept(self._file)
-        self._check(name, is_whole=True)
+            raise _too_many_tags_error(self._file)
+        self._validate_part(name, is_whole=True)
         return super().read(name, pwd)
 
     def open(
@@ -78,45 +78,45 @@ class Parts(ZipFile):
         force_zip64: bool = False,
     ) -> IO[bytes]:
         """A part that openpyxl reads row by row."""
-        self._check(name, is_whole=False)
+        self._validate_part(name, is_whole=False)
         return super().open(name, mode, pwd, force_zip64=force_zip64)
 
-    def _pieces(self, name: str | ZipInfo) -> Iterator[bytes]:
+    def _read_in_pieces(self, name: str | ZipInfo) -> Iterator[bytes]:
         with super().open(name) as part:
             yield from iter(partial(part.read, TAG_BYTES_MAX), b"")
 
     def _count_tags(self, part: ZipInfo) -> int:
-        return sum(piece.count(b"<") for piece in self._pieces(part))
+        return sum(piece.count(b"<") for piece in self._read_in_pieces(part))
 
-    def _check(self, name: str | ZipInfo, *, is_whole: bool) -> None:
+    def _validate_part(self, name: str | ZipInfo, *, is_whole: bool) -> None:
         if self._checked & {(name, True), (name, is_whole)}:
             return
-        counter = _Counter(self._file, self._kept, {} if is_whole else _ITEMS_MAX)
+        counter = _TagCounter(self._file, self._kept_tags, {} if is_whole else _ITEMS_MAX)
         parser = expat.ParserCreate(namespace_separator=" ")
         parser.StartElementHandler, parser.EndElementHandler = counter.start, counter.end
         parser.StartDoctypeDeclHandler = _refuse_entities
-        for piece in self._pieces(name):
+        for piece in self._read_in_pieces(name):
             before = counter.elements
             parser.Parse(piece)
             if len(piece) == TAG_BYTES_MAX and counter.elements == before:
-                raise too_large(self._file, TAG_BYTES_MAX, "bytes in one XML tag")
-        self._kept = counter.kept
+                raise too_large_error(self._file, TAG_BYTES_MAX, "bytes in one XML tag")
+        self._kept_tags = counter.kept_tags
         self._checked.add((name, is_whole))
 
 
-def _too_many_kept(file: str) -> LocalError:
-    return too_large(file, KEPT_TAGS_MAX, "XML tags in its styles, its settings or one row")
+def _too_many_tags_error(file: str) -> LocalError:
+    return too_large_error(file, KEPT_TAGS_MAX, "XML tags in its styles, its settings or one row")
 
 
 def _refuse_entities(*_declaration: object) -> None:
     raise ValueError("a workbook has no document type, whose entities could multiply its text")
 
 
-class _Counter:
+class _TagCounter:
     """Counts the tags that openpyxl has in memory at one time, while a parser reads a part."""
 
-    def __init__(self, file: str, kept: int, items: Mapping[str, int]) -> None:
-        self.kept = kept
+    def __init__(self, file: str, kept_tags: int, items: Mapping[str, int]) -> None:
+        self.kept_tags = kept_tags
         self.elements = 0
         self._file = file
         self._items_left = {_NAMESPACE + name: count for name, count in items.items()}
@@ -135,13 +135,15 @@ class _Counter:
         elif self._items_left.get(name):
             self._items_left[name] -= 1
             self._depth_in_item, self._in_item = 1, 0
-            self.kept += tags - 1
+            self.kept_tags += tags - 1
         else:
-            self.kept += tags
+            self.kept_tags += tags
             if len(attributes.get("formatCode", "")) > FORMAT_CHARACTERS_MAX:
-                raise too_large(self._file, FORMAT_CHARACTERS_MAX, "characters in a number format")
-        if self.kept + self._in_item > KEPT_TAGS_MAX:
-            raise _too_many_kept(self._file)
+                raise too_large_error(
+                    self._file, FORMAT_CHARACTERS_MAX, "characters in a number format"
+                )
+        if self.kept_tags + self._in_item > KEPT_TAGS_MAX:
+            raise _too_many_tags_error(self._file)
 
     def end(self, _name: str) -> None:
         """Leave an element."""

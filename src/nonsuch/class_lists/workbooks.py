@@ -19,7 +19,7 @@ from openpyxl.styles.stylesheet import apply_stylesheet
 from openpyxl.utils.escape import unescape
 from openpyxl.worksheet._read_only import ReadOnlyWorksheet
 
-from nonsuch.class_lists.workbook_parts import UNPACKED_BYTES_MAX, Parts
+from nonsuch.class_lists.workbook_parts import UNPACKED_BYTES_MAX, WorkbookArchive
 from nonsuch.errors import LocalError
 from nonsuch.text.csv_files import (
     CELLS_MAX,
@@ -28,8 +28,8 @@ from nonsuch.text.csv_files import (
     ROW_NUMBER_MAX,
     Row,
     filled_rows,
-    fitted,
-    too_large,
+    fit_row,
+    too_large_error,
 )
 from nonsuch.text.encodings import read_bytes
 
@@ -57,7 +57,7 @@ def read_sheet(path: Path, is_wanted: Callable[[Sequence[Row]], bool], rows_max:
     content = read_bytes(path, FILE_BYTES_MAX)
     try:
         with warnings.catch_warnings(action="ignore"):  # They are about styles and extensions.
-            return _read(path.name, Parts(path.name, content), is_wanted, rows_max)
+            return _read_sheet(path.name, WorkbookArchive(path.name, content), is_wanted, rows_max)
     except LocalError:
         raise
     except Exception as error:  # For a damaged file, openpyxl raises errors of all types.
@@ -67,23 +67,23 @@ def read_sheet(path: Path, is_wanted: Callable[[Sequence[Row]], bool], rows_max:
         ) from error
 
 
-def _read(
-    file: str, parts: Parts, is_wanted: Callable[[Sequence[Row]], bool], rows_max: int
+def _read_sheet(
+    file: str, parts: WorkbookArchive, is_wanted: Callable[[Sequence[Row]], bool], rows_max: int
 ) -> Sheet:
-    sheets = _sheets(parts, results=True)
-    tops = {name: _rows(_cells(file, each), HEADER_ROWS_MAX) for name, each in sheets.items()}
+    sheets = _visible_sheets(parts, results=True)
+    tops = {name: _first_rows(_read_cells(file, sheets[name]), HEADER_ROWS_MAX) for name in sheets}
     filled = [name for name, rows in tops.items() if rows]
     if not filled:
         return Sheet((), ())
-    name = next((each for each in filled if is_wanted(tops[each])), filled[0])
-    cells = list(_cells(file, sheets[name]))
-    rows = _rectangle(file, _rows(cells, rows_max + 1), rows_max)
+    name = next((title for title in filled if is_wanted(tops[title])), filled[0])
+    cells = list(_read_cells(file, sheets[name]))
+    rows = _pad_to_rectangle(file, _first_rows(cells, rows_max + 1), rows_max)
     remarks = []
-    if others := ", ".join(f'"{each}"' for each in filled if each != name):
+    if others := ", ".join(f'"{title}"' for title in filled if title != name):
         remarks.append(
             f'the sheet "{name}" is read, and not {others}; to read another sheet, hide the rest'
         )
-    if cell := _without_result(file, parts, name, cells):
+    if cell := _unsaved_formula(file, parts, name, cells):
         remarks.append(
             f"formulas such as that in {cell} have no saved result, and count as empty; open the"
             " workbook in a spreadsheet program, and save it"
@@ -91,7 +91,7 @@ def _read(
     return Sheet(rows, remarks)
 
 
-def _sheets(parts: Parts, *, results: bool) -> dict[str, ReadOnlyWorksheet]:
+def _visible_sheets(parts: WorkbookArchive, *, results: bool) -> dict[str, ReadOnlyWorksheet]:
     """The visible sheets by name. With `results`, a formula gives the value that was saved."""
     # `load_workbook` would also read all charts, names and hidden sheets.
     reader = ExcelReader(parts.stream, read_only=True, data_only=results, keep_links=False)
@@ -112,44 +112,43 @@ def _sheets(parts: Parts, *, results: bool) -> dict[str, ReadOnlyWorksheet]:
     }
 
 
-def _cells(file: str, sheet: ReadOnlyWorksheet) -> Iterator[_Cells]:
-    """The cells that the file has for each row."""
+def _read_cells(file: str, sheet: ReadOnlyWorksheet) -> Iterator[_Cells]:
     sheet.reset_dimensions()  # Some programs state a wrong size, which would hide students.
     count = characters = 0
     for number, cells in enumerate(cast("Iterable[Sequence[object]]", sheet), 1):
         if (count := count + len(cells)) > CELLS_MAX:
-            raise too_large(file, CELLS_MAX, "cells")
+            raise too_large_error(file, CELLS_MAX, "cells")
         if number > ROW_NUMBER_MAX:
-            raise too_large(file, ROW_NUMBER_MAX, "rows")
+            raise too_large_error(file, ROW_NUMBER_MAX, "rows")
         present = [cell for cell in cells if isinstance(cell, ReadOnlyCell)]
         # The file has a text only once, however many cells show it.
         characters += sum(len(cell.value) for cell in present if isinstance(cell.value, str))
         if characters > UNPACKED_BYTES_MAX:
-            raise too_large(file, UNPACKED_BYTES_MAX, "characters")
+            raise too_large_error(file, UNPACKED_BYTES_MAX, "characters")
         yield present
 
 
-def _rows(rows: Iterable[_Cells], count: int) -> list[Row]:
+def _first_rows(rows: Iterable[_Cells], count: int) -> list[Row]:
     """The first `count` rows that are not empty."""
-    return list(islice(filled_rows(map(_texts, rows)), count))
+    return list(islice(filled_rows(map(_row_texts, rows)), count))
 
 
-def _rectangle(file: str, rows: Sequence[Row], rows_max: int) -> list[Row]:
+def _pad_to_rectangle(file: str, rows: Sequence[Row], rows_max: int) -> list[Row]:
     """The rows with equal widths, as a spreadsheet exports them: a note may have no header."""
     width = max(len(row.cells) for row in rows)
     if len(rows) > rows_max:
-        raise too_large(file, rows_max, "rows")
+        raise too_large_error(file, rows_max, "rows")
     if len(rows) * width > CELLS_MAX:
-        raise too_large(file, CELLS_MAX, "cells")
-    return [fitted(file, row, width) for row in rows]
+        raise too_large_error(file, CELLS_MAX, "cells")
+    return [fit_row(file, row, width) for row in rows]
 
 
-def _texts(cells: _Cells) -> list[str]:
-    texts = {each.column: text for each in cells if (text := _text(each))}
+def _row_texts(cells: _Cells) -> list[str]:
+    texts = {cell.column: text for cell in cells if (text := _cell_text(cell))}
     return [texts.get(column, "") for column in range(1, max(texts, default=0) + 1)]
 
 
-def _text(cell: ReadOnlyCell) -> str:
+def _cell_text(cell: ReadOnlyCell) -> str:
     match value := cell.value:
         case None:
             return ""
@@ -165,10 +164,10 @@ def _text(cell: ReadOnlyCell) -> str:
             return unescape(str(value)).replace("\r\n", "\n")
 
 
-def _without_result(file: str, parts: Parts, name: str, rows: Iterable[_Cells]) -> str:
+def _unsaved_formula(file: str, parts: WorkbookArchive, name: str, rows: Iterable[_Cells]) -> str:
     """The address of the first formula that was never computed, as when a script has written it."""
     # The type tells these cells from formulas whose result is an empty text.
     empty = {c.coordinate for row in rows for c in row if c.value is None and c.data_type == "n"}
-    again = _cells(file, _sheets(parts, results=False)[name]) if empty else ()
+    again = _read_cells(file, _visible_sheets(parts, results=False)[name]) if empty else ()
     formulas = (cell.coordinate for row in again for cell in row if cell.data_type == "f")
-    return next((each for each in formulas if each in empty), "")
+    return next((address for address in formulas if address in empty), "")

@@ -50,7 +50,7 @@ class Unreadable(Exception):
     """A folder or an archive cannot be copied. The text follows its name."""
 
 
-class Entry(NamedTuple):
+class Member(NamedTuple):
     """A member of an archive. Only a plain file has `open`."""
 
     name: str
@@ -64,14 +64,14 @@ class Entry(NamedTuple):
 @contextmanager
 def entries_of(
     archive: Path, files_max: int, count_skipped: Callable[[int], None]
-) -> Iterator[list[Entry] | Iterator[Entry]]:
+) -> Iterator[list[Member] | Iterator[Member]]:
     """A list for a zip archive. The entries of a tar archive must be read in their order.
 
     `count_skipped` gets the number of bytes that must be unpacked only to reach the next entry.
     """
     with archive.open("rb") as file, ExitStack() as stack:
         # Tar comes first, because its last file may be a zip archive.
-        reader = _TarReader(stack.enter_context(_decompressed(file)), files_max, count_skipped)
+        reader = _TarReader(stack.enter_context(_open_decompressed(file)), files_max, count_skipped)
         if reader.is_tar():
             yield reader.entries()
         elif zipfile.is_zipfile(file):
@@ -80,7 +80,7 @@ def entries_of(
             raise Unreadable("is not a complete zip or tar archive")
 
 
-def _decompressed(file: IO[bytes]) -> IO[bytes]:
+def _open_decompressed(file: IO[bytes]) -> IO[bytes]:
     beginning = file.read(tarfile.BLOCKSIZE)
     file.seek(0)
     for magic, module in _COMPRESSIONS.items():
@@ -116,7 +116,7 @@ class _TarReader:
             return _is_tar_header(block)
         return False
 
-    def entries(self) -> Iterator[Entry]:
+    def entries(self) -> Iterator[Member]:
         with tarfile.TarFile(fileobj=cast(IO[bytes], self)) as archive:
             while member := archive.next():
                 # Each member gets a copy of the global headers, and pax records may overlap.
@@ -124,7 +124,7 @@ class _TarReader:
                 self._header_left = None
                 content = cast(Callable[[], IO[bytes]], lambda: archive.extractfile(member))
                 about = member.isdir(), member.size, member.mode, member.mtime
-                yield Entry(member.name, *about, content if member.isfile() else None)
+                yield Member(member.name, *about, content if member.isfile() else None)
                 archive.members.clear()  # type: ignore[attr-defined]  # It keeps all headers.
                 self._header_left = HEADER_BYTES_MAX
 
@@ -166,28 +166,28 @@ class _ZipReader:
         self._is_listed = False
         self.seek, self.tell, self.seekable = file.seek, file.tell, file.seekable
 
-    def entries(self) -> list[Entry]:
+    def entries(self) -> list[Member]:
         archive = zipfile.ZipFile(cast(IO[bytes], self))
         self._is_listed = True
-        return [self._entry(archive, member) for member in archive.infolist()]
+        return [self._entry_of_member(archive, member) for member in archive.infolist()]
 
-    def _entry(self, archive: zipfile.ZipFile, member: zipfile.ZipInfo) -> Entry:
+    def _entry_of_member(self, archive: zipfile.ZipFile, member: zipfile.ZipInfo) -> Member:
         name, mode = member.filename, member.external_attr >> 16
         if member.flag_bits & _IS_ENCRYPTED:
             raise Unreadable("needs a password")
         if not member.flag_bits & _HAS_UTF8_NAME:
             with suppress(UnicodeError):  # Many programs write UTF-8 without the flag.
                 name = name.encode("cp437").decode()
-        return Entry(
+        return Member(
             os.fsdecode(name.encode()),  # The locale may know only ASCII.
             name.endswith(("/", "\\")),
             member.file_size,
             mode,
             time.mktime((*member.date_time, 0, 0, -1)),
-            None if stat.S_ISLNK(mode) else functools.partial(self._open, archive, member),
+            None if stat.S_ISLNK(mode) else functools.partial(self._open_member, archive, member),
         )
 
-    def _open(self, archive: zipfile.ZipFile, member: zipfile.ZipInfo) -> IO[bytes]:
+    def _open_member(self, archive: zipfile.ZipFile, member: zipfile.ZipInfo) -> IO[bytes]:
         self._piece_bytes = math.inf
         content = archive.open(member)
         self._piece_bytes = _PIECE_BYTES.get(member.compress_type, math.inf)

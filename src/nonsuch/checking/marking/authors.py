@@ -1,6 +1,6 @@
 """Which students of a list have handed in a submission, by its name.
 
-    course systems   a name and a number, see `labels`
+    course systems   a name and a number, see `submission_names.py`
     repositories     gossip-miner-annab
     Gradescope       submission_3001, with its students in submission_metadata.yml
     people           1001234, anna.berg@example.org, Berg_Anna_hw3
@@ -30,7 +30,7 @@ from nonsuch.class_lists.course_systems import System, groups_of, numbers_of, sy
 from nonsuch.class_lists.headers import phrases
 from nonsuch.class_lists.identity import Identity
 from nonsuch.class_lists.matching import Matcher, surest
-from nonsuch.class_lists.rows import Entry
+from nonsuch.class_lists.rows import ListRow
 from nonsuch.class_lists.table_layout import NUMBER_DIGITS_MIN
 from nonsuch.text.encodings import read_text
 
@@ -60,159 +60,165 @@ _USUAL = phrases(
 _UMLAUTS = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue"})
 
 
-class Owned(NamedTuple):
+class Authors(NamedTuple):
     """The students of a submission. `doubt` is for the lecturer."""
 
-    students: Sequence[Entry] = ()
+    students: Sequence[ListRow] = ()
     doubt: str = ""
 
 
-class Owners:
+class AuthorFinder:
     """Finds the students of the submissions in a `root` folder. Raises `LocalError`."""
 
     def __init__(self, listed: ClassList, root: Path, submissions: Sequence[Submission]) -> None:
-        self._submitters = _submitters(root / METADATA)
+        self._by_folder = _read_submitters(root / METADATA)
         self._system, self._numbers = system_of(listed), numbers_of(listed)
-        self._by_number = {number: each for each, number in self._numbers.items() if number}
+        self._by_number = {number: student for student, number in self._numbers.items() if number}
         self._is_other_worksheet = self._system is System.MOODLE and not any(
-            each.label.number in self._by_number for each in submissions
+            submission.label.number in self._by_number for submission in submissions
         )
         self._groups = Matcher(groups_of(listed), lambda group: _group_keys(group[0]))
-        by_word = defaultdict[str, set[Entry]](set)
+        by_word = defaultdict[str, set[ListRow]](set)
         for student in listed.students:
-            for word in _words(student.identity.name):
+            for word in _words_in(student.identity.name):
                 by_word[plain(word)].add(student)
 
-        def keys(student: Entry) -> set[str]:
+        def keys(student: ListRow) -> set[str]:
             user = student.identity.mail.partition("@")[0]
             # The address anna@ does not make the folder of each Anna hers.
-            texts = (*_texts(student), user * (by_word.get(plain(user), set()) <= {student}))
+            is_own = by_word.get(plain(user), set()) <= {student}
+            texts = (*_identifying_texts(student), user * is_own)
             return {key for text in texts for key in _spellings(text)}
 
         self._matcher = Matcher(listed.students, keys)
         self._by_short_name = Matcher(listed.students, _short_names)
-        names = [each.label.who for each in submissions if not each.is_stray]
-        counts = Counter(word for name in names for word in set(map(plain, _words(name))))
+        names = [submission.label.who for submission in submissions if not submission.is_stray]
+        counts = Counter(word for name in names for word in set(map(plain, _words_in(name))))
         shared = {
             word for word, count in counts.items() if count >= max(SHARED_PART * len(names), 2)
         }
         self._of_task = {word for word in shared - by_word.keys() if counts[word] > 2}
         """Words of most folders, such as a year. They are no student's, even if an ID is equal."""
-        self._harmless = {*_USUAL, *shared, *map(plain, _words(root.resolve().name))} - {*by_word}
+        of_folder = map(plain, _words_in(root.resolve().name))
+        self._harmless = {*_USUAL, *shared, *of_folder} - {*by_word}
         # All repositories may begin with `pool-`, although a student is called Pool.
         self._harmless |= {word for word in shared if counts[word] == len(names) > 2}
 
-    def of(self, submission: Submission) -> Owned:
+    def of(self, submission: Submission) -> Authors:
         """The students of a submission."""
-        if submission.name in self._submitters:
-            found = [self._identified(each) for each in self._submitters[submission.name]]
-            students = dict.fromkeys(student for each in found for student in each.students)
-            doubts = (f"has a submitter that {each.doubt}" for each in found if each.doubt)
-            return Owned(list(students), next(doubts, ""))
+        if submission.name in self._by_folder:
+            results = [self._match_identity(who) for who in self._by_folder[submission.name]]
+            students = dict.fromkeys(student for owned in results for student in owned.students)
+            doubts = (f"has a submitter that {owned.doubt}" for owned in results if owned.doubt)
+            return Authors(list(students), next(doubts, ""))
         if _GRADESCOPE.fullmatch(submission.name):
-            return Owned(doubt=f"matches no student without Gradescope's {METADATA}")
+            return Authors(doubt=f"matches no student without Gradescope's {METADATA}")
         label = submission.label
         if label.number and label.system is self._system and self._numbers:
-            return self._numbered_group(label) or self._numbered(label)
-        owned = self._named(label.who, is_user=not label.system)
-        return owned if owned.students else self._group(label) or self._shortened(label) or owned
+            return self._match_canvas_group(label) or self._match_number(label)
+        owned = self._match_name(label.who, is_user=not label.system)
+        if owned.students:
+            return owned
+        return self._match_group(label) or self._match_short_name(label) or owned
 
-    def _shortened(self, label: Label) -> Owned | None:
+    def _match_short_name(self, label: Label) -> Authors | None:
         """A school's list has middle names, which its course system leaves out."""
-        found = self._by_short_name.like(_spellings(label.who))
-        if not label.system or len(found) != 1 or self._covered(_words(label.who)):
+        students = self._by_short_name.candidates(_spellings(label.who))
+        if not label.system or len(students) != 1 or self._spelled_in(_words_in(label.who)):
             return None
-        return Owned(found, f"counts for {_listed(found)}, whose name is longer")
+        return Authors(students, f"counts for {_names_of(students)}, whose name is longer")
 
-    def _identified(self, who: Identity) -> Owned:
-        like = self._matcher.like(key for each in who.keys for key in _spellings(each))
-        found = surest(like, lambda each: who.sureness(each.identity))
-        if len(found) == 1 and who.has_word_of(found[0].identity):
-            return Owned(found)
-        return self._named(" ".join(who.keys))
+    def _match_identity(self, who: Identity) -> Authors:
+        like = self._matcher.candidates(key for text in who.keys for key in _spellings(text))
+        best = surest(like, lambda row: who.sureness(row.identity))
+        if len(best) == 1 and who.has_word_of(best[0].identity):
+            return Authors(best)
+        return self._match_name(" ".join(who.keys))
 
-    def _group(self, label: Label) -> Owned | None:
+    def _match_group(self, label: Label) -> Authors | None:
         if label.system is System.MOODLE and not label.number:
             return None  # Moodle puts all students without a group into a default group.
         if label.system:  # Brightspace adds the member who has handed in.
             is_added = label.system is System.BRIGHTSPACE
             texts = [label.who, label.who.rpartition(" - ")[0] * is_added]
         else:
-            words = [*map(plain, _words(SOURCE.sub("", ARCHIVE.sub("", label.who))))]
+            words = [*map(plain, _words_in(SOURCE.sub("", ARCHIVE.sub("", label.who))))]
             ends = (words[at:] for at in range(len(words)) if {*words[:at]} <= self._harmless)
             texts = [text for text in map("".join, ends) if not text.isdecimal()]
-        groups = self._groups.like(filter(None, map(plain, texts)))
+        groups = self._groups.candidates(filter(None, map(plain, texts)))
         if len(groups) > 1:
-            return Owned(doubt=f"matches the groups {groups[0][0]} and {groups[1][0]}")
-        return Owned(groups[0][1]) if groups else None
+            return Authors(doubt=f"matches the groups {groups[0][0]} and {groups[1][0]}")
+        return Authors(groups[0][1]) if groups else None
 
-    def _numbered_group(self, label: Label) -> Owned | None:
+    def _match_canvas_group(self, label: Label) -> Authors | None:
         """In Canvas the number is a member's. If the list disagrees, its groups may be outdated."""
-        group, holder = self._group(label), self._by_number.get(label.number)
+        group, holder = self._match_group(label), self._by_number.get(label.number)
         members = group.students if group and label.system is System.CANVAS else ()
         if members and holder and holder not in members:
-            return Owned(doubt=f"has the number of {_listed([holder])}, who is not in this group")
+            return Authors(
+                doubt=f"has the number of {_names_of([holder])}, who is not in this group"
+            )
         return group
 
-    def _numbered(self, label: Label) -> Owned:
+    def _match_number(self, label: Label) -> Authors:
         """The number may be that of a group, so it counts only if the name fits too."""
         if self._is_other_worksheet:
-            students, doubt = self._named(label.who)
-            return Owned(students, doubt or "has another number in this worksheet")
-        found, holder = self._covered(_words(label.who)), self._by_number.get(label.number)
+            students, doubt = self._match_name(label.who)
+            return Authors(students, doubt or "has another number in this worksheet")
+        named, holder = self._spelled_in(_words_in(label.who)), self._by_number.get(label.number)
 
-        def sureness(student: Entry) -> int:
+        def sureness(student: ListRow) -> int:
             name = student.identity.name
             return Identity(name, label.number).sureness(Identity(name, self._numbers[student]))
 
         if holder is None:
-            students, doubt = self._named(label.who)
+            students, doubt = self._match_name(label.who)
             if doubt or surest(students, sureness):
-                return Owned(students, doubt)
-            return Owned(doubt=f"has the name of {_listed(students)}, but another number")
+                return Authors(students, doubt)
+            return Authors(doubt=f"has the name of {_names_of(students)}, but another number")
         is_anonymous = plain(label.prefix) == plain(holder.cells[0])
-        if is_anonymous or surest(found, sureness) == [holder]:
-            return Owned([holder])
+        if is_anonymous or surest(named, sureness) == [holder]:
+            return Authors([holder])
+        who = _names_of([holder])
         # In Canvas the number is always a student's, whose name may have changed.
-        parts = tuple(
-            e for e in map(plain, _words(holder.identity.name)) if len(e) >= NAME_LETTERS_MIN
-        )
+        words = map(plain, _words_in(holder.identity.name))
+        parts = tuple(word for word in words if len(word) >= NAME_LETTERS_MIN)
         has_part = plain(label.who).startswith(parts) or plain(label.who).endswith(parts)
-        if label.system is System.CANVAS and has_part and not found:
-            return Owned([holder], f"has the number and a part of the name of {_listed([holder])}")
+        if label.system is System.CANVAS and has_part and not named:
+            return Authors([holder], f"has the number and a part of the name of {who}")
         # Its gradebook has no groups. The number must not be another student's ID as well.
-        is_group = label.system is System.CANVAS and label.who[-1].isdecimal() and not found
-        if is_group and set(self._covered([label.number])) <= {holder}:
-            who = _listed([holder])
-            return Owned(
-                [holder], f"is a group's, but without a column Group counts only for {who}"
-            )
-        return Owned(doubt=f"has the number of {_listed([holder])}, but another name")
+        is_group = label.system is System.CANVAS and label.who[-1].isdecimal() and not named
+        if is_group and set(self._spelled_in([label.number])) <= {holder}:
+            doubt = f"is a group's, but without a column Group counts only for {who}"
+            return Authors([holder], doubt)
+        return Authors(doubt=f"has the number of {who}, but another name")
 
-    def _named(self, text: str, *, is_user: bool = False) -> Owned:
+    def _match_name(self, text: str, *, is_user: bool = False) -> Authors:
         """With `is_user`, the text may have a user name, which then beats a similar name."""
-        words = _words(text)
-        covered = self._covered(words)
-        found, doubt = sorted(covered, key=lambda each: each.row), ""
-        if is_user and found[1:] and all(covered[each] == covered[found[0]] for each in found):
-            exact = [each for each in found if _has_id(text, each)]
+        words = _words_in(text)
+        covered = self._spelled_in(words)
+        named, doubt = sorted(covered, key=lambda row: row.row), ""
+        if is_user and named[1:] and all(covered[row] == covered[named[0]] for row in named):
+            exact = [row for row in named if _has_id(text, row)]
             if len(exact) == 1:
-                found.remove(exact[0])
-                doubt = f"has the user name of {_listed(exact)}, and is similar to {_listed(found)}"
-                found = exact
-        if len(found) != 1:
-            return Owned(doubt=f"matches {_listed(found) or 'no student of the list'}")
-        has_mail = found[0].identity.mail in text.casefold().split()
-        if not has_mail and not self._is_sure(found[0], words, covered[found[0]]):
-            return Owned(doubt=f"matches {_listed(found)} only in part")
-        return Owned(found, doubt)
+                named.remove(exact[0])
+                doubt = (
+                    f"has the user name of {_names_of(exact)}, and is similar to {_names_of(named)}"
+                )
+                named = exact
+        if len(named) != 1:
+            return Authors(doubt=f"matches {_names_of(named) or 'no student of the list'}")
+        has_mail = named[0].identity.mail in text.casefold().split()
+        if not has_mail and not self._is_sure_match(named[0], words, covered[named[0]]):
+            return Authors(doubt=f"matches {_names_of(named)} only in part")
+        return Authors(named, doubt)
 
-    def _covered(self, words: Sequence[str]) -> dict[Entry, set[int]]:
-        """For each student, the places of the words that spell a name, an ID or an address.
+    def _spelled_in(self, words: Sequence[str]) -> dict[ListRow, set[int]]:
+        """For each student, the indices of the words that spell a name, an ID or an address.
 
-        A student is left out if another one has the same places and more.
+        A student is left out if another one has the same indices and more.
         """
-        covered = defaultdict[Entry, set[int]](set)
+        covered = defaultdict[ListRow, set[int]](set)
         for start in range(len(words)):
             for end in range(start + 1, min(start + RUN_WORDS_MAX, len(words)) + 1):
                 run = words[start:end]
@@ -221,30 +227,31 @@ class Owners:
                 is_odd = text.isdecimal() and (len(text) < NUMBER_DIGITS_MIN or len(run) > 1)
                 if (is_odd and run != words) or set(map(plain, run)) <= self._of_task:
                     continue
-                for student in self._matcher.like(_spellings(text)):
+                for student in self._matcher.candidates(_spellings(text)):
                     covered[student].update(range(start, end))
         parts = set(map(frozenset, covered.values()))
-        return {each: own for each, own in covered.items() if not any(own < e for e in parts)}
+        return {row: own for row, own in covered.items() if not any(own < part for part in parts)}
 
-    def _is_sure(self, student: Entry, words: Sequence[str], places: set[int]) -> bool:
+    def _is_sure_match(self, student: ListRow, words: Sequence[str], indices: set[int]) -> bool:
         """Whether the words have a student number, or nothing that may name another student."""
-        numbers = {plain(e) for e in student.identity.ids if digits_in(e) >= NUMBER_DIGITS_MIN}
-        if any(plain(words[place]).lstrip("0") in numbers for place in places):
+        ids = student.identity.ids
+        numbers = {plain(id_) for id_ in ids if digits_in(id_) >= NUMBER_DIGITS_MIN}
+        if any(plain(words[at]).lstrip("0") in numbers for at in indices):
             return True
         lengths = set(map(digits_in, numbers))
-        rest = (plain(word) for place, word in enumerate(words) if place not in places)
+        rest = (plain(word) for at, word in enumerate(words) if at not in indices)
         return all(
-            word in self._harmless or 0 < digits_in(word) not in lengths or _is_usual(word)
+            word in self._harmless or 0 < digits_in(word) not in lengths or _is_task_word(word)
             for word in rest
         )
 
 
-def _is_usual(word: str) -> bool:
+def _is_task_word(word: str) -> bool:
     """Whether this is a word such as `homework3`."""
     return word[-1:].isdecimal() and word.rstrip("0123456789") in _USUAL
 
 
-def _words(text: str) -> list[str]:
+def _words_in(text: str) -> list[str]:
     signs = unicodedata.normalize("NFC", text)
     spaced = "".join(sign if sign.isalnum() or is_mark(sign) else " " for sign in signs)
     return re.sub(r"(?<=[a-z])(?=[A-Z])", " ", spaced).split()
@@ -256,14 +263,14 @@ def _spellings(text: str) -> set[str]:
     return {plain(form).lstrip("0") for form in (text, replaced)} - {""}
 
 
-def _texts(student: Entry) -> Iterator[str]:
+def _identifying_texts(student: ListRow) -> Iterator[str]:
     """The IDs, the address, and the name with each of its parts first."""
     yield from (*student.identity.ids, student.identity.mail)
     parts = student.identity.name.split()
     yield from ("".join(parts[first:] + parts[:first]) for first in range(len(parts)))
 
 
-def _short_names(student: Entry) -> Iterator[str]:
+def _short_names(student: ListRow) -> Iterator[str]:
     """The first name before or after later words: any of them may be the last name."""
     first, *rest = student.identity.name.split()
     for start, end in combinations(range(len(rest) + 1), 2):
@@ -276,28 +283,28 @@ def _group_keys(name: str) -> list[str]:
     return [key, f"group{key}", f"team{key}"]
 
 
-def _has_id(text: str, student: Entry) -> bool:
+def _has_id(text: str, student: ListRow) -> bool:
     """Whether the text has an ID or a user name with exactly its signs."""
-    forms = (rf"(?<![^\W_]){re.escape(each)}(?![^\W_])" for each in student.identity.ids)
-    return any(re.search(each, text.casefold()) for each in forms)
+    forms = (rf"(?<![^\W_]){re.escape(id_)}(?![^\W_])" for id_ in student.identity.ids)
+    return any(re.search(form, text.casefold()) for form in forms)
 
 
-def _listed(students: Sequence[Entry]) -> str:
-    return " and ".join(f"{each.identity.name} (row {each.row})" for each in students[:3])
+def _names_of(students: Sequence[ListRow]) -> str:
+    return " and ".join(f"{student.identity.name} (row {student.row})" for student in students[:3])
 
 
-def _submitters(path: Path) -> dict[str, list[Identity]]:
+def _read_submitters(path: Path) -> dict[str, list[Identity]]:
     """The students of each folder.
 
     Gradescope writes these lines in one fixed form, and the rest of the file is large.
     """
     text = read_text(path, METADATA_BYTES_MAX) if path.exists() else ""
     return {
-        folder: [_identity(each) for each in re.split(r"\n(?=  - )", students)]
+        folder: [_parse_submitter(lines) for lines in re.split(r"\n(?=  - )", students)]
         for folder, students in _SUBMITTERS.findall(text)
     }
 
 
-def _identity(lines: str) -> Identity:
+def _parse_submitter(lines: str) -> Identity:
     fields = defaultdict(str, _FIELD.findall(lines))
     return Identity.of(fields["name"], fields["sid"], fields["email"])

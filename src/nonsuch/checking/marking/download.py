@@ -10,11 +10,11 @@ from itertools import islice
 from pathlib import Path
 
 from nonsuch.checking.marking import safe_copy
-from nonsuch.checking.marking.archives import Entry, Unreadable
+from nonsuch.checking.marking.archives import Member, Unreadable
 from nonsuch.checking.marking.safe_copy import Copier, NoRoom, Room, as_copy_errors, parts_of
 from nonsuch.checking.marking.submission_names import label_of
 from nonsuch.class_lists.rows import STUDENTS_MAX
-from nonsuch.errors import LocalError, os_errors_told
+from nonsuch.errors import LocalError, as_local_error
 from nonsuch.system.files import remove_foreign_folder
 
 METADATA = "submission_metadata.yml"
@@ -43,25 +43,25 @@ class Download:
     refused: dict[Path, str] = field(default_factory=dict)
 
 
-def opened(path: Path, work: Path) -> Download:
+def open_download(path: Path, work: Path) -> Download:
     """Find the folder with the submissions. Raises `LocalError`."""
     download = Download(path, path, work.resolve())
-    with os_errors_told(f"cannot read {path}"):
+    with as_local_error(f"cannot read {path}"):
         if path.is_file():
             download.root = download.work / "download" / path.name
             try:
-                _unpack(download)
+                _unpack_download(download)
             except (Unreadable, NoRoom) as error:
                 raise LocalError(f"{path} {error}: unpack it, and name the folder") from None
-        inside = visible(download.root)
+        inside = visible_entries(download.root)
         if len(inside) == 1 and inside[0].is_dir() and not label_of(inside[0].name).system:
-            names = [inner.name for inner in visible(inside[0])]
+            names = [inner.name for inner in visible_entries(inside[0])]
             if path.is_file() or any(name == METADATA or label_of(name).system for name in names):
                 download.root = inside[0]
     return download
 
 
-def visible(folder: Path) -> list[Path]:
+def visible_entries(folder: Path) -> list[Path]:
     """The files and folders that may be submissions. Raises `LocalError`."""
     paths = list(islice(folder.iterdir(), ENTRIES_MAX + 1))
     if len(paths) > ENTRIES_MAX:
@@ -73,7 +73,7 @@ def _is_visible(name: str) -> bool:
     return not name.startswith(".") and name not in safe_copy.LITTER
 
 
-def _unpack(download: Download) -> None:
+def _unpack_download(download: Download) -> None:
     """Of a zip archive the smallest submissions come first, so only the largest lack room."""
     root = download.root
     copier = Copier(safe_copy.CLASS_MAX, download.room, spare=safe_copy.SUBMISSION_MAX)
@@ -82,35 +82,34 @@ def _unpack(download: Download) -> None:
         if not isinstance(entries, list):
             copier.extract(entries, root)
             return
-        groups = _by_submission(entries, root)
-        for top in sorted(groups, key=lambda top: _share(groups[top])):
+        groups = _group_by_submission(entries, root)
+        for top in sorted(groups, key=lambda top: _fraction_of_room(groups[top])):
             copier = Copier(safe_copy.FOLDER_MAX, download.room, spare=safe_copy.SUBMISSION_MAX)
             try:
                 copier.extract(groups[top], root)
             except (Unreadable, NoRoom) as error:
-                download.refused[_stand_in(top)] = str(error)
+                download.refused[_replace_by_empty(top)] = str(error)
                 copier.release()
 
 
-def _by_submission(entries: Sequence[Entry], root: Path) -> dict[Path, list[Entry]]:
+def _group_by_submission(entries: Sequence[Member], root: Path) -> dict[Path, list[Member]]:
     """By the file or folder at the top, or inside the one folder that has all the others."""
     paths = [(parts, entry) for entry in entries if (parts := parts_of(entry.name))]
     tops = {parts[0] for parts, _ in paths if _is_visible(parts[0])}
     depth = 2 if len(tops) == 1 and not label_of(min(tops)).system else 1
-    groups = defaultdict[Path, list[Entry]](list)
+    groups = defaultdict[Path, list[Member]](list)
     for parts, entry in paths:
         if len(parts) >= depth or not entry.is_folder:
             groups[root.joinpath(*parts[:depth])].append(entry)
     return groups
 
 
-def _share(entries: Sequence[Entry]) -> float:
-    """The part of the room for a class that these entries say they need."""
+def _fraction_of_room(entries: Sequence[Member]) -> float:
     size, limits = sum(entry.size for entry in entries), safe_copy.CLASS_MAX
     return max(len(entries) / limits.files, size / limits.mebibytes / 2**20)
 
 
-def _stand_in(path: Path) -> Path:
+def _replace_by_empty(path: Path) -> Path:
     """Replace it by an empty one, which keeps the student's row in the table."""
     name = os.fsencode(path.name)[:NAME_BYTES_MAX].decode(errors="ignore")
     path = path.with_name(os.fsdecode(name.encode()))

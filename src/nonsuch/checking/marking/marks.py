@@ -14,15 +14,15 @@ from pathlib import Path
 
 import msgspec
 
-from nonsuch.checking.marking.authors import Owned, Owners
+from nonsuch.checking.marking.authors import AuthorFinder, Authors
 from nonsuch.checking.marking.submissions import Submission
 from nonsuch.checking.marking.workspace import Workspace
-from nonsuch.checking.results import Report, Result, Verdict, heading
-from nonsuch.checking.runner import Order, check
+from nonsuch.checking.results import CheckReport, Result, Verdict, heading
+from nonsuch.checking.runner import CheckOrder, check
 from nonsuch.class_lists.class_list import ClassList
 from nonsuch.class_lists.course_systems import worksheet_of
 from nonsuch.class_lists.gradebook import Grade
-from nonsuch.class_lists.rows import Entry
+from nonsuch.class_lists.rows import ListRow
 from nonsuch.system import quoting
 from nonsuch.text.csv_files import SEPARATORS
 
@@ -46,7 +46,7 @@ class Mark(msgspec.Struct, frozen=True, kw_only=True):
     points: float | None = None
     submission: str = ""
     note: str = ""
-    report: Report | None = None
+    report: CheckReport | None = None
     file: str = ""
     handed_in: str = ""
     late: str = ""
@@ -66,26 +66,26 @@ class Marking:
     """The submissions in a `root` folder, with the `reports` that are finished."""
 
     def __init__(
-        self, order: Order, root: Path, found: Sequence[Submission], listed: ClassList | None
+        self, order: CheckOrder, root: Path, uploads: Sequence[Submission], listed: ClassList | None
     ) -> None:
         self.order = order
-        self.reports: dict[Submission, Report] = {}
+        self.reports: dict[Submission, CheckReport] = {}
         self.separator = listed.separator if listed else SEPARATORS[0]
         self._listed = listed
         self._sheet = worksheet_of(listed) if listed else None
-        owners = Owners(listed, root, found) if listed else None
-        self._owned = {each: owners.of(each) if owners else Owned() for each in found}
-        self._handed_in = defaultdict[Entry, list[Submission]](list)
-        for each in sorted(found, key=lambda each: each.is_stray):
-            for student in self._owned[each].students:
-                if not (each.is_stray and self._handed_in[student]):
-                    self._handed_in[student].append(each)
+        finder = AuthorFinder(listed, root, uploads) if listed else None
+        self._authors = {upload: finder.of(upload) if finder else Authors() for upload in uploads}
+        self._handed_in = defaultdict[ListRow, list[Submission]](list)
+        for submission in sorted(uploads, key=lambda submission: submission.is_stray):
+            for student in self._authors[submission].students:
+                if not (submission.is_stray and self._handed_in[student]):
+                    self._handed_in[student].append(submission)
         self._with_row = {own[0] for own in self._handed_in.values() if len(own) == 1}
-        self.ready = [each for each in found if each.choice]
-        self._notes = {each: "; ".join(self._problems(each)) for each in found}
+        self.ready = [submission for submission in uploads if submission.choice]
+        self._notes = {upload: "; ".join(self._notes_about(upload)) for upload in uploads}
 
-    def _problems(self, submission: Submission) -> Iterator[str]:
-        students, doubt = self._owned[submission]
+    def _notes_about(self, submission: Submission) -> Iterator[str]:
+        students, doubt = self._authors[submission]
         if submission.problem:
             yield submission.problem
         if choice := submission.choice:
@@ -107,29 +107,28 @@ class Marking:
     @property
     def remarks(self) -> list[str]:
         """What the lecturer should look at."""
-        told = [f"{each.name} {note}" for each, note in self._notes.items() if note]
+        notes = [f"{submission.name} {note}" for submission, note in self._notes.items() if note]
         if self._listed is None:
-            return told
-        left_out = (
-            f"row {e.row} ({e.name}) is left out: {e.why}" for e in self._listed.left_out if e.name
-        )
-        return [*(f"in the list, {each}" for each in (*left_out, *self._listed.remarks)), *told]
+            return notes
+        named = (row for row in self._listed.left_out if row.name)
+        left_out = (f"row {row.row} ({row.name}) is left out: {row.why}" for row in named)
+        return [*(f"in the list, {text}" for text in (*left_out, *self._listed.remarks)), *notes]
 
     def title(self, submission: Submission) -> str:
         """The names of its students if they are sure, or else its own."""
-        students = self._owned[submission].students if submission in self._with_row else ()
-        return ", ".join(each.identity.name for each in students) or submission.name
+        students = self._authors[submission].students if submission in self._with_row else ()
+        return ", ".join(student.identity.name for student in students) or submission.name
 
     async def run(
-        self, workspace: Workspace, jobs: int, tell: Callable[[Submission], object]
+        self, workspace: Workspace, jobs: int, on_checked: Callable[[Submission], object]
     ) -> None:
-        """Check all submissions that are `ready`, `jobs` at a time. `tell` gets each at its end."""
+        """Check the `ready` submissions, `jobs` at a time, and pass each to `on_checked`."""
         waiting = iter(self.ready)
 
         async def work() -> None:
-            for each in waiting:
-                self.reports[each] = await self._checked(each, workspace)
-                tell(each)
+            for submission in waiting:
+                self.reports[submission] = await self._check_submission(submission, workspace)
+                on_checked(submission)
 
         tasks = [asyncio.create_task(work()) for _ in range(min(jobs, len(self.ready)))]
         try:
@@ -142,7 +141,7 @@ class Marking:
             if isinstance(end, Exception):
                 raise end
 
-    async def _checked(self, submission: Submission, workspace: Workspace) -> Report:
+    async def _check_submission(self, submission: Submission, workspace: Workspace) -> CheckReport:
         async with workspace.copy_of(submission) as copy:
             if copy.choice:
                 folder, command = copy.choice.folder, copy.command
@@ -151,16 +150,15 @@ class Marking:
                 )
             else:
                 submission.problem = copy.problem
-                self._notes[submission] = "; ".join(self._problems(submission))
-                report = _unchecked(self.order, f"The submission {copy.problem}.")
-        time, late = self._times(submission)
+                self._notes[submission] = "; ".join(self._notes_about(submission))
+                report = _unchecked_report(self.order, f"The submission {copy.problem}.")
+        time, late = self._time_and_lateness(submission)
         return msgspec.structs.replace(
             report, student=self.title(submission), file=submission.file, handed_in=time, late=late
         )
 
-    def _times(self, submission: Submission) -> tuple[str, str]:
-        """When it was handed in, and how late, as far as the course system says that."""
-        label, students = submission.label, self._owned[submission].students
+    def _time_and_lateness(self, submission: Submission) -> tuple[str, str]:
+        label, students = submission.label, self._authors[submission].students
         if self._sheet and students:
             return self._sheet.time(students[0]), min(map(self._sheet.lateness, students))
         return label.sortable_time or label.time, "late" * label.is_late
@@ -176,11 +174,11 @@ class Marking:
         return f"{least}{report.points:g} of {report.points_max:g} points"
 
     @property
-    def grades(self) -> dict[Entry, Grade]:
+    def grades(self) -> dict[ListRow, Grade]:
         """The students who have a mark."""
         students = self._listed.students if self._listed else ()
         return {
-            student: Grade(row.points, _feedback(row.report))
+            student: Grade(row.points, _feedback_lines(row.report))
             for student, row in zip(students, self.marks.rows, strict=False)
             if row.report and row.points is not None
         }
@@ -190,18 +188,17 @@ class Marking:
         """The students in the order of the list, and then the other submissions."""
         listed = self._listed
         columns = listed.identifying(listed.titles) if listed else ("folder",)
-        rows = (
-            [self._of_student(each, listed.identifying(each.cells)) for each in listed.students]
-            if listed
-            else []
-        )
-        others = [
-            each
-            for each, owned in self._owned.items()
-            if each not in self._with_row and not each.is_stray
-        ]
-        rows += (self._mark(e, "", ("",) * len(columns) if listed else (e.name,)) for e in others)
-        verdicts = {each.verdict for each in rows}
+        rows: list[Mark] = []
+        if listed:
+            rows += (
+                self._student_row(row, listed.identifying(row.cells)) for row in listed.students
+            )
+        others = [upload for upload in self._authors if upload not in self._with_row]
+        others = [upload for upload in others if not upload.is_stray]
+        for upload in others:
+            cells = ("",) * len(columns) if listed else (upload.name,)
+            rows.append(self._submission_row(upload, "", cells))
+        verdicts = {row.verdict for row in rows}
         if Verdict.WRONG in verdicts:
             verdict = Verdict.WRONG
         elif verdicts - {Verdict.RIGHT, MISSING} or (listed and others):
@@ -210,24 +207,24 @@ class Marking:
             verdict = Verdict.RIGHT
         return Marks(self.order.name, verdict, columns, rows, self.remarks)
 
-    def _of_student(self, student: Entry, cells: tuple[str, ...]) -> Mark:
+    def _student_row(self, student: ListRow, cells: tuple[str, ...]) -> Mark:
         name, own = student.identity.name, self._handed_in.get(student, [])
         if len(own) == 1:
-            mark = self._mark(own[0], name, cells)
+            mark = self._submission_row(own[0], name, cells)
             # One member of a group may have an extension.
             late = self._sheet.lateness(student) if self._sheet else mark.late
             return msgspec.structs.replace(mark, late=late)
-        note = ", ".join(each.name for each in own)
+        note = ", ".join(submission.name for submission in own)
         return Mark(student=name, cells=cells, verdict=SEVERAL if own else MISSING, note=note)
 
-    def _mark(self, submission: Submission, student: str, cells: tuple[str, ...]) -> Mark:
+    def _submission_row(self, submission: Submission, student: str, cells: tuple[str, ...]) -> Mark:
         report, note = self.reports.get(submission), self._notes[submission]
         points = report.points if report and self.is_sure(submission) else None
         if step := report and report.first_ending:
             note = "; ".join(filter(None, (f"{step.ending}: {step.error}", note)))
         if report and points is None:
             note = "; ".join(filter(None, (f"has {self.points_text(submission)}", note)))
-        time, late = self._times(submission)
+        time, late = self._time_and_lateness(submission)
         return Mark(
             student=student,
             cells=cells,
@@ -243,25 +240,26 @@ class Marking:
 
     def table(self) -> list[Sequence[str]]:
         """The header and the rows, as text."""
-        marks, steps = self.marks, [each.name for each in self.order.steps]
+        marks, steps = self.marks, [step.name for step in self.order.steps]
         rows: list[Sequence[str]] = [(*marks.columns, "verdict", "points", *steps, *_ABOUT)]
         for row in marks.rows:
-            results = map(self._cell, row.report.steps) if row.report else [""] * len(steps)
-            points = "" if row.points is None else self._number(row.points)
+            results = map(self._step_cell, row.report.steps) if row.report else [""] * len(steps)
+            points = "" if row.points is None else self._format_points(row.points)
             about = row.submission, row.note, row.file, row.handed_in, row.late
             rows.append((*row.cells, row.verdict, points, *results, *about))
         return rows
 
-    def _cell(self, result: Result) -> str:
+    def _step_cell(self, result: Result) -> str:
         is_judged = result.verdict not in (Verdict.CANNOT_TELL, Verdict.SKIPPED)
-        return self._number(result.points) if result.is_required and is_judged else result.verdict
+        has_points = result.is_required and is_judged
+        return self._format_points(result.points) if has_points else result.verdict
 
-    def _number(self, points: float) -> str:
+    def _format_points(self, points: float) -> str:
         """If Excel separates cells by semicolons, it takes 1.2 for a day, and 1,2 for a number."""
         return f"{points:g}".replace(".", "," if self.separator == ";" else ".")
 
 
-def _unchecked(order: Order, why: str) -> Report:
+def _unchecked_report(order: CheckOrder, why: str) -> CheckReport:
     """The report of a program that could not be copied, and so has not run."""
     steps = tuple(
         Result(
@@ -275,11 +273,11 @@ def _unchecked(order: Order, why: str) -> Report:
         for step in order.steps
     )
     points_max = sum(step.points_max for step in steps)
-    return Report(
+    return CheckReport(
         order.name, quoting.join(order.command), Verdict.CANNOT_TELL, 0, points_max, 0, steps
     )
 
 
-def _feedback(report: Report) -> list[str]:
-    findings = (f"{e.step} ({e.verdict}): {e.text}" for e in report.steps if e.text)
+def _feedback_lines(report: CheckReport) -> list[str]:
+    findings = (f"{step.step} ({step.verdict}): {step.text}" for step in report.steps if step.text)
     return [f"{report.points:g} of {report.points_max:g} points", *findings, *heading(report)]

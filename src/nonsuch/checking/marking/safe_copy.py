@@ -1,7 +1,7 @@
 """Copies of folders and archives, within limits. The originals stay unchanged.
 
 An archive gives only plain files and folders, and is unpacked into a new folder. So none of its
-names can lead to another place.
+names can lead out of that folder.
 """
 
 from __future__ import annotations
@@ -15,28 +15,28 @@ from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 from typing import IO, NamedTuple
 
-from nonsuch.checking.marking.archives import Entry, Unreadable, entries_of
+from nonsuch.checking.marking.archives import Member, Unreadable, entries_of
 from nonsuch.errors import LocalError
-from nonsuch.system.programs import made_executable
+from nonsuch.system.programs import try_make_executable
 
 
-class Limits(NamedTuple):
+class CopyLimits(NamedTuple):
     """How much may be written. Folders count as files."""
 
     files: int
     mebibytes: int
 
 
-SUBMISSION_MAX = Limits(files=20_000, mebibytes=512)
+SUBMISSION_MAX = CopyLimits(files=20_000, mebibytes=512)
 """Enough for a program with its virtual environment."""
 
-FOLDER_MAX = Limits(files=100_000, mebibytes=2048)
+FOLDER_MAX = CopyLimits(files=100_000, mebibytes=2048)
 """For files that are not packed. The lecturer may have built the program there."""
 
-CLASS_MAX = Limits(files=200_000, mebibytes=4096)
+CLASS_MAX = CopyLimits(files=200_000, mebibytes=4096)
 """All that is on the disk at one time: 100 files and 2 MiB for each of the largest class."""
 
-_NOTHING = Limits(files=0, mebibytes=0)
+_NOTHING = CopyLimits(files=0, mebibytes=0)
 
 DEPTH_MAX = 40
 """Folders inside each other."""
@@ -62,7 +62,7 @@ class Room:
         self.files = self.bytes = 0
         self.is_closed = False
 
-    def check(self, spare: Limits) -> None:
+    def check(self, spare: CopyLimits) -> None:
         """Raise `NoRoom` unless `spare` is still free."""
         files, mebibytes = CLASS_MAX.files - spare.files, CLASS_MAX.mebibytes - spare.mebibytes
         size = self.bytes + self.files * _BLOCK_BYTES
@@ -79,7 +79,7 @@ def safe_name(name: str) -> str:
     return f"_{name}" if _DEVICE.match(name) else name
 
 
-def as_valid(name: str) -> str:
+def valid_name(name: str) -> str:
     """A file's name as valid text: an archive may have had names in another encoding."""
     return os.fsencode(name).decode(errors="replace")
 
@@ -93,10 +93,12 @@ class Copier:
     """Counts all that it writes, also in the `room` of the class, and leaves `spare` free there.
 
     Raises `Unreadable` and `NoRoom`, and `LocalError` if the disk is full. It does not copy a link
-    that leads out of its folder: `outer_links` has the place of each, and its real target.
+    that leads out of its folder: `outer_links` has the path of each, and its real target.
     """
 
-    def __init__(self, limits: Limits, room: Room | None = None, spare: Limits = _NOTHING) -> None:
+    def __init__(
+        self, limits: CopyLimits, room: Room | None = None, spare: CopyLimits = _NOTHING
+    ) -> None:
         self.outer_links: list[tuple[Path, Path]] = []
         self._limits, self._room, self._spare = limits, room or Room(), spare
         self._files = self._bytes = 0
@@ -110,10 +112,10 @@ class Copier:
     def copy(self, source: Path, target: Path) -> None:
         """Copy a file or a folder."""
         with as_copy_errors(target):
-            self._copy(source, target, source.resolve(), 0)
+            self._copy_recursively(source, target, source.resolve(), 0)
 
-    def _copy(self, source: Path, target: Path, top: Path, depth: int) -> None:
-        self._count(depth)
+    def _copy_recursively(self, source: Path, target: Path, top: Path, depth: int) -> None:
+        self._count_file(depth)
         if depth and source.is_symlink():
             real = Path(os.path.realpath(source))
             if real.is_relative_to(top):
@@ -122,12 +124,12 @@ class Copier:
                 self.outer_links.append((target, real))
         elif source.is_dir():
             target.mkdir(parents=True)
-            for each in source.iterdir():
-                if each.name not in LITTER:
-                    self._copy(each, target / each.name, top, depth + 1)
+            for child in source.iterdir():
+                if child.name not in LITTER:
+                    self._copy_recursively(child, target / child.name, top, depth + 1)
         elif source.is_file():
             with source.open("rb") as file:
-                self._write(file, target, source.stat().st_mode, source.stat().st_mtime)
+                self._write_file(file, target, source.stat().st_mode, source.stat().st_mtime)
 
     def unpack(self, archive: Path, folder: Path) -> None:
         """Unpack an archive into a new folder."""
@@ -135,15 +137,15 @@ class Copier:
             folder.mkdir()
             self.extract(entries, folder)
 
-    def entries_of(self, archive: Path) -> AbstractContextManager[list[Entry] | Iterator[Entry]]:
+    def entries_of(self, archive: Path) -> AbstractContextManager[list[Member] | Iterator[Member]]:
         """Open an archive within the limits."""
         return entries_of(archive, self._limits.files, self._count_bytes)
 
-    def extract(self, entries: Iterable[Entry], folder: Path) -> None:
+    def extract(self, entries: Iterable[Member], folder: Path) -> None:
         """Write entries of an archive into a folder."""
         with as_copy_errors(folder):
             for entry in entries:
-                self._count(len(parts := parts_of(entry.name)))
+                self._count_file(len(parts := parts_of(entry.name)))
                 if not parts or LITTER.intersection(parts):
                     continue
                 self._make_folders((target := folder.joinpath(*parts)).parent)
@@ -151,18 +153,18 @@ class Copier:
                     target.mkdir(exist_ok=True)
                 elif entry.open:
                     with entry.open() as file:
-                        self._write(file, target, entry.mode, entry.changed_at)
+                        self._write_file(file, target, entry.mode, entry.changed_at)
 
     def _make_folders(self, folder: Path) -> None:
         """An archive need not list its folders."""
         if not folder.is_dir():
             self._make_folders(folder.parent)
-            self._count(0)
+            self._count_file(0)
             folder.mkdir()
 
-    def _write(self, file: IO[bytes], target: Path, mode: int, changed_at: float) -> None:
+    def _write_file(self, file: IO[bytes], target: Path, mode: int, changed_at: float) -> None:
         target.parent.mkdir(parents=True, exist_ok=True)
-        if target.exists():  # Both versions stay, so that the choice between them is told.
+        if target.exists():  # Both versions stay, so that the choice between them is reported.
             target = target.with_stem(f"{target.stem} ({self._files})")
         with target.open("xb") as copy:
             while chunk := file.read(_CHUNK_BYTES):
@@ -170,9 +172,9 @@ class Copier:
                 copy.write(chunk)
         os.utime(target, (changed_at, changed_at))  # `make` compares the times.
         if mode & stat.S_IXUSR:
-            made_executable(target)
+            try_make_executable(target)
 
-    def _count(self, depth: int) -> None:
+    def _count_file(self, depth: int) -> None:
         self._files += 1
         self._room.files += 1
         if self._files > self._limits.files:

@@ -16,7 +16,7 @@ from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from nonsuch.checking.marking.safe_copy import as_valid
+from nonsuch.checking.marking.safe_copy import valid_name
 from nonsuch.class_lists.cells import plain
 from nonsuch.class_lists.class_list import ClassList
 from nonsuch.class_lists.course_systems import System, groups_of, numbers_of, system_of
@@ -75,16 +75,16 @@ class Label(NamedTuple):
     @property
     def sortable_time(self) -> str:
         """Such as `2026-10-05 23:59`; empty if the time has an unknown form."""
-        if not (found := _TIME.fullmatch(self.time.lower())):
+        if not (match := _TIME.fullmatch(self.time.lower())):
             return ""
-        before, month, after, year, hour, minute, half = found.groups()
+        before, month, after, year, hour, minute, half = match.groups()
         hours = int(hour) % 12 + 12 * (half == "p") if half else int(hour)
         return f"{year}-{_MONTHS.index(month) + 1:02}-{before or after:0>2} {hours:02}:{minute}"
 
 
 def labels_of(paths: Sequence[Path], listed: ClassList | None) -> dict[Path, Label]:
     """The labels in a download. Only the list or other names show that `lab1_…` is from Canvas."""
-    names = {path: as_valid(path.name) for path in paths}
+    names = {path: valid_name(path.name) for path in paths}
     files = [name for path, name in names.items() if path.is_file()]
     groups = _canvas_groups(files, listed)
     return {path: label_of(name, groups if path.is_file() else ()) for path, name in names.items()}
@@ -101,14 +101,14 @@ def _canvas_groups(files: Sequence[str], listed: ClassList | None) -> set[str]:
         groups = {plain(name) for name, _ in groups_of(listed)}
         users = {*numbers_of(listed).values()} if system_of(listed) is System.CANVAS else users
         ids = {id_ for student in listed.students for id_ in student.identity.ids}
-    found = [match for name in files if (match := _NUMBERED_GROUP.fullmatch(name))]
-    pairs = {(plain(match["who"]), match["number"]) for match in found}
+    matches = [match for name in files if (match := _NUMBERED_GROUP.fullmatch(name))]
+    pairs = {(plain(match["who"]), match["number"]) for match in matches}
     named, numbers = {who for who, _ in pairs}, {number for _, number in pairs}
-    attachments = {match["attachment"].lstrip("0") for match in found}
+    attachments = {match["attachment"].lstrip("0") for match in matches}
     has_ids = attachments <= ids and not numbers <= users
     if has_ids or len(named) == 1 < len(numbers):
         return groups - named
-    is_regular = len(named) == len(numbers) == len(pairs) and len(attachments) == len(found)
+    is_regular = len(named) == len(numbers) == len(pairs) and len(attachments) == len(matches)
     has_others = len(pairs) > 1 or any(label_of(name).system is System.CANVAS for name in files)
     return groups | named if is_regular and (has_others or numbers <= users) else groups
 
@@ -124,8 +124,8 @@ def label_of(name: str, groups: Collection[str] = ()) -> Label:
             form = re.compile(rf"(?P<prefix>(?P<who>.{{{end}}}){_AFTER_NAME}")
             forms.insert(len(_FORMS) - 1, (System.CANVAS, form))
     for system, form in forms:
-        if found := form.fullmatch(name):
-            parts = found.groupdict("")
+        if match := form.fullmatch(name):
+            parts = match.groupdict("")
             return Label(
                 parts["prefix"],
                 parts["who"],

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from nonsuch.checking.marking import safe_copy
 from nonsuch.checking.marking.archives import Unreadable
-from nonsuch.checking.marking.download import METADATA, UNPACK_IT, Download, visible
+from nonsuch.checking.marking.download import METADATA, UNPACK_IT, Download, visible_entries
 from nonsuch.checking.marking.main_file import (
     SOURCE,
     UNPACKED,
@@ -25,17 +25,17 @@ from nonsuch.checking.marking.main_file import (
     choose_folder,
     files_in,
     is_similar,
-    needed_by,
-    shown,
+    main_file_word,
+    shown_path,
 )
-from nonsuch.checking.marking.safe_copy import ARCHIVE, Copier, NoRoom, Room, as_valid
+from nonsuch.checking.marking.safe_copy import ARCHIVE, Copier, NoRoom, Room, valid_name
 from nonsuch.checking.marking.submission_names import Label, labels_of
 from nonsuch.class_lists.class_list import ClassList
 from nonsuch.class_lists.course_systems import System
 from nonsuch.class_lists.rows import STUDENTS_MAX
-from nonsuch.errors import LocalError, os_errors_told
+from nonsuch.errors import LocalError, as_local_error
 from nonsuch.system.files import remove_foreign_folder
-from nonsuch.system.programs import HOW_EXECUTABLE, find_program, has_folder, made_executable
+from nonsuch.system.programs import HOW_EXECUTABLE, find_program, has_folder, try_make_executable
 
 _INDEX = "index.html"
 """Brightspace's page with the comments of the students."""
@@ -54,7 +54,7 @@ class Submission:
     """What was handed in at one time. It has a `choice` and a `command`, or else a `problem`.
 
     `parts` are its files and folders in the download, and `origin` is the first one. `top` is that
-    folder, or the place of a copy. `needed` is the word of the command that names the student's
+    folder, or the path of a copy. `needed` is the word of the command that names the student's
     file. `closed` has the archives that could not be unpacked, each with the reason. A file of the
     download `is_stray` if it is no submission.
     """
@@ -77,7 +77,7 @@ class Submission:
         """The file that is checked; or the folder, if the command names no file."""
         if self.choice is None:
             return ""
-        return shown(self.choice.file or self.choice.folder, self.top) or os.curdir
+        return shown_path(self.choice.file or self.choice.folder, self.top) or os.curdir
 
 
 class Copy:
@@ -101,7 +101,7 @@ class Copy:
             own = path.name if not label.file or ARCHIVE.fullmatch(label.file) else label.file
             is_top = at == 0 and path.is_dir()
             self.copier.copy(path, top if is_top else top / safe_copy.safe_name(own))
-        _unpack_all(submission, self.unpacker)
+        _unpack_nested(submission, self.unpacker)
 
 
 def submissions_in(
@@ -112,50 +112,52 @@ def submissions_in(
 ) -> list[Submission]:
     """The submissions by name, without `ours`. Raises `LocalError`."""
     root = download.root
-    with os_errors_told(f"cannot read {root}"):
+    with as_local_error(f"cannot read {root}"):
         # The lecturer's own script may lie beside the submissions, also as `../run.sh`.
-        named = (root / "student" / each for each in command)
-        scripts = (each for each in named if SOURCE.search(each.name))
+        named = (root / "student" / word for word in command)
+        scripts = (path for path in named if SOURCE.search(path.name))
         others = [*ours, *scripts, download.work, root / METADATA, root / _INDEX]
-        parts = _parts(root, others, listed)
+        parts = _group_parts(root, others, listed)
         if not parts or len(parts) > 2 * STUDENTS_MAX:
             raise LocalError(f"{root.name} has {len(parts)} submissions: name the right download")
         # A word such as `miner.c` names a student's file only if a submission has that file.
-        guess = needed_by(command, [])
-        found = [_examined(download, paths, guess, command) for paths in parts]
-        needed = needed_by(command, [file for each in found for file in each.files])
+        guess = main_file_word(command, [])
+        examined = [_examine_submission(download, paths, guess, command) for paths in parts]
+        needed = main_file_word(command, [file for upload in examined for file in upload.files])
         if needed != guess:
-            found = [_examined(download, paths, needed, command) for paths in parts]
-    if not any(_has_program(each, needed) for each in found):
-        problem = found[0].problem or f"has no {needed}: correct the command"
-        raise LocalError(f"no submission can be checked; {found[0].name} {problem}")
+            examined = [_examine_submission(download, paths, needed, command) for paths in parts]
+    if not any(_has_program(submission, needed) for submission in examined):
+        problem = examined[0].problem or f"has no {needed}: correct the command"
+        raise LocalError(f"no submission can be checked; {examined[0].name} {problem}")
     attempts = defaultdict[object, list[Submission]](list)
-    for each in sorted(found, key=lambda each: each.label.sortable_time, reverse=True):
-        attempts[each.label.number if each.label.sortable_time else each].append(each)
-    last = (_last(each, needed) for each in attempts.values())
-    return sorted(last, key=lambda each: each.name.casefold())
+    for upload in sorted(examined, key=lambda upload: upload.label.sortable_time, reverse=True):
+        attempts[upload.label.number if upload.label.sortable_time else upload].append(upload)
+    last = (_last_attempt(group, needed) for group in attempts.values())
+    return sorted(last, key=lambda submission: submission.name.casefold())
 
 
-def _parts(root: Path, ours: Collection[Path], listed: ClassList | None) -> list[dict[Path, Label]]:
+def _group_parts(
+    root: Path, ours: Collection[Path], listed: ClassList | None
+) -> list[dict[Path, Label]]:
     """The files and folders of each submission. An archive belongs to the folder of its name."""
     others = set(map(os.path.realpath, ours))
     labels = labels_of(
-        [path for path in visible(root) if os.path.realpath(path) not in others], listed
+        [path for path in visible_entries(root) if os.path.realpath(path) not in others], listed
     )
     parts = defaultdict[str, dict[Path, Label]](dict)
     for path, label in sorted(labels.items(), key=lambda item: item[1].is_text):
         if not (label.is_text and label.prefix in parts):
             key = ARCHIVE.sub("", label.prefix)
-            is_second_folder = path.is_dir() and any(each.is_dir() for each in parts.get(key, ()))
+            is_second_folder = path.is_dir() and any(part.is_dir() for part in parts.get(key, ()))
             parts[path.name if is_second_folder else key][path] = label
     return list(parts.values())
 
 
-def _examined(
+def _examine_submission(
     download: Download, parts: Mapping[Path, Label], needed: str, command: Sequence[str]
 ) -> Submission:
     first, label = next(iter(parts.items()))
-    name = label.prefix if len(parts) > 1 and label.file else as_valid(first.name)
+    name = label.prefix if len(parts) > 1 and label.file else valid_name(first.name)
     submission = Submission(name, label, parts, needed, origin=first.resolve())
     is_source = bool(SOURCE.search(name))
     if refused := [download.refused[path] for path in parts if path in download.refused]:
@@ -164,14 +166,14 @@ def _examined(
         submission.problem = "is a file: move it into the folder of its student"
         submission.is_stray = True
     else:
-        submission.problem = _problem_of(download, submission, command)
+        submission.problem = _prepare_or_explain(download, submission, command)
         submission.is_stray = (
             is_source and first.is_file() and not (submission.choice or label.system)
         )
     return submission
 
 
-def _problem_of(download: Download, submission: Submission, command: Sequence[str]) -> str:
+def _prepare_or_explain(download: Download, submission: Submission, command: Sequence[str]) -> str:
     copy = Copy(download.work / "examined", download.room)
     try:
         submission.top = submission.origin
@@ -179,7 +181,7 @@ def _problem_of(download: Download, submission: Submission, command: Sequence[st
         submission.files = files_in(submission.origin) if is_folder else ()
         if _needs_copy(submission, submission.files, command[0]):
             copy.fill(submission, copy.folder)
-        return prepare(submission, command, download.root, copy.copier)
+        return pick_program(submission, command, download.root, copy.copier)
     except (Unreadable, NoRoom) as error:
         return f"{error}: {REMOVE_FILES}"
     finally:
@@ -192,21 +194,21 @@ def _needs_copy(submission: Submission, files: Sequence[Path], program: str) -> 
     if not files or (has_folder(program) and not find_program(program, submission.origin)):
         return True
     return any(
-        ARCHIVE.search(each.name)
-        or (is_canvas and _COPY_NUMBER.search(each.stem))
-        or not os.access(each, os.R_OK)
-        for each in files
+        ARCHIVE.search(file.name)
+        or (is_canvas and _COPY_NUMBER.search(file.stem))
+        or not os.access(file, os.R_OK)
+        for file in files
     )
 
 
-def _unpack_all(submission: Submission, copier: Copier) -> None:
+def _unpack_nested(submission: Submission, copier: Copier) -> None:
     submission.files = files = files_in(submission.top)
-    waiting = [(each, 1) for each in files]
+    waiting = [(path, 1) for path in files]
     while waiting:
         file, nesting = waiting.pop(0)
         if not ARCHIVE.search(file.name):
             continue
-        name, folder = shown(file, submission.top), file.with_name(file.name + UNPACKED)
+        name, folder = shown_path(file, submission.top), file.with_name(file.name + UNPACKED)
         if nesting > NESTING_MAX:
             submission.closed[name] = f"is nested in {NESTING_MAX} other archives"
         elif not os.path.lexists(folder):
@@ -216,10 +218,10 @@ def _unpack_all(submission: Submission, copier: Copier) -> None:
                 remove_foreign_folder(folder)
                 submission.closed[name] = str(error)
             files += (inside := files_in(folder))
-            waiting += ((each, nesting + 1) for each in inside)
+            waiting += ((path, nesting + 1) for path in inside)
 
 
-def prepare(submission: Submission, command: Sequence[str], root: Path, copier: Copier) -> str:
+def pick_program(submission: Submission, command: Sequence[str], root: Path, copier: Copier) -> str:
     """Set the choice and the command, or return the problem: it may be no student's fault."""
     top, files, needed = submission.top, submission.files, submission.needed
     choice = choose_file(top, files, needed) if needed else choose_folder(top, files, command)
@@ -234,18 +236,18 @@ def prepare(submission: Submission, command: Sequence[str], root: Path, copier: 
         word = os.path.join(os.curdir, choice.file.relative_to(choice.folder))  # noqa: PTH118
     if choice.file and needed == command[0]:
         if top != submission.origin:
-            made_executable(choice.file)  # An upload loses the permission.
+            try_make_executable(choice.file)  # An upload loses the permission.
         if not find_program(str(choice.file)):
             return f"has a file {needed} that is not executable: {HOW_EXECUTABLE}"
     choice.notes += closed
     choice.rivals += submission.closed
     if submission.label.system is System.CANVAS:
-        _restore_names(
+        _restore_canvas_names(
             choice, [file for file in files if file.parent == top == choice.folder], copier
         )
     submission.choice = choice
     submission.command = tuple(
-        word if argument == needed else _outside(submission, choice.folder, argument, root)
+        word if argument == needed else _remap_argument(submission, choice.folder, argument, root)
         for argument in command
     )
     return ""
@@ -257,7 +259,7 @@ def named_beside(submission: Submission, word: str) -> Path | None:
     return path if Path(word).parts[:1] == (os.pardir,) and os.path.lexists(path) else None
 
 
-def _outside(submission: Submission, folder: Path, word: str, root: Path) -> str:
+def _remap_argument(submission: Submission, folder: Path, word: str, root: Path) -> str:
     """A file among the submissions is copied too, so that the program does not learn their path."""
     if (path := named_beside(submission, word)) is None:
         return word
@@ -266,16 +268,16 @@ def _outside(submission: Submission, folder: Path, word: str, root: Path) -> str
     return os.path.relpath(submission.top.parent / path.relative_to(root), folder)
 
 
-def _restore_names(choice: Choice, files: Sequence[Path], copier: Copier) -> None:
+def _restore_canvas_names(choice: Choice, files: Sequence[Path], copier: Copier) -> None:
     """Canvas renames `helper.py` to `helper-1.py` if it comes again, and so breaks its import."""
     for file in files:
         first = file.with_name((_COPY_NUMBER.sub("", file.stem) or file.stem) + file.suffix)
         is_module = file != choice.file and SOURCE.search(file.name)
         if not os.path.lexists(first):
             copier.copy(file, first)
-            choice.notes += [as_valid(f"has {file.name} for {first.name}")] if is_module else []
+            choice.notes += [valid_name(f"has {file.name} for {first.name}")] if is_module else []
         elif is_module and first.is_file() and not filecmp.cmp(first, file, shallow=False):
-            choice.rivals.append(as_valid(file.name))
+            choice.rivals.append(valid_name(file.name))
 
 
 def _has_program(submission: Submission, needed: str) -> bool:
@@ -286,14 +288,15 @@ def _has_program(submission: Submission, needed: str) -> bool:
     return file is None or is_similar(file, needed) or file.name == submission.name
 
 
-def _last(attempts: Sequence[Submission], needed: str) -> Submission:
+def _last_attempt(attempts: Sequence[Submission], needed: str) -> Submission:
     """Brightspace keeps all attempts, here the last one first. That one may have only a report."""
-    own = [each for each in attempts if each.choice and not each.choice.is_starter]
-    last = min(own or attempts, key=lambda each: not _has_program(each, needed))
+    own = [attempt for attempt in attempts if attempt.choice and not attempt.choice.is_starter]
+    last = min(own or attempts, key=lambda attempt: not _has_program(attempt, needed))
     if last.choice and len(attempts) > 1:
-        others = ", ".join(each.label.sortable_time for each in attempts if each is not last)
+        others = ", ".join(upload.label.sortable_time for upload in attempts if upload is not last)
         last.choice.notes.append(f"is the last attempt with the program (others: {others})")
         last.choice.needs_points = True  # An earlier attempt may have a file that it needs.
         later = attempts[: attempts.index(last)]
-        last.choice.rivals += (e.name for e in later if e in own or e.closed or not e.files)
+        rivals = (upload for upload in later if upload in own or upload.closed or not upload.files)
+        last.choice.rivals += (upload.name for upload in rivals)
     return last

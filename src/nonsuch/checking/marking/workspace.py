@@ -19,17 +19,17 @@ from pathlib import Path
 from typing import TypeVar
 
 from nonsuch.checking.marking.archives import Unreadable
-from nonsuch.checking.marking.download import METADATA, Download, visible
-from nonsuch.checking.marking.safe_copy import ARCHIVE, Limits, NoRoom, as_copy_errors
+from nonsuch.checking.marking.download import METADATA, Download, visible_entries
+from nonsuch.checking.marking.safe_copy import ARCHIVE, CopyLimits, NoRoom, as_copy_errors
 from nonsuch.checking.marking.submission_names import label_of
 from nonsuch.checking.marking.submissions import (
     REMOVE_FILES,
     Copy,
     Submission,
     named_beside,
-    prepare,
+    pick_program,
 )
-from nonsuch.errors import os_errors_told
+from nonsuch.errors import as_local_error
 from nonsuch.system.programs import forbids_programs
 
 T = TypeVar("T")
@@ -37,12 +37,12 @@ T = TypeVar("T")
 OWN_LEVELS = 8
 """Folders above a copy that belong to it alone."""
 
-SHARED_MAX = Limits(files=100, mebibytes=16)
+SHARED_MAX = CopyLimits(files=100, mebibytes=16)
 """The files beside the submissions that each copy gets, although the command does not name them."""
 
 
 class Workspace:
-    """Makes the copies of the submissions that were `found`. `ours` are the list and the marks.
+    """Makes the copies of the `submissions`. `ours` are the list and the marks.
 
     One thread writes and removes all copies: in the loop, that would hold up the running checks.
     """
@@ -50,18 +50,18 @@ class Workspace:
     def __init__(
         self,
         download: Download,
-        found: Sequence[Submission],
+        submissions: Sequence[Submission],
         command: Sequence[str],
         ours: Collection[Path],
     ) -> None:
         self._download, self._command, self._root = download, command, download.root.resolve()
         self._ours = {Path(os.path.realpath(path)) for path in (*ours, download.work)}
-        originals = self._root, download.path.resolve(), *(entry.origin for entry in found)
+        originals = self._root, download.path.resolve(), *(entry.origin for entry in submissions)
         self._above = {above for path in (*self._ours, *originals) for above in path.parents}
         # With `--out .`, the lecturer's home may be one of ours. Only the marks in it are meant.
         self._guarded = (self._ours - self._above).union(originals)
-        with os_errors_told(f"cannot read {download.root}"):
-            self._shared = list(self._small_files())
+        with as_local_error(f"cannot read {download.root}"):
+            self._shared = list(self._small_shared_files())
         self._thread = ThreadPoolExecutor(1)
         self._numbers = itertools.count()
         self._making, self._removed = asyncio.Lock(), asyncio.Event()
@@ -87,35 +87,35 @@ class Workspace:
         is_counted = False
         try:
             async with self._making:
-                copied = await self._made_with_room(submission, copy)
+                copied = await self._copy_when_room(submission, copy)
                 self._copy_count, is_counted = self._copy_count + 1, True
             yield copied
         finally:
             self._thread.submit(copy.remove)
             # After a cancellation `close` waits for it, and first stops a copy that is being made.
             if not ((task := asyncio.current_task()) and task.cancelling()):
-                await self._in_thread(lambda: None)
+                await self._run_in_thread(lambda: None)
             self._copy_count -= is_counted
             self._removed.set()
 
-    async def _made_with_room(self, submission: Submission, copy: Copy) -> Submission:
+    async def _copy_when_room(self, submission: Submission, copy: Copy) -> Submission:
         """If the copies of others take the room, wait for their end."""
         while True:
             is_alone = not self._copy_count
             self._removed.clear()
             try:
-                return await self._in_thread(lambda: self._made(submission, copy))
+                return await self._run_in_thread(lambda: self._make_copy(submission, copy))
             except (Unreadable, NoRoom) as error:
                 if is_alone or isinstance(error, Unreadable):
                     problem = f"{error}: {REMOVE_FILES}"
                     return Submission(submission.name, submission.label, problem=problem)
-            await self._in_thread(copy.remove)
+            await self._run_in_thread(copy.remove)
             await self._removed.wait()
 
-    async def _in_thread(self, work: Callable[[], T]) -> T:
+    async def _run_in_thread(self, work: Callable[[], T]) -> T:
         return await asyncio.wrap_future(self._thread.submit(work))
 
-    def _made(self, submission: Submission, copy: Copy) -> Submission:
+    def _make_copy(self, submission: Submission, copy: Copy) -> Submission:
         origin, parts = submission.origin, submission.parts
         beside = copy.folder.joinpath(*"_" * OWN_LEVELS)
         name = next(iter(parts)).name if origin.is_dir() else "submission"
@@ -124,15 +124,15 @@ class Workspace:
         with as_copy_errors(copy.folder):
             beside.mkdir(parents=True)
             copy.fill(copied, beside / name)
-            copied.problem = prepare(copied, self._command, self._root, copy.copier)
+            copied.problem = pick_program(copied, self._command, self._root, copy.copier)
             named = [path for word in self._command if (path := named_beside(submission, word))]
             for path in (*named, *(self._shared if named or origin.is_dir() else ())):
-                self._bring(path, beside, copy)
-            for link, target in copy.copier.outer_links:  # `_bring` may add more.
-                self._link(link, target, beside, copy)
+                self._copy_shared_file(path, beside, copy)
+            for link, target in copy.copier.outer_links:  # `_copy_shared_file` may add more.
+                self._recreate_link(link, target, beside, copy)
         return copied
 
-    def _bring(self, path: Path, beside: Path, copy: Copy) -> None:
+    def _copy_shared_file(self, path: Path, beside: Path, copy: Copy) -> None:
         """Copy what is at the top of the download and has this path in it, unless it is ours."""
         if self._root in path.parents:
             name = path.relative_to(self._root).parts[0]
@@ -141,21 +141,21 @@ class Workspace:
             if source.exists() and not is_ours and not os.path.lexists(target):
                 copy.copier.copy(source, target)
 
-    def _link(self, link: Path, target: Path, beside: Path, copy: Copy) -> None:
+    def _recreate_link(self, link: Path, target: Path, beside: Path, copy: Copy) -> None:
         """A link into the download leads to a copy. One to a program such as Python stays."""
         if target.is_relative_to(self._root):
-            self._bring(target, beside, copy)
+            self._copy_shared_file(target, beside, copy)
             target = beside / target.relative_to(self._root)
         elif target in self._above or not self._guarded.isdisjoint((target, *target.parents)):
             return
         with suppress(FileExistsError):
             link.symlink_to(target)
 
-    def _small_files(self) -> Iterator[Path]:
+    def _small_shared_files(self) -> Iterator[Path]:
         """The plain files that no course system has named, the smallest first."""
         sizes = {
             path: path.stat().st_size
-            for path in visible(self._root)
+            for path in visible_entries(self._root)
             if path.is_file() and os.access(path, os.R_OK) and path not in self._ours
             if not (label_of(path.name).system or ARCHIVE.search(path.name))
             if path.name != METADATA
