@@ -25,14 +25,14 @@ RANDOM_SIZE = 12
 """Bytes of a stamp's random field, as the program `hashcash` has them."""
 
 
-def _warn_once(text: str) -> None:
+def _warn(text: str) -> None:
     """Once, because a program may make the same call in a loop."""
     import logging
 
     log_once(logging.getLogger(__name__).warning, text)
 
 
-ARGUMENTS = Wording(str, "=", _warn_once)
+ARGUMENTS = Wording(str, "=", _warn)
 """The wording of Python's functions."""
 
 
@@ -81,7 +81,7 @@ def question_from(
         has_count=has_count,
     )
     for text in question.warnings():
-        _warn_once(text)
+        _warn(text)
     return question
 
 
@@ -108,9 +108,8 @@ def with_stamp_fields(subject: Subject) -> Subject:
     if not subject.is_stamp:
         return subject
     random = binascii.b2a_base64(os.urandom(RANDOM_SIZE), newline=False).decode()
-    stamp = hashcash.unfinished_stamp(
-        subject.message, time.strftime("%y%m%d", time.gmtime()), random
-    )
+    date = time.strftime("%y%m%d", time.gmtime())
+    stamp = hashcash.unfinished_stamp(subject.message, date, random)
     return subject._replace(message=str(stamp).encode())
 
 
@@ -119,17 +118,13 @@ def subject_of(
 ) -> Subject:
     """The subject of a call."""
     if isinstance(message, Puzzle) and preset != "plain":
-        _warn_once(
-            f"preset={preset!r:.40} has no effect on a Puzzle: remove it, or pass the message"
-        )
+        _warn(f"preset={preset!r:.40} has no effect on a Puzzle: remove it, or pass the message")
     subject = Subject.of(message, preset, function)
     if not subject.is_stamp:
         return subject
     stamp = hashcash.unfinished_stamp(subject.message, "", "")
     if stamp.date and not stamp.random:
-        _warn_once(
-            "the stamp has a date, so its random field stays empty; nonsuch.stamp fills it in"
-        )
+        _warn("the stamp has a date, so its random field stays empty; nonsuch.stamp fills it in")
         return subject
     return with_stamp_fields(subject)
 
@@ -153,7 +148,7 @@ def question_of(
     if is_checked and question.nonces:  # "No proof" is the true answer for an empty range.
         question.check()
     for text in question.warnings():
-        _warn_once(text)
+        _warn(text)
     return question
 
 

@@ -70,7 +70,7 @@ _WAYS_HANDICAP = 0.95
 """Several vectors in turn lose a close result. Their code is longer, so it is about a tenth slower
 than that of one vector once a second thread runs on the core."""
 
-_NEEDED_FEATURES: dict[str, dict[str, frozenset[str]]] = {
+_NEEDED: dict[str, dict[str, frozenset[str]]] = {
     "x86_64": {
         "avx512": frozenset({"avx512f", "avx512bw", "avx512dq", "avx512vl", "f16c", "fma"}),
         "avx2": frozenset({"avx2"}),
@@ -212,7 +212,7 @@ BACKENDS: dict[str, tuple[Backend, ...]] = {
 }
 """All back ends of an architecture; a number after a hyphen is the batch."""
 
-_DEFAULT_NAMES = "avx512-32", "sha-3", "avx2-16", "neon-8"
+_USUAL = "avx512-32", "sha-3", "avx2-16", "neon-8"
 """Without a calibration, the first of these that can run is taken, or else the first of all."""
 
 _LAST_RESORT = ("sse2",)
@@ -242,15 +242,13 @@ def feature_groups() -> tuple[str, ...]:
 
 def _why_no_groups() -> str:
     architecture = processors.architecture()
-    if architecture not in _NEEDED_FEATURES:
+    if architecture not in _NEEDED:
         return f"there is no kernel for {architecture} processors"
-    return (
-        f"this {architecture} processor reports none of {', '.join(_NEEDED_FEATURES[architecture])}"
-    )
+    return f"this {architecture} processor reports none of {', '.join(_NEEDED[architecture])}"
 
 
 def _present_groups() -> tuple[str, ...]:
-    needed = _NEEDED_FEATURES.get(processors.architecture(), {})
+    needed = _NEEDED.get(processors.architecture(), {})
     if jit.target_model().startswith("apple-"):
         return tuple(needed)  # Every Apple arm64 has them; LLVM does not report features there.
     features = jit.host_features()
@@ -273,12 +271,11 @@ def host_processor() -> jit.Processor:
     features = jit.host_features()
     present = [f"+{name}" for name in sorted(features) if features[name]]
     absent = [f"-{name}" for name in sorted(features) if not features[name]]
-    return jit.Processor(
-        jit.target_model(), ",".join(present + absent + _features_to_disable(groups))
-    )
+    absent += _disabled_features(groups)
+    return jit.Processor(jit.target_model(), ",".join(present + absent))
 
 
-def _features_to_disable(groups: tuple[str, ...]) -> list[str]:
+def _disabled_features(groups: tuple[str, ...]) -> list[str]:
     """What to take from LLVM so that it uses these groups alone. (AVX-512 needs AVX2.)"""
     if groups == ("sse2",):
         return ["-sse3"]
@@ -345,16 +342,12 @@ def _select_kernel(layout: Layout, *, measures: bool) -> Kernel:
     sample = _calibration_layout(layout.double, layout.algorithm, zeros=layout.zero_words > 0)
     trial = _Trial(sample, processor, candidates)
     rates = trial.cached_or_measured() if measures and len(candidates) > 1 else trial.cached()
-    backend = _choose_backend(
-        [backend for backend in candidates if backend.fits(layout)], rates, processor
-    )
+    backend = _choose_backend([b for b in candidates if b.fits(layout)], rates, processor)
     if backend in _SHA and layout.tail_blocks:  # A tail needs no registers for message words.
         backend = _SHA[-1]
     # All longer tails have the same code.
-    blocks, versions = (
-        min(layout.blocks, BLOCKS_MAX),
-        layout.versions if backend.shares_words else 1,
-    )
+    blocks = min(layout.blocks, BLOCKS_MAX)
+    versions = layout.versions if backend.shares_words else 1
     layout = replace(layout, blocks=blocks, versions=versions)
     return Kernel(backend, compiled_scan(layout, backend, processor))
 
@@ -367,9 +360,7 @@ def _choose_backend(
         rates = {name: calibrated.rates.get(name, 0) for name in named}
         return named[Calibration(rates, calibrated.bits).best]
     # Only AMD's processors are known to be fastest with the assembly loop.
-    usual = (
-        ("sha+avx512", *_DEFAULT_NAMES) if processor.model.startswith("znver") else _DEFAULT_NAMES
-    )
+    usual = ("sha+avx512", *_USUAL) if processor.model.startswith("znver") else _USUAL
     return next((named[name] for name in usual if name in named), backends[0])
 
 
@@ -380,9 +371,7 @@ def shares_words() -> bool:
     except KernelUnavailable:
         return False
     # SHA instructions alone share nothing, and are faster than vectors that do.
-    return any(backend.streams for backend in backends) or all(
-        backend.shares_words for backend in backends
-    )
+    return any(b.streams for b in backends) or all(b.shares_words for b in backends)
 
 
 def calibration(double: bool, algorithm: Algorithm = SHA256) -> Calibration:
@@ -414,7 +403,7 @@ class _Trial(NamedTuple):
         """The known calibration, or a new one."""
         with _calibrating:
             if self.cached() is None:
-                _calibrations[self] = _measure_rates(self.candidates, self.layout, self.processor)
+                _calibrations[self] = _time_backends(self.candidates, self.layout, self.processor)
                 write_cache("rates", self.key, msgspec.json.encode(_calibrations[self]))
             return _calibrations[self]
 
@@ -443,7 +432,7 @@ def _calibration_layout(double: bool, algorithm: Algorithm, *, zeros: bool = Tru
     return replace(layout, zero_words=algorithm.zero_words(_CALIBRATION_BYTES)) if zeros else layout
 
 
-def _measure_rates(
+def _time_backends(
     backends: Sequence[Backend], layout: Layout, processor: jit.Processor
 ) -> Calibration:
     scans = {backend.name: compiled_scan(layout, backend, processor) for backend in backends}

@@ -31,12 +31,10 @@ Evaluator = Callable[[Sequence[int], Sequence[bytes]], StepResult]
 def make_evaluator(puzzle: Puzzle, limit: Target | None, until: Target | None) -> Evaluator:
     """`limit` admits the shares, and `until` the proofs that end the search."""
     if _sorts_as_bytes(puzzle):
-        return _evaluator_by_keys(
-            puzzle, lambda digests: digests, _digest_bound(limit), _digest_bound(until)
-        )
-    return _evaluator_by_keys(
-        puzzle, puzzle.ranks, limit.value if limit else -1, until.value if until else -1
-    )
+        bounds = _digest_bound(limit), _digest_bound(until)
+        return _key_evaluator(puzzle, lambda digests: digests, *bounds)
+    ranks = limit.value if limit else -1, until.value if until else -1
+    return _key_evaluator(puzzle, puzzle.ranks, *ranks)
 
 
 def _sorts_as_bytes(puzzle: Puzzle) -> bool:
@@ -50,7 +48,7 @@ def _digest_bound(target: Target | None) -> bytes:
     return target.value.to_bytes(DIGEST_SIZE).ljust(SIZES.stop, b"\xff") if target else b""
 
 
-def _evaluator_by_keys(
+def _key_evaluator(
     puzzle: Puzzle, keys_of: Callable[[Sequence[bytes]], Sequence[Key]], limit: Key, until: Key
 ) -> Evaluator:
     def evaluate(nonces: Sequence[int], digests: Sequence[bytes]) -> StepResult:

@@ -31,7 +31,7 @@ RUN_NONCES_MAX = 4096
 _log = logging.getLogger(__name__)
 
 
-class CheckpointStore(Protocol):
+class Store(Protocol):
     """An open file for one search. `saved` is what it had when it was opened."""
 
     path: Path
@@ -51,9 +51,7 @@ class Checkpointer:
     other cases the end of the block saves the series.
     """
 
-    def __init__(
-        self, series: Series, store: CheckpointStore | Callable[[], CheckpointStore]
-    ) -> None:
+    def __init__(self, series: Series, store: Store | Callable[[], Store]) -> None:
         self.is_delivered = False
         self.failure = ""
         """Why the last save has failed."""

@@ -6,9 +6,9 @@ as long as those of other threads, some hundredths of a second, so every GPU and
 gets work by its measured rate. A job takes at most 50 ms (`JobSize`), so a desktop stays smooth.
 
 **No search waits for a GPU.** It is opened, and its code compiled, once enough nonces were searched
-without it (`code_loader.py`). Its driver runs in a process of its own (`gpu/process.py`). A search thread
-waits for its answer, but not after it was halted, and not for ever. A program that ends does not
-wait: it ends the process.
+without it (`code_loader.py`). Its driver runs in a process of its own (`gpu/process.py`). A search
+thread waits for its answer, but not after it was halted, and not for ever. A program that ends does
+not wait: it ends the process.
 
 **A GPU that fails is left out**, with one line in the log, until the program ends: if its driver
 raises an error, ends its process or does not answer, if new code does not find the candidates of a
@@ -41,9 +41,9 @@ from nonsuch.search.gpu.buffers import (
     JOB_NONCES_MAX,
     JobSize,
     ShaderCheck,
+    allocate,
     field_job,
     found_pairs,
-    reserve_buffers,
     workgroups,
 )
 from nonsuch.search.gpu.process import DriverFailed, GpuProcess, ProcessGpu, Program
@@ -132,7 +132,6 @@ class Gpu:
         self.failure = self.failure or "it is in use by the parent process"
 
     def _compile_and_check(self, layout: Layout) -> Program:
-        """Compile code for a layout, and check it."""
         program = self.call(partial(self._device.program, wgsl_source(layout, self.shape)))
         check = ShaderCheck(layout)
         pairs = self.call(lambda: check.run(program, self.shape))
@@ -162,9 +161,8 @@ class GpuScanner(Scanner):
         self._after_prefix = after_prefix(field.algorithm, field.puzzle.prefix)
         program = gpu.kernels.load(field.layout)
         tables = bytes(field.row_table), b"".join(map(bytes, field.lane_table))
-        self._dispatch = gpu.call(
-            partial(reserve_buffers, program, field.layout, CHUNKS_MAX, tables, halt)
-        )
+        call = partial(allocate, program, field.layout, CHUNKS_MAX, tables, halt)
+        self._dispatch = gpu.call(call)
         self._size = JobSize()
         self._digests: Sequence[bytes] = ()
 
@@ -299,11 +297,8 @@ def choose_adapters(choice: str, adapters: Sequence[webgpu.Adapter]) -> list[web
     if not adapters:
         raise KernelUnavailable(NO_ADAPTER)
     if choice:
-        return [
-            adapter
-            for part in choice.split(",")
-            for adapter in _matching_adapters(part.strip(), adapters)
-        ]
+        parts = map(str.strip, choice.split(","))
+        return [adapter for part in parts for adapter in _match_adapters(part, adapters)]
     hardware = [adapter for adapter in adapters if not adapter.is_software]
     if not hardware:
         names = ", ".join(adapter.name for adapter in adapters)
@@ -311,7 +306,7 @@ def choose_adapters(choice: str, adapters: Sequence[webgpu.Adapter]) -> list[web
     return hardware
 
 
-def _matching_adapters(part: str, adapters: Sequence[webgpu.Adapter]) -> list[webgpu.Adapter]:
+def _match_adapters(part: str, adapters: Sequence[webgpu.Adapter]) -> list[webgpu.Adapter]:
     if part.isdecimal():
         matching = [a for number, a in enumerate(adapters, 1) if str(number) == part.lstrip("0")]
     else:

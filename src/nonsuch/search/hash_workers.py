@@ -74,9 +74,7 @@ class _Hasher(Worker):
 
     def hits(self, puzzle: Puzzle, nonces: range, ceiling: int, halt: Halt) -> Hits:
         """As `hits_of`. Raises `LocalError`. After a halt it waits as long as a stripe may take."""
-        self.send(
-            partial(_hash_in_worker, None if puzzle is self._puzzle else puzzle, nonces, ceiling)
-        )
+        self.send(partial(_find_hits, None if puzzle is self._puzzle else puzzle, nonces, ceiling))
         self._puzzle = puzzle
         for _ in range(POLLS_MAX):
             if self.has_reply(POLL_SECONDS):
@@ -99,7 +97,7 @@ class HasherPool:
 
     def _reset(self) -> None:
         self._lock = threading.Lock()
-        self._supervisors: list[threading.Thread] = []
+        self._threads: list[threading.Thread] = []
         self._started: set[_Hasher] = set()
         self._ready: set[_Hasher] = set()
         self._idle: deque[_Hasher] = deque()
@@ -114,14 +112,14 @@ class HasherPool:
     def want(self, count: int) -> None:
         """Begin to start as many as are missing."""
         with self._lock:
-            self._supervisors = [thread for thread in self._supervisors if thread.is_alive()]
-            while len(self._supervisors) < count and monotonic() >= self._pause_end:
-                keeper = threading.Thread(
-                    target=self._supervise_hasher, name="nonsuch-hasher", daemon=True
+            self._threads = [thread for thread in self._threads if thread.is_alive()]
+            while len(self._threads) < count and monotonic() >= self._pause_end:
+                thread = threading.Thread(
+                    target=self._run_hasher, name="nonsuch-hasher", daemon=True
                 )
-                if not start_if_allowed(keeper):
+                if not start_if_allowed(thread):
                     return
-                self._supervisors.append(keeper)
+                self._threads.append(thread)
 
     def hits(self, puzzle: Puzzle, nonces: range, ceiling: int, halt: Halt) -> Hits | None:
         """As `hits_of`, by the next free hasher. None if it is lost, or if no hasher runs."""
@@ -148,8 +146,8 @@ class HasherPool:
             for hasher in [*self._started]:
                 hasher.kill()
                 hasher.ended.set()
-            while self._supervisors:
-                self._supervisors.pop().join()
+            while self._threads:
+                self._threads.pop().join()
             self._idle.clear()
             self._free_count, self._closing, self._pause_end = FairSemaphore(), Halt(), -inf
 
@@ -157,7 +155,7 @@ class HasherPool:
         self._idle.append(hasher)
         self._free_count.release(1)
 
-    def _supervise_hasher(self) -> None:
+    def _run_hasher(self) -> None:
         try:
             hasher = _Hasher()
         except LocalError as error:
@@ -169,7 +167,7 @@ class HasherPool:
             self._ready.add(hasher)
             self._release_hasher(hasher)
             while not (
-                self._closing or hasher.ended.wait(IDLE_SECONDS) or self._retire_if_unused(hasher)
+                self._closing or hasher.ended.wait(IDLE_SECONDS) or self._try_retire(hasher)
             ):
                 hasher.was_used = False
         except LocalError as error:
@@ -179,7 +177,7 @@ class HasherPool:
             hasher.end()
             self._started.discard(hasher)
 
-    def _retire_if_unused(self, hasher: _Hasher) -> bool:
+    def _try_retire(self, hasher: _Hasher) -> bool:
         """Take a hasher away from the searches, if none has used it."""
         if hasher.was_used or not self._free_count.acquire(1, lambda: True):
             return False
@@ -216,7 +214,7 @@ class HasherScanner(HashlibScanner):
 _latest: deque[Puzzle] = deque(maxlen=1)
 
 
-def _hash_in_worker(puzzle: Puzzle | None, nonces: range, ceiling: int) -> Hits:
+def _find_hits(puzzle: Puzzle | None, nonces: range, ceiling: int) -> Hits:
     """A puzzle may be long, so it is sent once. None stands for the latest one."""
     if puzzle is not None:
         _latest.append(puzzle)

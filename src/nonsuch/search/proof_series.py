@@ -83,13 +83,11 @@ class Series:
             batch = left[: self._batch_size(target.work) if target else 0]
             self._is_batch, self._seconds_before = bool(batch), self.seconds
             if batch and target:
-                yield from self._proofs_of_batch(
-                    batch, self._add_outcome(search(batch, Shares(target)))
-                )
+                outcome = self._add_outcome(search(batch, Shares(target)))
+                yield from self._batch_proofs(batch, outcome)
             else:
-                yield from self._proofs_of_search(
-                    left, self._add_outcome(search(left, self._next_goal()))
-                )
+                outcome = self._add_outcome(search(left, self._next_goal()))
+                yield from self._search_proofs(left, outcome)
         if target is None and self.best is not None and self.missing and not self.stopped:
             yield self._count_proof(self.best)
 
@@ -147,7 +145,7 @@ class Series:
         size = min(ahead, rate * BATCH_SECONDS, work * min(self.missing, BATCH_PROOFS_MAX))
         return int(size) if size >= 2 * work else 0
 
-    def _proofs_of_search(self, nonces: range, outcome: Outcome) -> Iterator[Proof]:
+    def _search_proofs(self, nonces: range, outcome: Outcome) -> Iterator[Proof]:
         """A search that was stopped has gaps, and a proof behind a gap may not be the next one."""
         proof = None if self.question.target is None else outcome.proof
         if outcome.stopped:
@@ -159,22 +157,21 @@ class Series:
         else:
             yield self._count_proof(proof)
 
-    def _proofs_of_batch(self, batch: range, outcome: Outcome) -> Iterator[Proof]:
+    def _batch_proofs(self, batch: range, outcome: Outcome) -> Iterator[Proof]:
         gap, puzzle = _first_gap(outcome, batch), self.question.puzzle
         shares = outcome.shares[: min(self.missing, bisect_left(outcome.shares, gap))]
         count = scaled_nonces(puzzle, PROOFS_AT_ONCE)
         for first in range(0, len(shares), count):
             nonces = shares[first : first + count]
-            yield from map(
-                self._count_proof, map(Proof, repeat(puzzle), nonces, puzzle.digests(nonces))
-            )
+            proofs = map(Proof, repeat(puzzle), nonces, puzzle.digests(nonces))
+            yield from map(self._count_proof, proofs)
         if self.missing:
             self.next_nonce = gap
         else:
             self.stopped = False
 
     def _count_proof(self, proof: Proof) -> Proof:
-        self.found += 1  # First: a `Saver` notices by this number that it lacks a proof.
+        self.found += 1  # First: a `Checkpointer` notices by this number that it lacks a proof.
         self.missing -= 1
         self.next_nonce = self.question.needed(proof).stop
         return proof

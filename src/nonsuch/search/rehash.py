@@ -1,8 +1,8 @@
 """Shares rehashed by generated code: which of some nonces have the lowest and the highest rank.
 
 A pool hashes every share that it is shown, 32 a result, and with `hashlib` that is the better part
-of what a result costs. Here the nonces of a result go to one function (`generators/rehash_kernel.py`),
-which hashes eight nonces side by side and compares their ranks.
+of what a result costs. Here the nonces of a result go to one function
+(`generators/rehash_kernel.py`), which hashes eight nonces side by side and compares their ranks.
 
 What it says is a hint: the best of a job is hashed by `hashlib` before the pool sends it, and so is
 all that a miner says before the pool accuses it of a lie.
@@ -52,15 +52,13 @@ class GeneratedRehash:
             or plan.puzzle is not puzzle
             or not plan.start <= nonces[0] <= nonces[-1] < plan.stop
         ):
-            plan = self._prepare_if_worthwhile(puzzle, nonces)
+            plan = self._find_or_prepare(puzzle, nonces)
             if plan is None:
                 return hashed_extremes(puzzle, nonces)
             self._last = plan
         return self._code.extremes(plan, nonces)
 
-    def _prepare_if_worthwhile(
-        self, puzzle: Puzzle, nonces: Sequence[int]
-    ) -> PreparedPuzzle | None:
+    def _find_or_prepare(self, puzzle: Puzzle, nonces: Sequence[int]) -> PreparedPuzzle | None:
         """How to hash these, if that can be done at once, and is worth it."""
         if len(puzzle.suffix) > SUFFIX_BYTES_MAX or self._code.serving(puzzle) is not SHA256:
             return None

@@ -41,7 +41,7 @@ from nonsuch.search.scanners import (
     KernelScanner,
     Scanner,
     is_dense,
-    versions_scanner,
+    per_version,
 )
 from nonsuch.search.scrypt import (
     ScryptScanner,
@@ -145,13 +145,9 @@ class ScannerChoice:
                 return gpu
             if (kernel := kernels.get(segment.shared(layout))) is not None:
                 return kernel
-        if self._stop - self._start >= GENERAL_WORTH_NONCES and (
-            code := self._loaded_general_code()
-        ):
+        if self._stop - self._start >= GENERAL_WORTH_NONCES and (code := self._general_code()):
             return code
-        return self._loaded_scrypt_code() or (
-            HasherScanner if self._uses_hashers else HashlibScanner
-        )
+        return self._scrypt_code() or (HasherScanner if self._uses_hashers else HashlibScanner)
 
     def scanner(self, kind: ScannerKind, segment: Segment, halt: Halt) -> Scanner:
         """A new scanner for one thread. Raises `GpuFailed`."""
@@ -161,19 +157,13 @@ class ScannerChoice:
         if isinstance(kind, ScryptCode):
             return ScryptScanner(puzzle, halt, kind, self._tables)
         if isinstance(kind, GeneralCode):
-            return versions_scanner(
-                puzzle, halt, lambda version: GeneralScanner(version, halt, kind)
-            )
+            return per_version(puzzle, halt, lambda p: GeneralScanner(p, halt, kind))
         assert field is not None, "only a field has a kernel"
         if isinstance(kind, Gpu):
-            return versions_scanner(
-                puzzle, halt, lambda version: GpuScanner(field.of(version), halt, kind)
-            )
+            return per_version(puzzle, halt, lambda p: GpuScanner(field.of(p), halt, kind))
         if kind.backend.shares_words and segment.shared(field.layout).versions > 1:
             return KernelScanner(field, halt, kind, puzzle)
-        return versions_scanner(
-            puzzle, halt, lambda version: KernelScanner(field.of(version), halt, kind)
-        )
+        return per_version(puzzle, halt, lambda p: KernelScanner(field.of(p), halt, kind))
 
     def memory(self, kind: ScannerKind) -> int:
         """The bytes that a thread holds while it searches a stripe."""
@@ -184,9 +174,8 @@ class ScannerChoice:
     ) -> int:
         """The end of a stripe of about `wanted` nonces. Without a number, it is a short one."""
         if wanted is None:
-            count = scaled_nonces(
-                self._puzzle, _FIRST_STRIPE.get(type(kind), _FIRST_HASHLIB_STRIPE)
-            )
+            plain = _FIRST_STRIPE.get(type(kind), _FIRST_HASHLIB_STRIPE)
+            count = scaled_nonces(self._puzzle, plain)
         else:
             count = max(segment.alignment, wanted)
         if isinstance(kind, ScryptCode):  # An unused table takes the same time.
@@ -198,11 +187,11 @@ class ScannerChoice:
         gpus = None if self._gpus is None else self._gpus.get(None)
         return () if gpus is None else tuple(gpu for gpu in gpus if not gpu.failure)
 
-    def _loaded_general_code(self) -> GeneralCode | None:
+    def _general_code(self) -> GeneralCode | None:
         """The code for all puzzles of this one's function, if it is in memory."""
         return general_code.get(self._algorithm) if self._algorithm else None
 
-    def _loaded_scrypt_code(self) -> ScryptCode | None:
+    def _scrypt_code(self) -> ScryptCode | None:
         """The code for scrypt, if it serves this search and is in memory."""
         return scrypt_code.get(None) if self._tables else None
 
@@ -224,11 +213,11 @@ class ScannerChoice:
         """
         if self.wants_hashers and threads > 1:
             self._request_hashers(threads, position)
-        if self._is_costly or not threads or self._loaded_scrypt_code():
+        if self._is_costly or not threads or self._scrypt_code():
             return threads
         if self.wants_hashers:
             return max(1, min(threads, len(hashers)))
-        return 1 if self._loaded_general_code() is None else max(1, threads - kernels.is_loading)
+        return 1 if self._general_code() is None else max(1, threads - kernels.is_loading)
 
     def _request_hashers(self, threads: int, position: int) -> None:
         """Start them if the search is long, and use them once they are faster than the threads."""
@@ -281,7 +270,7 @@ class ScannerChoice:
         """Whether generated code serves this search, now or later."""
         if self._algorithm is None and not self._tables:
             return False
-        is_missing = (self._loaded_general_code() or self._loaded_scrypt_code()) is None
+        is_missing = (self._general_code() or self._scrypt_code()) is None
         work = (self._likely_stop(self._start) - self._start) * self._weight
         if is_missing and work >= CODE_WORTH_NONCES:
             try:
@@ -304,7 +293,7 @@ class ScannerChoice:
             scrypt_code.missed(None, hashes * self._weight, ahead * self._weight)
         if self._algorithm is None:
             return
-        if self._loaded_general_code() is None:
+        if self._general_code() is None:
             general_code.missed(self._algorithm, hashes * self._weight, ahead * self._weight)
             return
         for layout, ahead in self._layouts_ahead(segment, stripe):

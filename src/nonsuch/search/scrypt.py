@@ -64,7 +64,7 @@ def is_worth_tables(puzzle: Puzzle, nonces: int, threads: int) -> bool:
 def tables_for(puzzle: Puzzle, threads: int = 1) -> int:
     """How many tables each of these threads may have; 0 if `hashlib` must search this puzzle."""
     is_scrypt = isinstance(puzzle.hash, str) and puzzle.function.family == "scrypt"
-    if not is_scrypt or _bytes_per_nonce(puzzle) > NONCE_BYTES_MAX:
+    if not is_scrypt or _nonce_bytes(puzzle) > NONCE_BYTES_MAX:
         return 0
     mixed = 2 * puzzle.function.parameters["n"] * blocks_size(puzzle.function)
     if len(puzzle.prefix) + len(puzzle.suffix) > mixed:
@@ -79,11 +79,11 @@ def memory_for(puzzle: Puzzle, tables: int) -> int:
     """The bytes of a thread: its tables, a step's messages, and one hash by the library."""
     if not tables:
         return puzzle.function.memory
-    step = STEP_COPIES * max(STEP_BYTES, tables * _bytes_per_nonce(puzzle))
+    step = STEP_COPIES * max(STEP_BYTES, tables * _nonce_bytes(puzzle))
     return tables_size(puzzle.function, tables) + step + puzzle.function.memory
 
 
-def _bytes_per_nonce(puzzle: Puzzle) -> int:
+def _nonce_bytes(puzzle: Puzzle) -> int:
     function = puzzle.function
     return len(puzzle.prefix) + len(puzzle.suffix) + blocks_size(function) + function.size
 
@@ -106,9 +106,7 @@ class ScryptScanner(HashlibScanner):
         self._held = memory_for(puzzle, tables)
         self._size = tables_size(puzzle.function, tables)
         self._tables = min(tables, code.tables_max)
-        self._step_max = min(
-            scaled_nonces(puzzle, STEP_NONCES), STEP_BYTES // _bytes_per_nonce(puzzle)
-        )
+        self._step_max = min(scaled_nonces(puzzle, STEP_NONCES), STEP_BYTES // _nonce_bytes(puzzle))
         self._pages: Pages | None = None
         self._digits = digits_of(puzzle.nonce)
         self._run: BatchRun | None = None
@@ -177,9 +175,8 @@ class ScryptScanner(HashlibScanner):
 
     def _hash_nonces(self, nonces: range, ceiling: int) -> None:
         puzzle, halt = self._puzzle, self._halt
-        messages = [
-            puzzle.prefix + text + puzzle.suffix for text in encode_nonces(puzzle.nonce, nonces)
-        ]
+        texts = encode_nonces(puzzle.nonce, nonces)
+        messages = [puzzle.prefix + text + puzzle.suffix for text in texts]
         with self._borrow_pages() as pages:
             digests = self._code.digests(puzzle.function, messages, pages, self._tables, halt)
         if not halt:

@@ -67,9 +67,7 @@ class Segments:
     def __init__(
         self, puzzle: Puzzle, start: int, kernel_start: int, stop: int, worth_nonces: int
     ) -> None:
-        self._coming = _merge_kernelless(
-            _segments_by_width(puzzle, kernel_start, stop, worth_nonces)
-        )
+        self._coming = _join_kernelless(_split_by_width(puzzle, kernel_start, stop, worth_nonces))
         self._segments = [Segment(start, kernel_start, None)]
         if start == kernel_start:
             self._segments += itertools.islice(self._coming, 1)
@@ -92,9 +90,7 @@ class Segments:
         return self._segments[index : index + 2]
 
 
-def _segments_by_width(
-    puzzle: Puzzle, start: int, stop: int, worth_nonces: int
-) -> Iterator[Segment]:
+def _split_by_width(puzzle: Puzzle, start: int, stop: int, worth_nonces: int) -> Iterator[Segment]:
     first, *others = puzzle.versions
     versions = 1 + len(others)
     while start < stop:
@@ -105,7 +101,7 @@ def _segments_by_width(
         start = end
 
 
-def _merge_kernelless(segments: Iterator[Segment]) -> Iterator[Segment]:
+def _join_kernelless(segments: Iterator[Segment]) -> Iterator[Segment]:
     for has_field, group in itertools.groupby(segments, lambda part: part.field is not None):
         if has_field:
             yield from group

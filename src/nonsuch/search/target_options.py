@@ -68,9 +68,7 @@ class TargetOptions(NamedTuple):
         needs_target = stop is None or has_count
         target = self.read(subject, wording) or (subject.target if needs_target else None)
         if target is None and needs_target:
-            raise LocalError(
-                subject.missing_preset or _no_goal_message(wording, has_count=has_count)
-            )
+            raise LocalError(subject.missing_preset or _no_goal_text(wording, has_count=has_count))
         question = subject.ask(target, start, stop)
         question.check()
         return question
@@ -139,7 +137,7 @@ class TargetOptions(NamedTuple):
         return "".join(f"{verb} {hex_digits(text)}" for verb, text in typed.items() if text)
 
 
-def _no_goal_message(wording: Wording, *, has_count: bool) -> str:
+def _no_goal_text(wording: Wording, *, has_count: bool) -> str:
     targets = ", ".join(map(wording.name, _TARGETS))
     if has_count:
         return f"{wording.name('count')} needs a target: {targets}"

@@ -41,10 +41,8 @@ def tiny_outcome(puzzle: Puzzle, nonces: range, goal: Goal) -> Outcome | None:
     room = nonces[: max(0, _nonces_left) // weight]
     if room != nonces and (until is None or WORK_FACTOR * until.work > len(room)):
         return None
-    findings, evaluate = (
-        Findings(nonces.start, nonces.stop, goal),
-        make_evaluator(puzzle, None, until),
-    )
+    findings = Findings(nonces.start, nonces.stop, goal)
+    evaluate = make_evaluator(puzzle, None, until)
     began = time.perf_counter()
     for first in range(0, len(room), STEP_NONCES):
         step = room[first : first + STEP_NONCES]

@@ -21,7 +21,7 @@ from nonsuch.subprocesses.refused_threads import (
     ThreadsRefused,
     refusals_explained,
     start_if_allowed,
-    warn_of_fewer_workers,
+    warn_of_fewer,
     workers_possible,
 )
 from nonsuch.subprocesses.worker import Call, CallReply, Worker, WorkerLost
@@ -68,9 +68,7 @@ class WorkerPool(Executor):
     def _start_slot_thread(self, slot: int) -> bool:
         start: Future[None] = Future()
         name = f"nonsuch-slot-{slot}"
-        thread = threading.Thread(
-            target=self._serve_slot, args=(slot, start), name=name, daemon=True
-        )
+        thread = threading.Thread(target=self._run_slot, args=(slot, start), name=name, daemon=True)
         if slot == 0:
             with refusals_explained():
                 thread.start()
@@ -113,7 +111,7 @@ class WorkerPool(Executor):
 
     # In the thread of a slot.
 
-    def _serve_slot(self, slot: int, start: Future[None]) -> None:
+    def _run_slot(self, slot: int, start: Future[None]) -> None:
         try:
             self._ensure_worker(slot)
         except ThreadsRefused as reason:
@@ -138,7 +136,7 @@ class WorkerPool(Executor):
             if self._size == 1:
                 return False
             self._size -= 1
-        warn_of_fewer_workers(reason)
+        warn_of_fewer(reason)
         return True
 
     def _call_with_retries(self, slot: int, call: partial[object]) -> object:
@@ -170,7 +168,6 @@ class WorkerPool(Executor):
         """For subclasses: take what a call has passed to `worker.send_note`."""
 
     def _ensure_worker(self, slot: int) -> Worker:
-        """The running worker, or a new one once it is prepared."""
         if slot in self._workers:
             return self._workers[slot]
         if self._closed.is_set():

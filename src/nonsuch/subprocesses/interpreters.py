@@ -5,8 +5,8 @@ student there would run in place of the module of the standard library, and the 
 So new processes get `-P`, which leaves the current folder out. Then they append the folders where
 their parent finds modules: this package may be in one of them, and so may the user's own puzzle.
 
-This file is also the program that a new process runs first. Until `_run_module` has completed the path, it
-must import nothing that is not in the standard library.
+This file is also the program that a new process runs first. Until `_run_module` has completed the
+path, it must import nothing that is not in the standard library.
 """
 
 from __future__ import annotations
@@ -24,8 +24,6 @@ PATH_VARIABLE = "NONSUCH_PATH"
 SAFE_PATH_VARIABLE = "PYTHONSAFEPATH"
 """Has the effect of `-P`, if it is not empty."""
 
-_OUR_VALUE = "nonsuch"
-"""The value of this variable if this module has set it."""
 
 _start_lock = threading.RLock()
 
@@ -52,18 +50,12 @@ def safe_path() -> Iterator[None]:
     """
     with _start_lock:
         before = os.environ.get(SAFE_PATH_VARIABLE, "")
-        os.environ[SAFE_PATH_VARIABLE] = before or _OUR_VALUE
+        os.environ[SAFE_PATH_VARIABLE] = before or "nonsuch"
         try:
             yield
         finally:
             # Not removed: code in C may be reading the variables in another thread.
             os.environ[SAFE_PATH_VARIABLE] = before
-
-
-def end_safe_path() -> None:
-    """In a process started within `safe_path`: let the user's code start others as usual."""
-    if os.environ.get(SAFE_PATH_VARIABLE) == _OUR_VALUE:
-        del os.environ[SAFE_PATH_VARIABLE]
 
 
 def _run_module() -> None:

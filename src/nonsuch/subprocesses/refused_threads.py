@@ -56,7 +56,7 @@ def start_if_allowed(thread: threading.Thread) -> bool:
         with refusals_explained():
             thread.start()
     except ThreadsRefused as reason:
-        warn_of_fewer_workers(reason)
+        warn_of_fewer(reason)
         return False
     return True
 
@@ -71,7 +71,7 @@ def may_start_threads(count: int) -> bool:
         released.set()
 
 
-def warn_of_fewer_workers(reason: ThreadsRefused) -> None:
+def warn_of_fewer(reason: ThreadsRefused) -> None:
     """Say, once, why fewer threads or processes are at work."""
     log_once(_log.warning, f"going on with fewer: {reason}")
 
@@ -80,7 +80,5 @@ def workers_possible(count: int, files_each: int = WORKER_FILES) -> int:
     """`count` worker processes, or as many as this process has files for; the log says so, once."""
     possible = count_with_files(count, files_each)
     if possible < count:
-        warn_of_fewer_workers(
-            ThreadsRefused(f"{count} processes need more files; {files_advice()}")
-        )
+        warn_of_fewer(ThreadsRefused(f"{count} processes need more files; {files_advice()}"))
     return possible

@@ -36,9 +36,9 @@ from nonsuch.system.interruptible_waits import wait_readable
 from nonsuch.system.processes import KILLED, describe_exit, wake_when_orphaned
 from nonsuch.system.worker_start import (
     after_fork,
-    ignore_interrupts,
+    ignore_ctrl_c,
     inherited_pipe,
-    shut_down_pipe,
+    shut_pipe,
     start_python,
 )
 
@@ -59,7 +59,7 @@ class WorkerLost(LocalError):
 
 
 class CallReply(NamedTuple):
-    """The result or the error of a call. Replies that are not the last one come from `send_note`."""
+    """The result or the error of a call. Replies before the last one come from `send_note`."""
 
     result: object
     error: BaseException | None = None
@@ -129,7 +129,7 @@ class Worker:
         self._why_killed = self._why_killed or reason
         self.process.kill()
         for pipe in self._pipes:
-            shut_down_pipe(pipe)  # The system cannot end a process while a driver holds it.
+            shut_pipe(pipe)  # The system cannot end a process while a driver holds it.
 
     def end(self) -> None:
         """Kill the process, and wait for its end."""
@@ -149,9 +149,8 @@ class Worker:
             return refusal_error()
         if status == KILLED:
             return WorkerLost(f"{self.subject} was killed, perhaps for lack of memory")
-        return WorkerLost(
-            f"{self.subject} has ended with {describe_exit(status)}{self._exit_detail()}"
-        )
+        ending = describe_exit(status) + self._exit_detail()
+        return WorkerLost(f"{self.subject} has ended with {ending}")
 
     def _exit_detail(self) -> str:
         """What else a subclass knows about the end of the process."""
@@ -179,7 +178,7 @@ _pipes: list[Pipe] = []
 def main() -> None:
     """Carry out calls from the pipes in the arguments until the parent has ended."""
     gc.disable()  # Until `_freeze_and_enable_gc`.
-    ignore_interrupts()
+    ignore_ctrl_c()
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     wake_when_orphaned()
     while os.open(os.devnull, os.O_WRONLY) < 2:  # In place of streams that the parent has closed.

@@ -69,7 +69,7 @@ _OWNER = (_pack_sid(3, 0), _pack_sid(3, 4))
 """CREATOR OWNER and OWNER RIGHTS, which stand for the owner of a file."""
 
 
-class SecurityAttributes(ctypes.Structure):
+class Attributes(ctypes.Structure):
     """SECURITY_ATTRIBUTES: how a function that makes a file gets its descriptor."""
 
     _fields_ = (("length", DWORD), ("descriptor", ctypes.c_char_p), ("is_inherited", BOOL))
@@ -99,9 +99,7 @@ def private_attributes(*, is_folder: bool) -> object:
     ]
     head = _DESCRIPTOR.pack(1, _HAS_LIST | _PROTECTED | _RELATIVE, 0, _DESCRIPTOR.size)
     head += _LIST.pack(2, _LIST.size + sum(map(len, entries)), len(entries))
-    return ctypes.byref(
-        SecurityAttributes(ctypes.sizeof(SecurityAttributes), head + b"".join(entries), False)
-    )
+    return ctypes.byref(Attributes(ctypes.sizeof(Attributes), head + b"".join(entries), False))
 
 
 def descriptor_of(path: Path) -> bytes:
@@ -148,6 +146,5 @@ def copy_list(source: Path, target: Path) -> None:
     _, flags, _, _ = _DESCRIPTOR.unpack_from(descriptor)
     if flags & _HAS_INHERITED:
         flags |= _KEEPS_INHERITED
-    _set_security(
-        str(target), _LIST_PART, descriptor[:2] + struct.pack("<H", flags) + descriptor[4:]
-    )
+    descriptor = descriptor[:2] + struct.pack("<H", flags) + descriptor[4:]
+    _set_security(str(target), _LIST_PART, descriptor)

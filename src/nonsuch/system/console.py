@@ -47,11 +47,7 @@ def prepare_streams() -> None:
     if sys.platform == "win32":
         for name in ("stdin", "stdout", "stderr"):
             old = getattr(sys, name)
-            if (
-                old is None
-                or old is not getattr(sys, f"__{name}__")
-                or _console_mode(old) is not None
-            ):
+            if old is None or old is not getattr(sys, f"__{name}__") or _mode_of(old) is not None:
                 continue
             old.flush()
             raw = _RedirectedStream(old.fileno(), old.mode, closefd=False)
@@ -85,7 +81,7 @@ def lacks_escape_codes(stream: TextIO | None) -> bool:
 
         from nonsuch.system.win32 import set_console_mode
 
-        if stream is not None and (mode := _console_mode(stream)) is not None:
+        if stream is not None and (mode := _mode_of(stream)) is not None:
             handle = msvcrt.get_osfhandle(stream.fileno())
             return not set_console_mode(handle, mode | _ESCAPE_SEQUENCES)
     return False
@@ -99,7 +95,7 @@ def has_few_symbols() -> bool:
         return False
 
 
-def _console_mode(stream: TextIO) -> int | None:
+def _mode_of(stream: TextIO) -> int | None:
     """The mode of a console of Windows; None for every other stream."""
     if sys.platform == "win32":
         import ctypes.wintypes

@@ -159,7 +159,6 @@ def _write_atomically(
     is_private: bool,
     keeps_rights: bool = False,
 ) -> None:
-    """If `keeps_rights`, the file keeps its owner and mode."""
     new = draft_path(path)
     try:
         with create(new, is_private=is_private) as file:

@@ -113,9 +113,7 @@ class _WideSelector(selectors.SelectSelector):
         self, readers: Collection[int], writers: Collection[int], _: object, seconds: float | None
     ) -> tuple[list[int], list[int], list[int]]:
         word = "Q" if sys.maxsize > 2**32 else "I"
-        sets = [
-            array.array(word, (len(sockets), *sockets)) for sockets in (readers, writers, writers)
-        ]
+        sets = [array.array(word, (len(fds), *fds)) for fds in (readers, writers, writers)]
         # Windows does not wait at all for less than a millisecond, and the loop would spin.
         milliseconds = math.ceil(1000 * (seconds or 0))
         limit = (ctypes.c_long * 2)(milliseconds // 1000, milliseconds % 1000 * 1000)

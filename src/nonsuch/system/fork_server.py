@@ -43,7 +43,7 @@ _NUMBER = struct.Struct("i")
 
 
 class Fork:
-    """A child of the server, with those members of `subprocess.Popen` that `ThreadedTransport` needs."""
+    """A child of the server, with what `PipeTransport` needs of a `subprocess.Popen`."""
 
     def __init__(self, pid: int, stdin: IO[bytes], stdout: IO[bytes], report: socket.socket):
         self.pid = pid

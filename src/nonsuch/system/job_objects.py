@@ -36,9 +36,7 @@ _FOREVER = 0xFFFFFFFF
 
 _create_job = Function("CreateJobObjectW", HANDLE, LPVOID, LPCWSTR)
 _set_job = Function("SetInformationJobObject", BOOL, HANDLE, ctypes.c_int, LPVOID, DWORD)
-_query_job = Function(
-    "QueryInformationJobObject", BOOL, HANDLE, ctypes.c_int, LPVOID, DWORD, LPVOID
-)
+_read_job = Function("QueryInformationJobObject", BOOL, HANDLE, ctypes.c_int, LPVOID, DWORD, LPVOID)
 _assign = Function("AssignProcessToJobObject", BOOL, HANDLE, HANDLE)
 _kill_job = Function("TerminateJobObject", BOOL, HANDLE, UINT)
 _open_process = Function("OpenProcess", HANDLE, DWORD, BOOL, DWORD)
@@ -96,9 +94,7 @@ class JobObject:
         """The numbers of its processes that have not ended."""
         listing = _ProcessList()
         with contextlib.suppress(OSError):  # There are more, and the list has the first ones.
-            _query_job(
-                self._job, _PROCESS_LIST, ctypes.byref(listing), ctypes.sizeof(listing), None
-            )
+            _read_job(self._job, _PROCESS_LIST, ctypes.byref(listing), ctypes.sizeof(listing), None)
         return list(listing.numbers[: listing.listed])
 
     def terminate(self) -> None:

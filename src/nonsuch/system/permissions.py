@@ -100,9 +100,8 @@ def only_we_write(folder: Path) -> bool:
     """Whether a folder belongs to this user, and no other one may put files into it."""
     if sys.platform == "win32":
         descriptor = access_lists.descriptor_of(folder.resolve())
-        return access_lists.is_ours(descriptor) and not access_lists.others_may(
-            descriptor, access_lists.WRITING
-        )
+        is_own = access_lists.is_ours(descriptor)
+        return is_own and not access_lists.others_may(descriptor, access_lists.WRITING)
     else:
         status = folder.stat()
         return status.st_uid == os.getuid() and not status.st_mode & 0o022
@@ -117,9 +116,8 @@ def hiding_commands(file: Path) -> list[list[str]]:
     if sys.platform == "win32":
         with contextlib.suppress(OSError):  # A pipe has no list.
             descriptor = access_lists.descriptor_of(file.resolve())
-            if access_lists.is_ours(descriptor) and access_lists.others_may(
-                descriptor, access_lists.READING
-            ):
+            is_own = access_lists.is_ours(descriptor)
+            if is_own and access_lists.others_may(descriptor, access_lists.READING):
                 grant = f"*{access_lists.format_sid(access_lists.own_user_sid())}:F"
                 return [
                     ["icacls", str(file), "/reset"],

@@ -1,4 +1,4 @@
-"""What a system reports of another program: its processes, and whether they sleep or want to run."""
+"""What a system reports of another program: its processes, and whether they want to run."""
 
 from __future__ import annotations
 
@@ -73,11 +73,8 @@ class Activity:
         """
         if sys.platform == "linux":
             folders = (Path(f"/proc/{process.pid}/task") for process in processes)
-            return any(
-                _is_thread_runnable(thread)
-                for folder in folders
-                for thread in _thread_folders(folder)
-            )
+            threads = (thread for folder in folders for thread in _thread_folders(folder))
+            return any(map(_is_thread_runnable, threads))
         elif sys.platform == "darwin" and any(map(_is_stopped, processes)):
             return True
         else:
@@ -180,6 +177,4 @@ def addresses_of(processes: Collection[psutil.Process], protocol: str) -> list[t
                 sockets = (sock for sock in process.net_connections(protocol) if not sock.raddr)
                 addresses += (sock.laddr for sock in sockets if sock.status != psutil.CONN_CLOSE)
         # Java's sockets for 127.0.0.1 are at ::ffff:127.0.0.1, which macOS shows as ::127.0.0.1.
-        return [
-            (host.rpartition(":")[2] if "." in host else host, port) for host, port in addresses
-        ]
+        return [(ip.rpartition(":")[2] if "." in ip else ip, port) for ip, port in addresses]

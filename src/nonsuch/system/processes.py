@@ -1,7 +1,7 @@
 """A child process together with all that it starts: how they start, freeze and end.
 
-They are a process group, and on Windows a job (`job_objects.py`). Ctrl-C in the terminal does not reach
-them, so that their parent can end them in order.
+They are a process group, and on Windows a job (`job_objects.py`). Ctrl-C in the terminal does not
+reach them, so that their parent can end them in order.
 
 **No child outlives its parent**, even one killed with -9. On Windows the job sees to that.
 Elsewhere a child of ours inherits the reading end of a `Lifeline`, a pipe whose descriptor is in
@@ -104,9 +104,7 @@ def start_child(
 def describe_exit(status: int) -> str:
     """How a process has ended: "exit status 3", "SIGABRT" or "exception 0xC0000005"."""
     if status < 0:  # Most real-time signals have no name.
-        return next(
-            (member.name for member in signal.Signals if member == -status), f"signal {-status}"
-        )
+        return next((sig.name for sig in signal.Signals if sig == -status), f"signal {-status}")
     return f"exception 0x{status:X}" if status >= _CRASHED else f"exit status {status}"
 
 
@@ -164,7 +162,7 @@ class Group:
             with contextlib.ExitStack() as failed:
                 job = self._job = job_objects.JobObject()
                 failed.callback(self.close)
-                env = self._env_with_lifeline(env, job.event)
+                env = self._add_lifeline(env, job.event)
                 process = start_child(command, (stdin, stdout, stderr), env, cwd, is_group=True)
                 failed.enter_context(process)
                 failed.callback(process.kill)
@@ -188,21 +186,21 @@ class Group:
         """The same for an event loop. Standard output and standard error are one pipe."""
         import asyncio  # A search needs this file, and no event loop.
 
-        from nonsuch.system.threaded_process import ThreadedTransport
+        from nonsuch.system.threaded_process import PipeTransport
 
         stdout, stderr = subprocess.PIPE, subprocess.STDOUT
         if sys.platform == "win32":
             process = self.start(
                 command, stdin=stdin, stdout=stdout, stderr=stderr, env=env, cwd=cwd
             )
-            ThreadedTransport(process, protocol)
+            PipeTransport(process, protocol)
         else:
             passed = () if self._lifeline is None else (self._lifeline.reading,)
             options: _PopenOptions = {
                 "stdin": stdin,
                 "stdout": stdout,
                 "stderr": stderr,
-                "env": self._env_with_lifeline(env, "".join(map(str, passed))),
+                "env": self._add_lifeline(env, "".join(map(str, passed))),
                 "cwd": cwd,
                 "pass_fds": passed,
                 "process_group": 0 if passed else None,
@@ -212,12 +210,10 @@ class Group:
             if isinstance(loop, asyncio.BaseEventLoop):
                 transport, _ = await loop.subprocess_exec(lambda: protocol, *command, **options)
             else:  # The user's program has chosen uvloop, which cannot start a process group.
-                transport = ThreadedTransport(subprocess.Popen(command, **options), protocol)  # noqa: ASYNC220
+                transport = PipeTransport(subprocess.Popen(command, **options), protocol)  # noqa: ASYNC220
             self.number = transport.get_pid()
 
-    def _env_with_lifeline(
-        self, env: Mapping[str, str] | None, value: str
-    ) -> Mapping[str, str] | None:
+    def _add_lifeline(self, env: Mapping[str, str] | None, value: str) -> Mapping[str, str] | None:
         return env if self._lifeline is None else {**(env or os.environ), PARENT_VARIABLE: value}
 
     if sys.platform == "win32":

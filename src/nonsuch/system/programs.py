@@ -67,15 +67,9 @@ def find_program(word: str, folder: Path | None = Path()) -> str | None:
     `npm` before npm.cmd. And each command would import three libraries for archives with `shutil`.
     """
     if sys.platform == "win32":
-        listed = (
-            [] if has_folder(word) else [Path(entry.strip('"')) for entry in os.get_exec_path()]
-        )
-        files = (
-            parent / file
-            for parent in (*listed, folder)
-            if parent
-            for file in candidate_files(word)
-        )
+        entries = [] if has_folder(word) else os.get_exec_path()
+        parents = *(Path(entry.strip('"')) for entry in entries), folder
+        files = (parent / file for parent in parents if parent for file in candidate_files(word))
         return next((str(file.absolute()) for file in files if os.path.isfile(file)), None)
     else:
         folders = [folder or ""] if has_folder(word) else os.get_exec_path()
@@ -83,9 +77,7 @@ def find_program(word: str, folder: Path | None = Path()) -> str | None:
         return next((p for p in paths if os.path.isfile(p) and os.access(p, os.X_OK)), None)
 
 
-def resolve_command(
-    words: Sequence[str], folder: Path = Path(), text: str | None = None
-) -> list[str]:
+def startable(words: Sequence[str], folder: Path = Path(), text: str | None = None) -> list[str]:
     """The words with which `subprocess` starts a command in `folder`. Raises `OSError`.
 
     A `text` from a stranger becomes the last argument. A batch file gets it without the characters
@@ -127,10 +119,10 @@ def own_python() -> str:
     if sys.platform == "win32":
         return sys.executable  # The python.exe of a virtual environment starts another one.
     else:
-        return sys.executable if _macos_framework_of(sys.orig_argv[0]) else sys.orig_argv[0]
+        return sys.executable if _framework_of(sys.orig_argv[0]) else sys.orig_argv[0]
 
 
-def _macos_framework_of(word: str) -> Path | None:
+def _framework_of(word: str) -> Path | None:
     """The folder of a Python for macOS, such as `Versions/3.13`, if `word` is its inner program.
 
     The Pythons of Homebrew and python.org put that path in place of the word that a person has
@@ -151,11 +143,7 @@ def bare_name(word: str) -> str:
     if sys.platform == "win32":
         return re.sub(r"(?i)\.exe\Z", "", Path(word).name)
     else:
-        return (
-            _python_command(framework)
-            if (framework := _macos_framework_of(word))
-            else Path(word).name
-        )
+        return _python_command(framework) if (framework := _framework_of(word)) else Path(word).name
 
 
 def shorten_command(words: Sequence[str]) -> list[str]:
@@ -176,12 +164,7 @@ def short_name(path: str) -> str:
     # pyenv starts ~/.pyenv/versions/…/python by ~/.pyenv/shims/python.
     is_shim = program.parent.name == "shims" and program.parents[1] in Path(path).parents
     is_alias = program.parent.name == "WindowsApps" and "WindowsApps" in Path(path).parts
-    if (
-        is_shim
-        or is_alias
-        or _macos_framework_of(path)
-        or program in map(Path, candidate_files(path))
-    ):
+    if is_shim or is_alias or _framework_of(path) or program in map(Path, candidate_files(path)):
         return name
     if sys.platform == "win32":
         return _relative_path(Path(), path)  # With a space in its path, cmd and PowerShell differ.

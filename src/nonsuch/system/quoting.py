@@ -25,7 +25,7 @@ _PLAIN = r"(?!@|-[^-].*[.:])[\w@+=:./\\-]+"
 _NEEDS_SINGLE_QUOTES = r'[$`\u201c-\u201e]|\\"'
 """PowerShell takes typographic quotation marks for plain ones."""
 
-_CHANGED_BY_ANY_SHELL = r'[$`\u201c-\u201e"\\!]'
+_NOT_PORTABLE = r'[$`\u201c-\u201e"\\!]'
 
 _WORD = r"""'((?:[^']|'')*)'(?!\S)|(?!')((?:\\[\\"]|"(?:\\.|[^"\\])*"|[^\s"])++)(?!\S)|\S"""
 _DOUBLED = r"(['\u2018-\u201b])\1"
@@ -55,9 +55,7 @@ def join_command(words: Sequence[str]) -> str:
 
 def join_portable(words: Iterable[str]) -> str:
     """Arguments for the shells of all systems. A word without such a form is for this system."""
-    return " ".join(
-        quote(w) if re.search(_CHANGED_BY_ANY_SHELL, w) else _quote_windows(w) for w in words
-    )
+    return " ".join(quote(w) if re.search(_NOT_PORTABLE, w) else _quote_word(w) for w in words)
 
 
 def split(line: str) -> list[str]:
@@ -85,7 +83,7 @@ def typed_path(word: str) -> str:
 
 def join_windows(words: Iterable[str]) -> str:
     """`join` on Windows."""
-    return " ".join(map(_quote_windows, words))
+    return " ".join(map(_quote_word, words))
 
 
 def command_windows(words: Sequence[str]) -> str:
@@ -102,11 +100,11 @@ def split_windows(line: str) -> list[str]:
     for match in re.finditer(_WORD, line.strip().removeprefix(_CALL)):
         if match.lastindex is None:
             raise ValueError("No closing quotation")
-        words.append(_unquote_windows(match[2]) if match[2] else re.sub(_DOUBLED, r"\1", match[1]))
+        words.append(_unquote_word(match[2]) if match[2] else re.sub(_DOUBLED, r"\1", match[1]))
     return words
 
 
-def _quote_windows(word: str) -> str:
+def _quote_word(word: str) -> str:
     r"""By Microsoft's "Parsing C command-line arguments". With `\"`, cmd would see a quote end."""
     if re.fullmatch(_PLAIN, word):
         return word
@@ -116,8 +114,8 @@ def _quote_windows(word: str) -> str:
     return '"{}"'.format(re.sub(r"\\+\Z", r"\g<0>\g<0>", word).replace('"', '""'))
 
 
-def _unquote_windows(word: str) -> str:
-    """The reverse of `_quote_windows`, for a word that may have several parts in quotes."""
+def _unquote_word(word: str) -> str:
+    """The reverse of `_quote_word`, for a word that may have several parts in quotes."""
     is_inside = False
 
     def unescape(match: re.Match[str]) -> str:

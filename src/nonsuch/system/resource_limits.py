@@ -135,7 +135,6 @@ def _read_words(path: Path) -> list[str]:
 
 
 def _read_or_empty(path: Path) -> str:
-    """What the file says; an empty text if it cannot be read."""
     try:
         return path.read_text(encoding="utf-8")
     except (OSError, ValueError):

@@ -255,7 +255,6 @@ def port_taken_advice(port: int) -> str:
 
 @functools.cache
 def _keep_alive_options(seconds: int) -> tuple[tuple[int, int], ...]:
-    """The options of this system, and their values."""
     options = (
         ("TCP_KEEPIDLE", seconds),
         ("TCP_KEEPALIVE", seconds),  # the same on macOS

@@ -15,7 +15,7 @@ READ_BYTES = 2**16
 
 
 class Process(Protocol):
-    """What `ThreadedTransport` needs of a `subprocess.Popen`."""
+    """What `PipeTransport` needs of a `subprocess.Popen`."""
 
     @property
     def pid(self) -> int:
@@ -40,7 +40,7 @@ class Process(Protocol):
         """Kill it."""
 
 
-class ThreadedTransport(asyncio.SubprocessTransport):
+class PipeTransport(asyncio.SubprocessTransport):
     """Notifies a protocol of a process as asyncio would. The process has one output pipe."""
 
     def __init__(self, process: Process, protocol: asyncio.SubprocessProtocol) -> None:

@@ -1,7 +1,7 @@
 """Python processes that work for this one: how they start, and how they get their pipes.
 
 Ctrl-C is for the parent alone. On POSIX the parent blocks it while a worker starts. On Windows each
-worker starts in a process group of its own, and joins a job that ends with the parent (`job_objects.py`).
+worker starts in its own process group, and joins a job object that ends with the parent.
 """
 
 from __future__ import annotations
@@ -138,7 +138,7 @@ def after_fork(function: Callable[[], object]) -> None:
         os.register_at_fork(after_in_child=function)
 
 
-def shut_down_pipe(pipe: Pipe) -> None:
+def shut_pipe(pipe: Pipe) -> None:
     """End the first end of a pipe, also for a thread that waits to send or to receive."""
     with contextlib.suppress(OSError):
         if sys.platform == "win32":
@@ -153,7 +153,7 @@ def shut_down_pipe(pipe: Pipe) -> None:
 # In the worker.
 
 
-def ignore_interrupts() -> None:
+def ignore_ctrl_c() -> None:
     """Ignore Ctrl-C, and Ctrl-Break, which Windows sends to all process groups."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     if sys.platform == "win32":

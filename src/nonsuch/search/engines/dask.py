@@ -4,8 +4,8 @@
 `tls://HOST:PORT` are schedulers elsewhere, with the workers that they have: on Slurm, on
 Kubernetes, in a cloud. `dask_clusters.py` connects to either. The result is a *session*: a client
 of the scheduler, used as a standard executor. A session ends when its scheduler is lost, and
-`ResilientExecutor` makes the next one. If a worker is lost, Dask gives its pieces to another worker at
-once.
+`ResilientExecutor` makes the next one. If a worker is lost, Dask gives its pieces to another worker
+at once.
 
 To halt a job, the engine sends each worker a call for its event loop, which is idle while the
 worker's threads search. Pieces that have not begun then end at once. Pieces that are still out a
@@ -34,7 +34,7 @@ from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import LocalError
 from nonsuch.search.engines import dask_clusters
 from nonsuch.search.engines.background_loop import BackgroundLoop
-from nonsuch.search.engines.dask_clusters import CLOSE_SECONDS, INSTALL, ClusterSize, Connect
+from nonsuch.search.engines.dask_clusters import CLOSE_SECONDS, INSTALL, Connect, Size
 from nonsuch.search.engines.engine import HALTED_MAX, SLOTS_MAX, halt_here, job_of
 from nonsuch.search.engines.resilient_executor import ResilientExecutor
 
@@ -80,12 +80,8 @@ class DaskEngine:
         self._halted = BoundedDict[str, None](HALTED_MAX)
         self._resources = resources
         self._lock = threading.Lock()
-        self._resilient = ResilientExecutor(
-            lambda: _DaskSession(loop, connect, self._halted),
-            (SchedulerLost,),
-            where,
-            (WorkersKilled,),
-        )
+        make = functools.partial(_DaskSession, loop, connect, self._halted)
+        self._resilient = ResilientExecutor(make, (SchedulerLost,), where, (WorkersKilled,))
         self.executor: Executor = self._resilient
 
     def slots(self) -> int:
@@ -96,13 +92,13 @@ class DaskEngine:
         """The number of worker processes."""
         return self._cluster_size().workers
 
-    def _cluster_size(self) -> ClusterSize:
+    def _cluster_size(self) -> Size:
         session = self._current_session()
         if session is not None and session.is_connected:
             return dask_clusters.size_of(session.client)
         if session is not None:  # Notice the loss even if no piece is in flight.
             self._resilient.report_loss(session, SchedulerLost("its scheduler is gone"))
-        return ClusterSize(0, 0)
+        return Size(0, 0)
 
     def _current_session(self) -> _DaskSession | None:
         session = self._resilient.executor
@@ -173,7 +169,6 @@ class _DaskSession(Executor):
             raise SchedulerLost(str(error)) from None
 
     async def _forward_result(self, theirs: DaskFuture[T], future: Future[T]) -> None:
-        """Wait for the result of a call, and set it in our own future."""
         with contextlib.suppress(InvalidStateError):  # It was cancelled meanwhile.
             try:
                 result = await self.client.gather(theirs)
@@ -278,7 +273,7 @@ def open_dask(address: str | None, *, workers: int | None, insecure: bool) -> Da
         resources.callback(loop.close)
         if address is None:
             where = "the cluster of this machine"
-            connect = dask_clusters.start_local_cluster(loop, workers, resources)
+            connect = dask_clusters.start_cluster(loop, workers, resources)
         else:
             where = f"the cluster at {address}"
             connect = dask_clusters.connector_for(address, insecure=insecure)

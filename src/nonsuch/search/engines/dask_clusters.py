@@ -28,13 +28,13 @@ import dask
 from distributed import Client, LocalCluster, Security
 from tornado.iostream import SSLIOStream
 
-from nonsuch.errors import LocalError, install_extra_advice
+from nonsuch.errors import LocalError, install_advice
 from nonsuch.search.engines.background_loop import BackgroundLoop
 from nonsuch.search.engines.engine import Piece, perform, prepare_spawning, spawning
 from nonsuch.search.machine import default_threads
 from nonsuch.subprocesses.refused_threads import workers_possible
 from nonsuch.system.timers import timeout
-from nonsuch.system.worker_start import can_serve_forks, ignore_interrupts, start_fork_server
+from nonsuch.system.worker_start import can_serve_forks, ignore_ctrl_c, start_fork_server
 from nonsuch.text.addresses import is_loopback, parse_url
 from nonsuch.work.goals import Lowest
 from nonsuch.work.puzzle import Puzzle
@@ -99,7 +99,7 @@ PROBE = Piece("probe", Puzzle(b"fit to search", hash="sha512"), 0, 10, Lowest())
 T = TypeVar("T")
 
 
-class ClusterSize(NamedTuple):
+class Size(NamedTuple):
     """The number of threads and workers of a cluster."""
 
     threads: int
@@ -166,14 +166,10 @@ async def _wait_for_scheduler(client: Client) -> None:
             raise LocalError(f"the scheduler has other versions: {error}. {INSTALL}") from None
 
 
-def size_of(client: Client) -> ClusterSize:
+def size_of(client: Client) -> Size:
     """The size of the cluster, for which the client asks its scheduler every `POLL_INTERVAL`."""
     identity = client.scheduler_info()
-    return (
-        ClusterSize(identity["total_threads"], identity["n_workers"])
-        if identity
-        else ClusterSize(0, 0)
-    )
+    return Size(identity["total_threads"], identity["n_workers"]) if identity else Size(0, 0)
 
 
 async def close_client(client: Client) -> None:
@@ -219,10 +215,10 @@ def _bad_worker_error(worker: str, why: object) -> LocalError:
 
 def dask_setup(_worker: object) -> None:
     """Dask calls this in each new worker on this machine: Ctrl-C is for its parent only."""
-    ignore_interrupts()
+    ignore_ctrl_c()
 
 
-def start_local_cluster(
+def start_cluster(
     loop: BackgroundLoop, workers: int | None, resources: contextlib.ExitStack
 ) -> Connect:
     """Start a cluster on this machine, which other users cannot reach.
@@ -249,7 +245,7 @@ def start_local_cluster(
         security = Security.temporary()
         cluster = loop.run(_create_cluster(workers, folder, security), START_SECONDS)
     except ImportError as error:
-        raise LocalError(f"{error}: {install_extra_advice('dask')}") from None
+        raise LocalError(f"{error}: {install_advice('dask')}") from None
     except (OSError, RuntimeError) as error:
         raise LocalError(
             f"cannot start a cluster on this machine with Dask {version('distributed')}: {error}"

@@ -196,9 +196,7 @@ class PieceDispatcher:
             future.add_done_callback(functools.partial(self._on_piece_done, search))
         elif not future.cancel():
             self._engine.halt(search.job)
-        if memory := self._piece_memory(
-            search
-        ):  # A piece of an ended search needs it until it ends.
+        if memory := self._piece_memory(search):  # Also for an ended search, until its piece ends.
             future.add_done_callback(lambda _: self._release_memory(memory))
 
     def _piece_memory(self, search: SplitSearch) -> int:
@@ -217,10 +215,7 @@ class PieceDispatcher:
         """The next piece. Searches take turns."""
         slots = self._slot_count()
         with self._lock:
-            while (
-                self._in_flight < slots * WINDOW
-                and (search := self._next_ready_search()) is not None
-            ):
+            while self._in_flight < slots * WINDOW and (search := self._pick_search()) is not None:
                 del self._ready[search.job]
                 piece = search.next_piece(slots)
                 if piece is not None:
@@ -230,7 +225,7 @@ class PieceDispatcher:
                     return search, piece
         return None
 
-    def _next_ready_search(self) -> SplitSearch | None:
+    def _pick_search(self) -> SplitSearch | None:
         may_probe, is_full = self._in_flight < PROBES_MAX, False
         for search in self._ready.values():
             if not (may_probe or search.speed.is_known):
@@ -336,7 +331,7 @@ def search_on(
         return Searcher(puzzle, nonces, goal, halt=halt).run(progress)
     search = dispatcher.start(puzzle, nonces, goal)
     try:
-        outcome = _wait_for_outcome(dispatcher, search, progress, Halt() if halt is None else halt)
+        outcome = _await_search(dispatcher, search, progress, Halt() if halt is None else halt)
     finally:
         dispatcher.close()
     if progress is not None:
@@ -344,7 +339,7 @@ def search_on(
     return outcome
 
 
-def _wait_for_outcome(
+def _await_search(
     dispatcher: PieceDispatcher,
     search: SplitSearch,
     progress: Callable[[Progress], None] | None,

@@ -3,9 +3,9 @@
 Threads of this process share each search (`local.ThreadEngine`). Every other engine is a standard
 `concurrent.futures.Executor`, together with the number of pieces that it works on at once and a way
 to stop them. Its user cuts a search into *pieces*, keeps twice as many in flight as there are
-slots, and merges the answers (`distributed_search.py`). Workers run `perform`: a function of this package with
-plain values as arguments, so any executor can send it to a process or machine that has the package
-installed.
+slots, and merges the answers (`distributed_search.py`). Workers run `perform`: a function of this
+package with plain values as arguments, so any executor can send it to a process or machine that has
+the package installed.
 
 An answer is a claim: its user hashes its nonces again, unless the function is costly.
 """

@@ -264,9 +264,8 @@ def _call_factory(where: str, make: Callable[[], object]) -> PieceEngine | Execu
         raise LocalError(f"{where} raised {reason_of(error)}") from error
     if isinstance(created, Executor | PieceEngine):
         return created
-    raise LocalError(
-        f"{where} returned {type(created).__name__}, neither an engine nor an executor"
-    )
+    kind = type(created).__name__
+    raise LocalError(f"{where} returned {kind}, neither an engine nor an executor")
 
 
 def _recreate_executor(where: str, make: Callable[[], object]) -> Executor:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 
-from nonsuch.errors import LocalError, as_local_error, install_extra_advice
+from nonsuch.errors import LocalError, as_local_error, install_advice
 from nonsuch.search.engines.engine import Engine, PieceEngine
 from nonsuch.search.engines.executors import borrow_executor, open_custom_engine
 from nonsuch.search.engines.local import ProcessEngine, ThreadEngine
@@ -128,7 +128,7 @@ def _open_dask(address: str | None, workers: int | None, *, insecure: bool) -> E
     except ModuleNotFoundError as error:
         raise LocalError(
             f"--engine dask needs a package that is not installed ({error.name}):"
-            f" {install_extra_advice('dask')}"
+            f" {install_advice('dask')}"
         ) from None
     except _CHANGED_INTERFACE as error:
         from importlib.metadata import version

@@ -102,7 +102,7 @@ class ResilientExecutor(Executor):
         try:
             call.inner = inner = call.send(executor)
         except Exception as error:  # noqa: BLE001  # set in the call's future
-            self._on_call_error(call, executor, error)
+            self._on_error(call, executor, error)
             return
         inner.add_done_callback(functools.partial(self._on_attempt_done, call, executor))
         if call.future.done():  # It was cancelled, or the lost executor has answered after all.
@@ -113,15 +113,13 @@ class ResilientExecutor(Executor):
     def _on_attempt_done(self, call: _PendingCall[T], executor: Executor, inner: Future[T]) -> None:
         error = CancelledError() if inner.cancelled() else inner.exception()
         if error is not None:
-            self._on_call_error(call, executor, error)
+            self._on_error(call, executor, error)
             return
         self._losses = 0
         with contextlib.suppress(InvalidStateError):  # It was cancelled meanwhile.
             call.future.set_result(inner.result())
 
-    def _on_call_error(
-        self, call: _PendingCall[T], executor: Executor, error: BaseException
-    ) -> None:
+    def _on_error(self, call: _PendingCall[T], executor: Executor, error: BaseException) -> None:
         if call.future.done() or call.executor is not executor:
             return  # It was cancelled, or already sent again.
         if isinstance(error, self._lost):
@@ -157,7 +155,7 @@ class ResilientExecutor(Executor):
             if start_if_allowed(thread):
                 self._thread = thread
                 return
-        self._fail_all_calls(refusal_error())
+        self._fail_all(refusal_error())
 
     def _replace_executor(self, lost: Executor, error: BaseException) -> None:
         began = monotonic()
@@ -171,14 +169,12 @@ class ResilientExecutor(Executor):
         # one until `shutdown` returned.
         kill()
         if self._losses > LOSSES_MAX:
-            self._fail_all_calls(
-                LocalError(f"lost {self._name} {self._losses} times in a row: {reason}")
-            )
+            self._fail_all(LocalError(f"lost {self._name} {self._losses} times in a row: {reason}"))
             return
         try:
             executor = self._make_with_retries()
         except Exception as failure:  # noqa: BLE001  # set in the futures of all calls
-            self._fail_all_calls(LocalError(f"cannot open {self._name} again: {failure}"))
+            self._fail_all(LocalError(f"cannot open {self._name} again: {failure}"))
             return
         if executor is not None:
             _log.warning("%s is back after %.1f s", self._name, monotonic() - began)
@@ -210,7 +206,7 @@ class ResilientExecutor(Executor):
         for call in calls:
             self._submit_call(call, executor)
 
-    def _fail_all_calls(self, failure: LocalError) -> None:
+    def _fail_all(self, failure: LocalError) -> None:
         with self._lock:
             self._failure = failure
             calls = list(self._calls)

@@ -1,8 +1,8 @@
 """One compiled module for each hash function, for any puzzle: 4 to 16 nonces side by side.
 
 The kernels are generated for one layout of a message each, and are the fastest. This code reads the
-layout from a plan instead (`message_plan.py`), so that it is compiled once for all puzzles. A search takes
-it for nonces of few digits, for many candidates, and until a kernel is there.
+layout from a plan instead (`message_plan.py`), so that it is compiled once for all puzzles. A
+search takes it for nonces of few digits, for many candidates, and until a kernel is there.
 
     i64 candidates(u8 *plan, u8 *table, u64 first, i64 count, u32 limit, u64 *found, i64 room)
 
@@ -30,12 +30,9 @@ from typing import ClassVar
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.backends import feature_groups, host_processor
 from nonsuch.search.generators import jit, layout
-from nonsuch.search.generators.graph import Graph, NodeKind
+from nonsuch.search.generators.graph import Graph, Kind
 from nonsuch.search.generators.hashes import DOUBLE, algorithm_of
-from nonsuch.search.generators.hashes.algorithm import (
-    Algorithm,
-    State,
-)
+from nonsuch.search.generators.hashes.algorithm import Algorithm, State
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.message_plan import (
     VECTOR_BITS,
@@ -135,7 +132,6 @@ class GeneralCode:
         return general_module(self._algorithm)
 
     def _prefix_midstate(self, prefix: bytes) -> State:
-        """The midstate after the prefix's whole blocks."""
         state = array(self._algorithm.word_form, self._algorithm.initial)
         count = len(prefix) // self._algorithm.block_size
         self._functions["midstate"](state.buffer_info()[0], prefix, count)
@@ -234,7 +230,7 @@ def _emit_found_stores(code: PlanCode, first: str, count: str, total: str, outer
 
 def _emit_leading_word(code: PlanCode) -> str:
     algorithm, graph = code.algorithm, Graph(bits=code.bits)
-    state = graph.inputs(NodeKind.VARYING, "state", len(algorithm.initial))
-    little, offset = (graph.input(NodeKind.UNIFORM, f"{name} 0") for name in ("little", "offset"))
+    state = graph.inputs(Kind.VARYING, "state", len(algorithm.initial))
+    little, offset = (graph.input(Kind.UNIFORM, f"{name} 0") for name in ("little", "offset"))
     word = in_rank_order(little.choose(last_bytes(algorithm, state), first_bytes(algorithm, state)))
     return code.write(graph, [(word + offset).operand()], code.read)[0][0]

@@ -59,7 +59,6 @@ def rotation_of(operation: str) -> Rotation | None:
 
 
 def _fold_constants(operation: str, words: Sequence[int], bits: int) -> int:
-    """What an operation gives on constants."""
     mask = (1 << bits) - 1
     if rotation := rotation_of(operation):
         (word,) = words
@@ -79,7 +78,7 @@ def _fold_constants(operation: str, words: Sequence[int], bits: int) -> int:
     return {"add": a + b & mask, "xor": a ^ b, "and": a & b, "or": a | b}[operation]
 
 
-class NodeKind(Enum):
+class Kind(Enum):
     """When a node's value is known: once a row, or per lane. (Constants are plain integers.)"""
 
     UNIFORM = "uniform"
@@ -89,7 +88,7 @@ class NodeKind(Enum):
 class GraphNode(NamedTuple):
     """One operation of the graph; `operands` are literals or earlier nodes."""
 
-    kind: NodeKind
+    kind: Kind
     operation: str
     operands: tuple[Operand, ...]
 
@@ -97,7 +96,7 @@ class GraphNode(NamedTuple):
 class Reference(NamedTuple):
     """A pointer to a node, with the node's kind, which is needed often."""
 
-    kind: NodeKind
+    kind: Kind
     node: int
 
 
@@ -106,7 +105,7 @@ Operand = int | Reference
 
 def is_varying(operand: Operand) -> TypeGuard[Reference]:
     """Whether it differs from lane to lane."""
-    return isinstance(operand, Reference) and operand.kind is NodeKind.VARYING
+    return isinstance(operand, Reference) and operand.kind is Kind.VARYING
 
 
 class Loop(NamedTuple):
@@ -147,11 +146,11 @@ class Graph:
 
     _shared: dict[tuple[str, tuple[Operand, ...]], Reference] = field(default_factory=dict)
 
-    def input(self, kind: NodeKind, name: str) -> Word:
+    def input(self, kind: Kind, name: str) -> Word:
         """An input by name; asking twice gives the same node."""
-        return self.word(self._intern_node(kind, name, ()))
+        return self.word(self._add_node(kind, name, ()))
 
-    def inputs(self, kind: NodeKind, source: str, count: int, first: int = 0) -> list[Word]:
+    def inputs(self, kind: Kind, source: str, count: int, first: int = 0) -> list[Word]:
         """Inputs that are numbered from `first` on."""
         return [self.input(kind, f"{source} {first + index}") for index in range(count)]
 
@@ -160,8 +159,8 @@ class Graph:
     ) -> list[Word]:
         """The words after a `Loop`. Without `values`, the passes are the blocks of a job's tail."""
         body = Graph(self.ternary, self.bits, self.keeps_loops)
-        before = body.inputs(NodeKind.VARYING, "word", len(words))
-        after = run_pass(before, body.inputs(NodeKind.VARYING, "value", width))
+        before = body.inputs(Kind.VARYING, "word", len(words))
+        after = run_pass(before, body.inputs(Kind.VARYING, "value", width))
         operation = f"loop {len(self.loops)}"
         self.loops[operation] = Loop(body, [*map(Word.operand, after)], width)
         node = self.apply(operation, *map(Word.operand, (*words, *values)))
@@ -181,15 +180,13 @@ class Graph:
         if operation in ("add", "xor") and 0 in literals:
             return next(operand for operand in operands if operand != 0)
         varying = any(map(is_varying, operands))
-        return self._intern_node(
-            NodeKind.VARYING if varying else NodeKind.UNIFORM, operation, operands
-        )
+        return self._add_node(Kind.VARYING if varying else Kind.UNIFORM, operation, operands)
 
     def total(self, first: Reference | None, second: Reference | None) -> Reference | None:
         """The sum of two nodes of one kind, either of which may be missing."""
         if first is None or second is None:
             return first or second
-        return self._intern_node(first.kind, "add", (first, second))
+        return self._add_node(first.kind, "add", (first, second))
 
     def live(self, *outputs: Operand) -> list[int]:
         """Indices of the nodes that any of `outputs` depends on, ascending."""
@@ -224,11 +221,9 @@ class Graph:
     def census(self, output: Reference) -> Counter[str]:
         """How many varying operations of each name one batch costs, inputs not counted."""
         live = (self.nodes[index] for index in self.live(output))
-        return Counter(n.operation for n in live if n.kind is NodeKind.VARYING and n.operands)
+        return Counter(n.operation for n in live if n.kind is Kind.VARYING and n.operands)
 
-    def _intern_node(
-        self, kind: NodeKind, operation: str, operands: tuple[Operand, ...]
-    ) -> Reference:
+    def _add_node(self, kind: Kind, operation: str, operands: tuple[Operand, ...]) -> Reference:
         if operation in ("add", "xor", "and", "or"):
             operands = tuple(sorted(operands, key=_operand_sort_key))
         key = operation, operands

@@ -54,10 +54,7 @@ class Code:
 
     def table(self, kind: str, numbers: Sequence[int]) -> str:
         """The address of these constants. Its name is global, so `letter` must be unique."""
-        name, elements = (
-            f"@{next(self._names)}",
-            ", ".join(f"{kind} {number}" for number in numbers),
-        )
+        name, elements = f"@{next(self._names)}", ", ".join(f"{kind} {n}" for n in numbers)
         content = f"[{len(numbers)} x {kind}] [{elements}]"
         self.tables.append(f"{name} = private constant {content}, align 64")
         return name

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from nonsuch.search.generators.c_expressions import expression
-from nonsuch.search.generators.graph import GraphNode, NodeKind, Operand, Reference
+from nonsuch.search.generators.graph import GraphNode, Kind, Operand, Reference
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.simd128 import KEPT_WORD, input_word
 from nonsuch.search.generators.trace import Layout, trace_block
@@ -45,19 +45,15 @@ def block_source() -> str:
     graph, outputs = trace_block(SHA256)
     live = graph.live(*outputs)
     starts = range(0, len(live), BLOCK_STEP_NODES_MAX)
-    body = [
-        f"words[{n}] = {_operand_text(word)};" for n, word in enumerate(outputs, _STATE_AFTER_WORD)
-    ]
+    body = [f"words[{n}] = {_operand_text(w)};" for n, w in enumerate(outputs, _STATE_AFTER_WORD)]
     used: set[Operand] = set(outputs)
     functions = []
     for start in reversed(starts):  # Each step gets what it and the later ones use as arguments.
         step = {index: graph.nodes[index] for index in live[start : start + BLOCK_STEP_NODES_MAX]}
         used.update(operand for node in step.values() for operand in node.operands)
-        earlier = {operand.node for operand in used if isinstance(operand, Reference)} & {
-            *live[:start]
-        }
+        earlier = {ref.node for ref in used if isinstance(ref, Reference)} & {*live[:start]}
         arguments = ", ".join(["words", *(f"v{index}" for index in sorted(earlier))])
-        values = [f"const v{n} = {_node_expression(node, _ONE_BLOCK)};" for n, node in step.items()]
+        values = [f"const v{n} = {_node_text(node, _ONE_BLOCK)};" for n, node in step.items()]
         functions += [f"const step{start} = ({arguments}) => {{", *values, *body, "};"]
         body = [f"step{start}({arguments});"]
     first = ['"use strict";', f"self.initialState = {[*SHA256.initial]};"]
@@ -72,23 +68,19 @@ class _ScriptWriter:
         self._layout = layout
         self._nodes = graph.nodes
         live = graph.live(self._output)
-        self._uniform = [index for index in live if graph.nodes[index].kind is NodeKind.UNIFORM]
-        varying = [index for index in live if graph.nodes[index].kind is NodeKind.VARYING]
+        self._uniform = [index for index in live if graph.nodes[index].kind is Kind.UNIFORM]
+        varying = [index for index in live if graph.nodes[index].kind is Kind.VARYING]
         starts = range(0, len(varying), STEP_NODES_MAX)
         self._steps = [varying[start : start + STEP_NODES_MAX] for start in starts]
-        kept = sorted({node for step in self._steps[1:] for node in self._earlier_nodes_used(step)})
-        self._memory_words = {node: KEPT_WORD + index for index, node in enumerate(kept)}
+        kept = sorted({node for step in self._steps[1:] for node in self._step_inputs(step)})
+        self._slots = {node: KEPT_WORD + index for index, node in enumerate(kept)}
 
     def text(self) -> str:
         """The whole script. Its names are in a block, so that another script may have the same."""
         lines = [
             '"use strict";',
             "{",
-            *(
-                line
-                for number in range(1, len(self._steps))
-                for line in self._step_function(number)
-            ),
+            *(line for number in range(1, len(self._steps)) for line in self._step_source(number)),
             "self.scan = (words, lane, stop, limit) => {",
             *self._step_statements(self._uniform),
             "for (; lane < stop; lane++) {",
@@ -101,20 +93,17 @@ class _ScriptWriter:
         ]
         return "\n".join(lines)
 
-    def _step_function(self, number: int) -> list[str]:
+    def _step_source(self, number: int) -> list[str]:
         step = self._steps[number]
         return [
             f"const step{number} = (words, lane) => {{",
-            *(
-                f"const v{node} = words[{self._memory_words[node]}];"
-                for node in self._earlier_nodes_used(step)
-            ),
+            *(f"const v{node} = words[{self._slots[node]}];" for node in self._step_inputs(step)),
             *self._step_statements(step),
             f"return {self._result_expression(number)};",
             "};",
         ]
 
-    def _earlier_nodes_used(self, step: Sequence[int]) -> list[int]:
+    def _step_inputs(self, step: Sequence[int]) -> list[int]:
         """The nodes of earlier steps that this one uses."""
         operands = (operand for index in step for operand in self._nodes[index].operands)
         used = {operand.node for operand in operands if isinstance(operand, Reference)}
@@ -123,15 +112,8 @@ class _ScriptWriter:
     def _step_statements(self, step: Sequence[int]) -> list[str]:
         """Compute these nodes, and keep those that later steps need."""
         return [
-            *(
-                f"const v{node} = {_node_expression(self._nodes[node], self._layout)};"
-                for node in step
-            ),
-            *(
-                f"words[{self._memory_words[node]}] = v{node};"
-                for node in step
-                if node in self._memory_words
-            ),
+            *(f"const v{node} = {_node_text(self._nodes[node], self._layout)};" for node in step),
+            *(f"words[{self._slots[node]}] = v{node};" for node in step if node in self._slots),
         ]
 
     def _result_expression(self, number: int) -> str:
@@ -141,7 +123,7 @@ class _ScriptWriter:
         return f"({_operand_text(self._output)} >>> 0)"
 
 
-def _node_expression(node: GraphNode, layout: Layout) -> str:
+def _node_text(node: GraphNode, layout: Layout) -> str:
     operands = [_operand_text(operand) for operand in node.operands]
     if not operands:
         lane = " + lane" if node.operation.startswith("low ") else ""

@@ -22,7 +22,6 @@ from nonsuch.system import processors
 OPTIONS = {"opt": 2, **processors.CODE_MODEL}
 """How LLVM compiles the code."""
 
-_EMPTY_MODULE = ""
 
 _ONLY_OPAQUE_POINTERS = (17,)
 """The first version of LLVM without typed pointers. llvmlite 0.44 has LLVM 15, and 0.45 has 20."""
@@ -107,7 +106,7 @@ def compile_functions(
 ) -> dict[str, F]:
     """Functions of the module by name, likewise. Each prototype is a function type of `ctypes`."""
     binding = _load_llvm()
-    engine = binding.create_mcjit_compiler(parse(_EMPTY_MODULE), _target_machine(processor))
+    engine = binding.create_mcjit_compiler(parse(""), _target_machine(processor))
     engine.add_object_file(binding.ObjectFileRef.from_data(_cached_object_code(ir, processor)))
     engine.finalize_object()
     functions = {}
@@ -150,10 +149,7 @@ def _with_observers(function: _Function) -> _Function:
 
 
 def _cached_object_code(ir: str, processor: Processor) -> bytes:
-    """The code of a module, from disk if it is there."""
-    system = (
-        _load_llvm().get_default_triple()
-    )  # Machines that share a home folder may differ in it.
+    system = _load_llvm().get_default_triple()  # Machines with one home folder may differ in it.
     key = repr((ir, processor, compiler_version(), system, OPTIONS))
     code = read_cache("code", key)
     if code is None:

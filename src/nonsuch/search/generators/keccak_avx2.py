@@ -20,7 +20,7 @@ import functools
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from nonsuch.search.generators.graph import Graph, NodeKind, Operand, Word, is_varying
+from nonsuch.search.generators.graph import Graph, Kind, Operand, Word, is_varying
 from nonsuch.search.generators.hashes import keccak
 from nonsuch.search.generators.hashes.algorithm import WordBlock
 from nonsuch.search.generators.ir import Value, vector_of
@@ -61,7 +61,7 @@ def sliced_module(layout: Layout) -> str:
 
     def compress(state: Sequence[Word], block: WordBlock) -> list[Word]:
         absorbed.extend(keccak.absorbed(state, block))
-        return state[0].graph.inputs(NodeKind.VARYING, "digest", len(state))
+        return state[0].graph.inputs(Kind.VARYING, "digest", len(state))
 
     graph, output = replace(layout, algorithm=replace(layout.algorithm, compress=compress)).traced()
     scan = _SlicedScan(layout, graph)
@@ -86,7 +86,7 @@ class _SlicedScan(LaneScan):
         self._constants = self.table("i8", _sliced_constants(keccak.CONSTANTS))
 
     def permute(self, words: Sequence[Operand]) -> None:
-        """Write all rounds but the last, of which `_load_input` computes only what the graph needs."""
+        """Write all rounds but the last, of which `_load_input` computes what the graph needs."""
         self.emit(self._graph.live(*words))
         first, *others = (self.local(_WORD, _THETA + 5) for _ in range(3))
         self.lines = self.uniform
@@ -113,16 +113,16 @@ class _SlicedScan(LaneScan):
         if source != "digest":
             return super()._load_input(source, index)
         (row, column), at = divmod(index, 5), self.local(_WORD)
-        read, number = functools.partial(self._load_slice, self._last), len(keccak.CONSTANTS) - 1
+        read, number = functools.partial(self._read_slice, self._last), len(keccak.CONSTANTS) - 1
         for z in range(_SLICES):
             self._store_slice(at, 0, z, self._emit_row(read, number, row, z)[column])
-        return [self._load_joined(at)]
+        return [self._load_unsliced(at)]
 
     # The rounds.
 
     def _emit_round(self, old: str, new: str, number: str, z: int) -> list[str]:
         """Write one slice of the new state. Returns the parities of its columns."""
-        read = functools.cache(functools.partial(self._load_slice, old))
+        read = functools.cache(functools.partial(self._read_slice, old))
         parities: list[str] = []
         for row in _ROWS:
             words = self._emit_row(read, number, row, z)
@@ -146,13 +146,12 @@ class _SlicedScan(LaneScan):
             for x in range(5)
         ]
         if row == 0:
-            words[0] = self._xor(words[0], self._load_slice(self._constants, number, z))
+            words[0] = self._xor(words[0], self._read_slice(self._constants, number, z))
         return words
 
     def _column_parities(self, state: str, z: int) -> list[str]:
-        return [
-            self._xor(*(self._load_slice(state, 5 * y + x, z) for y in range(5))) for x in range(5)
-        ]
+        read = functools.partial(self._read_slice, state)
+        return [self._xor(*(read(5 * y + x, z) for y in range(5))) for x in range(5)]
 
     def _write_theta(self, state: str, parities_of: Callable[[int], list[str]]) -> None:
         """A slice of theta needs the parities of two slices. It is written when both are known."""
@@ -172,7 +171,7 @@ class _SlicedScan(LaneScan):
     def _xor(self, *vectors: str) -> str:
         return functools.reduce(lambda a, b: self.set(f"xor {_SLICE} {a}, {b}"), vectors)
 
-    def _load_slice(self, state: str, index: Value, z: int) -> str:
+    def _read_slice(self, state: str, index: Value, z: int) -> str:
         return self.load(_SLICE, self.cell(_SLICE, state, _SLICES, index, z), _SLICE_SIZE)
 
     def _store_slice(self, state: str, index: int, z: int, vector: str) -> None:
@@ -184,7 +183,7 @@ class _SlicedScan(LaneScan):
         word = self.set(f"bitcast {self.vector} {self._exchange_bits(lanes)} to {_WORD}")
         self.store(_WORD, self.shuffle(_WORD, word, "poison", _INTERLEAVED), at, _SLICE_SIZE)
 
-    def _load_joined(self, at: str) -> str:
+    def _load_unsliced(self, at: str) -> str:
         order = [*map(_INTERLEAVED.index, range(len(_INTERLEAVED)))]
         word = self.shuffle(_WORD, self.load(_WORD, at, _SLICE_SIZE), "poison", order)
         return self._exchange_bits(self.set(f"bitcast {_WORD} {word} to {self.vector}"))
@@ -197,9 +196,8 @@ class _SlicedScan(LaneScan):
             counts = [distance if lane & lane_bit else _BITS - distance for lane in range(BATCH)]
             kept = [lower << distance if lane & lane_bit else lower for lane in range(BATCH)]
             other = self.shuffle(self.vector, lanes, "poison", others)
-            other = self._call_intrinsic(
-                f"llvm.fshr.v{BATCH}i64", (other, other, vector_of(counts, _BITS))
-            )
+            operands = other, other, vector_of(counts, _BITS)
+            other = self._intrinsic(f"llvm.fshr.v{BATCH}i64", operands)
             lanes = self._emit_operation("choose", (vector_of(kept, _BITS), lanes, other))
         return lanes
 

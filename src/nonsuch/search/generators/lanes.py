@@ -1,9 +1,9 @@
 """A scan in vector code: one nonce a lane, 2 to 48 lanes a batch.
 
-Uniform and varying nodes become the same instructions on the same vector type (`vector_ir.py`); they
-differ only in where they stand, before the loop over lanes or inside it. A uniform value that the
-loop needs is then already spread over all lanes, in a register or, as there are more of them than
-registers, in a stack slot that the addition reads directly.
+Uniform and varying nodes become the same instructions on the same vector type (`vector_ir.py`);
+they differ only in where they stand, before the loop over lanes or inside it. A uniform value that
+the loop needs is then already spread over all lanes, in a register or, as there are more of them
+than registers, in a stack slot that the addition reads directly.
 
 The versions of a header differ only in their midstates. What does not depend on the midstate is
 computed once a batch, and a loop does the rest for each version. So the code is not longer than
@@ -22,8 +22,8 @@ from nonsuch.search.generators.graph import (
     WORD_BITS,
     WORD_SIZE,
     Graph,
+    Kind,
     Loop,
-    NodeKind,
     Operand,
     Reference,
     is_varying,
@@ -102,7 +102,7 @@ class LaneScan(Vectors):
         """Write these nodes. The operands of each must have been written before it."""
         for index in nodes:
             kind, operation, operands = self._graph.nodes[index]
-            self.lines = self.uniform if kind is NodeKind.UNIFORM else self.varying
+            self.lines = self.uniform if kind is Kind.UNIFORM else self.varying
             if index in self._tabled:
                 self._written[index] = self._load_derived(self._tabled.index(index))
             elif operands:
@@ -133,10 +133,7 @@ class LaneScan(Vectors):
         """Tables and jobs have 32 bits for each word, also if the function has more."""
         if source == "low":
             table = f"%low{self._layout.vary.index(index)}"
-            return [
-                self._load_lane_words(self.element("i32", table, lane))
-                for lane in self._first_lanes
-            ]
+            return [self._load_lanes(self.element("i32", table, n)) for n in self._first_lanes]
         word = self.load("i32", self._input_address(source, index), WORD_SIZE)
         word = self.set(f"zext i32 {word} to i64") if self.bits > WORD_BITS else word
         return [self.splat(self.word, word, self.lanes)] * self.ways
@@ -148,10 +145,10 @@ class LaneScan(Vectors):
                 self.set(f"{op} i64 {lane}, {DERIVED_GROUP}") for op in ("udiv", "urem")
             )
             first = self.cell("i32", "%derived", width, group, member)
-            names.append(self._load_lane_words(self.element("i32", first, DERIVED_GROUP * column)))
+            names.append(self._load_lanes(self.element("i32", first, DERIVED_GROUP * column)))
         return names
 
-    def _load_lane_words(self, at: str) -> str:
+    def _load_lanes(self, at: str) -> str:
         words = self.load(self._narrow, at, min(16, WORD_SIZE * self.lanes))
         is_wide = self.bits > WORD_BITS
         return self.set(f"zext {self._narrow} {words} to {self.vector}") if is_wide else words
@@ -183,21 +180,16 @@ class _VersionsScan(LaneScan):
 
     def low_lanes(self, output: Reference) -> str:
         """Write what the versions share, and the loops; the result is about all versions."""
-        nodes, versions, needed = (
-            self._graph.nodes,
-            self._layout.versions,
-            self._needed_nodes(output),
-        )
+        nodes, versions = self._graph.nodes, self._layout.versions
+        needed = self._needed_nodes(output)
         own: dict[int, list[int]] = {}
         for index in needed:
-            used = [
-                operand.node for operand in nodes[index].operands if isinstance(operand, Reference)
-            ]
+            used = [ref.node for ref in nodes[index].operands if isinstance(ref, Reference)]
             if nodes[index].operation.startswith("state ") or any(node in own for node in used):
                 own[index] = used
         self.emit(index for index in needed if index not in own)
-        uniform = [index for index in own if nodes[index].kind is NodeKind.UNIFORM]
-        varying = [index for index in own if nodes[index].kind is NodeKind.VARYING]
+        uniform = [index for index in own if nodes[index].kind is Kind.UNIFORM]
+        varying = [index for index in own if nodes[index].kind is Kind.VARYING]
         kept = sorted({node for index in varying for node in own[index]}.intersection(uniform))
         table, size = self.local(self.vector, versions * len(kept)), self.size
 

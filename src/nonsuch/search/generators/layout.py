@@ -12,17 +12,18 @@ Writing a nonce in parts works because positional digits add without carries, by
               + digits of (row start - chunk start)
               + digits of (n - row start)
 
-as long as no digit position overflows. A row is 2,000 nonces, not 1,000 or 10,000, for three reasons
-that pull apart: 2,000 divides by 8 and 16 lanes without a rest; the work done once a row is then
-below a percent; and its table is 8 KB a word, so that it lies in every first-level cache *with* the
-kernel's own spilled registers. (10,000 entries are 40 KB, the size of the whole cache: measured
-rates then depend on where the tables happen to lie.) The position of the thousands is shared: a lane
-adds 0 or 1 to it, a row 0, 2, 4, 6 or 8. Binary nonces do the same with rows of 2,048.
+as long as no digit position overflows. A row is 2,000 nonces, not 1,000 or 10,000, for three
+reasons that pull apart: 2,000 divides by 8 and 16 lanes without a rest; the work done once a row is
+then below a percent; and its table is 8 KB a word, so that it lies in every first-level cache
+*with* the kernel's own spilled registers. (10,000 entries are 40 KB, the size of the whole cache:
+measured rates then depend on where the tables happen to lie.) The position of the thousands is
+shared: a lane adds 0 or 1 to it, a row 0, 2, 4, 6 or 8. Binary nonces do the same with rows of
+2,048.
 
-Other digits cannot share a position: in hex, "a" does not follow "9". Their rows have whole positions, so
-4,096 nonces in hex, and 3,844 with an alphabet of 62 characters. A table has the difference between
-a character and the zero digit, modulo 2**32, so the characters may come in any order. For the
-same reason, each position may have characters of its own, as in a `Mask`.
+Other digits cannot share a position: in hex, "a" does not follow "9". Their rows have whole
+positions, so 4,096 nonces in hex, and 3,844 with an alphabet of 62 characters. A table has the
+difference between a character and the zero digit, modulo 2**32, so the characters may come in any
+order. For the same reason, each position may have characters of its own, as in a `Mask`.
 
 A `Field` is one width of nonce in one puzzle: decimal nonces of nine digits, or the four bytes of a
 header. Its `layout` is all that code generation depends on; two fields with equal layouts share
@@ -41,11 +42,7 @@ from operator import sub, xor
 from typing import NamedTuple
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.generators.graph import (
-    WORD_BITS,
-    WORD_MASK,
-    WORD_SIZE,
-)
+from nonsuch.search.generators.graph import WORD_BITS, WORD_MASK, WORD_SIZE
 from nonsuch.search.generators.hashes import DOUBLE, algorithm_of
 from nonsuch.search.generators.hashes.algorithm import Algorithm, State
 from nonsuch.search.generators.midstates import midstate
@@ -370,7 +367,7 @@ class Field:
 
     @property
     def digit_bytes(self) -> tuple[int, ...]:
-        """The bytes (`Algorithm.byte_offset`) that lanes and rows change, the lowest digit's first."""
+        """The bytes (`Algorithm.byte_offset`) that lanes and rows change, lowest digit first."""
         start = self._first_byte
         return tuple(offset - start for offset in self._digit_offsets(range(self._row_digits.stop)))
 
@@ -440,9 +437,8 @@ class Field:
         start = len(self.puzzle.prefix) % self.algorithm.block_size
         if self.digits.is_little:
             return tuple(self.algorithm.byte_offset(start + position) for position in positions)
-        return tuple(
-            self.algorithm.byte_offset(start + self.width - 1 - position) for position in positions
-        )
+        last = start + self.width - 1
+        return tuple(self.algorithm.byte_offset(last - position) for position in positions)
 
     def _relative_offsets(self, positions: range) -> tuple[int, ...]:
         """The same bytes, counted from the first word that any of them touches."""

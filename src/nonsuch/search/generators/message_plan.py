@@ -1,7 +1,7 @@
 """A *plan* gives compiled code the layout of a message, so that one module serves all puzzles.
 
-Here are the record, what fills it, and the code that hashes its nonces side by side. `generic_kernel.py`
-and `rehash_kernel.py` make functions of that.
+Here are the record, what fills it, and the code that hashes its nonces side by side.
+`generic_kernel.py` and `rehash_kernel.py` make functions of that.
 
 An easy puzzle is solved in the time of a few lines of Python. So a plan is only some joined bytes,
 and the compiled code makes words and vectors of them, on its own stack.
@@ -17,18 +17,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from nonsuch.search.generators import layout
-from nonsuch.search.generators.graph import NodeKind, Word
+from nonsuch.search.generators.graph import Kind, Word
 from nonsuch.search.generators.hashes import DOUBLE
-from nonsuch.search.generators.hashes.algorithm import (
-    Algorithm,
-    State,
-)
+from nonsuch.search.generators.hashes.algorithm import Algorithm, State
 from nonsuch.search.generators.ir import Code, Value
 from nonsuch.search.generators.trace import digits_exchanged
-from nonsuch.search.generators.vector_ir import (
-    Names,
-    Vectors,
-)
+from nonsuch.search.generators.vector_ir import Names, Vectors
 from nonsuch.work.nonce import ENCODINGS_KEPT_MAX, WIDTH_MAX, text_count
 from nonsuch.work.puzzle import Puzzle
 
@@ -95,16 +89,13 @@ class Plans:
         digits = self.digits
         index = bisect_right(digits.stops, nonce)
         zero = digits.stops[index - 1] if index and digits.restarts else 0
-        numbers, gap, padding = _plan_parts_for_width(
-            self._algorithm, self._length, digits.width + index, zero
-        )
+        width = digits.width + index
+        numbers, gap, padding = _parts_for_width(self._algorithm, self._length, width, zero)
         return b"".join((numbers, self._head, gap, self._suffix, padding)), digits.stops[index]
 
 
 @functools.lru_cache(LENGTHS_KEPT_MAX)
-def _plan_parts_for_width(
-    algorithm: Algorithm, length: int, width: int, zero: int
-) -> tuple[bytes, ...]:
+def _parts_for_width(algorithm: Algorithm, length: int, width: int, zero: int) -> tuple[bytes, ...]:
     """The numbers, the room for a nonce, and the padding, if the other text has this length."""
     padding = algorithm.pad(length + width)
     padded = length + width + len(padding)
@@ -121,8 +112,8 @@ def digit_table(classes: tuple[bytes, ...]) -> bytes:
     """The characters of nonces with these positions, as the code reads them.
 
     The nonces of a `row` differ only in the lowest `lane_digits`. After these two numbers come the
-    characters and the highest digit of each position. Then each of the lowest positions has a column with
-    its character in each nonce of a row, and in `LANES_MAX` more.
+    characters and the highest digit of each position. Then each of the lowest positions has a
+    column with its character in each nonce of a row, and in `LANES_MAX` more.
     """
     count = 1
     while (
@@ -160,13 +151,13 @@ class PlanCode(Vectors):
         size = self.set(f"sub i64 {self.field('padded')}, {self.field('before')}")
         self._blocks = self.set(f"udiv i64 {size}, {algorithm.block_size}")
         with self.repeat(self._own_blocks) as block:
-            self._broadcast_block(self._lane_block_address(block), block)
+            self._broadcast_block(self._lane_block_at(block), block)
 
     def field(self, name: str) -> str:
         """The value of a field of the plan or of the table."""
-        return self.load("i64", self._field_address(name), 1)
+        return self.load("i64", self._field_at(name), 1)
 
-    def _field_address(self, name: str) -> str:
+    def _field_at(self, name: str) -> str:
         record, names = ("%plan", _FIELDS) if name in _FIELDS else ("%table", _TABLE_FIELDS)
         return self.element("i64", record, names.index(name))
 
@@ -217,7 +208,7 @@ class PlanCode(Vectors):
         return self.load("i8", self.cell("i8", classes, _CLASS_SIZE + 1, position, index), 1)
 
     def _locate_digit(self, position: str) -> tuple[str, str]:
-        """The word of the message that has this position, and which of its bytes, from the lowest."""
+        """The word of the message that has this digit, and which of its bytes, from the lowest."""
         size = self.algorithm.word_size
         steps = self.set(f"mul i64 {position}, {self._digit_step}")
         at = self.set(f"add i64 {self._digit_at}, {steps}")
@@ -248,9 +239,8 @@ class PlanCode(Vectors):
             is_shared = self.set(f"icmp uge i64 {block}, {self._own_blocks}")
             with self.when(is_shared):
                 self._broadcast_block(self._block, block)
-            words = self.set(
-                f"select i1 {is_shared}, ptr {self._block}, ptr {self._lane_block_address(block)}"
-            )
+            own = self._lane_block_at(block)
+            words = self.set(f"select i1 {is_shared}, ptr {self._block}, ptr {own}")
             end = self.set(f"add i64 {self.field('before')}, {block_end(self, algorithm, block)}")
             length = self.field("length")
             hashed = self.set(f"call i64 @llvm.umin.i64(i64 {end}, i64 {length})")
@@ -270,15 +260,13 @@ class PlanCode(Vectors):
 
     def read(self, source: str, index: int) -> Names:
         """The input of a graph: a word of the `state`, or a field of the plan."""
-        return (
-            [self.state(index)] if source == "state" else self.spread(self._field_address(source))
-        )
+        return [self.state(index)] if source == "state" else self.spread(self._field_at(source))
 
     def _call_compress(self, words: str, hashed: Value, is_last: Value) -> None:
         arguments = f"ptr {self._state}, ptr {words}, i32 {hashed}, i32 {is_last}"
         self.lines.append(f"call void @compress({arguments})")
 
-    def _lane_block_address(self, block: str) -> str:
+    def _lane_block_at(self, block: str) -> str:
         return self.cell(self.vector, self._message, self.algorithm.block_words, block, 0)
 
     def _broadcast_block(self, vectors: str, block: str) -> None:
@@ -304,4 +292,4 @@ def block_end(code: Code, algorithm: Algorithm, block: str) -> str:
 
 def in_rank_order(word: Word) -> Word:
     """A word of a digest, with its hex digits in the order of the plan."""
-    return word.graph.input(NodeKind.UNIFORM, "backwards 0").choose(digits_exchanged(word), word)
+    return word.graph.input(Kind.UNIFORM, "backwards 0").choose(digits_exchanged(word), word)

@@ -54,12 +54,12 @@ class _HasherCode(Lanes):
     def clear(self, block: str) -> None:
         """Fill a block with zeros."""
         for word in range(BLOCK_WORDS):
-            self.store_vector(block, word, "zeroinitializer")
+            self.write_at(block, word, "zeroinitializer")
 
     def copy(self, target: str, source: str, count: int) -> None:
         """Copy `count` vectors."""
         with self.repeat(count) as word:
-            self.store_vector(target, word, self.read(source, word))
+            self.write_at(target, word, self.read(source, word))
 
     def set_byte(self, block: str, offset: str, source: str, stride: Value, used: Value) -> None:
         """Set one byte of a block in `used` lanes. Their sources are `stride` bytes apart."""
@@ -111,7 +111,7 @@ def _finish_function(lanes: int) -> list[str]:
     code.set_byte(block, offset := code.number("urem", "%hashed", BLOCK_SIZE), one_bit, 0, lanes)
     with code.when(code.number("icmp uge", offset, BLOCK_SIZE - _LENGTH_SIZE)):
         code.flush("%hasher")
-    code.store_vector(block, BLOCK_WORDS - 1, code.in_all_lanes(code.number("mul", "%hashed", 8)))
+    code.write_at(block, BLOCK_WORDS - 1, code.in_all_lanes(code.number("mul", "%hashed", 8)))
     code.flush("%hasher")
     return code.function("internal void @finish(ptr %hasher, i64 %hashed)")
 
@@ -133,7 +133,7 @@ class _Pbkdf2(_HasherCode):
         for hasher, pad in (self._inner, _INNER_PAD), (self._outer, _OUTER_PAD):
             self._reset_state(hasher)
             with self.repeat(BLOCK_WORDS) as word:
-                self.store_vector(
+                self.write_at(
                     self.block(hasher), word, self.words("xor", self.read(key, word), pad)
                 )
             self.flush(hasher)
@@ -143,9 +143,8 @@ class _Pbkdf2(_HasherCode):
             self._emit_hmac(self.number("add", index, 1))
             with self.repeat(used) as lane:
                 before = self.number("mul", self.number("add", first, lane), "%digests")
-                self._store_digest(
-                    lane, self.at("%keys", self.number("add", before, index), DIGEST_SIZE)
-                )
+                target = self.at("%keys", self.number("add", before, index), DIGEST_SIZE)
+                self._save_digest(lane, target)
 
     def _hmac_key(self, passwords: str, used: str) -> str:
         """The address of a block with the password, or with its digest if it is longer."""
@@ -185,9 +184,9 @@ class _Pbkdf2(_HasherCode):
 
     def _reset_state(self, hasher: str) -> None:
         for word, value in enumerate(SHA256.initial):
-            self.store_vector(hasher, word, self.constant(value))
+            self.write_at(hasher, word, self.constant(value))
 
-    def _store_digest(self, lane: str, target: str) -> None:
+    def _save_digest(self, lane: str, target: str) -> None:
         for word in range(_STATE_WORDS):
             at = self.cell("i32", self._copy, self.lanes, word, lane)
             self._store_swapped(self.load("i32", at, 4), self.at(target, word, WORD_SIZE))

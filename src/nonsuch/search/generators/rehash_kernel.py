@@ -21,7 +21,7 @@ from collections.abc import Sequence
 from typing import ClassVar
 
 from nonsuch.search.generators.generic_kernel import GeneralCode
-from nonsuch.search.generators.graph import WORD_SIZE, Graph, NodeKind
+from nonsuch.search.generators.graph import WORD_SIZE, Graph, Kind
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.message_plan import (
     ANY_BASE,
@@ -125,9 +125,7 @@ def _extremes_function(base: int) -> list[str]:
 def _emit_rank_comparison(code: PlanCode, first: str) -> None:
     """Hold each digest against the lowest and the highest before it."""
     graph, count = Graph(), len(SHA256.initial)
-    words = [
-        in_rank_order(word).operand() for word in graph.inputs(NodeKind.VARYING, "state", count)
-    ]
+    words = [in_rank_order(word).operand() for word in graph.inputs(Kind.VARYING, "state", count)]
     digests = code.local(code.vector, count)
     code.store_all(digests, [word for (word,) in code.write(graph, words, code.read)])
     mask, origin = (code.load("i256", _rank_address(code, name)) for name in ("mask", "origin"))

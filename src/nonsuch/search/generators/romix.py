@@ -109,7 +109,7 @@ class Lanes(Vectors):
     def words(self, operation: str, left: str, right: Value) -> str:
         """An operation on two vectors. A number counts for all lanes."""
         other = self.constant(right) if isinstance(right, int) else right
-        return self._emit_binary(operation, left, other)
+        return self._emit_op(operation, left, other)
 
     def in_all_lanes(self, number: Value) -> str:
         """A vector with the lower half of a number."""
@@ -119,7 +119,7 @@ class Lanes(Vectors):
         """A vector of an array. It is volatile, so that LLVM keeps no copy in a register."""
         return self.load(f"volatile {self.vector}", self.element(self.vector, base, index), 16)
 
-    def store_vector(self, base: str, index: Value, value: str) -> None:
+    def write_at(self, base: str, index: Value, value: str) -> None:
         """Replace a vector of an array."""
         self.store(f"volatile {self.vector}", value, self.element(self.vector, base, index), 16)
 
@@ -148,9 +148,9 @@ class _Salsa(Lanes):
         if self._style.has_pairs:
             self._input_pairs[word] = value
             return
-        self.store_vector(self._input, word, value)
+        self.write_at(self._input, word, value)
         if word in _SPILLED[_ROWS]:
-            self.store_vector(self._spilled, word, self._registers.pop(word))
+            self.write_at(self._spilled, word, self._registers.pop(word))
 
     def rounds(self, beside: Callable[[str], None]) -> None:
         """All rounds. `beside` gets the number of each double round, and adds other work to it."""
@@ -165,33 +165,31 @@ class _Salsa(Lanes):
     def output(self, word: int) -> str:
         """One word after the rounds."""
         before = self._input_pairs.get(word) or self.read(self._input, word)
-        return self.words("add", self._state_word(word), before)
+        return self.words("add", self._word_of(word), before)
 
     def _emit_round(self, quarters: Sequence[Sequence[int]], spilled: Sequence[int]) -> None:
         for step, bits in enumerate(_ROTATIONS):
             for quarter in quarters:
-                total = self.words(
-                    "add", self._state_word(quarter[step]), self._state_word(quarter[step - 1])
-                )
+                total = self.words("add", *map(self._word_of, (quarter[step], quarter[step - 1])))
                 word = quarter[step - 3]
                 self._registers[word] = self._xor_rotated(word, total, bits)
                 if word in spilled:
-                    self.store_vector(self._spilled, word, self._registers[word])
+                    self.write_at(self._spilled, word, self._registers[word])
         for word in spilled:
             del self._registers[word]
 
     def _xor_rotated(self, word: int, total: str, bits: int) -> str:
         if self._style.can_rotate:
             high, low = self.words("shl", total, bits), self.words("lshr", total, 32 - bits)
-            return self.words("xor", self._state_word(word), self.words("or", high, low))
+            return self.words("xor", self._word_of(word), self.words("or", high, low))
         # LLVM would begin several steps at once, and spill up to 20 more vectors in two rounds.
         in_order = partial(self.in_register, self.vector)
         total = in_order(total)
-        half = in_order(self.words("xor", self._state_word(word), self.words("shl", total, bits)))
+        half = in_order(self.words("xor", self._word_of(word), self.words("shl", total, bits)))
         low = self.words("lshr", in_order(total), 32 - bits)
         return in_order(self.words("xor", half, low))
 
-    def _state_word(self, word: int) -> str:
+    def _word_of(self, word: int) -> str:
         if self._style.has_pairs and word not in self._registers:
             pair, swapped = self._registers.pop(word ^ _PARTNER), [n ^ 1 for n in range(self.lanes)]
             self._registers[word] = self.shuffle(self.vector, pair, "poison", swapped)
@@ -205,7 +203,7 @@ class _RoMix(_Salsa):
         super().__init__(style)
         self._lanes, self._lane_words = style.lanes, style.lane_words
         self._r, self._is_one = r, r == "1"
-        self._caller_blocks, self._tables, self._entries = (
+        self._originals, self._tables, self._entries = (
             self.local("ptr", GROUPS_MAX * style.lanes) for _ in range(3)
         )
         # LLVM's code generator does not carry computed constants into loops.
@@ -230,7 +228,7 @@ class _RoMix(_Salsa):
         groups = self.number("add", last_group, 1)
         self._assign_lanes(blocks, last)
         with self.repeat(groups) as group:
-            self._copy_caller_blocks(group, back=False)
+            self._copy_originals(group, back=False)
             with self.repeat("%n") as step:
                 self._break_if_halted(step)
                 self._fill_table_step(group, step)
@@ -240,7 +238,7 @@ class _RoMix(_Salsa):
             with self.repeat(groups) as group:
                 self._read_table_step(group, self.number("sub", last_group, group), step)
         with self.repeat(groups) as group:
-            self._copy_caller_blocks(group, back=True)
+            self._copy_originals(group, back=True)
 
     def _assign_lanes(self, blocks: str, last: str) -> None:
         """Give each lane a block and a table, as `memory_size` counts them."""
@@ -248,8 +246,8 @@ class _RoMix(_Salsa):
         with self.repeat(GROUPS_MAX * self._lanes) as lane:
             own = self.least(lane, last)
             block = self.at(blocks, own, self._block_size)
-            table = self.at(self._block_address(GROUPS_MAX, 0), own, size)
-            self.store("ptr", block, self.element("ptr", self._caller_blocks, lane))
+            table = self.at(self._block_at(GROUPS_MAX, 0), own, size)
+            self.store("ptr", block, self.element("ptr", self._originals, lane))
             self.store("ptr", table, self.element("ptr", self._tables, lane))
 
     def _break_if_halted(self, step: str) -> None:
@@ -257,22 +255,19 @@ class _RoMix(_Salsa):
 
     def _fill_table_step(self, group: str, step: str) -> None:
         tables = self._load_addresses(self._tables, group)
-        self._store_entries(
-            self._block_address(group, step), tables, self.number("mul", step, self._parts)
-        )
+        block = self._block_at(group, step)
+        self._store_entries(block, tables, self.number("mul", step, self._parts))
         ahead = self.number("mul", self.number("add", step, 1), self._parts)
-        self._block_mix(group, step, self._group_address(self._tables, group), ahead)
+        self._block_mix(group, step, self._group_at(self._tables, group), ahead)
 
     def _read_table_step(self, group: str, other: str, step: str) -> None:
-        self._xor_in_entries(
-            self._block_address(group, step), self._load_addresses(self._entries, group)
-        )
-        self._block_mix(group, step, self._group_address(self._entries, other), 0)
+        self._xor_entries(self._block_at(group, step), self._load_addresses(self._entries, group))
+        self._block_mix(group, step, self._group_at(self._entries, other), 0)
         self._choose_entries(group, self.number("add", step, 1))
 
     def _choose_entries(self, group: str, step: Value) -> None:
         """Integerify: the first word of the last part is the number of the entry."""
-        last = self._part_address(self._block_address(group, step), self._last_part)
+        last = self._part_at(self._block_at(group, step), self._last_part)
         words = self.read(last, self._order.index(0))
         numbers = self.words("and", words, self.in_all_lanes(self.number("sub", "%n", 1)))
         # 32 bits are enough, because no table is larger than `hashes.MEMORY_MAX`.
@@ -281,30 +276,25 @@ class _RoMix(_Salsa):
             self.vector, offsets, "poison", range(self.lanes)[:: self._lane_words]
         )
         kind, narrow = f"<{self._lanes} x ptr>", f"<{self._lanes} x i32>"
-        tables = self.load(kind, self._group_address(self._tables, group))
+        tables = self.load(kind, self._group_at(self._tables, group))
         entries = self.set(f"getelementptr i8, {kind} {tables}, {narrow} {offsets}")
-        self.store(kind, entries, self._group_address(self._entries, group))
+        self.store(kind, entries, self._group_at(self._entries, group))
 
     def _block_mix(self, group: str, step: str, fetched: str, ahead: Value) -> None:
         """Section 4. Meanwhile, fetch the block `ahead` parts behind each address of `fetched`."""
-        old, new = (
-            self._block_address(group, step),
-            self._block_address(group, self.number("add", step, 1)),
-        )
-        last = self._part_address(old, self._last_part)
+        old, new = (self._block_at(group, step), self._block_at(group, self.number("add", step, 1)))
+        last = self._part_at(old, self._last_part)
         latest = [self.read(last, slot) for slot in range(len(self._order))]
         # One Salsa20 for all parts: two would not fit a shared cache of decoded instructions.
         with self.repeat(self._parts, self.vector, latest) as index:
-            inputs, part = self._part_address(old, index), self.number("add", index, ahead)
+            inputs, part = self._part_at(old, index), self.number("add", index, ahead)
             for slot, word in enumerate(self._order):
                 self.set_input(word, self.words("xor", latest[slot], self.read(inputs, slot)))
             self.rounds(lambda double_round: self._prefetch_entries(fetched, double_round, part))
-            outputs = (
-                inputs if self._is_one else self._part_address(new, self._next_part_index(index))
-            )
+            outputs = inputs if self._is_one else self._part_at(new, self._next_part_index(index))
             for slot, word in enumerate(self._order):
                 latest[slot] = self.output(word)
-                self.store_vector(outputs, slot, latest[slot])
+                self.write_at(outputs, slot, latest[slot])
 
     def _next_part_index(self, index: str) -> str:
         """The index of a part in the next block: even parts come first."""
@@ -320,15 +310,12 @@ class _RoMix(_Salsa):
 
     # Between a group's block and the bytes of each lane.
 
-    def _copy_caller_blocks(self, group: str, *, back: bool) -> None:
+    def _copy_originals(self, group: str, *, back: bool) -> None:
         """Word by word, because the caller's words have another order than those of a table."""
-        block, blocks = (
-            self._block_address(group, 0),
-            self._group_address(self._caller_blocks, group),
-        )
+        block, blocks = (self._block_at(group, 0), self._group_at(self._originals, group))
         with self.repeat(self._parts) as index, self.repeat(self._lanes) as lane:
             theirs = self.at(self.load("ptr", self.element("ptr", blocks, lane)), index, PART_SIZE)
-            ours = self.at(self._part_address(block, index), lane, WORD_SIZE * self._lane_words)
+            ours = self.at(self._part_at(block, index), lane, WORD_SIZE * self._lane_words)
             for slot, first in enumerate(self._order):
                 for half, word in enumerate((first, first ^ _PARTNER)[: self._lane_words]):
                     outside = self.element("i32", theirs, word)
@@ -336,24 +323,23 @@ class _RoMix(_Salsa):
                     source, target = (inside, outside) if back else (outside, inside)
                     self.store("i32", self.load("i32", source, 1), target, 1)
 
-    def _xor_in_entries(self, block: str, addresses: Sequence[str]) -> None:
-        """Mix the entry at each address into its lane."""
+    def _xor_entries(self, block: str, addresses: Sequence[str]) -> None:
         four, size = f"<{4 * self._lane_words} x i32>", WORD_SIZE * self._lane_words
         with self.repeat(self._parts) as index:
-            part = self._part_address(block, index)
+            part = self._part_at(block, index)
             sources = [self.at(address, index, PART_SIZE) for address in addresses]
             for first in range(0, len(self._order), 4):
                 rows = [self.load(four, self.at(source, first, size), 16) for source in sources]
                 if self._lanes > 4:
                     both = range(self.lanes)
                     rows = [self.shuffle(four, rows[n], rows[n + 4], both) for n in range(4)]
-                for slot, value in enumerate(self._transposed(rows), first):
-                    self.store_vector(part, slot, self.words("xor", value, self.read(part, slot)))
+                for slot, value in enumerate(self._transpose_4x4(rows), first):
+                    self.write_at(part, slot, self.words("xor", value, self.read(part, slot)))
 
     def _store_entries(self, block: str, addresses: Sequence[str], ahead: Value) -> None:
         eight, size = f"<{8 * self._lane_words} x i32>", WORD_SIZE * self._lane_words
         with self.repeat(self._parts) as index:
-            part, offset = self._part_address(block, index), self.number("add", index, ahead)
+            part, offset = self._part_at(block, index), self.number("add", index, ahead)
             for first in range(0, len(self._order), 8):
                 words = [self.read(part, first + word) for word in range(8)]
                 for lane, row in self._lane_rows(words):
@@ -362,13 +348,13 @@ class _RoMix(_Salsa):
 
     def _lane_rows(self, words: Sequence[str]) -> Iterator[tuple[int, str]]:
         """Each lane, and what it has of eight vectors."""
-        squares = zip(self._transposed(words[:4]), self._transposed(words[4:]), strict=True)
+        squares = zip(self._transpose_4x4(words[:4]), self._transpose_4x4(words[4:]), strict=True)
         for lane, (left, right) in enumerate(squares):
             for half in range(0, self._lanes, 4):
                 order = [side + half + word for side in (0, self._lanes) for word in range(4)]
                 yield lane + half, self._shuffle_lanes(left, right, order)
 
-    def _transposed(self, vectors: Sequence[str]) -> list[str]:
+    def _transpose_4x4(self, vectors: Sequence[str]) -> list[str]:
         """Four vectors, of which each four lanes are transposed as a square."""
 
         def merged(left: str, right: str, order: Sequence[int]) -> str:
@@ -387,25 +373,24 @@ class _RoMix(_Salsa):
         return [columns[lane] for lane in range(4)]
 
     def _shuffle_lanes(self, left: str, right: str, lanes: Iterable[int]) -> str:
-        """`shuffle` of whole lanes."""
         count = self._lane_words
         words = [count * lane + word for lane in lanes for word in range(count)]
         return self.shuffle(self.vector, left, right, words)
 
     # Addresses.
 
-    def _block_address(self, group: Value, step: Value) -> str:
+    def _block_at(self, group: Value, step: Value) -> str:
         """A group's block before this step. A step that reorders its parts needs two buffers."""
         side = 0 if self._is_one else self.number("and", step, 1)
         slot = self.number("add", self.number("mul", group, 2), side)
-        return self._part_address("%memory", self.number("mul", slot, self._parts))
+        return self._part_at("%memory", self.number("mul", slot, self._parts))
 
-    def _part_address(self, block: str, index: Value) -> str:
+    def _part_at(self, block: str, index: Value) -> str:
         return self.at(block, index, PART_SIZE * self._lanes)
 
-    def _group_address(self, array: str, group: str) -> str:
+    def _group_at(self, array: str, group: str) -> str:
         return self.element(f"[{self._lanes} x ptr]", array, group)
 
     def _load_addresses(self, array: str, group: str) -> list[str]:
-        first = self._group_address(array, group)
+        first = self._group_at(array, group)
         return [self.load("ptr", self.element("ptr", first, lane)) for lane in range(self._lanes)]

@@ -80,14 +80,13 @@ def job_address(name: str, field: str, index: int = 0, size: int = 4) -> str:
     return f"{name} = getelementptr i8, ptr %job, i64 {offset}"
 
 
-def _load_job_field(name: str, field: str, kind: str = "i64", index: int = 0) -> list[str]:
-    """Instructions that load an element of the job into `name`."""
+def _load_field(name: str, field: str, kind: str = "i64", index: int = 0) -> list[str]:
     size = 4 if kind == "i32" else 8
     address = job_address(f"{name}.at", field, index, size)
     return [address, f"{name} = load {kind}, ptr {name}.at, align {size}"]
 
 
-def _store_job_field(field: str, value: str, tag: str) -> list[str]:
+def _store_field(field: str, value: str, tag: str) -> list[str]:
     address = f"%{field}.{tag}.at"
     return [job_address(address, field), f"store i64 {value}, ptr {address}, align 8"]
 
@@ -101,7 +100,7 @@ def _add_row_digits() -> list[str]:
     ]
     for k in range(ROW_WORDS):
         lines += [
-            *_load_job_field(f"%base{k}", "row_base", "i32", k),
+            *_load_field(f"%base{k}", "row_base", "i32", k),
             f"%digits{k}.at = getelementptr i32, ptr %row.at, i64 {k}",
             f"%digits{k} = load i32, ptr %digits{k}.at, align 4",
             f"%sum{k} = add i32 %base{k}, %digits{k}",
@@ -138,22 +137,18 @@ def scan_module(
         f"define i32 @{FUNCTION_NAME}(ptr %job) #0 {{",
         "entry:",
         *entry,
-        *_load_job_field("%limit", "limit", "i32"),
-        *_load_job_field("%row_word", "row_word"),
-        *_load_job_field("%row.begin", "row"),
-        *_load_job_field("%row_stop", "row_stop"),
-        *_load_job_field("%lane.begin", "lane"),
-        *_load_job_field("%lane_stop", "lane_stop"),
-        *_load_job_field("%rows", "rows", "ptr"),
-        *(
-            line
-            for k in range(TABLE_WORDS)
-            for line in _load_job_field(f"%low{k}", "low", "ptr", k)
-        ),
-        *_load_job_field("%derived", "derived", "ptr"),
-        *_load_job_field("%tail", "tail", "ptr"),
-        *_load_job_field("%tail_blocks", "tail_blocks"),
-        *_load_job_field("%halt", "halt", "ptr"),
+        *_load_field("%limit", "limit", "i32"),
+        *_load_field("%row_word", "row_word"),
+        *_load_field("%row.begin", "row"),
+        *_load_field("%row_stop", "row_stop"),
+        *_load_field("%lane.begin", "lane"),
+        *_load_field("%lane_stop", "lane_stop"),
+        *_load_field("%rows", "rows", "ptr"),
+        *(line for k in range(TABLE_WORDS) for line in _load_field(f"%low{k}", "low", "ptr", k)),
+        *_load_field("%derived", "derived", "ptr"),
+        *_load_field("%tail", "tail", "ptr"),
+        *_load_field("%tail_blocks", "tail_blocks"),
+        *_load_field("%halt", "halt", "ptr"),
         f"%pass_stop = add i64 %lane_stop, {lag * batch}",
         "%any = icmp ult i64 %row.begin, %row_stop",
         "br i1 %any, label %next_row, label %none",
@@ -182,18 +177,18 @@ def scan_module(
         "br i1 %more_lanes, label %next_batch, label %row_done, !prof !1",
         "row_done:",
         "%row.after = add i64 %row, 1",
-        *_store_job_field("row", "%row.after", "over"),
+        *_store_field("row", "%row.after", "over"),
         "%halted = load volatile i32, ptr %halt, align 4",
         "%running = icmp eq i32 %halted, 0",
         "%more_rows = icmp ult i64 %row.after, %row_stop",
         "%onward = and i1 %running, %more_rows",
         "br i1 %onward, label %next_row, label %over",
         "over:",
-        *_store_job_field("lane", "0", "over"),
+        *_store_field("lane", "0", "over"),
         "ret i32 0",
         "hit:",
-        *_store_job_field("row", "%row", "hit"),
-        *_store_job_field("lane", "%lane.hit", "hit"),
+        *_store_field("row", "%row", "hit"),
+        *_store_field("lane", "%lane.hit", "hit"),
         "ret i32 1",
         "}",
         f"attributes #0 = {{ nounwind {attributes} }}",

@@ -95,7 +95,7 @@ class BatchRun:
             is_backwards=puzzle.backwards,
             offset=offset_of(puzzle),
             **{name: function.parameters[name] for name in "nrp"},
-            **{name: _buffer_address(buffer) for name, buffer in self.buffers.items()},
+            **{name: _address_of(buffer) for name, buffer in self.buffers.items()},
         )
 
     def begin(self, nonce: int, batches: int, limit: int) -> None:
@@ -142,9 +142,8 @@ class ScryptCode:
         passwords = [(b"".join(run), size, len(run)) for size, run in runs]
         salts = None if function.salt is None else function.salt * len(messages)
         blocks = self._run_pbkdf2(passwords, salts, blocks_size(function))
-        self._romix(
-            _buffer_address(blocks), p * len(messages), n, r, memory.address, tables, halt.address
-        )
+        count = p * len(messages)
+        self._romix(_address_of(blocks), count, n, r, memory.address, tables, halt.address)
         return self._run_pbkdf2(passwords, bytes(blocks), function.size)
 
     def scan(self, run: BatchRun, memory: Pages, halt: Halt) -> None:
@@ -163,7 +162,7 @@ class ScryptCode:
             if salts is not None:
                 salt_size = len(salts) // total
                 own = salts[first * salt_size : (first + count) * salt_size]
-            at = _buffer_address(keys) + first * digests * DIGEST_SIZE
+            at = _address_of(keys) + first * digests * DIGEST_SIZE
             self._pbkdf2(passwords, password_size, own, salt_size, at, digests, count)
             first += count
         return keys
@@ -190,5 +189,5 @@ class ScryptCode:
         return bool(run.batches.done == words.index(min(words)) // tables)
 
 
-def _buffer_address(buffer: bytearray) -> int:
+def _address_of(buffer: bytearray) -> int:
     return ctypes.addressof(ctypes.c_char.from_buffer(buffer))

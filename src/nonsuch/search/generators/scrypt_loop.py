@@ -101,15 +101,13 @@ class _Scan(Lanes):
         fields = self._fields
         key = self.at(fields["keys"], self.number("mul", lane, fields["key_digests"]), DIGEST_SIZE)
         word = self.load("i32", self.at(key, fields["word_start"]), 1)
-        word = self._select_by_flag(
-            "is_big", self.set(f"call i32 @llvm.bswap.i32(i32 {word})"), word
-        )
+        word = self._select_if("is_big", self.set(f"call i32 @llvm.bswap.i32(i32 {word})"), word)
         high = self.set(f"and i32 {self.set(f'shl i32 {word}, 4')}, {LOW_DIGITS << 4}")
         low = self.set(f"and i32 {self.set(f'lshr i32 {word}, 4')}, {LOW_DIGITS}")
-        word = self._select_by_flag("is_backwards", self.set(f"or i32 {high}, {low}"), word)
+        word = self._select_if("is_backwards", self.set(f"or i32 {high}, {low}"), word)
         total = self.number("add", self.set(f"zext i32 {word} to i64"), fields["offset"])
         return self.number("and", total, WORD_MASK)
 
-    def _select_by_flag(self, flag: str, new: str, old: str) -> str:
+    def _select_if(self, flag: str, new: str, old: str) -> str:
         is_set = self.number("icmp ne", self._fields[flag], 0)
         return self.set(f"select i1 {is_set}, i32 {new}, i32 {old}")

@@ -31,8 +31,8 @@ And that of the streams in one pass. `R` is two rounds, `v` is vector code for l
 Several versions of a header have the same sums of the message. These are then computed once, and
 the rest of the pass runs once for each version.
 
-LLVM compiles what is around the pass: the loops (`scan_loop.py`) and the uniform words. The pass itself
-is inline assembly, since its speed depends on this order. `vector_assembly.py` writes its vector part.
+LLVM compiles the loops around the pass (`scan_loop.py`) and the uniform words. The pass is inline
+assembly, since its speed depends on this order. `vector_assembly.py` writes its vector part.
 """
 
 from __future__ import annotations
@@ -98,17 +98,14 @@ def streams_module(layout: Layout, streams: int, *, is_avx512: bool) -> str:
     shared, per_version = code.assembly()
     lows = {_LOWS[k]: f"%lows{k}" for k in range(len(layout.vary))}
     free = ["r12", "r14"] if layout.backwards else ["r12"]
+    pointers = _MESSAGE_POINTERS | lows
     varying = [
         f"%parity = and i64 %lane, {LANES}",
         "%is_odd = icmp ne i64 %parity, 0",
         "%new = select i1 %is_odd, ptr %half0, ptr %half1",
         "%old = select i1 %is_odd, ptr %half1, ptr %half0",
         *(f"%lows{k} = getelementptr i32, ptr %low{k}, i64 %lane" for k in range(len(lows))),
-        *(
-            [f"%unused = {_inline_asm_call(shared, '0', _MESSAGE_POINTERS | lows, free)}"]
-            if shared
-            else []
-        ),
+        *([f"%unused = {_asm_call(shared, '0', pointers, free)}"] if shared else []),
         "br label %next_version",
         "next_version:",
         "%version = phi i64 [ 0, %next_batch ], [ %version.after, %next_version ]",
@@ -116,7 +113,7 @@ def streams_module(layout: Layout, streams: int, *, is_avx512: bool) -> str:
         f"%start = getelementptr [{2 * _STATE_SIZE} x i8], ptr %fixed, i64 %version",
         f"%version.new = getelementptr [{digest} x i8], ptr %new, i64 %version, i64 {message}",
         f"%version.old = getelementptr [{digest} x i8], ptr %old, i64 %version, i64 {message}",
-        f"%lowest = {_inline_asm_call(per_version, '%lowest.before', _POINTERS | lows, free)}",
+        f"%lowest = {_asm_call(per_version, '%lowest.before', _POINTERS | lows, free)}",
         "%version.after = add i64 %version, 1",
         f"%more_versions = icmp ult i64 %version.after, {layout.versions}",
         "br i1 %more_versions, label %next_version, label %versions_done",
@@ -140,7 +137,7 @@ def streams_module(layout: Layout, streams: int, *, is_avx512: bool) -> str:
     )
 
 
-def _inline_asm_call(
+def _asm_call(
     lines: Sequence[str], lowest: str, pointers: Mapping[str, str], free: list[str]
 ) -> str:
     """The IR instruction that runs this assembly. Its result is the new lowest word."""
@@ -220,23 +217,15 @@ class _Stream:
         self._result = area.take(_XMM_SIZE)
 
     def load(self, state: Address) -> list[str]:
-        return [f"vmovdqa {register}, {half}" for register, half in self._register_addresses(state)]
+        return [f"vmovdqa {xmm}, {half}" for xmm, half in self._halves_at(state)]
 
     def add(self, state: Address) -> list[str]:
-        return [
-            f"vpaddd {register}, {register}, {half}"
-            for register, half in self._register_addresses(state)
-        ]
+        return [f"vpaddd {xmm}, {xmm}, {half}" for xmm, half in self._halves_at(state)]
 
     def store(self, state: Address, distance: int = _XMM_SIZE) -> list[str]:
-        return [
-            f"vmovdqa {half}, {register}"
-            for register, half in self._register_addresses(state, distance)
-        ]
+        return [f"vmovdqa {half}, {xmm}" for xmm, half in self._halves_at(state, distance)]
 
-    def _register_addresses(
-        self, state: Address, distance: int = _XMM_SIZE
-    ) -> list[tuple[str, Address]]:
+    def _halves_at(self, state: Address, distance: int = _XMM_SIZE) -> list[tuple[str, Address]]:
         return [(self._abef, state), (self._cdgh, state.plus(distance))]
 
     def two_rounds(self, pair: Address) -> _Turn:
@@ -273,13 +262,11 @@ class _Pass:
         message, digest = (LaneCode(sums.graph, self.table.repeated, is_avx512) for _ in range(2))
         for word, register in zip(layout.vary, _LOWS, strict=False):
             message.inputs[f"low {word}"] = Address(register, 0)
-        self._blocks = [
-            self._store_sum_pairs(message, block, self.message) for block in sums.blocks
-        ]
+        self._blocks = [self._store_pairs(message, block, self.message) for block in sums.blocks]
         if layout.double:
             self._digests = self.digest.new.take(LANES * _STATE_SIZE)
             self._transpose_digests(digest)
-            self._second = self._store_sum_pairs(digest, sums.second, self.digest)
+            self._second = self._store_pairs(digest, sums.second, self.digest)
         self._message_sums = message.lines(registers, self.fixed)
         self._digest_sums = digest.lines(registers, self.fixed)
         self._turns = [*_with_pair_loads(self._all_turns())]
@@ -292,7 +279,7 @@ class _Pass:
 
     # The vector units.
 
-    def _store_sum_pairs(
+    def _store_pairs(
         self, code: LaneCode, sums: Sequence[Operand], buffer: _Buffer
     ) -> list[list[Address]]:
         """Compute and store the sums. Returns the address of each pair of them, for each lane."""
@@ -309,7 +296,7 @@ class _Pass:
             pairs.append([buffer.old(address).plus(2 * WORD_SIZE * index) for index in order])
         return pairs
 
-    def _digest_address(self, lane: int) -> Address:
+    def _digest_at(self, lane: int) -> Address:
         """Where a lane's f e b a are stored. Lanes 0 and 4 share a vector, 1 and 5 the next …"""
         return self._digests.plus(lane % 4 * VECTOR_SIZE + lane // 4 * _XMM_SIZE)
 
@@ -317,9 +304,7 @@ class _Pass:
         """Turn the stored digests into vectors that have one word of all of them."""
         words: list[Vector] = []
         for half in (0, 4 * VECTOR_SIZE):
-            a, b, c, d = (
-                self.digest.old(self._digest_address(lane)).plus(half) for lane in range(4)
-            )
+            a, b, c, d = (self.digest.old(self._digest_at(lane)).plus(half) for lane in range(4))
             for unpack in ("vpunpckldq", "vpunpckhdq"):
                 two = code.binary(unpack, a, b), code.binary(unpack, c, d)
                 words += [code.binary("vpunpcklqdq", *two), code.binary("vpunpckhqdq", *two)]
@@ -330,21 +315,16 @@ class _Pass:
 
     def _all_turns(self) -> Iterator[_Turn]:
         """All hashes of a pass, in groups of about equal size that have one stream for each."""
-        kinds = (
-            [self._first_hash_turns, self._second_hash_turns]
-            if self._layout.double
-            else [self._first_hash_turns]
-        )
+        kinds = [self._first_turns, *([self._second_turns] if self._layout.double else [])]
         hashes = [*itertools.product(kinds, range(LANES))]
         groups = -(-len(hashes) // len(self._streams))
         for start, stop in itertools.pairwise(len(hashes) * n // groups for n in range(groups + 1)):
             work = zip(hashes[start:stop], self._streams, strict=False)
-            for turns in itertools.zip_longest(
-                *(kind(stream, lane) for (kind, lane), stream in work)
-            ):
+            streams = (kind(stream, lane) for (kind, lane), stream in work)
+            for turns in itertools.zip_longest(*streams):
                 yield from filter(None, turns)
 
-    def _first_hash_turns(self, stream: _Stream, lane: int) -> Iterator[_Turn]:
+    def _first_turns(self, stream: _Stream, lane: int) -> Iterator[_Turn]:
         start, midstate = Address("rsi", 0), Address("rsi", _STATE_SIZE)
         yield _Turn(stream.load(start))
         for number, block in enumerate(self._blocks):
@@ -353,13 +333,11 @@ class _Pass:
                 midstate = stream.midstate
             yield from (stream.two_rounds(pairs[lane]) for pairs in block)
         if self._layout.double:
-            yield _Turn(
-                stream.add(midstate) + stream.store(self._digest_address(lane), 4 * VECTOR_SIZE)
-            )
+            yield _Turn(stream.add(midstate) + stream.store(self._digest_at(lane), 4 * VECTOR_SIZE))
         else:
             yield self._keep_lowest_turn(stream, midstate)
 
-    def _second_hash_turns(self, stream: _Stream, lane: int) -> Iterator[_Turn]:
+    def _second_turns(self, stream: _Stream, lane: int) -> Iterator[_Turn]:
         initial = self.table.adjacent(*_in_register_order(INITIAL_STATE))
         yield _Turn(stream.load(initial))
         yield from (stream.two_rounds(pairs[lane]) for pairs in self._second)

@@ -15,7 +15,7 @@ There is no graph here: the instructions are too large to fold. What is uniform 
 leaves the loop, group of four words by group of four words: a nonce in words 6 and 7 leaves the
 first six rounds, and the sums of uniform words with their round constants, outside.
 
-An x86 processor with AVX2 has a faster loop, `sha_assembly.py`, unless it is slow at mixing the two.
+An x86 processor with AVX2 has a faster loop, `sha_assembly.py`, unless it is slow at mixing both.
 
 Sources: Intel, "SHA Extensions" (2013); Arm Architecture Reference Manual, SHA256H, SHA256H2,
 SHA256SU0, SHA256SU1.
@@ -249,7 +249,7 @@ def block_code(architecture: str, state: Sequence[str], message: Sequence[str]) 
     instructions = _INSTRUCTION_SETS[architecture]
     emitter = _Emitter(0, long_turns=instructions.long_turns)
     start, words = _State(*map(_Value, state)), [*map(_Value, message)]
-    result = _emit_compress(emitter, instructions, start, words, {}, None)
+    result = _emit_block(emitter, instructions, start, words, {}, None)
     return BlockCode(emitter.uniform, [half.name for half in result], instructions.declarations())
 
 
@@ -260,16 +260,14 @@ def _emit_scan(layout: Layout, streams: int, architecture: str) -> tuple[_Emitte
     for block in range(layout.blocks - layout.tail_blocks):
         final = block == layout.blocks - 1 and not layout.double
         message, early = _load_message(emitter, layout, block)
-        state = _emit_compress(
-            emitter, instructions, state, message, early, layout if final else None
-        )
+        state = _emit_block(emitter, instructions, state, message, early, layout if final else None)
     if layout.tail_blocks:
         state = _emit_tail_loop(emitter, instructions, state)
     if layout.double:
         padding = SECOND_HASH_PADDING
         message = [*state, _constant_vector(padding[:4]), _constant_vector(padding[4:])]
         start = _State(_constant_vector(INITIAL_STATE[:4]), _constant_vector(INITIAL_STATE[4:]))
-        state = _emit_compress(emitter, instructions, start, message, {}, layout)
+        state = _emit_block(emitter, instructions, start, message, {}, layout)
     return emitter, _emit_limit_test(emitter, layout, state)
 
 
@@ -308,7 +306,7 @@ def _load_message(
     return message, early
 
 
-def _emit_compress(
+def _emit_block(
     emitter: _Emitter,
     instructions: _InstructionSet,
     state: _State,

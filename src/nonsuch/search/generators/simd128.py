@@ -33,7 +33,7 @@ from nonsuch.search.generators.graph import (
     WORD_SIZE,
     Graph,
     GraphNode,
-    NodeKind,
+    Kind,
     Operand,
     Reference,
     Rotation,
@@ -76,29 +76,15 @@ def _encode_leb128(value: int) -> bytes:
     return bytes([*encoded, value])
 
 
-def _vector_opcode(opcode: int) -> bytes:
+def _simd_op(opcode: int) -> bytes:
     return b"\xfd" + _encode_leb128(opcode)
 
 
-_LOAD, _LOAD_SPREAD, _VECTOR_CONSTANT = (
-    _vector_opcode(0x00),
-    _vector_opcode(0x09),
-    _vector_opcode(0x0C),
-)
-_SPREAD, _SELECT, _NOT_ABOVE, _MASK = (
-    _vector_opcode(0x11),
-    _vector_opcode(0x52),
-    _vector_opcode(0x3E),
-    _vector_opcode(0xA4),
-)
-_LEFT, _RIGHT, _XOR, _OR = (
-    _vector_opcode(0xAB),
-    _vector_opcode(0xAD),
-    _vector_opcode(0x51),
-    _vector_opcode(0x50),
-)
-_OPERATIONS = {"add": _vector_opcode(0xAE), "xor": _XOR, "and": _vector_opcode(0x4E), "or": _OR}
-_SHUFFLE = _vector_opcode(0x0D)
+_LOAD, _LOAD_SPREAD, _VECTOR_CONSTANT = map(_simd_op, (0x00, 0x09, 0x0C))
+_SPREAD, _SELECT, _NOT_ABOVE, _MASK = map(_simd_op, (0x11, 0x52, 0x3E, 0xA4))
+_LEFT, _RIGHT, _XOR, _OR = map(_simd_op, (0xAB, 0xAD, 0x51, 0x50))
+_OPERATIONS = {"add": _simd_op(0xAE), "xor": _XOR, "and": _simd_op(0x4E), "or": _OR}
+_SHUFFLE = _simd_op(0x0D)
 _SWAPPED = bytes(4 * lane + 3 - byte for lane in range(_LANES) for byte in range(4))
 """The indices of the bytes of four words, each word the other way round."""
 
@@ -150,8 +136,8 @@ class _ScanWriter:
         self._nodes = graph.nodes
         self._output = output
         live = graph.live(output)
-        self._uniform = [index for index in live if graph.nodes[index].kind is NodeKind.UNIFORM]
-        self._varying = [index for index in live if graph.nodes[index].kind is NodeKind.VARYING]
+        self._uniform = [index for index in live if graph.nodes[index].kind is Kind.UNIFORM]
+        self._varying = [index for index in live if graph.nodes[index].kind is Kind.VARYING]
         self._last_use = {
             operand: index
             for index in (*self._uniform, *self._varying)
@@ -215,7 +201,7 @@ class _ScanWriter:
 
     def _emit_input_load(self, node: GraphNode) -> None:
         address = _encode_leb128(WORD_SIZE * input_word(node.operation, self._layout))
-        if node.kind is NodeKind.UNIFORM:
+        if node.kind is Kind.UNIFORM:
             self._append_code(_CONSTANT, b"\0", _LOAD_SPREAD, b"\2", address)
         else:
             self._append_code(_GET, _LANE, _CONSTANT, b"\2", _SHIFT_LEFT, _LOAD, b"\2", address)

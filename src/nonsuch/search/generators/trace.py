@@ -17,7 +17,7 @@ from nonsuch.search.generators.graph import (
     WORD_MASK,
     WORD_SIZE,
     Graph,
-    NodeKind,
+    Kind,
     Operand,
     Reference,
     Word,
@@ -103,7 +103,7 @@ class Layout:
         for number in range(blocks):
             block = self._input_block(graph, number, blocks)
             if tabled and self.has_parts:
-                block = block._replace(parts=self._row_and_lane_words(graph, number))
+                block = block._replace(parts=self._block_parts(graph, number))
             if zeros and (count := self.zero_words):
                 block = block._replace(words=[*block.words[:-count], *[graph.word(0)] * count])
             state = algorithm.compress(state, block)
@@ -117,29 +117,26 @@ class Layout:
         word = (last_bytes if self.last_word else first_bytes)(algorithm, state)
         word = digits_exchanged(word) if self.backwards else word
         if self.has_offset:
-            word += graph.input(NodeKind.UNIFORM, "offset 0")
+            word += graph.input(Kind.UNIFORM, "offset 0")
         output = word.operand()
         assert isinstance(output, Reference), "a digest that no nonce changes"
         return graph, output
 
-    def _row_and_lane_words(self, graph: Graph, number: int) -> tuple[list[Word], list[Word]]:
+    def _block_parts(self, graph: Graph, number: int) -> tuple[list[Word], list[Word]]:
         """The words of a block that a row has, and what its lanes add."""
         count = self.algorithm.block_size // WORD_SIZE
-        lows = {index: graph.input(NodeKind.VARYING, f"low {index}") for index in self.vary}
-        uniform = graph.inputs(NodeKind.UNIFORM, "message", count, count * number)
+        lows = {index: graph.input(Kind.VARYING, f"low {index}") for index in self.vary}
+        uniform = graph.inputs(Kind.UNIFORM, "message", count, count * number)
         return uniform, [lows.get(count * number + index, graph.word(0)) for index in range(count)]
 
     def _input_block(self, graph: Graph, number: int, blocks: int) -> WordBlock:
-        """One of the `blocks` that are inputs."""
         size = self.algorithm.block_size
-        parts = [
-            (row + lane).settled()
-            for row, lane in zip(*self._row_and_lane_words(graph, number), strict=True)
-        ]
+        pairs = zip(*self._block_parts(graph, number), strict=True)
+        parts = [(row + lane).settled() for row, lane in pairs]
         if graph.bits > WORD_BITS:  # A lane subtracts by a carry out of 32 bits.
             parts = [part & WORD_MASK if part.varying else part for part in parts]
         words = self.algorithm.joined(parts)
-        length = graph.input(NodeKind.UNIFORM, f"message {len(parts) * blocks}")
+        length = graph.input(Kind.UNIFORM, f"message {len(parts) * blocks}")
         if number == self.blocks - 1:
             return WordBlock(words, length, graph.word(-1))
         before_last = (length + -1) & -size
@@ -161,7 +158,7 @@ class Layout:
             start = sha256.rounds(state, sha256.sums(words[0], uniform_rounds))
             starts.append([*map(Word.operand, start)])
         if self.double:
-            digest = graph.inputs(NodeKind.VARYING, "digest", len(SHA256.initial))
+            digest = graph.inputs(Kind.VARYING, "digest", len(SHA256.initial))
             words.append([*digest, *map(graph.word, SECOND_HASH_PADDING)])
         rounds = [sha256.ROUNDS] * len(words)
         rounds[-1] = ROUNDS_TO_LAST_WORD if self.last_word else sha256.ROUNDS
@@ -169,13 +166,13 @@ class Layout:
         sums[-1] += [0] * (len(sums[-1]) % 2)  # The result of this round is not used.
         del sums[0][:uniform_rounds]
         second = sums.pop() if self.double else []
-        offset = graph.input(NodeKind.UNIFORM, "offset 0").operand()
+        offset = graph.input(Kind.UNIFORM, "offset 0").operand()
         return Sums(graph, midstates, starts, sums, second, offset)
 
 
 def _input_state(graph: Graph, algorithm: Algorithm, version: int = 0) -> list[Word]:
     count = len(algorithm.split(algorithm.initial))
-    return algorithm.joined(graph.inputs(NodeKind.UNIFORM, "state", count, count * version))
+    return algorithm.joined(graph.inputs(Kind.UNIFORM, "state", count, count * version))
 
 
 def first_bytes(algorithm: Algorithm, state: Sequence[Word]) -> Word:
@@ -225,10 +222,8 @@ def trace_block(algorithm: Algorithm, *, loops: bool = False) -> tuple[Graph, Se
     `WordBlock` as `hashed 0` and `is_last 0`.
     """
     graph = Graph(bits=algorithm.bits, keeps_loops=loops)
-    state = graph.inputs(NodeKind.VARYING, "state", len(algorithm.initial))
-    words = [
-        word.operand() for word in algorithm.compress(state, _symbolic_block(graph, algorithm))
-    ]
+    state = graph.inputs(Kind.VARYING, "state", len(algorithm.initial))
+    words = [word.operand() for word in algorithm.compress(state, _unknown_block(graph, algorithm))]
     outputs = [word for word in words if isinstance(word, Reference)]
     assert len(outputs) == len(words), "a state that no message changes"
     return graph, outputs
@@ -238,7 +233,7 @@ def trace_block(algorithm: Algorithm, *, loops: bool = False) -> tuple[Graph, Se
 def trace_tail(algorithm: Algorithm) -> tuple[Graph, Sequence[Operand]]:
     """The words that are prepared for each block of a tail, from the same inputs."""
     graph = Graph(bits=algorithm.bits)
-    block, halves = _symbolic_block(graph, algorithm), algorithm.halves
+    block, halves = _unknown_block(graph, algorithm), algorithm.halves
     words = halves.schedule(block.words) if halves else (*block.words, block.hashed, block.is_last)
     return graph, [*map(Word.operand, words)]
 
@@ -252,7 +247,7 @@ def _compress_tail_block(
     return algorithm.compress(state, WordBlock(words, hashed, is_last))
 
 
-def _symbolic_block(graph: Graph, algorithm: Algorithm) -> WordBlock:
-    words = graph.inputs(NodeKind.VARYING, "message", algorithm.block_words)
-    hashed, is_last = (graph.input(NodeKind.VARYING, f"{name} 0") for name in ("hashed", "is_last"))
+def _unknown_block(graph: Graph, algorithm: Algorithm) -> WordBlock:
+    words = graph.inputs(Kind.VARYING, "message", algorithm.block_words)
+    hashed, is_last = (graph.input(Kind.VARYING, f"{name} 0") for name in ("hashed", "is_last"))
     return WordBlock(words, hashed, is_last)

@@ -1,9 +1,9 @@
 """The traced graph as x86 vector instructions, with the registers assigned here and not by LLVM.
 
-`sha_assembly.py` mixes these instructions with SHA instructions, one by one, and no compiler keeps such
-an order. So this file does the two jobs of a compiler that are left. `LaneCode` chooses the
-instructions for nodes of the graph, and `_RegisterAllocator` gives their values registers. If no register
-is free, the value that is needed last moves to memory (Belady's rule).
+`sha_assembly.py` mixes these instructions with SHA instructions, one by one, and no compiler keeps
+such an order. So this file does the two jobs of a compiler that are left. `LaneCode` chooses the
+instructions for nodes of the graph, and `_RegisterAllocator` gives their values registers. If no
+register is free, the value that is needed last moves to memory (Belady's rule).
 
 The text is Intel's syntax: the result comes first.
 """
@@ -96,19 +96,15 @@ class LaneCode:
             return self._uniform(operand)
         if operand.node not in self._computed:
             _, operation, operands = self._graph.nodes[operand.node]
-            self._computed[operand.node] = self._emit_operation(
-                operation, [*map(self.word, operands)]
-            )
+            self._computed[operand.node] = self._emit_node(operation, [*map(self.word, operands)])
         return self._computed[operand.node]
 
-    def _emit_operation(self, name: str, operands: Sequence[Vector]) -> Vector:
+    def _emit_node(self, name: str, operands: Sequence[Vector]) -> Vector:
         if not operands:
             return self.inputs[name]
         if name == "add":
             # Only the last operand can be read from memory, and the older one is more likely there.
-            older, newer = sorted(
-                operands, key=lambda vector: vector if isinstance(vector, int) else -1
-            )
+            older, newer = sorted(operands, key=lambda v: v if isinstance(v, int) else -1)
             return self.binary("vpaddd", newer, older)
         rotation = rotation_of(name)
         assert rotation is not None, "the SHA instructions do the rounds"
@@ -118,30 +114,26 @@ class LaneCode:
         total = self._emit_shift("vpsrld", word, shift)
         if self._is_avx512:
             rotated = [self._emit_shift("vprord", word, count) for count in counts]
-            return self._add_instruction(
-                f"vpternlogd {{0}}, {{1}}, {{2}}, {_XOR_OF_THREE}", total, *rotated
-            )
+            return self._append(f"vpternlogd {{0}}, {{1}}, {{2}}, {_XOR_OF_THREE}", total, *rotated)
         for count in counts:
             total = self.binary("vpxor", total, self._emit_shift("vpsrld", word, count))
             total = self.binary("vpxor", total, self._emit_shift("vpslld", word, WORD_BITS - count))
         return total
 
     def _emit_shift(self, name: str, word: Vector, count: int) -> Vector:
-        return self._add_instruction(f"{name} {{result}}, {{0}}, {count}", word)
+        return self._append(f"{name} {{result}}, {{0}}, {count}", word)
 
     def binary(self, name: str, left: Vector, right: Vector) -> Vector:
         """An instruction with two operands."""
-        return self._add_instruction(
+        return self._append(
             f"{name} {{result}}, {{0}}, {{1}}", left, right, last_may_be_memory=True
         )
 
     def store(self, address: Address, vector: Vector) -> None:
         """Write a vector to memory."""
-        self._add_instruction(f"{self._move} {address}, {{0}}", vector)
+        self._append(f"{self._move} {address}, {{0}}", vector)
 
-    def _add_instruction(
-        self, text: str, *operands: Vector, last_may_be_memory: bool = False
-    ) -> int:
+    def _append(self, text: str, *operands: Vector, last_may_be_memory: bool = False) -> int:
         self._instructions.append(_Instruction(text, operands, last_may_be_memory))
         return len(self._instructions) - 1
 
@@ -179,15 +171,10 @@ class _RegisterAllocator:
         """Write an instruction, after the loads and stores that it needs."""
         text, operands, last_may_be_memory = instruction
         for operand in operands[: len(operands) - last_may_be_memory]:
-            self._ensure_in_register(operand)
-        names = [
-            self._register_of.get(operand) or str(self._memory_address(operand))
-            for operand in operands
-        ]
+            self._load_register(operand)
+        names = [self._register_of.get(op) or str(self._address_of(op)) for op in operands]
         dead = [operand for operand in operands if self._is_last_use(operand)]
-        self._free += [
-            self._register_of.pop(operand) for operand in dead if operand in self._register_of
-        ]
+        self._free += [self._register_of.pop(op) for op in dead if op in self._register_of]
         result = ""
         if "{result}" in text:
             result = self._register_of[number] = self._take_register()
@@ -196,17 +183,15 @@ class _RegisterAllocator:
             self._register_of[number] = names[0]
         self.lines.append(text.format(*names, result=result))
         # Only now: the store that has freed a register for the result stands before this line.
-        self._free_slots += [
-            self._slot_of.pop(operand) for operand in dead if operand in self._slot_of
-        ]
+        self._free_slots += [self._slot_of.pop(op) for op in dead if op in self._slot_of]
 
-    def _memory_address(self, vector: Vector) -> Address:
+    def _address_of(self, vector: Vector) -> Address:
         return vector if isinstance(vector, Address) else self._slot_of[vector]
 
-    def _ensure_in_register(self, vector: Vector) -> None:
+    def _load_register(self, vector: Vector) -> None:
         if vector not in self._register_of:
             register = self._register_of[vector] = self._take_register()
-            self.lines.append(f"{self._move} {register}, {self._memory_address(vector)}")
+            self.lines.append(f"{self._move} {register}, {self._address_of(vector)}")
 
     def _is_last_use(self, vector: Vector) -> bool:
         """Count one use."""

@@ -91,7 +91,7 @@ class Vectors(Code):
         if operation in graph.loops:
             return self._emit_loop(graph.loops[operation], operands, name)
         if operation.startswith("result "):
-            return self._vectors_of_word(name(operands[0]), int(operation.split()[1]))
+            return self._ways_of(name(operands[0]), int(operation.split()[1]))
         ways = [*zip(*map(name, operands), strict=True)]
         results = {way: self._emit_operation(operation, way) for way in dict.fromkeys(ways)}
         return [results[way] for way in ways]
@@ -105,11 +105,7 @@ class Vectors(Code):
         with self.repeat(count, self.vector, carried) as index:
 
             def read(source: str, column: int) -> Names:
-                return (
-                    row(index, column)
-                    if source == "value"
-                    else self._vectors_of_word(carried, column)
-                )
+                return row(index, column) if source == "value" else self._ways_of(carried, column)
 
             carried[:] = [
                 name for word in self.write(loop.body, loop.results, read) for name in word
@@ -132,9 +128,8 @@ class Vectors(Code):
             memory = self.local(self.vector, len(distinct) * self.ways)
             for slot, value in enumerate(distinct):
                 self._store_loop_value(value, name(value), memory, slot * self.ways)
-            table = self.table(
-                "i64", [distinct.index(value) * self.ways * size for value in values]
-            )
+            offsets = [distinct.index(value) * self.ways * size for value in values]
+            table = self.table("i64", offsets)
 
             def row(index: str, column: int) -> Names:
                 offset = self.load("i64", self.cell("i64", table, loop.width, index, column))
@@ -147,36 +142,29 @@ class Vectors(Code):
     def _store_loop_value(self, _value: Operand, names: Names, memory: str, first: int) -> None:
         self.store_all(memory, names, first)
 
-    def _vectors_of_word(self, names: Names, word: int) -> Names:
+    def _ways_of(self, names: Names, word: int) -> Names:
         return names[word * self.ways : (word + 1) * self.ways]
 
     def _emit_operation(self, name: str, operands: Sequence[str]) -> str:
         if rotation := rotation_of(name):
             return self._emit_rotation(rotation, *operands)
         if name == "swap":
-            return self._call_intrinsic(f"llvm.bswap.v{self.lanes}{self.word}", operands)
+            return self._intrinsic(f"llvm.bswap.v{self.lanes}{self.word}", operands)
         if name == "choose":
             e, f, g = operands
-            return self._emit_binary(
-                "xor", g, self._emit_binary("and", e, self._emit_binary("xor", f, g))
-            )
+            return self._emit_op("xor", g, self._emit_op("and", e, self._emit_op("xor", f, g)))
         if name in _TRUTH_TABLES:
-            return self._call_intrinsic(
-                _TERNARY_LOGIC[self.bits], operands, f", i32 {_TRUTH_TABLES[name]}"
-            )
-        result = self._emit_binary(name, *operands)
+            table = f", i32 {_TRUTH_TABLES[name]}"
+            return self._intrinsic(_TERNARY_LOGIC[self.bits], operands, table)
+        result = self._emit_op(name, *operands)
         return self._emit_fence(result) if name == "add" else result
 
     def _emit_rotation(self, rotation: Rotation, word: str) -> str:
         function = f"llvm.fshr.v{self.lanes}{self.word}"
-        terms = [
-            self._call_intrinsic(function, (word, word, self.constant(n))) for n in rotation.counts
-        ]
+        terms = [self._intrinsic(function, (word, word, self.constant(n))) for n in rotation.counts]
         if rotation.shift:
-            terms.append(self._emit_binary("lshr", word, self.constant(rotation.shift)))
-        return self._emit_fence(
-            functools.reduce(functools.partial(self._emit_binary, "xor"), terms)
-        )
+            terms.append(self._emit_op("lshr", word, self.constant(rotation.shift)))
+        return self._emit_fence(functools.reduce(functools.partial(self._emit_op, "xor"), terms))
 
     def _emit_fence(self, name: str) -> str:
         """The same vector, behind a fence that becomes no instruction.
@@ -191,11 +179,11 @@ class Vectors(Code):
         name = self.set(f"call {floats} {fence}({floats} {name})")
         return self.set(f"bitcast {floats} {name} to {self.vector}")
 
-    def _call_intrinsic(self, function: str, operands: Sequence[str], more: str = "") -> str:
+    def _intrinsic(self, function: str, operands: Sequence[str], more: str = "") -> str:
         arguments = ", ".join(f"{self.vector} {operand}" for operand in operands)
         return self.set(f"call {self.vector} @{function}({arguments}{more})")
 
-    def _emit_binary(self, operation: str, left: str, right: str) -> str:
+    def _emit_op(self, operation: str, left: str, right: str) -> str:
         return self.set(f"{operation} {self.vector} {left}, {right}")
 
 
@@ -203,7 +191,7 @@ def block_function(name: str, algorithm: Algorithm, lanes: int, *, loops: bool =
     """LLVM IR of one block for `lanes` nonces: `name(ptr state, ptr words, i32 hashed, i32 last)`.
 
     The pointers lead to vectors: those of the state, which are replaced, and those of the message.
-    The numbers are the other fields of a `Block`. Without `loops`, all rounds are written out.
+    The numbers are the other fields of a `WordBlock`. Without `loops`, all rounds are written out.
     """
     code, align = Vectors(f"{name}.", lanes, algorithm.bits), lanes * algorithm.word_size
 

@@ -20,7 +20,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from nonsuch.search.generators.c_expressions import expression
-from nonsuch.search.generators.graph import GraphNode, NodeKind, Operand
+from nonsuch.search.generators.graph import GraphNode, Kind, Operand
 from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS
 from nonsuch.search.generators.layout import ROW_WORDS
 from nonsuch.search.generators.trace import Layout
@@ -61,8 +61,8 @@ def wgsl_source(layout: Layout, shape: Shape) -> str:
     varying: list[str] = []
     for index in graph.live(output):
         node = graph.nodes[index]
-        part = uniform if node.kind is NodeKind.UNIFORM else varying
-        part.append(f"let v{index} = {_node_expression(node, layout)};")
+        part = uniform if node.kind is Kind.UNIFORM else varying
+        part.append(f"let v{index} = {_node_text(node, layout)};")
     header = (f"let {name} = job[{index}];" for index, name in enumerate(HEADER))
     lines = [
         "@group(0) @binding(0) var<storage, read> job: array<u32>;",
@@ -94,12 +94,10 @@ def wgsl_source(layout: Layout, shape: Shape) -> str:
     return "\n".join(lines)
 
 
-def _node_expression(node: GraphNode, layout: Layout) -> str:
+def _node_text(node: GraphNode, layout: Layout) -> str:
     if not node.operands:
         return _input_expression(node.operation, layout)
-    return expression(
-        node.operation, [_operand_text(operand) for operand in node.operands], ">>", "u"
-    )
+    return expression(node.operation, [*map(_operand_text, node.operands)], ">>", "u")
 
 
 def _input_expression(operation: str, layout: Layout) -> str:

@@ -64,7 +64,7 @@ def _compute_derived(layout: Layout, lows: tuple[bytes, ...]) -> Words:
     graph, output = layout.traced(tabled=True, tail=True)
     nodes = [Reference(graph.nodes[index].kind, index) for index in graph.of_lanes(output)[1]]
     inputs = {f"low {index}": low for index, low in zip(layout.vary, lows, strict=True)}
-    columns, step = _compute_columns(graph, nodes, inputs), WORD_SIZE * DERIVED_GROUP
+    columns, step = _eval_columns(graph, nodes, inputs), WORD_SIZE * DERIVED_GROUP
     starts = range(0, len(lows[0]), step)
     content = b"".join([column[at : at + step] for at in starts for column in columns])
     table = aligned_words(len(content) // WORD_SIZE)
@@ -104,7 +104,7 @@ class Tail:
         values["hashed 0"] = [min(self._length, self._before + size * (n + 1)) for n in numbers]
         values["is_last 0"] = [(n == self._count - 1) * (2**algorithm.bits - 1) for n in numbers]
         inputs = {name: array(form, column).tobytes() for name, column in values.items()}
-        columns = _compute_columns(*trace_tail(algorithm), inputs)
+        columns = _eval_columns(*trace_tail(algorithm), inputs)
         rows = array(form, bytes(len(numbers) * self._row_size))
         for index, column in enumerate(columns):
             rows[index :: len(columns)] = array(form, column)
@@ -115,7 +115,7 @@ tail_of = functools.lru_cache(TAILS_KEPT_MAX)(Tail)
 after_fork(tail_of.cache_clear)  # A thread that holds a lock is not copied.
 
 
-def _compute_columns(
+def _eval_columns(
     graph: Graph, outputs: Sequence[Operand], inputs: Mapping[str, bytes]
 ) -> list[bytes]:
     """The columns of these words. All processors with generated code are little-endian."""

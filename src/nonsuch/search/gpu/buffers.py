@@ -1,7 +1,7 @@
 """What a GPU gets and gives back, in the form that its shader has (`generators/wgsl.py`).
 
-`ShaderCheck` is a small job with random words, whose candidates are also computed here, word by word. A
-GPU that misses one of them, or finds another, is not used.
+`ShaderCheck` is a small job with random words, whose candidates are also computed here, word by
+word. A GPU that misses one of them, or finds another, is not used.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ def field_job(field: Field, after_prefix: State, first: int, rows: int, limit: i
     return job.tobytes()
 
 
-def reserve_buffers(
+def allocate(
     program: Program, layout: Layout, chunks: int, tables: Sequence[bytes], halt: Halt
 ) -> Dispatch:
     """Reserve buffers for jobs of up to `chunks` chunks; `tables` has the rows and the lanes."""
@@ -126,7 +126,7 @@ class ShaderCheck:
         header = *rows, self._limit, self._layout.vary[0], self._offset
         job = array("I", chain(header, *(chain(*chunk) for chunk in self._chunks)))
         never = Halt()
-        dispatch = reserve_buffers(program, self._layout, len(self._chunks), tables, never)
+        dispatch = allocate(program, self._layout, len(self._chunks), tables, never)
         found = dispatch.run(job.tobytes(), workgroups(_CHECK_ROWS, shape), never)
         assert found is not None, "nothing halts it"
         return sorted(found_pairs(found) or [])
@@ -140,7 +140,6 @@ class ShaderCheck:
                     yield number * _CHECK_LANES + lane, word
 
     def _leading_word(self, chunk: int, row: int, lane: int) -> int:
-        """The leading word of one nonce."""
         layout = self._layout
         state: Sequence[int]
         state, constant = self._chunks[chunk]

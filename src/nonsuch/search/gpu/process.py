@@ -80,9 +80,7 @@ class GpuProcess(Worker):
         """For each pipe that a thread uses: the time of its call, and how long it may take."""
         self._unused: deque[int] = deque()
         self._output = b""
-        self._watcher = threading.Thread(
-            target=self._watch_process, name="nonsuch-gpu", daemon=True
-        )
+        self._watcher = threading.Thread(target=self._watch_calls, name="nonsuch-gpu", daemon=True)
         try:
             with refusals_explained():
                 self._watcher.start()
@@ -144,7 +142,7 @@ class GpuProcess(Worker):
                 numbers.append(self._unused.popleft())
         return numbers
 
-    def _watch_process(self) -> None:
+    def _watch_calls(self) -> None:
         """Read what drivers write, and end the process if a call takes too long."""
         assert self.process.stdout is not None
         with self.process.stdout as stream:
@@ -276,11 +274,9 @@ def _compile_shader(number: int, source: str) -> None:
 def _reserve_buffers(
     number: int, program: int, job_bytes: int, tables: Sequence[bytes], found_bytes: int
 ) -> None:
-    """Reserve buffers for a program, to run it under this number."""
     buffers = job_bytes, tables, found_bytes
     _dispatches[number] = webgpu.Dispatch(_device[0], _programs[program], *buffers)
 
 
 def _run_dispatch(dispatch: int, job: bytes, groups: tuple[int, int]) -> bytes:
-    """Run a job. Returns what was found."""
     return _dispatches[dispatch].run(job, groups)

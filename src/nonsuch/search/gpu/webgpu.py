@@ -15,7 +15,7 @@ import os
 import sys
 from typing import TYPE_CHECKING, NamedTuple
 
-from nonsuch.errors import KernelUnavailable, install_extra_advice
+from nonsuch.errors import KernelUnavailable, install_advice
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 BACKENDS = ("Vulkan", "Metal", "D3D12")
 """Interfaces with which a GPU may be reached, best first. OpenGL has the same GPUs once more."""
 
-MISSING = f"the package wgpu is not installed; {install_extra_advice('gpu')}"
+MISSING = f"the package wgpu is not installed; {install_advice('gpu')}"
 
 
 class Adapter(NamedTuple):

@@ -35,9 +35,7 @@ class _Blake2(NamedTuple):
         v[12] ^= block.hashed
         v[14] ^= block.is_last
         orders = itertools.islice(itertools.cycle(_SIGMA.split()), self.rounds)
-        first, *middle, last = (
-            [block.words[int(digit, 16)] for digit in order] for order in orders
-        )
+        first, *middle, last = ([block.words[int(digit, 16)] for digit in row] for row in orders)
         v = repeat(self._round, self._round(v, first), [*itertools.chain(*middle)], BLOCK_WORDS)
         v = self._round(v, last)
         return [parity(*words) for words in zip(state, v[:8], v[8:], strict=True)]
@@ -53,7 +51,7 @@ class _Blake2(NamedTuple):
         return v
 
 
-def _zero_padding(algorithm: Algorithm, length: int) -> bytes:
+def _pad_zeros(algorithm: Algorithm, length: int) -> bytes:
     """A message with a nonce is never empty, which would need a whole block."""
     return bytes(-length % algorithm.block_size)
 
@@ -62,9 +60,8 @@ def _make_algorithm(name: str, sha: Algorithm, rounds: int, *counts: tuple[int, 
     """It has the sizes of `sha`, whose initial state is its IV."""
     initial = sha.initial[0] ^ _NO_KEY_NO_TREE ^ sha.size, *sha.initial[1:]
     compress = _Blake2(sha.initial, rounds, counts).compress
-    return Algorithm(
-        name, sha.size, "little", initial, compress, _zero_padding, sha.bits, sha.block_size
-    )
+    sizes = sha.bits, sha.block_size
+    return Algorithm(name, sha.size, "little", initial, compress, _pad_zeros, *sizes)
 
 
 BLAKE2S = _make_algorithm("blake2s", SHA256, 10, (16, 12), (8, 7))

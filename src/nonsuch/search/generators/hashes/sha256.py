@@ -1,6 +1,6 @@
 """SHA-256 and SHA-224 (FIPS 180-4, sections 6.2 and 6.3).
 
-The code for SHA instructions (`shaext.py`, `sha_assembly.py`) uses the constants and the two halves.
+The code for SHA instructions (`shaext.py`, `sha_assembly.py`) uses the constants and both halves.
 """
 
 from __future__ import annotations
