@@ -123,46 +123,37 @@ __all__ = [
     "submit_proofs",
 ]
 
-_LATER = {
-    "Alphabet": "nonsuch.work.nonce",
-    "Client": "nonsuch.networks.pool.submitting.client",
-    "Decimal": "nonsuch.work.nonce",
-    "First": "nonsuch.work.goals",
-    "Goal": "nonsuch.work.goals",
-    "Halt": "nonsuch.search.halt",
-    "Hex": "nonsuch.work.nonce",
-    "Job": "nonsuch.networks.pool.submitting.job",
-    "LocalPool": "nonsuch.networks.pool.fleets.local_pool",
-    "Lowest": "nonsuch.work.goals",
-    "Mask": "nonsuch.work.nonce",
-    "NonceEncoding": "nonsuch.work.nonce",
-    "Outcome": "nonsuch.search.findings",
-    "PRESETS": "nonsuch.work.presets",
-    "Progress": "nonsuch.search.progress",
-    "Proof": "nonsuch.work.puzzle",
-    "Puzzle": "nonsuch.work.puzzle",
-    "RangeSet": "nonsuch.work.ranges",
-    "Raw": "nonsuch.work.nonce",
-    "SearchStopped": "nonsuch.search.halt",
-    "SearchTimeout": "nonsuch.search.halt",
-    "Shares": "nonsuch.work.goals",
-    "Simulation": "nonsuch.fleets.notebook",
-    "SquareDifference": "nonsuch.work.nonce",
-    "Target": "nonsuch.work.target",
-    "first": "nonsuch.search.shortcuts",
-    "first_async": "nonsuch.live.async_search",
-    "presets": "nonsuch.work.presets",
-    "proofs": "nonsuch.search.shortcuts",
-    "search": "nonsuch.search.searcher",
-    "search_async": "nonsuch.live.async_search",
-    "solve": "nonsuch.solving",
-    "solve_async": "nonsuch.solving",
-    "stamp": "nonsuch.search.shortcuts",
-    "submit": "nonsuch.networks.pool.submitting",
-    "submit_async": "nonsuch.networks.pool.submitting",
-    "submit_proofs": "nonsuch.networks.pool.submitting",
+_LAZY_NAMES = {
+    "nonsuch.fleets.notebook": ("Simulation",),
+    "nonsuch.live.async_search": ("first_async", "search_async"),
+    "nonsuch.networks.pool.fleets.local_pool": ("LocalPool",),
+    "nonsuch.networks.pool.submitting": ("submit", "submit_async", "submit_proofs"),
+    "nonsuch.networks.pool.submitting.client": ("Client",),
+    "nonsuch.networks.pool.submitting.job": ("Job",),
+    "nonsuch.search.findings": ("Outcome",),
+    "nonsuch.search.halt": ("Halt", "SearchStopped", "SearchTimeout"),
+    "nonsuch.search.progress": ("Progress",),
+    "nonsuch.search.searcher": ("search",),
+    "nonsuch.search.shortcuts": ("first", "proofs", "stamp"),
+    "nonsuch.solving": ("solve", "solve_async"),
+    "nonsuch.work.goals": ("First", "Goal", "Lowest", "Shares"),
+    "nonsuch.work.nonce": (
+        "Alphabet",
+        "Decimal",
+        "Hex",
+        "Mask",
+        "NonceEncoding",
+        "Raw",
+        "SquareDifference",
+    ),
+    "nonsuch.work.presets": ("PRESETS", "presets"),
+    "nonsuch.work.puzzle": ("Proof", "Puzzle"),
+    "nonsuch.work.ranges": ("RangeSet",),
+    "nonsuch.work.target": ("Target",),
 }
-"""Names whose modules are imported at the first use: they take most of the import time."""
+"""Modules that are imported at the first use of these names: they take most of the import time."""
+
+_MODULE_OF = {name: path for path, names in _LAZY_NAMES.items() for name in names}
 
 # Importing a package sets its name here, once. So the package `nonsuch.search` is imported now, and
 # its name removed: `nonsuch.search` is the function.
@@ -173,13 +164,13 @@ del globals()["search"]
 if not TYPE_CHECKING:  # A type checker would accept every name.
 
     def __getattr__(name: str) -> object:
-        """Import a name of `_LATER`."""
-        if name not in _LATER:
+        """Import a name of `_LAZY_NAMES`."""
+        if name not in _MODULE_OF:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        module = import_module(_LATER[name])
-        found: object = module if name == "presets" else getattr(module, name)
-        globals()[name] = found
-        return found
+        module = import_module(_MODULE_OF[name])
+        value: object = module if name == "presets" else getattr(module, name)
+        globals()[name] = value
+        return value
 
 
 def __dir__() -> list[str]:

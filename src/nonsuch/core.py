@@ -47,7 +47,7 @@ __all__ = [
     "Unexpected",
 ]
 
-TOLD_SECONDS = 10.0
+FULL_REPORT_SECONDS = 10.0
 """Shortest time between two reports that the connection limit is reached."""
 
 LATE_SECONDS = 0.001
@@ -102,7 +102,7 @@ class BaseCore(node.Checked):
         self._effects: list[node.Effect] = []
         self._plans: dict[Hashable, tuple[float, int, Callable[[], None]]] = {}
         self._heap: list[tuple[float, int, Hashable]] = []
-        self._planned = 0
+        self._plan_count = 0
 
     def handle(self, event: node.Event, now: float) -> list[node.Effect]:
         """Take one event; see `nonsuch.node`."""
@@ -114,7 +114,7 @@ class BaseCore(node.Checked):
         if isinstance(event, node.Received) and event.peer != node.LOCAL:
             self.on_received(event)  # First, because most events are messages.
         else:
-            self._call(event)
+            self._dispatch_event(event)
         if not self.has_ended:
             self.settle()
         effects, self._effects = self._effects, []
@@ -125,16 +125,16 @@ class BaseCore(node.Checked):
         if deadline is not None and now > deadline + PAUSE_SECONDS_MIN:
             self.resumed_at = now
 
-    def _call(self, event: node.Event) -> None:
+    def _dispatch_event(self, event: node.Event) -> None:
         match event:
             case node.Received():
-                self._take_local(event.message)
+                self._on_local_message(event.message)
             case node.Searched():
                 self.on_searched(event)
             case node.Advanced():
                 self.on_advanced(event)
             case node.Tick():
-                self._run_plans()
+                self._run_due_plans()
             case node.Connected():
                 self.on_connected(event)
             case node.Disconnected():
@@ -146,7 +146,7 @@ class BaseCore(node.Checked):
             case node.Stopping():
                 self.on_stopping(event)
 
-    def _take_local(self, message: object) -> None:
+    def _on_local_message(self, message: object) -> None:
         if isinstance(message, node.Clock):
             self.origin_seconds = message.unix - self.now
         else:
@@ -232,9 +232,9 @@ class BaseCore(node.Checked):
         This replaces the plan with the same key. Without a key, `act` itself is the key.
         """
         key = act if key is None else key
-        self._planned += 1
-        self._plans[key] = when, self._planned, act
-        heapq.heappush(self._heap, (when, self._planned, key))
+        self._plan_count += 1
+        self._plans[key] = when, self._plan_count, act
+        heapq.heappush(self._heap, (when, self._plan_count, key))
         if len(self._heap) > 2 * len(self._plans) + REPLACED_MAX:
             self._heap = [(when, number, key) for key, (when, number, _) in self._plans.items()]
             heapq.heapify(self._heap)
@@ -245,9 +245,9 @@ class BaseCore(node.Checked):
         If this process stood still, messages may wait to be read. Then `act` is called later.
         """
         key = act if key is None else key
-        self.at(when, partial(self._take_for_silent, act, key), key)
+        self.at(when, partial(self._on_silence_deadline, act, key), key)
 
-    def _take_for_silent(self, act: Callable[[], None], key: Hashable) -> None:
+    def _on_silence_deadline(self, act: Callable[[], None], key: Hashable) -> None:
         if self.now < self.resumed_at + READING_SECONDS_MAX:
             self.at(self.resumed_at + READING_SECONDS_MAX, act, key)
         elif self._late_seconds > LATE_SECONDS:
@@ -275,7 +275,7 @@ class BaseCore(node.Checked):
             heapq.heappop(heap)  # It was replaced, or removed.
         return None
 
-    def _run_plans(self) -> None:
+    def _run_due_plans(self) -> None:
         when = self.deadline()
         self._late_seconds = 0.0 if when is None else self.now - when
         while when is not None and when <= self.now:
@@ -341,7 +341,7 @@ class Server(BaseCore, Generic[S]):
         self._dropped = dropped
         self._hello_seconds = hello_seconds
         self._silent_seconds = silent_seconds
-        self._told_full_at = -math.inf
+        self._full_reported_at = -math.inf
 
     # What a server adds.
 
@@ -364,30 +364,30 @@ class Server(BaseCore, Generic[S]):
 
     # Links. Each step follows the event's own method, and is left out if that method has taken it.
 
-    def _keep_link(self, link: Link) -> None:
+    def _register_link(self, link: Link) -> None:
         self._kept_links = {**self._kept_links, link.name: link}
         if self._dials_links:
             self.at(self.now, link.dial)
 
     def unlink(self, link: Link, why: str) -> None:
         """End the connection of a link, and do not dial it again."""
-        self._kept_links = {each.name: each for each in self._kept_links.values() if each != link}
+        self._kept_links = {kept.name: kept for kept in self._kept_links.values() if kept != link}
         self.cancel(link.dial)
         link.close(why)
 
-    def _call(self, event: node.Event) -> None:
+    def _dispatch_event(self, event: node.Event) -> None:
         match event:
             case node.Started():
                 self._start_links(event)
             case node.Connected(dialled=str(name)) if name in self._kept_links:
-                self._open_link(self._kept_links[name], event)
+                self._on_link_connected(self._kept_links[name], event)
             case node.Disconnected() if self._kept_links:
-                self._lose_links(event)
+                self._on_link_disconnected(event)
             case node.Stopping():
                 self._kept_links = {}  # The driver ends all connections now, which is no loss.
                 self.on_stopping(event)
             case _:
-                super()._call(event)
+                super()._dispatch_event(event)
 
     def _start_links(self, event: node.Started) -> None:
         self.on_started(event)
@@ -396,13 +396,13 @@ class Server(BaseCore, Generic[S]):
             if not (self.has_ended or link.attempts or self.planned_at(link.dial) < math.inf):
                 link.dial()
 
-    def _open_link(self, link: Link, event: node.Connected) -> None:
+    def _on_link_connected(self, link: Link, event: node.Connected) -> None:
         self._opening = link, event
         self.on_connected(event)
         self._opening = None
-        link._connected_once(event)
+        link._mark_connected_once(event)
 
-    def _lose_links(self, event: node.Disconnected) -> None:
+    def _on_link_disconnected(self, event: node.Disconnected) -> None:
         lost = [(link, link._losses) for link in self._kept_links.values() if link.is_of(event)]
         self.on_disconnected(event)
         for link, losses in lost:
@@ -415,13 +415,13 @@ class Server(BaseCore, Generic[S]):
         """Add a connection if there is room for it, or else end it."""
         if session.link is None and self._opening is not None:
             session.link, event = self._opening
-            session.link._connected_once(event)
+            session.link._mark_connected_once(event)
         if session.link is None and len(self.sessions) >= self._connections_max:
-            is_news = self.now >= self._told_full_at + TOLD_SECONDS
+            is_news = self.now >= self._full_reported_at + FULL_REPORT_SECONDS
             if is_news:
-                self._told_full_at = self.now
+                self._full_reported_at = self.now
             reason = f"{self.noun} limit reached ({self._connections_max})"
-            self._turn_away(session, reason, final=False, is_news=is_news)
+            self._close_session(session, reason, final=False, is_news=is_news)
             return False
         self.sessions[session.number] = session
         session.heard_at = self.now
@@ -472,7 +472,7 @@ class Server(BaseCore, Generic[S]):
     def on_disconnected(self, event: node.Disconnected) -> None:
         """Remove a connection that has ended."""
         if (session := self.sessions.get(event.peer)) is not None:
-            self._remove(session, event.why)
+            self._remove_session(session, event.why)
 
     def charge(self, session: S, cost: int, reason: str) -> None:
         """Charge a connection for an error, and end it when its budget is spent."""
@@ -485,22 +485,22 @@ class Server(BaseCore, Generic[S]):
             self.drop(session, reason)
 
     def drop(self, session: S, reason: str, *, final: bool = False) -> None:
-        """End a connection, tell the other end why, and report it. Once is enough."""
+        """End a connection, send the other end the reason, and report it. Once is enough."""
         if self.sessions.get(session.number) is session:
-            self._remove(session, reason)
-            self._turn_away(session, reason, final=final)
+            self._remove_session(session, reason)
+            self._close_session(session, reason, final=final)
 
     def release(self, session: S, why: str) -> None:
         """End a connection that is not needed any more, without a report."""
-        self._remove(session, why)
+        self._remove_session(session, why)
         self.close(session.number, why)
 
-    def _remove(self, session: S, why: str) -> None:
+    def _remove_session(self, session: S, why: str) -> None:
         del self.sessions[session.number]
         self.cancel(session.number)
         self.left(session, why)
 
-    def _turn_away(self, session: S, reason: str, *, final: bool, is_news: bool = True) -> None:
+    def _close_session(self, session: S, reason: str, *, final: bool, is_news: bool = True) -> None:
         self.counts["dropped"] += 1
         if (word := self.last_word(reason, final=final)) is not None:
             self.send(session.number, word)
@@ -555,7 +555,7 @@ class Link:
         self._connected_at = 0.0
         self._has_settled = self._is_welcomed = False
         if isinstance(core, Server):
-            core._keep_link(self)
+            core._register_link(self)
 
     def dial(self) -> None:
         """Connect, now."""
@@ -573,7 +573,7 @@ class Link:
             self.welcomed()
             self.settled()
 
-    def _connected_once(self, event: node.Connected) -> None:
+    def _mark_connected_once(self, event: node.Connected) -> None:
         if self.number != event.peer:
             self.connected(event)
 

@@ -1,4 +1,4 @@
-"""The errors of this package. Their type tells who made the mistake.
+"""The errors of this package. Their type says who made the mistake.
 
 `LocalError`: the caller, or the person at the command line, asked for something impossible, such as
 a target of zero. The message says what was wrong and what to do instead. The command line prints it
@@ -98,7 +98,7 @@ SHOWN_BITS_MAX = 288
 
 
 @contextmanager
-def os_errors_told(what: str, file: Path | None = None) -> Iterator[None]:
+def as_local_error(what: str, file: Path | None = None) -> Iterator[None]:
     """Turn an `OSError` into a `LocalError` that says `what` has failed, and why.
 
     If the `file` to open is a folder, Windows itself says only that permission is denied.
@@ -111,7 +111,7 @@ def os_errors_told(what: str, file: Path | None = None) -> Iterator[None]:
         raise LocalError(f"{what}: {why}") from None
 
 
-def extra_advice(extra: str) -> str:
+def install_advice(extra: str) -> str:
     """How to get an extra. On a package index, the name `nonsuch` may be another project's.
 
     Peers may read this text, so it names no folder of this machine.
@@ -122,7 +122,7 @@ def extra_advice(extra: str) -> str:
     )
 
 
-def as_arguments(message: str) -> str:
+def options_to_arguments(message: str) -> str:
     """A command's error about an engine, with Python's arguments in place of the options."""
     message = re.sub(r"--engine (\S*[^\s:,])", r'engine="\1"', message)
     message = re.sub(r"--(threads|device)\b", r"\1=", message)

@@ -1,8 +1,8 @@
 """The table of all networks: the built-in ones, and those of other packages (plug-ins).
 
 A network declares itself once, with a `Network` in its `__init__.py`. The declaration names each
-part by its *place*: `module:name`, in the network's package if it begins with a dot. A part is
-imported when it is first needed, and its type is checked then.
+part by its *import path*: `module:name`, in the network's package if it begins with a dot. A part
+is imported when it is first needed, and its type is checked then.
 
 Another package names its declaration in an entry point of the group `nonsuch.networks`.
 """
@@ -54,7 +54,7 @@ class Command:
 class Network:
     """The declaration of the network in this `package`. Each part is optional.
 
-    Its `commands` stand in this `section` of `nonsuch --help`. The other texts are places:
+    Its `commands` stand in this `section` of `nonsuch --help`. The other texts are import paths:
 
     - `plan`: its `Plan`, with its roles and links;
     - `processes`: a class based on `ProcessFleet`, for `nonsuch up`;
@@ -98,35 +98,35 @@ class Network:
     def served(self) -> dict[str, Path]:
         """The files of its `pages` and `downloads`, by their addresses."""
         pages = {name: self._folder / self.view / f"{name}.html" for name in self.pages}
-        return pages | {Path(each).name: self._folder / each for each in self.downloads}
+        return pages | {Path(path).name: self._folder / path for path in self.downloads}
 
     @property
     def _folder(self) -> Path:
         return Path(inspect.getfile(import_module(self.package))).parent
 
     def load(self, place: str, kind: type[T]) -> T:
-        """The object at a place. Raises `LocalError` if it is missing, or of another type."""
+        """The object at `place`. Raises `LocalError` if it is missing, or of another type."""
         module, _, name = place.partition(":")
-        with _blamed(self.package, place):
-            found: object = import_module(module, self.package)
-            found = getattr(found, name) if name else found
-            if not isinstance(found, kind):
-                raise TypeError(f"it must be a {kind.__name__}, not {type(found).__name__}")
-        return found
+        with _plug_in_errors_as_local(self.package, place):
+            loaded: object = import_module(module, self.package)
+            loaded = getattr(loaded, name) if name else loaded
+            if not isinstance(loaded, kind):
+                raise TypeError(f"it must be a {kind.__name__}, not {type(loaded).__name__}")
+        return loaded
 
     def load_class(self, place: str, base: type[T]) -> type[T]:
-        """The class at a place. Raises `LocalError` unless it is a complete subclass of `base`."""
-        found = self.load(place, type)
-        with _blamed(self.package, place):
-            if not issubclass(found, base):
+        """The class at `place`. Raises `LocalError` unless it is a complete subclass of `base`."""
+        loaded = self.load(place, type)
+        with _plug_in_errors_as_local(self.package, place):
+            if not issubclass(loaded, base):
                 raise TypeError(f"its class must be based on {base.__name__}")
-            if missing := sorted(getattr(found, "__abstractmethods__", ())):
+            if missing := sorted(getattr(loaded, "__abstractmethods__", ())):
                 raise TypeError(f"its class must define {', '.join(missing)}")
-        return found
+        return loaded
 
 
 @contextmanager
-def _blamed(package: str, place: str) -> Iterator[None]:
+def _plug_in_errors_as_local(package: str, reference: str) -> Iterator[None]:
     """Turn a failure of a plug-in's code into a `LocalError` that names the plug-in."""
     try:
         yield
@@ -134,7 +134,7 @@ def _blamed(package: str, place: str) -> Iterator[None]:
         if package.partition(".")[0] == "nonsuch":
             raise
         raise LocalError(
-            f"cannot load {place} of the plug-in {package}: {type(error).__name__}: {error};"
+            f"cannot load {reference} of the plug-in {package}: {type(error).__name__}: {error};"
             " repair or uninstall its package"
         ) from error
 
@@ -154,19 +154,19 @@ def plug_ins() -> Mapping[str, Network]:
     """The networks of other packages, by name. A broken one is logged and left out."""
     from importlib.metadata import entry_points  # It takes longer than a short search.
 
-    found: dict[str, Network] = {}
-    for each in sorted(entry_points(group=GROUP), key=lambda each: (each.name, each.value)):
+    loaded: dict[str, Network] = {}
+    for point in sorted(entry_points(group=GROUP), key=lambda point: (point.name, point.value)):
         try:
-            with _blamed(each.name, each.value):
-                if each.name in (*BUILT_IN, "study", *found):
+            with _plug_in_errors_as_local(point.name, point.value):
+                if point.name in (*BUILT_IN, "study", *loaded):
                     raise ValueError("another network has this name")
-                found[each.name] = _checked(each.load())
+                loaded[point.name] = _validate_network(point.load())
         except LocalError as error:
             logging.getLogger(__name__).warning("%s", error)
-    return found
+    return loaded
 
 
-def _checked(network: object) -> Network:
+def _validate_network(network: object) -> Network:
     if not isinstance(network, Network):
         raise TypeError(f"it must be a Network, not {type(network).__name__}")
     for kind, parts in (
@@ -174,7 +174,7 @@ def _checked(network: object) -> Network:
         (str, network.scenarios),
         (str, network.roles),
     ):
-        if not all(type(name) is str and isinstance(each, kind) for name, each in parts.items()):
+        if not all(type(name) is str and isinstance(part, kind) for name, part in parts.items()):
             raise TypeError(f"each value of {parts} must be a {kind.__name__}, with a text as key")
     if network.page and not (network.page / "view.js").is_file():
         raise ValueError(f"its view is missing: there is no file {network.page / 'view.js'}")
@@ -189,8 +189,8 @@ def networks() -> Iterator[tuple[str, Network]]:
 
 def find(name: str) -> Network:
     """The network of this name. Raises `LocalError` for an unknown name."""
-    found = STUDY if name == "study" else built_in().get(name) or plug_ins().get(name)
-    if found is None:
+    network = STUDY if name == "study" else built_in().get(name) or plug_ins().get(name)
+    if network is None:
         names = ", ".join(dict(networks()))
         raise LocalError(f"there is no network {name[:80]!r}: choose from {names}")
-    return found
+    return network

@@ -33,7 +33,7 @@ class Setting(NamedTuple):
     least: float | None = None
     most: float | None = None
 
-    def saying(self, text: str) -> Setting:
+    def with_help(self, text: str) -> Setting:
         """A setting with this range and metavar, and the text as its help."""
         return self._replace(help=text)
 
@@ -55,20 +55,20 @@ class Settings(msgspec.Struct, frozen=True):
     """Base of the settings of a node. Raises `LocalError` for a number outside its range."""
 
     def __post_init__(self) -> None:
-        for name, setting in declared(type(self)).items():
+        for name, setting in declared_settings(type(self)).items():
             value = getattr(self, name)
             if isinstance(value, int | float):
                 setting.check(value, name.replace("_", " "))
 
 
 @functools.cache
-def declared(settings: type[Settings]) -> dict[str, Setting]:
+def declared_settings(settings: type[Settings]) -> dict[str, Setting]:
     """The declarations of a class of settings, by field."""
     hints = get_type_hints(settings, include_extras=True)
     return {
-        name: each
+        name: mark
         for name, hint in hints.items()
         if get_origin(hint) is Annotated
-        for each in get_args(hint)[1:]
-        if isinstance(each, Setting)
+        for mark in get_args(hint)[1:]
+        if isinstance(mark, Setting)
     }

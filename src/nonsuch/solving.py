@@ -13,7 +13,8 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING, Protocol, TypeAlias, Unpack, overload
 
-from nonsuch.errors import LocalError, NoProof, as_arguments, shown, whole_number
+from nonsuch.basics.plain_numbers import whole_number
+from nonsuch.errors import LocalError, NoProof, options_to_arguments, shown
 from nonsuch.search.arguments import OptionsBesideUpto, QuestionOptions, question_from
 from nonsuch.search.halt import Halt, SearchStopped, SearchTimeout
 from nonsuch.search.progress import Progress, search_observer
@@ -29,11 +30,11 @@ if TYPE_CHECKING:
     from concurrent.futures import Executor
     from pathlib import Path
 
-    from nonsuch.search.checkpointing import Saver
+    from nonsuch.search.checkpointing import Checkpointer
     from nonsuch.search.engines.engine import PieceEngine
 
-Given: TypeAlias = Puzzle | bytes | str | None
-Watching: TypeAlias = Callable[[Progress], None] | bool | None
+Input: TypeAlias = Puzzle | bytes | str | None
+ProgressOption: TypeAlias = Callable[[Progress], None] | bool | None
 File: TypeAlias = "str | os.PathLike[str]"
 
 
@@ -62,13 +63,13 @@ class SolveOptions(OptionsBesideUpto, total=False):
     tls: bool | ssl.SSLContext
     timeout: float | None
     halt: Halt | None
-    progress: Watching
+    progress: ProgressOption
     checkpoint: File | None
 
 
 @overload
 def solve(
-    subject: Given = None,
+    subject: Input = None,
     upto: int | None = None,
     *,
     count: None = None,
@@ -76,10 +77,10 @@ def solve(
 ) -> Proof: ...
 @overload
 def solve(
-    subject: Given = None, upto: int | None = None, *, count: int, **options: Unpack[SolveOptions]
+    subject: Input = None, upto: int | None = None, *, count: int, **options: Unpack[SolveOptions]
 ) -> list[Proof]: ...
 def solve(
-    subject: Given = None,
+    subject: Input = None,
     upto: int | None = None,
     *,
     start: int | None = None,
@@ -108,7 +109,7 @@ def solve(
     tls: bool | ssl.SSLContext = False,
     timeout: float | None = None,
     halt: Halt | None = None,
-    progress: Watching = None,
+    progress: ProgressOption = None,
     checkpoint: File | None = None,
 ) -> Proof | list[Proof]:
     """Find a nonce, with the options of the command `nonsuch solve`.
@@ -139,8 +140,8 @@ def solve(
     >>> nonsuch.solve("hello", upto=999).nonce
     227
     """
-    deadline, wanted = deadline_after(timeout), 1 if count is None else _count(count)
-    subject, template = _read(subject, template, file, is_hex=hex, is_binary=binary)
+    deadline, wanted = deadline_after(timeout), 1 if count is None else _validate_count(count)
+    subject, template = _read_subject(subject, template, file, is_hex=hex, is_binary=binary)
     options = QuestionOptions(
         start=start,
         upto=upto,
@@ -162,32 +163,33 @@ def solve(
     is_watched = timeout is not None or halt is not None or progress is not None
     only_waits = is_alone and not is_watched and count is None and checkpoint is None
     if only_waits and (easy := easy_answer(question, threads)) is not None:
-        return _first_of(easy, question)
-    series, own_halt = Series(question, wanted), _own_halt(halt)
+        return _first_proof_or_raise(easy, question)
+    series, own_halt = Series(question, wanted), _child_halt(halt)
     if pool is not None:
-        useless = {"threads": threads, "engine": engine, "device": device, "checkpoint": checkpoint}
-        _refuse({**useless, "insecure": insecure or None}, "the pool searches; remove it, or pool")
+        why = "the pool searches; remove it, or pool"
+        _refuse_given(why, threads=threads, engine=engine, device=device, checkpoint=checkpoint)
+        _refuse_given(why, insecure=insecure or None)
         stopper = Solver(series, halt=own_halt, deadline=deadline)
-        is_due = None if halt is None and timeout is None else stopper.is_due
-        found = _at_pool(series, pool, token, tls, progress, is_due)
-        return _answer(series, found, halt, is_list=count is not None)
-    _refuse({"token": token or None, "tls": tls or None}, "it is for a pool; add pool=")
+        is_due = None if halt is None and timeout is None else stopper.must_stop
+        proofs = _search_at_pool(series, pool, token, tls, progress, is_due)
+        return _answer_or_raise(series, proofs, halt, is_list=count is not None)
+    _refuse_given("it is for a pool; add pool=", token=token or None, tls=tls or None)
     with contextlib.ExitStack() as stack:
         saver = None
         if checkpoint is not None:
-            saver, series = _saver(checkpoint, question, wanted, subject)
+            saver, series = _open_checkpoint(checkpoint, question, wanted, subject)
             stack.enter_context(saver)
-        workers = stack.enter_context(_workers(engine, threads, device, insecure=insecure))
+        workers = stack.enter_context(_open_workers(engine, threads, device, insecure=insecure))
         rehashes = workers.engine is not None
-        found = Solver(series, workers, own_halt, deadline, saver, rehashes).all_proofs(progress)
+        proofs = Solver(series, workers, own_halt, deadline, saver, rehashes).all_proofs(progress)
         if saver is not None:
             saver.is_delivered = not series.stopped
-    return _answer(series, found, halt, is_list=count is not None)
+    return _answer_or_raise(series, proofs, halt, is_list=count is not None)
 
 
 @overload
 async def solve_async(
-    subject: Given = None,
+    subject: Input = None,
     upto: int | None = None,
     *,
     count: None = None,
@@ -195,10 +197,10 @@ async def solve_async(
 ) -> Proof: ...
 @overload
 async def solve_async(
-    subject: Given = None, upto: int | None = None, *, count: int, **options: Unpack[SolveOptions]
+    subject: Input = None, upto: int | None = None, *, count: int, **options: Unpack[SolveOptions]
 ) -> list[Proof]: ...
 async def solve_async(
-    subject: Given = None,
+    subject: Input = None,
     upto: int | None = None,
     *,
     count: int | None = None,
@@ -212,71 +214,71 @@ async def solve_async(
     >>> asyncio.run(nonsuch.solve_async("hello", zeros=4)).nonce
     60067
     """
-    from nonsuch.live.async_search import awaited
+    from nonsuch.live.async_search import run_in_thread
 
-    def work(progress: Watching, halt: Halt) -> Proof | list[Proof]:
-        given: SolveOptions = {**options, "progress": progress, "halt": halt}
-        return solve(subject, upto, count=count, **given)
+    def work(progress: ProgressOption, halt: Halt) -> Proof | list[Proof]:
+        merged: SolveOptions = {**options, "progress": progress, "halt": halt}
+        return solve(subject, upto, count=count, **merged)
 
-    return await awaited(work, options.get("progress"), _own_halt(options.get("halt")))
+    return await run_in_thread(work, options.get("progress"), _child_halt(options.get("halt")))
 
 
 # So that `help` and a notebook show each argument.
 vars(solve_async)["__signature__"] = inspect.signature(solve)
 
 
-def _at_pool(
+def _search_at_pool(
     series: Series,
     pool: str,
     token: str,
     tls: bool | ssl.SSLContext,
-    progress: Watching,
+    progress: ProgressOption,
     is_due: Callable[[], bool] | None,
 ) -> list[Proof]:
-    from nonsuch.live.async_search import Due, check_progress, until_due
+    from nonsuch.live.async_search import WorkCancelled, run_until_due, validate_progress
     from nonsuch.networks.pool.submitting import search_series
     from nonsuch.search.engines.background_loop import run_beside
 
-    check_progress(progress)
+    validate_progress(progress)
     _, puzzle, target, _ = series.question
-    found: list[Proof] = []
-    ask = partial(search_series, series, pool, token, tls, found=found)
+    proofs: list[Proof] = []
+    ask = partial(search_series, series, pool, token, tls, results=proofs)
     with search_observer(progress, puzzle, target, series.missing) as observe:
         try:
-            run_beside(lambda report: until_due(ask(observe=report), is_due), observe)
-        except Due:
+            run_beside(lambda report: run_until_due(ask(observe=report), is_due), observe)
+        except WorkCancelled:
             series.stopped = True
-    return found
+    return proofs
 
 
-def _answer(
-    series: Series, found: list[Proof], halt: Halt | None, *, is_list: bool
+def _answer_or_raise(
+    series: Series, proofs: list[Proof], halt: Halt | None, *, is_list: bool
 ) -> Proof | list[Proof]:
     if series.stopped:
         kind, why = (SearchStopped, "was halted") if halt else (SearchTimeout, "has timed out")
-        words = f"the search {why}; the first nonce that it has not searched is {series.next_nonce}"
-        raise kind(words, found, series.best, series.next_nonce)
-    return found if is_list else _first_of(found, series.question)
+        text = f"the search {why}; the first nonce that it has not searched is {series.next_nonce}"
+        raise kind(text, proofs, series.best, series.next_nonce)
+    return proofs if is_list else _first_proof_or_raise(proofs, series.question)
 
 
-def _first_of(found: list[Proof], question: Question) -> Proof:
-    if not found:
+def _first_proof_or_raise(proofs: list[Proof], question: Question) -> Proof:
+    if not proofs:
         nonces = question.nonces
         raise NoProof(
             f"no nonce from {nonces.start} to {nonces.stop - 1} meets the target: choose a longer"
             " range or an easier target"
         )
-    return found[0]
+    return proofs[0]
 
 
-def _read(
-    subject: Given,
+def _read_subject(
+    subject: Input,
     template: bytes | str | None,
     file: File | None,
     *,
     is_hex: bool,
     is_binary: bool,
-) -> tuple[Given, bytes | str | None]:
+) -> tuple[Input, bytes | str | None]:
     """The subject and the template. As for the command, the template "-" is the file's text."""
     if file is None and not is_hex:
         return subject, template
@@ -290,7 +292,7 @@ def _read(
         return hex_message(digits, "the message"), None
     if subject is not None or template not in (None, "-"):
         raise LocalError('pass a message or file=, not both; template="-" reads a template there')
-    path = _path(file, "file")
+    path = _validate_path(file, "file")
     content, source = read_bytes(path, MESSAGE_BYTES_MAX), str(path)
     if is_hex:
         content = hex_message(decode_text(content, source), source)
@@ -299,37 +301,37 @@ def _read(
     return (content, None) if template is None else (None, content)
 
 
-def _path(given: object, what: str) -> Path:
+def _validate_path(value: object, what: str) -> Path:
     from pathlib import Path
 
-    name = os.fspath(given) if isinstance(given, os.PathLike) else given
+    name = os.fspath(value) if isinstance(value, os.PathLike) else value
     if not isinstance(name, str) or not name or "\0" in name:
-        raise LocalError(f"{what} must be the name of a file, not {given!r:.40}")
+        raise LocalError(f"{what} must be the name of a file, not {value!r:.40}")
     return Path(os.path.expanduser(name))  # noqa: PTH111  # It never raises.
 
 
-def _count(given: object) -> int:
-    count = whole_number(given, "count")
+def _validate_count(value: object) -> int:
+    count = whole_number(value, "count")
     if count < 1:
         raise LocalError(f"count must be at least 1, not {shown(count)}")
     return count
 
 
-def _own_halt(halt: object) -> Halt:
+def _child_halt(halt: object) -> Halt:
     """A timeout must not set the caller's flag, which may be that of other searches too."""
     if halt is not None and not isinstance(halt, Halt):
         raise LocalError(f"halt must be a nonsuch.Halt(), not {halt!r:.40}")
     return Halt(halt)
 
 
-def _refuse(arguments: dict[str, object], why: str) -> None:
+def _refuse_given(why: str, **arguments: object) -> None:
     for name, value in arguments.items():
         if value is not None:
             raise LocalError(f"{name} is of no use here: {why}")
 
 
 @contextlib.contextmanager
-def _workers(
+def _open_workers(
     engine: object, threads: int | None, device: str | int | None, *, insecure: bool
 ) -> Iterator[Workers]:
     """`opened_workers`, whose errors name the flags of the commands."""
@@ -339,16 +341,18 @@ def _workers(
         try:
             workers = stack.enter_context(opened_workers(engine, threads, name, insecure=insecure))
         except LocalError as error:
-            error.args = (as_arguments(str(error)),)
+            error.args = (options_to_arguments(str(error)),)
             raise
         yield workers
 
 
-def _saver(file: File, question: Question, count: int, subject: Given) -> tuple[Saver, Series]:
+def _open_checkpoint(
+    file: File, question: Question, count: int, subject: Input
+) -> tuple[Checkpointer, Series]:
     from nonsuch.live.checkpoints import Checkpoint, key_of
-    from nonsuch.search.checkpointing import Saver
+    from nonsuch.search.checkpointing import Checkpointer
 
     key = key_of(question, count, as_bytes(subject) if question.subject.is_stamp else b"")
-    checkpoint = Checkpoint(_path(file, "checkpoint"), question, key)
+    checkpoint = Checkpoint(_validate_path(file, "checkpoint"), question, key)
     series = Series(checkpoint.question, count)
-    return Saver(series, checkpoint), series
+    return Checkpointer(series, checkpoint), series

@@ -42,7 +42,7 @@ class HashesCounted(Fact, frozen=True):
     """A node has done `hashes` since its start, and is `searching` now or not.
 
     `rate` is its hashes a second while it searched lately; None before its first hash. `searches`
-    has the hashes of each search that has run since the last report, by the `key_of` its prefix.
+    has the hashes of each search that has run since the last report, by its `prefix_key`.
     """
 
     hashes: int
@@ -51,19 +51,19 @@ class HashesCounted(Fact, frozen=True):
     searches: dict[str, int] = msgspec.field(default_factory=dict)
 
 
-def key_of(prefix: bytes) -> str:
+def prefix_key(prefix: bytes) -> str:
     """A short name for the searches of a puzzle with this prefix, which may be long."""
     return f"{crc32(prefix):08x}"
 
 
-class _Running(NamedTuple):
-    """A search, and what tells its hashes so far."""
+class _RunningCount(NamedTuple):
+    """A search, and a function that returns its hashes so far."""
 
     key: str
     hashes: Callable[[], int]
 
 
-class _Sample(NamedTuple):
+class _RateSample(NamedTuple):
     """The hashes since the start, and the time in which at least one search ran."""
 
     hashes: int
@@ -88,42 +88,42 @@ class Tally:
         self._call_later = call_later
         self._report = report
         self._report_seconds = seconds
-        self._running: dict[int, _Running] = {}
+        self._running: dict[int, _RunningCount] = {}
         self._ended: dict[str, int] = {}
         self._ended_hashes = 0
         self._seconds = self._counted_at = 0.0
-        self._samples = deque([_Sample(0, 0.0)], maxlen=SAMPLES_MAX)
+        self._samples = deque([_RateSample(0, 0.0)], maxlen=SAMPLES_MAX)
         self._was_searching = False
         self._report_at = math.inf
 
     def begin(self, search: Search, hashes: Callable[[], int]) -> None:
-        """A search begins. `hashes` tells at any time how many it has done."""
-        self._count_time()
-        self._running[search.task] = _Running(key_of(search.puzzle.prefix), hashes)
-        self._plan(SOON_SECONDS)
+        """A search begins. `hashes` returns at any time how many it has done."""
+        self._add_search_time()
+        self._running[search.task] = _RunningCount(prefix_key(search.puzzle.prefix), hashes)
+        self._schedule_report(SOON_SECONDS)
 
     def end(self, task: int, hashes: int | None = None) -> None:
         """A search has ended or is cancelled. Give its `hashes` if its result has them."""
-        self._count_time()
+        self._add_search_time()
         if (running := self._running.pop(task, None)) is None:
             return
         hashes = running.hashes() if hashes is None else hashes
         self._ended_hashes += hashes
         if len(self._ended) < SEARCHES_MAX:
             self._ended[running.key] = hashes
-        self._plan(SOON_SECONDS)
+        self._schedule_report(SOON_SECONDS)
 
     def close(self) -> None:
         """The node has ended: report nothing more."""
         self._report_at = -math.inf
 
-    def _count_time(self) -> None:
+    def _add_search_time(self) -> None:
         now = self._clock()
         if self._running:
             self._seconds += now - self._counted_at
         self._counted_at = now
 
-    def _plan(self, seconds: float) -> None:
+    def _schedule_report(self, seconds: float) -> None:
         at = self._clock() + seconds
         if at < self._report_at:
             self._report_at = at
@@ -133,22 +133,22 @@ class Tally:
         if at != self._report_at:
             return  # An earlier report has replaced this one.
         self._report_at = math.inf
-        counted = self._count()
+        counted = self._collect_counts()
         if self._report_seconds or counted.searching != self._was_searching:
             self._was_searching = counted.searching
             self._report(counted)
         if self._running and self._report_seconds:
-            self._plan(self._report_seconds)
+            self._schedule_report(self._report_seconds)
 
-    def _count(self) -> HashesCounted:
-        self._count_time()
+    def _collect_counts(self) -> HashesCounted:
+        self._add_search_time()
         running = [(search.key, search.hashes()) for search in self._running.values()]
         hashes = self._ended_hashes + sum(count for _, count in running)
         searches, self._ended = self._ended | dict(islice(running, SEARCHES_MAX)), {}
-        rate = self._rate(_Sample(hashes, self._seconds))
+        rate = self._update_rate(_RateSample(hashes, self._seconds))
         return HashesCounted(hashes, rate, bool(running), searches)
 
-    def _rate(self, latest: _Sample) -> float | None:
+    def _update_rate(self, latest: _RateSample) -> float | None:
         samples = self._samples
         samples.append(latest)
         while samples[1].seconds < latest.seconds - RATE_SECONDS:

@@ -57,7 +57,6 @@ def real_numeral(text: str, *, decimal_comma: bool = False) -> float | None:
 
 
 def _parse_digits(text: str) -> int | float | None:
-    """Read digits without separators."""
     if (match := re.fullmatch(_DIGITS, text)) is None:
         return None
     sign, whole, point, exponent = match.groups(default="")

@@ -443,7 +443,6 @@ class BlockTree(Generic[B]):
         )
 
     def _switch_to_branch(self, entry: Entry[B]) -> Reorged[B]:
-        """Make an entry of a side branch the tip."""
         fork = self.fork(entry)
         start = 0 if fork is None else fork.height + 1 - self.lowest
         connected = list(branch(entry, None if fork is None else entry.height - fork.height))

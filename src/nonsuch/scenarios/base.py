@@ -59,7 +59,7 @@ class MachineClock(TypedDict):
     clock_offset_seconds: float
 
 
-def some_clock(rng: random.Random) -> MachineClock:
+def random_clock(rng: random.Random) -> MachineClock:
     """A clock that is wrong, and slightly too fast or too slow."""
     rate, offset_seconds = rng.uniform(0.98, 1.02), rng.uniform(-1000, 1000)
     return {"clock_rate": rate, "clock_offset_seconds": offset_seconds}
@@ -86,10 +86,10 @@ class Scenario(ABC, Generic[S]):
         self.rng = random.Random(f"{self.network} {seed}")
         self.cheats: tuple[str, ...] = ()
         self._crash_seconds: float | None = None
-        self._conditions = self.rng.choice(list(self.conditions))
+        self._conditions_name = self.rng.choice(list(self.conditions))
         self.world = World(
             seed,
-            self.conditions[self._conditions],
+            self.conditions[self._conditions_name],
             observe=self.hear,
             trace_lines=TRACE_LINES,
             ranks=ranks,
@@ -102,7 +102,7 @@ class Scenario(ABC, Generic[S]):
         except Exception as error:
             if not hasattr(error, "__notes__"):  # Errors from inside the simulation have a trace.
                 error.add_note("\n".join(self.world.trace()))
-            error.add_note(f"(network {self._conditions}, cheats {self.cheats})")
+            error.add_note(f"(network {self._conditions_name}, cheats {self.cheats})")
             command = f"nonsuch simulate --network {self.network} --first {self.seed} --seeds 1"
             error.add_note(f"repeat it with: {command}")
             raise
@@ -126,7 +126,7 @@ class Scenario(ABC, Generic[S]):
         """The first fields of a `BaseStory`."""
         world = self.world
         ends = world.events, world.seconds, world.trace_hash
-        return self.seed, self._conditions, self.cheats, *ends
+        return self.seed, self._conditions_name, self.cheats, *ends
 
     def facts_of(self, kind: type[F]) -> Iterator[tuple[str, F]]:
         """The facts of one kind, and the node that has reported each of them."""

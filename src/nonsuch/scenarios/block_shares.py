@@ -16,7 +16,7 @@ class Share(msgspec.Struct, frozen=True):
     chances: tuple[float, ...]
 
 
-def is_likely(share: Share) -> bool:
+def is_share_likely(share: Share) -> bool:
     """Whether a miner has a likely number of blocks: neither too few nor too many.
 
     A fair miner fails with a probability of at most `ERROR_PROBABILITY`.

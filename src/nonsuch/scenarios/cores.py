@@ -11,7 +11,7 @@ from nonsuch import node
 from nonsuch.core import BaseCore
 
 
-class Plain:
+class RawBytesWire:
     """The wire of a core that reads and writes the bytes itself: what arrives is one message."""
 
     name = "plain"
@@ -26,7 +26,7 @@ class Plain:
         return message
 
 
-class Repeater(BaseCore):
+class PeriodicClient(BaseCore):
     """A core that calls `speak` every `pause_seconds` while it is connected to `peer`.
 
     If the connection ends, it makes another one after `redial_seconds`.
@@ -51,20 +51,20 @@ class Repeater(BaseCore):
     def on_connected(self, event: node.Connected) -> None:
         """Speak after the first pause."""
         self.peer = event.peer
-        self.at(self.now + self._pause_seconds, self._go_on)
+        self.at(self.now + self._pause_seconds, self._speak_and_repeat)
 
-    def _go_on(self) -> None:
-        self.at(self.now + self._pause_seconds, self._go_on)
+    def _speak_and_repeat(self) -> None:
+        self.at(self.now + self._pause_seconds, self._speak_and_repeat)
         self.speak()
 
     def on_disconnected(self, event: node.Disconnected) -> None:
         """Connect again."""
         self.peer = 0
-        self.cancel(self._go_on)
+        self.cancel(self._speak_and_repeat)
         self.at(self.now + self._redial_seconds, self._dial)
 
 
-class Edited(node.Checked):
+class TamperingCore(node.Checked):
     """An honest core whose messages are changed before they are sent."""
 
     def __init__(self, honest: node.Core) -> None:

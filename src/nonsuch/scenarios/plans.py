@@ -110,7 +110,7 @@ class Plan:
 
     def links(self, calls: Iterable[str]) -> Links:
         """How a member reaches these members in a simulation. A hub need not be named."""
-        dials = {each: each for each in calls}
+        dials = {name: name for name in calls}
         links: Links = {"listens": True, "dials": dials | ({"": self.hub} if self.hub else {})}
         if self.datagrams:
             links["datagrams"] = Datagrams(tuple(dials), self.datagrams)
@@ -119,7 +119,7 @@ class Plan:
         return links
 
 
-class Members:
+class MemberFactory:
     """Creates the members of a network, except its hub, and chooses their links.
 
     `count` members are planned. In a network of datagrams, at most `spare` more can be added.
@@ -127,12 +127,12 @@ class Members:
 
     def __init__(self, plan: Plan, count: int, rng: random.Random, spare: int = 0) -> None:
         self.plan = plan
-        self.came = 0
+        self.created = 0
         self._count = count
         self._rng = rng
         self._links = neighbours(count, rng) if plan.mesh else []
         for _ in range(spare if plan.datagrams else 0):
-            self._link_one_more(count)
+            self._link_new_member(count)
 
     @property
     def planned(self) -> list[str]:
@@ -142,25 +142,25 @@ class Members:
 
     def is_full(self) -> bool:
         """Whether no more nodes can be added."""
-        return self.plan.datagrams is not None and self.came == len(self._links)
+        return self.plan.datagrams is not None and self.created == len(self._links)
 
     def next(self) -> Member:
         """The next member."""
-        number, plan = self.came, self.plan
+        number, plan = self.created, self.plan
         if plan.mesh and number == len(self._links):
-            self._link_one_more(number)
-        self.came += 1
+            self._link_new_member(number)
+        self.created += 1
         calls: tuple[str, ...] = (plan.hub,) if plan.hub else ()
         if plan.mesh:
-            known = [each for each in self._links[number] if plan.datagrams or each < number]
-            calls = tuple(plan.name(each + 1) for each in sorted(known))
+            peers = [peer for peer in self._links[number] if plan.datagrams or peer < number]
+            calls = tuple(plan.name(peer + 1) for peer in sorted(peers))
         return Member(plan.name(number + 1), plan.role, calls)
 
-    def _link_one_more(self, among: int) -> None:
-        known = set(self._rng.sample(range(among), min(among, NEIGHBOURS)))
-        for each in known:
-            self._links[each].add(len(self._links))
-        self._links.append(known)
+    def _link_new_member(self, among: int) -> None:
+        peers = set(self._rng.sample(range(among), min(among, NEIGHBOURS)))
+        for peer in peers:
+            self._links[peer].add(len(self._links))
+        self._links.append(peers)
 
 
 def neighbours(count: int, rng: random.Random, degree: int = NEIGHBOURS) -> list[set[int]]:
@@ -170,18 +170,18 @@ def neighbours(count: int, rng: random.Random, degree: int = NEIGHBOURS) -> list
     has about `degree` neighbours: two in a ring of all nodes, and the rest at random.
     """
     if count <= degree + 1:
-        return [set(range(count)) - {each} for each in range(count)]
+        return [set(range(count)) - {node} for node in range(count)]
     links = [set[int]() for _ in range(count)]
 
-    def join(one: int, another: int) -> None:
-        if one != another:
-            links[one].add(another)
-            links[another].add(one)
+    def join(first: int, second: int) -> None:
+        if first != second:
+            links[first].add(second)
+            links[second].add(first)
 
     ring = rng.sample(range(count), count)
-    for at, each in enumerate(ring):
-        join(each, ring[at - 1])
-    for each in range(count):
-        while len(links[each]) < degree - 1:
-            join(each, rng.randrange(count))
+    for index, node in enumerate(ring):
+        join(node, ring[index - 1])
+    for node in range(count):
+        while len(links[node]) < degree - 1:
+            join(node, rng.randrange(count))
     return links

@@ -13,7 +13,8 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass, fields
 
-from nonsuch.errors import LocalError, plain_number
+from nonsuch.basics.plain_numbers import plain_number
+from nonsuch.errors import LocalError
 
 __all__ = ["HOSTILE", "LAN", "PERFECT", "SECOND", "TORTURE", "Conditions"]
 
@@ -40,7 +41,7 @@ class Conditions:
     """How long it is blocked, on average; exponential."""
 
     cut: float = 0.0
-    """The connection is cut: this and all later messages are lost, and both ends are told."""
+    """The connection is cut: this and all later messages are lost, and both ends notice it."""
 
     loss: float = 0.0
     """This message alone is lost. This and the faults below happen to datagrams, not to TCP."""

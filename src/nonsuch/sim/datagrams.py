@@ -18,7 +18,7 @@ from functools import partial
 
 from nonsuch.errors import LocalError
 from nonsuch.node import DATAGRAM_BYTES_MAX, STRANGER, Connected, Wire
-from nonsuch.sim.network import Network, heard
+from nonsuch.sim.network import Network, decode_events
 from nonsuch.sim.surroundings import Surroundings
 
 __all__ = ["RECEIVE_BYTES_MAX", "WAY_BYTES_MAX", "DatagramNetwork", "Datagrams"]
@@ -54,7 +54,7 @@ class Datagrams:
             raise LocalError(f"a peer is named twice: {', '.join(self.peers)}")
 
 
-class _Host:
+class _DatagramHost:
     """A machine with datagrams. It `listens` once its core knows its peers.
 
     `unread` has the number of bytes that wait from each peer.
@@ -73,14 +73,14 @@ class DatagramNetwork:
     """All datagrams of a world, under the conditions and partitions of its network."""
 
     def __init__(self, surroundings: Surroundings, network: Network) -> None:
-        self._around = surroundings
+        self._world = surroundings
         self._network = network
-        self._hosts: dict[str, _Host] = {}
+        self._hosts: dict[str, _DatagramHost] = {}
         self._under_way: dict[tuple[str, str], int] = {}
 
     def add(self, name: str, datagrams: Datagrams) -> None:
         """Add a machine that `Network.add` has added before."""
-        self._hosts[name] = _Host(datagrams)
+        self._hosts[name] = _DatagramHost(datagrams)
 
     def start(self, name: str) -> None:
         """Start a machine, without the unread datagrams from before its restart."""
@@ -90,13 +90,13 @@ class DatagramNetwork:
             host.unread.clear()
 
     def greet(self, name: str) -> None:
-        """Tell a started core which peers it has."""
+        """Give a started core a `Connected` for each of its peers."""
         host = self._hosts.get(name)
         if host is None:
             return
         host.listens = True
         for number, peer in enumerate(host.peers, 1):
-            self._around.deliver(name, Connected(number, peer, host.wire.name))
+            self._world.deliver(name, Connected(number, peer, host.wire.name))
 
     def send(self, name: str, number: int, message: object) -> bool:
         """Send a datagram; False if this number is not that of a datagram peer."""
@@ -111,7 +111,7 @@ class DatagramNetwork:
 
     def set_out(self, sender: str, target: str, data: bytes, source: str) -> None:
         """Send bytes from `sender`, with `source` as their source address."""
-        conditions, rng = self._network.conditions, self._around.rng
+        conditions, rng = self._network.conditions, self._world.rng
         if target not in self._hosts or len(data) > DATAGRAM_BYTES_MAX:
             return
         if self._network.has_moved(target):
@@ -122,51 +122,50 @@ class DatagramNetwork:
             return
         if conditions.loss and rng.random() < conditions.loss:
             return
-        self._travel((sender, target), data, source)
+        self._schedule_arrival((sender, target), data, source)
         if conditions.duplication and rng.random() < conditions.duplication:
-            self._travel((sender, target), data, source)
+            self._schedule_arrival((sender, target), data, source)
 
-    def _travel(self, way: tuple[str, str], data: bytes, source: str) -> None:
-        load = self._under_way.get(way, 0) + _room(data)
+    def _schedule_arrival(self, way: tuple[str, str], data: bytes, source: str) -> None:
+        load = self._under_way.get(way, 0) + _buffered_size(data)
         if load > WAY_BYTES_MAX:
             return
         self._under_way[way] = load
         delay, reordering = self._network.delay(), self._network.conditions.reordering
-        if reordering and self._around.rng.random() < reordering:
+        if reordering and self._world.rng.random() < reordering:
             delay += self._network.delay()
-        when = self._around.microseconds + delay
-        self._around.call_at(when, partial(self._arrive, way, data, source))
+        when = self._world.microseconds + delay
+        self._world.call_at(when, partial(self._on_arrival, way, data, source))
 
-    def _arrive(self, way: tuple[str, str], data: bytes, source: str) -> None:
-        self._under_way[way] -= _room(data)
+    def _on_arrival(self, way: tuple[str, str], data: bytes, source: str) -> None:
+        self._under_way[way] -= _buffered_size(data)
         sender, target = way
         host, garbling = self._hosts[target], self._network.conditions.garbling
         if not host.listens or not self._network.is_up(target):
             return
         if self._network.between(sender, target) is not None:
             return
-        if garbling and self._around.rng.random() < garbling:
-            data = self._garbled(data)
+        if garbling and self._world.rng.random() < garbling:
+            data = self._flip_random_bit(data)
         number = host.numbers.get(source, STRANGER)
-        unread = host.unread.get(number, 0) + _room(data)
+        unread = host.unread.get(number, 0) + _buffered_size(data)
         if unread <= RECEIVE_BYTES_MAX:
             host.unread[number] = unread
-            self._around.when_awake(target, partial(self._read, target, number, data))
+            self._world.when_awake(target, partial(self._deliver_datagram, target, number, data))
 
-    def _garbled(self, data: bytes) -> bytes:
-        """The same data with one wrong bit."""
+    def _flip_random_bit(self, data: bytes) -> bytes:
         if not data:
             return data
-        rng, garbled = self._around.rng, bytearray(data)
+        rng, garbled = self._world.rng, bytearray(data)
         garbled[rng.randrange(len(garbled))] ^= 1 << rng.randrange(8)
         return bytes(garbled)
 
-    def _read(self, name: str, number: int, data: bytes) -> None:
+    def _deliver_datagram(self, name: str, number: int, data: bytes) -> None:
         host = self._hosts[name]
-        host.unread[number] -= _room(data)
-        for event in heard(host.wire, number, data):
-            self._around.deliver(name, event)
+        host.unread[number] -= _buffered_size(data)
+        for event in decode_events(host.wire, number, data):
+            self._world.deliver(name, event)
 
 
-def _room(data: bytes) -> int:
+def _buffered_size(data: bytes) -> int:
     return OVERHEAD_BYTES + len(data)

@@ -57,7 +57,7 @@ class Disk:
         return tuple(record for _, record in sorted(numbered, key=lambda pair: pair[0]))
 
 
-class _World(Surroundings, Protocol):
+class _MachineWorld(Surroundings, Protocol):
     """The world of a machine, with its networks."""
 
     network: Network
@@ -74,7 +74,7 @@ class Machine:
     core: node.Core
 
     def __init__(
-        self, world: _World, name: str, factory: Callable[[], node.Core], disk: Disk | None
+        self, world: _MachineWorld, name: str, factory: Callable[[], node.Core], disk: Disk | None
     ) -> None:
         self.world = world
         self.network = world.network
@@ -88,7 +88,7 @@ class Machine:
         self.up = False
         self.frozen = False
         self.backlog: deque[Callable[[], object]] = deque()
-        self.effects = EffectQueue(self._carry_out, keeps=disk is not None)
+        self.effects = EffectQueue(self._carry_out_effect, keeps=disk is not None)
         self.commit: _Commit | None = None
         self.tick_at: int | None = None
         self.tick_number = 0
@@ -109,16 +109,16 @@ class Machine:
         self.world.note(self.name, "start")
         self.network.start(self.name)
         self.datagrams.start(self.name)
-        self.world.call_at(self.world.microseconds, partial(self._begin, self.life))
+        self.world.call_at(self.world.microseconds, partial(self._send_start_events, self.life))
 
-    def _begin(self, life: int) -> None:
+    def _send_start_events(self, life: int) -> None:
         if self.life == life and self.up:
             self.receive(node.Started(() if self.disk is None else self.disk.read()))
             self.tell_capacity()
             self.datagrams.greet(self.name)
 
     def tell_capacity(self) -> None:
-        """Tell the core how many workers it has, if any."""
+        """Notify the core of the number of its workers, if it has any."""
         workers = self.processor.workers
         if workers is not None:
             self.receive(node.Received(node.LOCAL, node.Capacity(len(workers), len(workers))))
@@ -130,26 +130,26 @@ class Machine:
         self.world.note(self.name, "power cut" if silent else "crash")
         commit = self.commit
         if commit is not None and self.world.microseconds >= commit.written_at:
-            self._write(commit.records)
-        self._end()
+            self._write_to_disk(commit.records)
+        self._clear_volatile_state()
         self.network.crash(self.name, silent=silent)
 
     def stop_soon(self) -> None:
         """Stop the core in an orderly way, after all that is due now."""
-        stop = partial(self.when_awake, partial(self._stop, self.life))
+        stop = partial(self.when_awake, partial(self._stop_core, self.life))
         self.world.call_at(self.world.microseconds, stop)
 
-    def _stop(self, life: int) -> None:
+    def _stop_core(self, life: int) -> None:
         if not self.up or self.life != life:
             return
         self.handle(node.Stopping())
-        # Decisions are kept, although the peers that wait for them are not told any more.
+        # Decisions are kept, although the peers that wait for them get no answer any more.
         if self.commit is not None:
-            self._write([*self.commit.records, *self.effects.records()])
-        self._end()
+            self._write_to_disk([*self.commit.records, *self.effects.records()])
+        self._clear_volatile_state()
         self.network.leave(self.name)
 
-    def _end(self) -> None:
+    def _clear_volatile_state(self) -> None:
         self.up = self.frozen = False
         self.backlog.clear()
         self.effects.clear()
@@ -187,11 +187,11 @@ class Machine:
     def receive(self, event: node.Event) -> None:
         """Hand an event to the core, now or after `thaw`."""
         if self.frozen:
-            self.backlog.append(partial(self._receive_late, event))
+            self.backlog.append(partial(self._receive_after_thaw, event))
         elif self.up and not self.effects.is_cancelled(event):
             self.handle(event)
 
-    def _receive_late(self, event: node.Event) -> None:
+    def _receive_after_thaw(self, event: node.Event) -> None:
         network = self.network
         if isinstance(event, node.Received) and network.has_hung_up(self.name, event.peer):
             return  # The core has hung up meanwhile.
@@ -212,11 +212,11 @@ class Machine:
         if isinstance(event, node.Erred):
             # After such an error it is unknown where the next message begins.
             self.network.hang_up(self.name, event.peer, event.reason)
-        self._arm()
+        self._set_timer()
 
     # The one timer.
 
-    def _arm(self) -> None:
+    def _set_timer(self) -> None:
         """Set the timer, unless it fires before the core's deadline anyway."""
         if not self.up or (deadline := self.core.deadline()) is None:
             return
@@ -233,20 +233,19 @@ class Machine:
             when += round(world.rng.random() * world.tick_seconds_late_max * SECOND)
         self.tick_at = when
         self.tick_number += 1
-        world.call_at(when, partial(self._timer, self.tick_number))
+        world.call_at(when, partial(self._on_timer, self.tick_number))
 
-    def _timer(self, number: int) -> None:
-        """A timer fires. It does nothing if another one has replaced it."""
-        if number == self.tick_number:
-            self.when_awake(self._fire)
+    def _on_timer(self, number: int) -> None:
+        if number == self.tick_number:  # Otherwise another timer has replaced this one.
+            self.when_awake(self._tick_if_due)
 
-    def _fire(self) -> None:
+    def _tick_if_due(self) -> None:
         self.tick_at = None
         deadline = self.core.deadline()
         if deadline is not None and deadline <= self.now():
             self.handle(node.Tick())
         else:
-            self._arm()
+            self._set_timer()
 
     # Effects out.
 
@@ -259,28 +258,28 @@ class Machine:
         seconds = world.sync_seconds_mean * (0.5 + world.rng.expovariate(2.0))
         done_at = world.microseconds + max(1, round(seconds * SECOND))
         self.commit = _Commit(records, world.rng.randint(world.microseconds + 1, done_at))
-        world.call_at(done_at, partial(self._synced, self.commit))
+        world.call_at(done_at, partial(self._on_disk_synced, self.commit))
 
-    def _write(self, records: list[node.Persist]) -> None:
+    def _write_to_disk(self, records: list[node.Persist]) -> None:
         assert self.disk is not None
         self.disk.commit(records)
 
-    def _synced(self, commit: _Commit) -> None:
+    def _on_disk_synced(self, commit: _Commit) -> None:
         if commit is self.commit:
-            self._write(commit.records)
+            self._write_to_disk(commit.records)
             self.commit = commit._replace(records=[])
-            self.when_awake(self._acknowledged)
+            self.when_awake(self._finish_commit)
 
-    def _acknowledged(self) -> None:
+    def _finish_commit(self) -> None:
         self.commit = None
         self.effects.committed()
         self._start_commit()
 
-    def _carry_out(self, effect: node.Effect) -> None:
+    def _carry_out_effect(self, effect: node.Effect) -> None:
         network, name = self.network, self.name
         match effect:
             case node.Send(peer=peer, message=message):
-                self._send(peer, message)
+                self._route_message(peer, message)
             case node.Emit(fact=fact):
                 self.world.tell(name, fact)
             case node.Search():
@@ -298,7 +297,7 @@ class Machine:
             case node.Persist():
                 pass  # Without a disk there is nothing to do.
 
-    def _send(self, peer: int, message: object) -> None:
+    def _route_message(self, peer: int, message: object) -> None:
         if peer == node.LOCAL:
             if self.local is not None:
                 self.local(message)

@@ -21,7 +21,7 @@ The other end gets the messages that were sent before, and then a `Disconnected`
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
 
@@ -40,7 +40,7 @@ MOVED_SECONDS = 60.0
 CALLER_MOVED_SECONDS = 9.0
 """When the system of a node that has called a server notices this, or that it has moved itself."""
 
-KNOCK_MICROSECONDS = SECOND
+CONNECT_RETRY_MICROSECONDS = SECOND
 """How often a request to connect is repeated without an answer, as in `live.sockets.connecting`."""
 
 GARBAGE_COST = 1000
@@ -60,16 +60,16 @@ class Partition:
 
     def stops(self, sender: str, receiver: str) -> bool:
         """Whether messages from `sender` to `receiver` are stopped."""
-        here, there = self._side(sender), self._side(receiver)
+        here, there = self._side_index(sender), self._side_index(receiver)
         if here is None or there is None or here == there:
             return False
         return here < there or not self.one_way
 
-    def _side(self, name: str) -> int | None:
-        return next((at for at, side in enumerate(self.sides) if name in side), None)
+    def _side_index(self, name: str) -> int | None:
+        return next((index for index, side in enumerate(self.sides) if name in side), None)
 
 
-def heard(wire: Wire, peer: int, data: bytes) -> list[Event]:
+def decode_events(wire: Wire, peer: int, data: bytes) -> list[Event]:
     """The events for bytes from a peer: its messages, or one error."""
     try:
         return [Received(peer, message) for message in wire.feed(data)]
@@ -85,12 +85,12 @@ class Network:
 
     def __init__(self, surroundings: Surroundings, conditions: Conditions) -> None:
         self.conditions = conditions
-        self._around = surroundings
+        self._world = surroundings
         self._hosts: dict[str, Host] = {}
         self._wires: dict[str, Wires | Mapping[str, Wires] | None] = {}
         self._connections: dict[int, Connection] = {}
         self._partitions: list[Partition] = []
-        self._count = 0
+        self._last_number = 0
 
     @property
     def connections(self) -> int:
@@ -125,7 +125,7 @@ class Network:
         dark, host.dark = host.dark, []
         for connection in dark:
             for end in connection.ends:
-                self._end_from_afar_later(end, "connection reset")
+                self._send_close_notice(end, "connection reset")
 
     def set_open(self, name: str, *, is_open: bool) -> None:
         """Close a machine's port, or open it again."""
@@ -133,25 +133,25 @@ class Network:
 
     def crash(self, name: str, *, silent: bool) -> None:
         """Kill the process: its system hangs up for it. With `silent`, the power fails instead."""
-        for end in self._shut(name, "dark" if silent else "down"):
-            self._lose(end)
-            self._gone(end)
+        for end in self._shut_down_host(name, "dark" if silent else "down"):
+            self._on_end_crashed(end)
+            self._remove_end(end)
 
-    def _lose(self, end: End) -> None:
-        """This end's machine has crashed: tell the other end now, or later if its power failed."""
+    def _on_end_crashed(self, end: End) -> None:
+        """Notify the other end now, or later if the power of this end's machine has failed."""
         if end.host.state == "dark":
             end.host.dark.append(end.connection)
         else:
-            self._end_from_afar_later(end.other, "connection reset")
+            self._send_close_notice(end.other, "connection reset")
 
     def leave(self, name: str) -> None:
         """End a node in an orderly way: its last messages still arrive."""
-        for end in self._shut(name, "down"):
+        for end in self._shut_down_host(name, "down"):
             if not end.why:
-                self._end_from_afar_later(end.other, "it hung up")
-            self._gone(end)
+                self._send_close_notice(end.other, "it hung up")
+            self._remove_end(end)
 
-    def _shut(self, name: str, state: str) -> list[End]:
+    def _shut_down_host(self, name: str, state: str) -> list[End]:
         """End a machine's process. Returns its ends of connections, which are still open."""
         host = self._hosts[name]
         host.state = state
@@ -167,8 +167,8 @@ class Network:
             waits = CALLER_MOVED_SECONDS, MOVED_SECONDS
             for end, seconds in zip(connection.ends, waits, strict=True):
                 end.hole = True
-                noticed = self._around.microseconds + round(seconds * SECOND)
-                self._around.call_at(noticed, partial(self._end, end, "no answer"))
+                noticed = self._world.microseconds + round(seconds * SECOND)
+                self._world.call_at(noticed, partial(self._disconnect_end, end, "no answer"))
 
     def has_moved(self, name: str) -> bool:
         """Whether no other machine knows its address."""
@@ -189,17 +189,17 @@ class Network:
             message = end.wire.encode(message)
             if not message:
                 return
-        receiver, conditions, rng = end.other, self.conditions, self._around.rng
+        receiver, conditions, rng = end.other, self.conditions, self._world.rng
         if self._partitions and self._is_silenced(end, receiver):
             receiver.hole = True
         elif conditions.cut and rng.random() < conditions.cut:
-            self._reset(end.connection, "connection reset")
+            self._reset_connection(end.connection, "connection reset")
         elif receiver.wire is not None:
-            self._around.call_at(self._behind(receiver), partial(self._arrive, receiver, message))
+            self._call_in_order(receiver, partial(self._on_arrival, receiver, message))
         elif not (conditions.loss and rng.random() < conditions.loss):
-            self._set_out(receiver, message)
+            self._schedule_arrival(receiver, message)
             if conditions.duplication and rng.random() < conditions.duplication:
-                self._set_out(receiver, message)
+                self._schedule_arrival(receiver, message)
 
     def hang_up(self, name: str, peer: int, why: str) -> None:
         """End a connection after the messages that were sent."""
@@ -207,8 +207,8 @@ class Network:
         if end is None or end.why:
             return
         end.why = why or "hung up"
-        self._end_from_afar_later(end.other, "it hung up")
-        self._around.call_at(self._soon(), partial(self._end, end, end.why))
+        self._send_close_notice(end.other, "it hung up")
+        self._world.call_at(self._random_arrival(), partial(self._disconnect_end, end, end.why))
 
     def has_hung_up(self, name: str, peer: int) -> bool:
         """Whether this node's core has hung up: then it gets no more messages."""
@@ -218,68 +218,69 @@ class Network:
     def dial(self, name: str, address: str) -> None:
         """Try to connect, unless the node is already dialling this address."""
         host = self._hosts[name]
-        whom = host.dials.get(address)
-        if whom is None:
+        target_name = host.dials.get(address)
+        if target_name is None:
             raise LocalError(f"{name} dials {address!r}, which is not in its `dials`")
         if address in host.dialling:
             return
         host.dialling.add(address)
-        target = self._hosts.get(whom)
+        target = self._hosts.get(target_name)
         if target is None:
-            raise LocalError(f"{name} dials {whom}, which is not in this world")
-        now = self._soon()
-        until = now + round(self.conditions.dial_seconds_max * SECOND)
-        self._around.call_at(now, partial(self._knock, host, host.life, address, target, until))
+            raise LocalError(f"{name} dials {target_name}, which is not in this world")
+        when = self._random_arrival()
+        until = when + round(self.conditions.dial_seconds_max * SECOND)
+        request = partial(self._on_dialled, host, host.life, address, target, until)
+        self._world.call_at(when, request)
 
     # How a connection begins.
 
-    def _knock(self, host: Host, life: int, address: str, target: Host, until: int) -> None:
+    def _on_dialled(self, host: Host, life: int, address: str, target: Host, until: int) -> None:
         """The request to connect arrives, or is lost and sent again."""
         if host.life != life:
             return
         partition = self.between(host.name, target.name)
         if target.state == "dark" or target.moved or (partition is not None and partition.silent):
-            again = self._around.microseconds + KNOCK_MICROSECONDS
+            again = self._world.microseconds + CONNECT_RETRY_MICROSECONDS
             if again < until:
-                knock = partial(self._knock, host, life, address, target, until)
-                self._around.call_at(again, knock)
+                request = partial(self._on_dialled, host, life, address, target, until)
+                self._world.call_at(again, request)
             else:
-                self._fail_later(host, address, until, "no answer")
+                self._fail_dial_at(host, address, until, "no answer")
         elif partition is not None:
-            self._fail_later(host, address, self._soon(), "no route")
+            self._fail_dial_at(host, address, self._random_arrival(), "no route")
         elif target.state == "down" or not (target.listens and target.is_open):
-            self._fail_later(host, address, self._soon(), "connection refused")
+            self._fail_dial_at(host, address, self._random_arrival(), "connection refused")
         else:
-            self._accept(host, address, target)
+            self._accept_connection(host, address, target)
 
-    def _accept(self, host: Host, address: str, target: Host) -> None:
-        self._count += 1
+    def _accept_connection(self, host: Host, address: str, target: Host) -> None:
+        self._last_number += 1
         wires = self._wires[host.name]
         if isinstance(wires, Mapping):
             wires = wires.get(target.name)
-        connection = Connection(self._count, host, target, address, wires)
+        connection = Connection(self._last_number, host, target, address, wires)
         self._connections[connection.number] = connection
         ours, theirs = connection.ends
         # The answer arrives first; messages can only follow it.
-        ours.arrives_at = self._soon()
-        self._around.call_at(ours.arrives_at, partial(self._answered, ours, host.life))
-        self._open(theirs)
+        ours.arrives_at = self._random_arrival()
+        self._world.call_at(ours.arrives_at, partial(self._on_dial_answered, ours, host.life))
+        self._open_end(theirs)
 
-    def _answered(self, end: End, life: int) -> None:
+    def _on_dial_answered(self, end: End, life: int) -> None:
         if end.host.life != life:
-            self._lose(end)
-            self._gone(end)
+            self._on_end_crashed(end)
+            self._remove_end(end)
         elif self._partitions and self._is_silenced(end.other, end):
             # The other end keeps a connection that was never complete, until the network heals.
             end.other.hole = True
-            self._gone(end)
-            until = self._around.microseconds + round(self.conditions.dial_seconds_max * SECOND)
-            self._fail_later(end.host, end.connection.dialled, until, "no answer")
+            self._remove_end(end)
+            until = self._world.microseconds + round(self.conditions.dial_seconds_max * SECOND)
+            self._fail_dial_at(end.host, end.connection.dialled, until, "no answer")
         else:
             end.host.dialling.discard(end.connection.dialled)
-            self._open(end)
+            self._open_end(end)
 
-    def _open(self, end: End) -> None:
+    def _open_end(self, end: End) -> None:
         host = end.host
         host.number += 1
         end.number = host.number
@@ -287,22 +288,22 @@ class Network:
         connection = end.connection
         dialled = connection.dialled if end is connection.ends[0] else None
         event = Connected(end.number, end.other.host.name, connection.wire, dialled)
-        self._around.deliver(host.name, event)
+        self._world.deliver(host.name, event)
 
-    def _fail_later(self, host: Host, address: str, when: int, why: str) -> None:
-        self._around.call_at(when, partial(self._fail, host, host.life, address, why))
+    def _fail_dial_at(self, host: Host, address: str, when: int, why: str) -> None:
+        self._world.call_at(when, partial(self._fail_dial, host, host.life, address, why))
 
-    def _fail(self, host: Host, life: int, address: str, why: str) -> None:
+    def _fail_dial(self, host: Host, life: int, address: str, why: str) -> None:
         if host.life == life:
             host.dialling.discard(address)
             why = f"cannot reach {host.dials[address]}: {why}"
-            self._around.deliver(host.name, Disconnected(0, why, address))
+            self._world.deliver(host.name, Disconnected(0, why, address))
 
     # How messages travel.
 
     def delay(self) -> int:
         """A random time that a message takes, in microseconds."""
-        conditions, rng = self.conditions, self._around.rng
+        conditions, rng = self.conditions, self._world.rng
         seconds = conditions.delay_seconds_min
         tail = conditions.delay_seconds_mean - seconds
         if tail > 0:
@@ -311,23 +312,23 @@ class Network:
             seconds += rng.expovariate(1.0) * conditions.clogging_seconds_mean
         return round(seconds * SECOND)
 
-    def _soon(self) -> int:
-        return self._around.microseconds + self.delay()
+    def _random_arrival(self) -> int:
+        return self._world.microseconds + self.delay()
 
-    def _behind(self, end: End) -> int:
-        """When a message that is sent now reaches this end: after all earlier ones."""
-        end.arrives_at = max(end.arrives_at, self._soon())
-        return end.arrives_at
+    def _call_in_order(self, end: End, arrive: Callable[[], None]) -> None:
+        """Call this when a message that is sent now reaches this end: after all earlier ones."""
+        end.arrives_at = max(end.arrives_at, self._random_arrival())
+        self._world.call_at(end.arrives_at, arrive)
 
-    def _set_out(self, receiver: End, message: object) -> None:
-        reordering = self.conditions.reordering
-        if reordering and self._around.rng.random() < reordering:
-            when = max(receiver.arrives_at, self._soon()) + self.delay()  # others may overtake it
+    def _schedule_arrival(self, receiver: End, message: object) -> None:
+        arrive = partial(self._on_arrival, receiver, message)
+        if self.conditions.reordering and self._world.rng.random() < self.conditions.reordering:
+            when = max(receiver.arrives_at, self._random_arrival()) + self.delay()
+            self._world.call_at(when, arrive)  # Others may overtake it.
         else:
-            when = self._behind(receiver)
-        self._around.call_at(when, partial(self._arrive, receiver, message))
+            self._call_in_order(receiver, arrive)
 
-    def _arrive(self, end: End, message: object) -> None:
+    def _on_arrival(self, end: End, message: object) -> None:
         if end.gone or end.hole or end.why:
             return
         if self._partitions and self._is_silenced(end.other, end):
@@ -336,17 +337,17 @@ class Network:
         garbling, name = self.conditions.garbling, end.host.name
         if end.wire is not None:
             assert isinstance(message, bytes)
-            self._read(end, end.wire, message)
-        elif garbling and self._around.rng.random() < garbling:
-            self._around.deliver(name, Erred(end.number, GARBAGE_COST, "garbage"))
+            self._deliver_bytes(end, end.wire, message)
+        elif garbling and self._world.rng.random() < garbling:
+            self._world.deliver(name, Erred(end.number, GARBAGE_COST, "garbage"))
         else:
-            self._around.deliver(name, Received(end.number, message))
+            self._world.deliver(name, Received(end.number, message))
 
-    def _read(self, end: End, wire: Wire, data: bytes) -> None:
+    def _deliver_bytes(self, end: End, wire: Wire, data: bytes) -> None:
         """Decode bytes with this end's wire. After invalid bytes the connection ends."""
         name = end.host.name
-        for event in heard(wire, end.number, data):
-            self._around.deliver(name, event)
+        for event in decode_events(wire, end.number, data):
+            self._world.deliver(name, event)
             if isinstance(event, Erred):
                 self.hang_up(name, end.number, event.reason)
 
@@ -356,32 +357,31 @@ class Network:
         """Reset every connection between these two."""
         for connection in list(self._connections.values()):
             if {end.host.name for end in connection.ends} == {one, another}:
-                self._reset(connection, "connection reset")
+                self._reset_connection(connection, "connection reset")
 
-    def _reset(self, connection: Connection, why: str) -> None:
-        """Tell both ends, each after its own delay, even through a partition."""
+    def _reset_connection(self, connection: Connection, why: str) -> None:
+        """Notify both ends, each after its own delay, even through a partition."""
         connection.broken = True
         for end in connection.ends:
             if not end.gone:
-                self._around.call_at(self._behind(end), partial(self._end, end, why))
+                self._call_in_order(end, partial(self._disconnect_end, end, why))
 
-    def _end_from_afar_later(self, end: End, why: str) -> None:
-        """Send this end the notice that the other end is closed."""
+    def _send_close_notice(self, end: End, why: str) -> None:
         if not end.gone:
-            self._around.call_at(self._behind(end), partial(self._end_from_afar, end, why))
+            self._call_in_order(end, partial(self._on_close_notice, end, why))
 
-    def _end_from_afar(self, end: End, why: str) -> None:
+    def _on_close_notice(self, end: End, why: str) -> None:
         if self._partitions and self._is_silenced(end.other, end):
             end.hole = True
         if not end.hole:
-            self._end(end, why)
+            self._disconnect_end(end, why)
 
-    def _end(self, end: End, why: str) -> None:
+    def _disconnect_end(self, end: End, why: str) -> None:
         if not end.gone:
-            self._gone(end)
-            self._around.deliver(end.host.name, Disconnected(end.number, end.why or why))
+            self._remove_end(end)
+            self._world.deliver(end.host.name, Disconnected(end.number, end.why or why))
 
-    def _gone(self, end: End) -> None:
+    def _remove_end(self, end: End) -> None:
         end.gone = True
         end.host.ends.pop(end.number, None)
         if end.other.gone:
@@ -397,29 +397,29 @@ class Network:
         self._partitions.append(partition)
         if not partition.silent:
             for connection in list(self._connections.values()):
-                if self._separates(partition, connection):
-                    self._reset(connection, "no route")
+                if self._is_separated_by(partition, connection):
+                    self._reset_connection(connection, "no route")
 
     def heal(self, partition: Partition | None = None) -> None:
         """End one partition, or all. Streams with a hole end, unless they are still separated."""
-        keep = self._partitions if partition is not None else []
-        self._partitions = [each for each in keep if each is not partition]
+        partitions = self._partitions if partition is not None else []
+        self._partitions = [active for active in partitions if active is not partition]
         for connection in list(self._connections.values()):
             has_hole = any(end.hole for end in connection.ends)
-            parted = any(self._separates(each, connection) for each in self._partitions)
+            parted = any(self._is_separated_by(active, connection) for active in self._partitions)
             if has_hole and not parted and not connection.broken:
-                self._reset(connection, "connection reset")
+                self._reset_connection(connection, "connection reset")
 
     @staticmethod
-    def _separates(partition: Partition, connection: Connection) -> bool:
-        one, another = (end.host.name for end in connection.ends)
-        return partition.stops(one, another) or partition.stops(another, one)
+    def _is_separated_by(partition: Partition, connection: Connection) -> bool:
+        dialler, listener = (end.host.name for end in connection.ends)
+        return partition.stops(dialler, listener) or partition.stops(listener, dialler)
 
     def _is_silenced(self, sender: End, receiver: End) -> bool:
-        one, another = sender.host.name, receiver.host.name
-        return any(each.silent and each.stops(one, another) for each in self._partitions)
+        source, target = sender.host.name, receiver.host.name
+        return any(cut.silent and cut.stops(source, target) for cut in self._partitions)
 
     def between(self, one: str, another: str) -> Partition | None:
         """A partition that stops messages from `one` to `another`, if any."""
-        stops = (each for each in self._partitions if each.stops(one, another))
-        return next(stops, None)
+        stopping = (partition for partition in self._partitions if partition.stops(one, another))
+        return next(stopping, None)

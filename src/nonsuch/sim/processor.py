@@ -28,16 +28,15 @@ NOISE = 1.25
 """Each search is slower or faster than the hash rate by a random factor up to this."""
 
 
-def _pieces(start: int, stop: int, size: int) -> Iterator[tuple[int, int]]:
-    """Cut [start, stop) at the borders of chunks of this size."""
+def _split_by_chunk(start: int, stop: int, size: int) -> Iterator[tuple[int, int]]:
     while start < stop:
         end = min(stop, (start // size + 1) * size)
         yield start, end
         start = end
 
 
-class _Scan:
-    """What was found in a range up to `looked`. `ended` is set if a proof ended the search."""
+class _RangeScan:
+    """What was found in a range up to `searched_to`. `ended` is set if a proof ended the search."""
 
     def __init__(self, ranks: Ranks, puzzle: Puzzle, nonces: range, goal: Goal) -> None:
         assert nonces.step == 1, "nonces are searched one by one"
@@ -45,15 +44,15 @@ class _Scan:
         self._puzzle = puzzle
         self._goal = goal
         self._best: tuple[int, int] | None = None
-        self._found: list[int] = []
-        self.looked = nonces.start
+        self._shares: list[int] = []
+        self.searched_to = nonces.start
         self.stop = max(nonces.start, nonces.stop)
         self.ended = False
 
     @property
     def nonces(self) -> tuple[int, ...]:
         """The nonces that the goal asks for, among those found."""
-        return tuple(self._found) if self._best is None else (self._best[1],)
+        return tuple(self._shares) if self._best is None else (self._best[1],)
 
     @property
     def digest(self) -> bytes:
@@ -62,51 +61,51 @@ class _Scan:
             return b""
         return self._ranks.digests(self._puzzle, self.nonces[-1:])[0]
 
-    def look(self, upto: int) -> None:
+    def search_up_to(self, upto: int) -> None:
         """Search up to `upto`, or to the end. A proof that ends the search lowers `stop`."""
-        for start, stop in _pieces(self.looked, min(upto, self.stop), self._ranks.chunk_nonces):
+        size = self._ranks.chunk_nonces
+        for start, stop in _split_by_chunk(self.searched_to, min(upto, self.stop), size):
             match self._goal:
                 case First(target=target):
-                    self._look_for_shares(start, stop, target, target)
+                    self._collect_shares(start, stop, target, target)
                 case Shares(limit=limit, until=until):
-                    self._look_for_shares(start, stop, limit, until)
+                    self._collect_shares(start, stop, limit, until)
                 case Lowest():
                     lowest = self._ranks.lowest(self._puzzle, start, stop)
                     self._best = lowest if self._best is None else min(self._best, lowest)
-            self.looked = min(stop, self.stop)
+            self.searched_to = min(stop, self.stop)
             if self.ended:
                 return
 
-    def _look_for_shares(self, start: int, stop: int, limit: Target, until: Target | None) -> None:
-        proofs = [] if until is None else self._admitted(start, stop, until)
+    def _collect_shares(self, start: int, stop: int, limit: Target, until: Target | None) -> None:
+        proofs = [] if until is None else self._admitted_nonces(start, stop, until)
         if not proofs:
-            self._found += self._admitted(start, stop, limit)
+            self._shares += self._admitted_nonces(start, stop, limit)
             return
         self.ended = True
         self.stop = proofs[0] + 1
-        self._found += [*self._admitted(start, proofs[0], limit), proofs[0]]
+        self._shares += [*self._admitted_nonces(start, proofs[0], limit), proofs[0]]
 
-    def _admitted(self, start: int, stop: int, limit: Target) -> list[int]:
+    def _admitted_nonces(self, start: int, stop: int, limit: Target) -> list[int]:
         return self._ranks.admitted(self._puzzle, start, stop, limit) if start < stop else []
 
 
 @dataclass(slots=True, eq=False)
-class _Task:
+class _RunningSearch:
     """A search under way.
 
-    `tried` nonces were tried until `since`, and `rate` a second after that. `untold` is the time
-    since the last `Advanced`, in seconds. `plan` is the number of the latest plan; older ones are
-    ignored.
+    `tried` nonces were tried until `since`, and `rate` a second after that. `unreported_seconds`
+    have passed since the last `Advanced`. Only the latest plan, number `plan`, counts.
     """
 
     number: int
-    scan: _Scan
+    scan: _RangeScan
     start: int
     noise: float
     since: int
     rate: float = 0.0
     tried: float = 0.0
-    untold: float = 0.0
+    unreported_seconds: float = 0.0
     plan: int = 0
     needs_worker: bool = True
 
@@ -115,15 +114,15 @@ class _Task:
         seconds = (now - self.since) / SECOND
         return min(self.tried + seconds * self.rate, self.scan.stop - self.start)
 
-    def settle(self, now: int) -> None:
-        """Update `tried` and `untold` to now."""
+    def update_progress(self, now: int) -> None:
+        """Update `tried` and `unreported_seconds` to now."""
         if self.rate:
             self.tried = self.tried_at(now)
-            self.untold += (now - self.since) / SECOND
+            self.unreported_seconds += (now - self.since) / SECOND
         self.since = now
 
 
-class _Machine(Protocol):
+class _ProcessorHost(Protocol):
     """The machine of a processor. While it is `frozen`, all searches stand still."""
 
     frozen: bool
@@ -140,14 +139,14 @@ class Processor:
     A `tally` counts the hashes until the node ends, and changes nothing in the world.
     """
 
-    def __init__(self, world: Surroundings, machine: _Machine) -> None:
+    def __init__(self, world: Surroundings, machine: _ProcessorHost) -> None:
         self._world = world
         self._machine = machine
         self._rate = 0.0
         self.workers: tuple[float, ...] | None = None
         self._assigned: list[int | None] = []
-        self._tasks: dict[int, _Task] = {}
-        self._used: dict[int, None] = {}
+        self._tasks: dict[int, _RunningSearch] = {}
+        self._used_tasks: dict[int, None] = {}
         self.tally: Tally | None = None
 
     def set_rate(self, rate: float) -> None:
@@ -162,18 +161,18 @@ class Processor:
         if not all(0 <= rate < math.inf for rate in rates):
             raise LocalError(f"{rates} are not hash rates: all must be finite and at least 0")
         self.workers = tuple(rates)
-        kept = [task if task in self._tasks else None for task in self._assigned]
-        self._assigned = (kept + [None] * len(rates))[: len(rates)]
+        running = [task if task in self._tasks else None for task in self._assigned]
+        self._assigned = (running + [None] * len(rates))[: len(rates)]
         self.replan()
 
     def begin(self, effect: Search) -> None:
         """Start a search. It ends with a `Searched` event, unless it is cancelled."""
-        assert effect.task not in self._used, f"task {effect.task} was used before"
-        self._used[effect.task] = None
+        assert effect.task not in self._used_tasks, f"task {effect.task} was used before"
+        self._used_tasks[effect.task] = None
         world = self._world
-        scan = _Scan(world.ranks, effect.puzzle, effect.nonces, effect.goal)
+        scan = _RangeScan(world.ranks, effect.puzzle, effect.nonces, effect.goal)
         noise = NOISE ** world.rng.uniform(-1, 1) / world.ranks.slowness(effect.puzzle)
-        task = _Task(effect.task, scan, effect.nonces.start, noise, world.microseconds)
+        task = _RunningSearch(effect.task, scan, effect.nonces.start, noise, world.microseconds)
         task.needs_worker = not effect.needs_no_worker
         self._tasks[effect.task] = task
         if self.tally is not None:
@@ -198,57 +197,56 @@ class Processor:
         """Forget all searches: the node has ended."""
         self._assigned = [None] * len(self._assigned)
         self._tasks.clear()
-        self._used.clear()
+        self._used_tasks.clear()
         if self.tally is not None:
             self.tally.close()
             self.tally = None
 
     def replan(self) -> None:
         """Begin a new turn of every search whose rate may have changed."""
-        rates = {} if self._machine.frozen else self._rates()
+        rates = {} if self._machine.frozen else self._rates_by_task()
         for task in self._tasks.values():
             rate = rates.get(task.number, 0.0) * task.noise
             if self.workers is None or rate != task.rate:
-                task.settle(self._world.microseconds)
+                task.update_progress(self._world.microseconds)
                 task.rate = rate
-                self._plan(task)
+                self._plan_next_turn(task)
 
-    def _rates(self) -> dict[int, float]:
-        """The hash rate of each running search."""
+    def _rates_by_task(self) -> dict[int, float]:
         if self.workers is None:
             return dict.fromkeys(self._tasks, self._rate / max(1, len(self._tasks)))
         fastest = max(self.workers, default=0.0)
-        own = {number: fastest for number, task in self._tasks.items() if not task.needs_worker}
-        waiting = (each for each in self._tasks if each not in self._assigned and each not in own)
-        self._assigned = [next(waiting, None) if each is None else each for each in self._assigned]
+        local = {number: fastest for number, task in self._tasks.items() if not task.needs_worker}
+        waiting = (task for task in self._tasks if task not in self._assigned and task not in local)
+        self._assigned = [next(waiting, None) if task is None else task for task in self._assigned]
         pairs = zip(self._assigned, self.workers, strict=True)
-        return own | {number: rate for number, rate in pairs if number is not None}
+        return local | {number: rate for number, rate in pairs if number is not None}
 
-    def _plan(self, task: _Task) -> None:
+    def _plan_next_turn(self, task: _RunningSearch) -> None:
         task.plan += 1
         if not task.rate:
             return
-        turn = max(0.0, self._world.advanced_seconds - task.untold)
+        turn = max(0.0, self._world.advanced_seconds - task.unreported_seconds)
         scan = task.scan
-        scan.look(task.start + math.ceil(task.tried + turn * task.rate))
+        scan.search_up_to(task.start + math.ceil(task.tried + turn * task.rate))
         left = (scan.stop - task.start - task.tried) / task.rate
-        action = self._ended if left <= turn else self._advanced
+        action = self._on_search_ended if left <= turn else self._on_turn_ended
         when = self._world.microseconds + max(1, math.ceil(min(left, turn) * SECOND))
         self._world.call_at(when, partial(action, task, task.plan))
 
-    def _advanced(self, task: _Task, plan: int) -> None:
+    def _on_turn_ended(self, task: _RunningSearch, plan: int) -> None:
         if task.plan != plan or self._tasks.get(task.number) is not task:
             return
-        task.settle(self._world.microseconds)
-        task.untold = 0.0
-        self._plan(task)
+        task.update_progress(self._world.microseconds)
+        task.unreported_seconds = 0.0
+        self._plan_next_turn(task)
         self._machine.receive(Advanced(task.number, int(task.tried)))
 
-    def _ended(self, task: _Task, plan: int) -> None:
+    def _on_search_ended(self, task: _RunningSearch, plan: int) -> None:
         if task.plan != plan or self._tasks.get(task.number) is not task:
             return
         scan = task.scan
-        assert scan.looked == scan.stop, "the search has reached its end"
+        assert scan.searched_to == scan.stop, "the search has reached its end"
         del self._tasks[task.number]
         if self.tally is not None:
             self.tally.end(task.number, scan.stop - task.start)

@@ -20,7 +20,7 @@ from heapq import heappop, heappush
 from itertools import count
 from typing import NamedTuple
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import LocalError
 from nonsuch.node import (
     Cancel,
@@ -57,15 +57,15 @@ class Fault(NamedTuple):
 
 
 @dataclass(slots=True, eq=False)
-class _Node:
-    """A node. `ways` has its neighbours by peer number: node, its number for us, and the delay.
+class _SealedNode:
+    """A node. `neighbours` has for each peer number: node, its number for us, and the delay.
 
     `task` is its search, and 0 if it has none. `tick_at` is when its timer fires. `outages` is the
     number of faults that keep it down now.
     """
 
     core: Core
-    ways: list[tuple[int, int, float]]
+    neighbours: list[tuple[int, int, float]]
     records: list[object]
     task: int = 0
     tick_at: float = math.inf
@@ -77,8 +77,8 @@ class SealedWorld:
 
     `records` are on the disk of every node at the start. `same(message)` names the content of a
     message: a copy that comes after another one is then not delivered, which saves most of the
-    time. Use it only if copies tell the cores nothing, and there are no faults. `hear` gets all
-    facts that the cores report, each with its time and node.
+    time. Use it only if copies are useless to the cores, and there are no faults. `hear` gets all
+    facts that the cores emit, each with its time and node.
     """
 
     def __init__(
@@ -96,27 +96,27 @@ class SealedWorld:
         if not 0 <= loss < 1:
             raise LocalError(f"loss is {loss}, but this probability must be in [0, 1)")
         self.now = 0.0
-        self._make = make
-        self._same = same
+        self._make_core = make
+        self._content_of = same
         self._loss = loss
-        self._hear = hear
+        self._on_fact = hear
         self._rng = rng or random.Random(0)
         self._heap: list[tuple[float, int, int, int, object]] = []
         self._order = count(1)
-        self._copies: Recent[Hashable, list[float]] = Recent(COPIED_MAX)
+        self._copies: BoundedDict[Hashable, list[float]] = BoundedDict(COPIED_MAX)
         self._cuts: list[Fault] = []
-        numbers = [{node: peer for peer, (node, _) in enumerate(each, 1)} for each in links]
+        numbers = [{node: peer for peer, (node, _) in enumerate(edges, 1)} for edges in links]
         self._nodes = [
-            _Node(
+            _SealedNode(
                 make(node),
-                [(other, numbers[other][node], delay) for other, delay in each],
+                [(neighbour, numbers[neighbour][node], delay) for neighbour, delay in edges],
                 list(records),
             )
-            for node, each in enumerate(links)
+            for node, edges in enumerate(links)
         ]
         for number in range(len(self._nodes)):
-            self._start(number)
-        self._plan(tuple(faults))
+            self._start_node(number)
+        self._schedule_faults(tuple(faults))
 
     def core(self, node: int) -> Core:
         """A node's core."""
@@ -133,7 +133,7 @@ class SealedWorld:
         if not task:
             raise LocalError(f"node {node} searches nothing, so it cannot find a block")
         nonce = next(self._order)
-        self._handle(node, Searched(task, nonce + 1, (nonce,)))
+        self._handle_event(node, Searched(task, nonce + 1, (nonce,)))
         return True
 
     def run(self, until: float) -> None:
@@ -142,112 +142,111 @@ class SealedWorld:
         while heap and heap[0][0] <= until:
             self.now, _, number, peer, message = heappop(heap)
             if peer > 0:
-                if self._can_hear(number, peer) and not self._is_late(message, number):
-                    self._handle(number, Received(peer, message))
+                if self._can_receive(number, peer) and not self._is_late_copy(message, number):
+                    self._handle_event(number, Received(peer, message))
             elif isinstance(message, Fault):
-                self._change(message)
+                self._begin_or_end_fault(message)
             elif nodes[number].tick_at == self.now:
                 nodes[number].tick_at = math.inf
-                self._handle(number, Tick())
+                self._handle_event(number, Tick())
         self.now = max(self.now, until)
 
-    def _handle(self, number: int, event: Event) -> None:
-        """Give an event to a core, carry out the effects, and set the timer."""
+    def _handle_event(self, number: int, event: Event) -> None:
         node = self._nodes[number]
         if effects := node.core.handle(event, self.now):
-            self._carry_out(number, node, effects)
+            self._carry_out_effects(number, node, effects)
         deadline = node.core.deadline()
         if deadline is not None and deadline < node.tick_at:
             node.tick_at = max(deadline, self.now + TICK_SECONDS_MIN)
             heappush(self._heap, (node.tick_at, next(self._order), number, 0, None))
 
-    def _carry_out(self, number: int, node: _Node, effects: list[Effect]) -> None:
+    def _carry_out_effects(self, number: int, node: _SealedNode, effects: list[Effect]) -> None:
         sends = []
         for effect in effects:
             if isinstance(effect, Send):
                 sends.append(effect)
             elif isinstance(effect, Emit):
-                if self._hear is not None:
-                    self._hear(self.now, number, effect.fact)
+                if self._on_fact is not None:
+                    self._on_fact(self.now, number, effect.fact)
             elif isinstance(effect, Search):
                 node.task = effect.task
             elif isinstance(effect, Cancel):
                 node.task = 0
-            elif self._same is None and isinstance(effect, Persist):
+            elif self._content_of is None and isinstance(effect, Persist):
                 node.records.append(effect.record)
-        self._send(number, node, sends)
+        self._send_messages(number, node, sends)
 
-    def _send(self, number: int, node: _Node, sends: list[Send]) -> None:
+    def _send_messages(self, number: int, node: _SealedNode, sends: list[Send]) -> None:
         """Send those messages that are not lost, and of which no other copy comes earlier."""
         message, times = None, None
         for send in sends:
             # A node mostly sends the same message to all neighbours.
             if times is None or send.message is not message:
-                message, times = send.message, self._arrivals(send.message)
-            other, peer, delay = node.ways[send.peer - 1]
+                message, times = send.message, self._first_arrival_times(send.message)
+            neighbour, peer, delay = node.neighbours[send.peer - 1]
             at = self.now + delay
             if times is not None:
-                if at >= times[other]:
+                if at >= times[neighbour]:
                     continue
-                times[other] = at
-            elif self._is_lost(number, other):
+                times[neighbour] = at
+            elif self._is_message_lost(number, neighbour):
                 continue
-            heappush(self._heap, (at, next(self._order), other, peer, message))
+            heappush(self._heap, (at, next(self._order), neighbour, peer, message))
 
-    def _arrivals(self, message: object) -> list[float] | None:
+    def _first_arrival_times(self, message: object) -> list[float] | None:
         """When the first copy of a message comes to each node; None if all copies are delivered."""
-        if self._same is None:
+        if self._content_of is None:
             return None
-        content = self._same(message)
+        content = self._content_of(message)
         times = self._copies.get(content)
         if times is None:
             times = self._copies[content] = [math.inf] * len(self._nodes)
         return times
 
-    def _is_late(self, message: object, node: int) -> bool:
+    def _is_late_copy(self, message: object, node: int) -> bool:
         """Whether a copy that was sent later has already come."""
-        if self._same is None:
+        if self._content_of is None:
             return False
-        times = self._copies.get(self._same(message))
+        times = self._copies.get(self._content_of(message))
         return times is not None and times[node] < self.now
 
-    def _is_lost(self, one: int, other: int) -> bool:
-        return self._is_cut(one, other) or (self._loss > 0 and self._rng.random() < self._loss)
+    def _is_message_lost(self, sender: int, receiver: int) -> bool:
+        loss = self._loss
+        return self._is_cut_off(sender, receiver) or (loss > 0 and self._rng.random() < loss)
 
-    def _can_hear(self, number: int, peer: int) -> bool:
+    def _can_receive(self, number: int, peer: int) -> bool:
         """A fault may have begun while a message was on its way."""
         node = self._nodes[number]
-        return not (node.outages or (self._cuts and self._is_cut(number, node.ways[peer - 1][0])))
+        is_cut_off = self._cuts and self._is_cut_off(number, node.neighbours[peer - 1][0])
+        return not (node.outages or is_cut_off)
 
-    def _is_cut(self, one: int, other: int) -> bool:
-        return any((one in cut.nodes) != (other in cut.nodes) for cut in self._cuts)
+    def _is_cut_off(self, sender: int, receiver: int) -> bool:
+        return any((sender in cut.nodes) != (receiver in cut.nodes) for cut in self._cuts)
 
     # Nodes that start, and faults.
 
-    def _start(self, number: int) -> None:
-        """Give a new core its records and its neighbours."""
+    def _start_node(self, number: int) -> None:
         node = self._nodes[number]
-        self._handle(number, Started(tuple(node.records)))
-        for peer, (other, _, _) in enumerate(node.ways, 1):
-            self._handle(number, Connected(peer, f"n{other}"))
+        self._handle_event(number, Started(tuple(node.records)))
+        for peer, (neighbour, _, _) in enumerate(node.neighbours, 1):
+            self._handle_event(number, Connected(peer, f"n{neighbour}"))
 
-    def _plan(self, faults: Sequence[Fault]) -> None:
+    def _schedule_faults(self, faults: Sequence[Fault]) -> None:
         """Beginnings come first: a node stays down if one fault begins just as another ends."""
         for fault in faults:
-            self._check(fault)
+            self._validate_fault(fault)
             heappush(self._heap, (fault.since, next(self._order), 0, -1, fault))
         for fault in faults:
             heappush(self._heap, (fault.until, next(self._order), 0, -1, fault))
 
-    def _check(self, fault: Fault) -> None:
-        if self._same is not None:
+    def _validate_fault(self, fault: Fault) -> None:
+        if self._content_of is not None:
             raise LocalError("copies tell nodes what they have missed: do not use `same` here")
         has_nodes = all(0 <= node < len(self._nodes) for node in fault.nodes)
         if not (has_nodes and 0 <= fault.since < fault.until):
             raise LocalError(f"{fault} does not fit this world")
 
-    def _change(self, fault: Fault) -> None:
-        """A fault begins or ends now."""
+    def _begin_or_end_fault(self, fault: Fault) -> None:
         begins = self.now < fault.until
         if not fault.down:
             (self._cuts.append if begins else self._cuts.remove)(fault)
@@ -257,5 +256,5 @@ class SealedWorld:
             node.outages += 1 if begins else -1
             node.task, node.tick_at = 0, math.inf
             if not node.outages:
-                node.core = self._make(number)
-                self._start(number)
+                node.core = self._make_core(number)
+                self._start_node(number)

@@ -7,7 +7,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.node import Event
 from nonsuch.work.hashes import FAST_SECONDS
 from nonsuch.work.puzzle import Puzzle
@@ -28,7 +28,7 @@ class Ranks:
 
     def __init__(self, chunk_nonces: int = CHUNK_NONCES) -> None:
         self.chunk_nonces = chunk_nonces
-        self._chunks: Recent[tuple[Puzzle, int], tuple[list[int], list[int]]] = Recent(CHUNKS_MAX)
+        self._chunks = BoundedDict[tuple[Puzzle, int], tuple[list[int], list[int]]](CHUNKS_MAX)
 
     def digests(self, puzzle: Puzzle, nonces: Sequence[int]) -> list[bytes]:
         """The real hashes. A subclass may give others for a slow function: cores never hash it."""
@@ -40,24 +40,24 @@ class Ranks:
 
     def admitted(self, puzzle: Puzzle, start: int, stop: int, limit: Target) -> list[int]:
         """The nonces that the limit admits in [start, stop), which is in one chunk; ascending."""
-        ranks, nonces = self._chunk(puzzle, start // self.chunk_nonces)
+        ranks, nonces = self._cached_chunk(puzzle, start // self.chunk_nonces)
         count = bisect_left(ranks, True, key=lambda rank: not limit.admits(rank))
         return sorted(nonce for nonce in nonces[:count] if start <= nonce < stop)
 
     def lowest(self, puzzle: Puzzle, start: int, stop: int) -> tuple[int, int]:
         """The lowest rank in [start, stop), which is in one chunk, and its smallest nonce."""
-        ranks, nonces = self._chunk(puzzle, start // self.chunk_nonces)
+        ranks, nonces = self._cached_chunk(puzzle, start // self.chunk_nonces)
         pairs = zip(ranks, nonces, strict=True)
         return next((rank, nonce) for rank, nonce in pairs if start <= nonce < stop)
 
-    def _chunk(self, puzzle: Puzzle, number: int) -> tuple[list[int], list[int]]:
+    def _cached_chunk(self, puzzle: Puzzle, number: int) -> tuple[list[int], list[int]]:
         key = puzzle, number
         chunk = self._chunks.get(key)
         if chunk is None:
-            chunk = self._chunks[key] = self._hashed(puzzle, number * self.chunk_nonces)
+            chunk = self._chunks[key] = self._hash_chunk(puzzle, number * self.chunk_nonces)
         return chunk
 
-    def _hashed(self, puzzle: Puzzle, start: int) -> tuple[list[int], list[int]]:
+    def _hash_chunk(self, puzzle: Puzzle, start: int) -> tuple[list[int], list[int]]:
         nonces = range(start, min(start + self.chunk_nonces, puzzle.nonce.count))
         ranks = map(puzzle.rank, self.digests(puzzle, nonces))
         ordered = sorted(zip(ranks, nonces, strict=True))

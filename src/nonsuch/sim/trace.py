@@ -33,7 +33,7 @@ class Trace:
         try:
             line = self._encoder.encode(what)
         except (TypeError, ValueError):
-            line = _plain(what).encode(errors="backslashreplace")
+            line = _stable_repr(what).encode(errors="backslashreplace")
         if hasattr(what, "puzzle"):
             for default, without in _PUZZLE_DEFAULTS.items():
                 line = line.replace(default, without)
@@ -51,19 +51,19 @@ class Trace:
         return [f"{when / SECOND:.6f} {name} {what!r}" for when, name, what in self._last]
 
 
-def _plain(what: object) -> str:
+def _stable_repr(what: object) -> str:
     """A text for a value that JSON cannot represent; equal values have equal texts."""
     match what:
         case set() | frozenset():
-            parts = sorted(map(_plain, what))
+            parts = sorted(map(_stable_repr, what))
         case dict():
-            parts = [f"{_plain(key)}: {_plain(value)}" for key, value in what.items()]
+            parts = [f"{_stable_repr(key)}: {_stable_repr(value)}" for key, value in what.items()]
         case list() | tuple():
-            parts = [_plain(item) for item in what]
+            parts = [_stable_repr(item) for item in what]
         case msgspec.Struct():
-            parts = [_plain(getattr(what, name)) for name in what.__struct_fields__]
+            parts = [_stable_repr(getattr(what, name)) for name in what.__struct_fields__]
         case _ if is_dataclass(what):
-            parts = [_plain(getattr(what, field.name)) for field in fields(what)]
+            parts = [_stable_repr(getattr(what, field.name)) for field in fields(what)]
         case _:
             return repr(what)
     return f"{type(what).__name__}({', '.join(parts)})"

@@ -27,7 +27,8 @@ from functools import partial
 from itertools import permutations
 from typing import NamedTuple, TypeVar
 
-from nonsuch.errors import LocalError, NonsuchError, plain_number, takes_numbers
+from nonsuch.basics.plain_numbers import plain_number, takes_numbers
+from nonsuch.errors import LocalError, NonsuchError
 from nonsuch.node import Core, Event
 from nonsuch.sim.conditions import LAN, SECOND, Conditions
 from nonsuch.sim.connection import Wires
@@ -46,7 +47,7 @@ EVENTS_MAX = 1_000_000
 """The limit of events in one `run`: a small world needs less than a hundredth of it."""
 
 ADVANCED_SECONDS = 0.5
-"""How often a core is told how far a search is, as in `live`."""
+"""How often a core gets the progress of a search, as in `live`."""
 
 
 class Runaway(NonsuchError):
@@ -68,8 +69,8 @@ class World:
     timer is late by up to `tick_seconds_late_max`. `observe` gets every fact at once, and `facts`
     keeps them. `trace()` gives the last `trace_lines` events and effects, and the traceback of an
     error has them too. Worlds that search the same puzzles may share `ranks`. For a large world
-    that is watched and not tested, turn `checks` of the cores off and tell them less often how far
-    a search is (`advanced_seconds`): it is then faster.
+    that is watched and not tested, turn `checks` of the cores off and notify them less often of the
+    progress of searches (`advanced_seconds`): it is then faster.
 
     Cores get their random numbers from the world too, with a new generator at each start:
 
@@ -105,7 +106,7 @@ class World:
         self.network = Network(self, conditions)
         self.datagrams = DatagramNetwork(self, self.network)
         self._observe = observe
-        self._nodes: dict[str, Machine] = {}
+        self._machines: dict[str, Machine] = {}
         self._heap: list[tuple[int, int, Callable[[], object]]] = []
         self._sequence = 0
         self._trace = Trace(trace_lines)
@@ -145,7 +146,7 @@ class World:
         `datagrams` has the peers that are reached without dialling. Without `storage` there is no
         disk, and no effect waits for one. `local` gets every message to `LOCAL`.
         """
-        if name in self._nodes:
+        if name in self._machines:
             raise LocalError(f"this world already has a node {name}")
         if not (0 < clock_rate < math.inf and math.isfinite(clock_offset_seconds)):
             raise LocalError("clock_rate must be above 0, and both clock settings must be finite")
@@ -154,18 +155,17 @@ class World:
         node.clock_offset_seconds = clock_offset_seconds
         node.processor.set_rate(hash_rate)
         node.local = local
-        self._nodes[name] = node
-        book = {"": dials} if isinstance(dials, str) else dials
-        book = {} if book is None else book
+        self._machines[name] = node
+        targets = {"": dials} if isinstance(dials, str) else {} if dials is None else dials
         first = 0 if datagrams is None else len(datagrams.peers)
-        self.network.add(name, listens=listens, dials=book, wires=wires, first=first)
+        self.network.add(name, listens=listens, dials=targets, wires=wires, first=first)
         if datagrams is not None:
             self.datagrams.add(name, datagrams)
         node.start()
 
     def core(self, name: str) -> Core:
         """The node's core; if the node is down, its last one."""
-        return self._node(name).core
+        return self._machine_named(name).core
 
     def core_of(self, name: str, kind: type[C]) -> C:
         """The same core, which must be of this kind."""
@@ -175,16 +175,17 @@ class World:
 
     def is_up(self, name: str) -> bool:
         """Whether the node runs. A frozen node counts as running."""
-        return self._node(name).up
+        return self._machine_named(name).up
 
     def in_touch(self, *names: str) -> bool:
         """Whether these nodes run, none is frozen, and no partition separates any two."""
         cuts = (self.network.between(*pair) for pair in permutations(names, 2))
-        return all(node.up and not node.frozen for node in map(self._node, names)) and not any(cuts)
+        machines = map(self._machine_named, names)
+        return all(machine.up and not machine.frozen for machine in machines) and not any(cuts)
 
     def records(self, name: str) -> tuple[object, ...]:
         """The records on its disk."""
-        disk = self._node(name).disk
+        disk = self._machine_named(name).disk
         return () if disk is None else disk.read()
 
     def count_hashes(
@@ -201,11 +202,11 @@ class World:
         tally = Tally(
             lambda: self.seconds, call_later, report, None if is_brief else self.advanced_seconds
         )
-        self._node(name).processor.tally = tally
+        self._machine_named(name).processor.tally = tally
 
-    def _node(self, name: str) -> Machine:
+    def _machine_named(self, name: str) -> Machine:
         try:
-            return self._nodes[name]
+            return self._machines[name]
         except KeyError:
             raise LocalError(f"{name} is not in this world") from None
 
@@ -213,11 +214,11 @@ class World:
 
     def crash(self, name: str, *, silent: bool = False) -> None:
         """Like kill -9: the system closes its connections. `silent`: the power fails instead."""
-        self._node(name).crash(silent=silent)
+        self._machine_named(name).crash(silent=silent)
 
     def restart(self, name: str, *, keep_disk: bool = True) -> None:
         """Start a node from its disk. If it is running, it is killed first."""
-        node = self._node(name)
+        node = self._machine_named(name)
         node.crash(silent=False)
         if not keep_disk and node.disk is not None:
             node.disk = Disk()
@@ -225,15 +226,15 @@ class World:
 
     def stop(self, name: str) -> None:
         """Ask the node to end, as a signal would: its core gets a `Stopping` event."""
-        self._node(name).stop_soon()
+        self._machine_named(name).stop_soon()
 
     def freeze(self, name: str) -> None:
         """Like SIGSTOP: no event reaches the core, and its searches stand still."""
-        self._node(name).freeze()
+        self._machine_named(name).freeze()
 
     def thaw(self, name: str) -> None:
         """Like SIGCONT: the events that came meanwhile reach the core now, in order."""
-        self._node(name).thaw()
+        self._machine_named(name).thaw()
 
     def move(self, name: str) -> None:
         """Give the machine an address that no other node knows, until the end of the world.
@@ -241,24 +242,24 @@ class World:
         It still reaches all others, but datagrams and calls to it are lost.
         """
         self.note(name, "move")
-        self.network.move(self._node(name).name)
+        self.network.move(self._machine_named(name).name)
 
     @takes_numbers
     def set_hash_rate(self, name: str, rate: float) -> None:
         """Let the machine do `rate` hashes per second from now on; 0 pauses its searches."""
         self.note(name, ("hash rate", rate))
-        self._node(name).processor.set_rate(rate)
+        self._machine_named(name).processor.set_rate(rate)
 
     @takes_numbers
     def set_workers(self, name: str, rates: Sequence[float]) -> None:
         """Let workers search for the machine from now on, one for each hash rate in `rates`.
 
-        The core is told of them now and after each restart. A worker with a rate of 0 stands still,
+        The core is notified now and after each restart. A worker with a rate of 0 stands still,
         and the core does not know: its search ends when it gets a rate again, and cancelling that
         search does not free the worker for another one.
         """
         self.note(name, ("workers", rates))
-        node = self._node(name)
+        node = self._machine_named(name)
         node.processor.set_workers(rates)
         if node.up:
             node.tell_capacity()
@@ -277,13 +278,13 @@ class World:
         self.network.partition(parted)
         if seconds is not None:
             when = self.microseconds + round(seconds * SECOND)
-            self.call_at(when, partial(self._heal, parted))
+            self.call_at(when, partial(self._heal_partition, parted))
 
     def heal(self) -> None:
         """End every partition."""
-        self._heal(None)
+        self._heal_partition(None)
 
-    def _heal(self, partition: Partition | None) -> None:
+    def _heal_partition(self, partition: Partition | None) -> None:
         self.note("", "heal")
         self.network.heal(partition)
 
@@ -299,8 +300,8 @@ class World:
 
         They travel from `sender`, but have the source address `source`, which may be forged.
         """
-        node, source = self._node(sender), sender if source is None else source
-        self.note(sender, ("datagram", self._node(target).name, data, source))
+        node, source = self._machine_named(sender), sender if source is None else source
+        self.note(sender, ("datagram", self._machine_named(target).name, data, source))
         if node.up:
             self.datagrams.set_out(sender, target, data, source)
 
@@ -325,7 +326,7 @@ class World:
 
     def run(self, until: float) -> None:
         """Run everything that is planned up to this time, inclusive."""
-        self._run(round(plain_number(until) * SECOND), None)
+        self._run_actions(round(plain_number(until) * SECOND), None)
 
     @takes_numbers
     def run_until(self, condition: Callable[[], bool], limit_seconds: float) -> bool:
@@ -335,9 +336,9 @@ class World:
         """
         if condition():
             return True
-        return self._run(self.microseconds + round(limit_seconds * SECOND), condition)
+        return self._run_actions(self.microseconds + round(limit_seconds * SECOND), condition)
 
-    def _run(self, until: int, condition: Callable[[], bool] | None) -> bool:
+    def _run_actions(self, until: int, condition: Callable[[], bool] | None) -> bool:
         heap, left = self._heap, self.events_max
         try:
             while heap and heap[0][0] <= until:
@@ -360,11 +361,11 @@ class World:
 
     def deliver(self, name: str, event: Event) -> None:
         """Hand an event to a core, now or after `thaw`."""
-        self._nodes[name].receive(event)
+        self._machines[name].receive(event)
 
     def when_awake(self, name: str, action: Callable[[], object]) -> None:
         """Do this now, or after `thaw` if the node is frozen."""
-        self._nodes[name].when_awake(action)
+        self._machines[name].when_awake(action)
 
     def at_process(
         self, name: str, core: Core | None, seconds: float, action: Callable[[], None]
@@ -379,10 +380,10 @@ class World:
 
     def tell(self, name: str, fact: object) -> None:
         """Keep a fact that a core has emitted, and give it to `observe`."""
-        told = Told(self.seconds, name, fact)
-        self.facts.append(told)
+        emitted = Told(self.seconds, name, fact)
+        self.facts.append(emitted)
         if self._observe is not None:
-            self._observe(told)
+            self._observe(emitted)
 
     def note(self, name: str, what: object) -> None:
         """Add a line to the trace."""

@@ -16,12 +16,13 @@ from itertools import islice
 from typing import NamedTuple
 
 from nonsuch.basics.hex_digits import joined_digits
-from nonsuch.errors import LocalError, plain_number
-from nonsuch.work.json_messages import loaded
+from nonsuch.basics.plain_numbers import plain_number
+from nonsuch.errors import LocalError
+from nonsuch.work.json_messages import parse_json
 from nonsuch.work.puzzle import DIGEST_SIZE, as_bytes, sha256d
 from nonsuch.work.target import Target
 
-Block = Mapping[str, object] | str | bytes
+BlockInput = Mapping[str, object] | str | bytes
 """A header or a whole block: as bytes, as hex digits, as JSON, or as a dictionary."""
 
 LAYOUT = struct.Struct("<I32s32sIII")
@@ -37,11 +38,11 @@ KEYS_MAX = 1000
 _JSON_START = re.compile(rb'(\xef\xbb\xbf)?\s*[{["]')
 
 
-class Field(NamedTuple):
-    """A field's name, its place in the header, and its names in JSON."""
+class HeaderField(NamedTuple):
+    """A field's name, its bytes in the header, and its names in JSON."""
 
     name: str
-    place: slice[int, int, None]
+    span: slice[int, int, None]
     keys: tuple[str, ...]
 
 
@@ -56,14 +57,14 @@ _PREVIOUS_KEYS = (
 )
 
 FIELDS = VERSION, PREVIOUS, MERKLE_ROOT, TIME, BITS, NONCE = (
-    Field("version", slice(0, 4), ("version", "ver", "nVersion")),
-    Field("previous hash", slice(4, 36), _PREVIOUS_KEYS),
-    Field(
+    HeaderField("version", slice(0, 4), ("version", "ver", "nVersion")),
+    HeaderField("previous hash", slice(4, 36), _PREVIOUS_KEYS),
+    HeaderField(
         "Merkle root", slice(36, 68), ("merkleroot", "merkle_root", "mrkl_root", "hashMerkleRoot")
     ),
-    Field("time", slice(68, 72), ("time", "timestamp", "nTime")),
-    Field("bits", slice(72, 76), ("bits", "nBits")),
-    Field("nonce", slice(76, 80), ("nonce", "nNonce")),
+    HeaderField("time", slice(68, 72), ("time", "timestamp", "nTime")),
+    HeaderField("bits", slice(72, 76), ("bits", "nBits")),
+    HeaderField("nonce", slice(76, 80), ("nonce", "nNonce")),
 )
 
 _ID_KEYS = ("hash", "id")
@@ -83,46 +84,46 @@ _COINBASE = rb"(?s).{4,11}\x01\x00{32}\xff{4}"
 the coinbase's version, its mark of BIP 144, and its one input, which spends nothing."""
 
 
-def read(block: Block) -> bytes:
+def read(block: BlockInput) -> bytes:
     """The header's 80 bytes, or 76 if it has no nonce. Raises `LocalError` for anything else."""
-    found = _opened(block)
-    if not isinstance(found, bytes):
-        return _from_fields(found)
-    if len(found) == DIGEST_SIZE:
+    parsed = _parse_block(block)
+    if not isinstance(parsed, bytes):
+        return _header_from_json(parsed)
+    if len(parsed) == DIGEST_SIZE:
         raise LocalError(
-            f"a header has {SIZE} bytes, and {found.hex()[:24]}… is as long as a hash:"
+            f"a header has {SIZE} bytes, and {parsed.hex()[:24]}… is as long as a hash:"
             " `bitcoin-cli getblockheader HASH` prints the header of a block"
         )
     # A header with some bytes too many is a mistake, and must not pass as a block.
-    if len(found) not in (SIZE, SIZE - NONCE_SIZE) and not re.match(_COINBASE, found[SIZE:]):
+    if len(parsed) not in (SIZE, SIZE - NONCE_SIZE) and not re.match(_COINBASE, parsed[SIZE:]):
         raise LocalError(
             f"a header has {SIZE} bytes, or {SIZE - NONCE_SIZE} without its nonce; this one has"
-            f" {len(found)}, and is not a whole block either: {_FORMS}"
+            f" {len(parsed)}, and is not a whole block either: {_FORMS}"
         )
-    return found[:SIZE]
+    return parsed[:SIZE]
 
 
-def claim_of(block: Block) -> str | None:
+def claimed_id(block: BlockInput) -> str | None:
     """The id that a block's JSON names; None if it names none."""
-    found = _opened(block)
-    return None if isinstance(found, bytes) else _claim(found)
+    parsed = _parse_block(block)
+    return None if isinstance(parsed, bytes) else _read_claimed_id(parsed)
 
 
-def chosen(message: bytes, claimed: str | None) -> tuple[bytes, str]:
+def select_block(message: bytes, claimed: str | None) -> tuple[bytes, str]:
     """The block to check if the message has several, and a remark; else the message itself.
 
     It is the block with the `claimed` id, or else the one of the main chain.
     """
-    blocks = _blocks(message)
+    blocks = _list_blocks(message)
     if len(blocks) == 1:
         return message, ""
     wanted = claimed and joined_digits(claimed).lower()
-    named = (block for block in blocks if wanted and _id_in(block) == wanted)
-    if block := next(named, None):
+    matches = (block for block in blocks if wanted and _claimed_id_or_none(block) == wanted)
+    if block := next(matches, None):
         import json
 
         return json.dumps(block).encode(), ""
-    _opened(message)  # It fails if no single block is in the main chain.
+    _parse_block(message)  # It fails if no single block is in the main chain.
     return message, (
         f"the JSON has {len(blocks)} blocks, and only the one of the main chain is checked:"
         " --hash ID chooses another one"
@@ -138,9 +139,9 @@ def is_json_of_block(message: bytes) -> bool:
         return False
 
 
-def number_of(field: Field, header: bytes) -> int:
+def number_of(field: HeaderField, header: bytes) -> int:
     """The value of a field."""
-    return int.from_bytes(header[field.place], "little")
+    return int.from_bytes(header[field.span], "little")
 
 
 def target_of(header: bytes) -> Target:
@@ -153,14 +154,14 @@ def id_of(header: bytes) -> str:
     return sha256d(header)[::-1].hex()
 
 
-def value_of(field: Field, header: bytes) -> int | str:
+def value_of(field: HeaderField, header: bytes) -> int | str:
     """A field as `getblockheader` shows it."""
     if field in (PREVIOUS, MERKLE_ROOT, BITS):
-        return header[field.place][::-1].hex()
-    return int.from_bytes(header[field.place], "little", signed=field is VERSION)
+        return header[field.span][::-1].hex()
+    return int.from_bytes(header[field.span], "little", signed=field is VERSION)
 
 
-def lines_of(header: bytes) -> list[str]:
+def format_fields(header: bytes) -> list[str]:
     """A whole header field by field, in lines of less than 80 characters."""
     from datetime import UTC, datetime
 
@@ -172,16 +173,16 @@ def lines_of(header: bytes) -> list[str]:
     }
     lines = ["header   bytes as they are hashed = value as explorers show it"]
     for field in FIELDS:
-        hashed = f"  {field.name.split()[0].lower() + ':':10}{header[field.place].hex()}"
+        hashed = f"  {field.name.split()[0].lower() + ':':10}{header[field.span].hex()}"
         value = f"= {value_of(field, header)}{notes.get(field.name, '')}"
         is_long = field in (PREVIOUS, MERKLE_ROOT)
         lines += [hashed, f"{'':10}{value}"] if is_long else [f"{hashed} {value}"]
     return lines
 
 
-def _opened(block: Block) -> Mapping[str, object] | bytes:
+def _parse_block(block: BlockInput) -> Mapping[str, object] | bytes:
     """The fields of JSON, or the bytes of all other forms."""
-    blocks = _blocks(block)
+    blocks = _list_blocks(block)
     # For a height, blockchain.info also lists the stale blocks.
     objects = (listed for listed in blocks if isinstance(listed, Mapping))
     main = [listed for listed in objects if listed.get("main_chain") is True]
@@ -190,18 +191,18 @@ def _opened(block: Block) -> Mapping[str, object] | bytes:
             f"the JSON is a list of {len(blocks)} entries: give one block"
             + ", or choose one with `verify --hash ID`" * bool(blocks)
         )
-    (found,) = main or blocks
-    if isinstance(found, Mapping | bytes):
-        return found
-    if isinstance(found, str):
-        return _from_hex(found)
-    raise LocalError(f"the JSON has {found!r:.40} in place of a block: {_FORMS}")
+    (selected,) = main or blocks
+    if isinstance(selected, Mapping | bytes):
+        return selected
+    if isinstance(selected, str):
+        return _parse_hex(selected)
+    raise LocalError(f"the JSON has {selected!r:.40} in place of a block: {_FORMS}")
 
 
-def _blocks(block: Block) -> list[object]:
-    """What stands in the place of blocks. Only JSON can have several."""
+def _list_blocks(block: BlockInput) -> list[object]:
+    """The values that should be blocks. Only JSON can have several."""
     if isinstance(block, Mapping):
-        return _unwrapped(block)
+        return _unwrap_blocks(block)
     data = as_bytes(block, "a header")
     if len(data) > TEXT_BYTES_MAX:
         raise LocalError(f"the block has more than {TEXT_BYTES_MAX} bytes: give only its header")
@@ -211,7 +212,7 @@ def _blocks(block: Block) -> list[object]:
     if is_binary or (is_raw and not re.fullmatch(rb'\{"[ -~]*\}\s*', data)):
         return [data]
     if _is_json(data):
-        return _unwrapped(loaded(data, "the block", "give the whole output for one block"))
+        return _unwrap_blocks(parse_json(data, "the block", "give the whole output for one block"))
     return [data.decode("utf-8-sig", "replace")]
 
 
@@ -219,7 +220,7 @@ def _is_json(data: bytes) -> bool:
     return _JSON_START.match(data) is not None
 
 
-def _unwrapped(value: object) -> list[object]:
+def _unwrap_blocks(value: object) -> list[object]:
     """The blocks in a list, or in an answer of JSON-RPC or of an explorer."""
     if isinstance(value, list) and len(value) == 1:
         value = value[0]
@@ -228,14 +229,14 @@ def _unwrapped(value: object) -> list[object]:
     if isinstance(value, Mapping):
         value = value.get("result", value)
     for wrapper in _WRAPPERS:
-        if not isinstance(value, Mapping) or _key(value, MERKLE_ROOT.keys):
+        if not isinstance(value, Mapping) or _find_key(value, MERKLE_ROOT.keys):
             break
         if isinstance(inner := value.get(wrapper), Mapping | list):
             value = inner
     return value if isinstance(value, list) else [value]
 
 
-def _from_hex(text: str) -> bytes:
+def _parse_hex(text: str) -> bytes:
     digits = joined_digits(text)
     if wrong := re.search("[^0-9a-fA-F]", digits):
         raise LocalError(
@@ -247,38 +248,38 @@ def _from_hex(text: str) -> bytes:
     return bytes.fromhex(digits)
 
 
-def _key(block: Mapping[str, object], keys: tuple[str, ...]) -> str | None:
+def _find_key(block: Mapping[str, object], keys: tuple[str, ...]) -> str | None:
     """The first of these names that the block has, as the block spells it."""
     if exact := next((key for key in keys if key in block), None):
         return exact
-    wanted = set(map(_folded, keys))
-    return next((key for key in islice(block, KEYS_MAX) if _folded(str(key)) in wanted), None)
+    wanted, present = set(map(_normalize_key, keys)), islice(block, KEYS_MAX)
+    return next((key for key in present if _normalize_key(str(key)) in wanted), None)
 
 
-def _folded(key: str) -> str:
+def _normalize_key(key: str) -> str:
     return key.lower().replace("_", "")
 
 
-def _claim(block: Mapping[str, object]) -> str | None:
+def _read_claimed_id(block: Mapping[str, object]) -> str | None:
     for name in _ID_KEYS:
-        if (key := _key(block, (name,))) and block[key] is not None:
-            return _hash_digits(key, block[key])
+        if (key := _find_key(block, (name,))) and block[key] is not None:
+            return _validate_hash_hex(key, block[key])
     return None
 
 
-def _id_in(block: object) -> str | None:
+def _claimed_id_or_none(block: object) -> str | None:
     with suppress(LocalError):
-        return _claim(block) if isinstance(block, Mapping) else None
+        return _read_claimed_id(block) if isinstance(block, Mapping) else None
     return None
 
 
-def _from_fields(block: Mapping[str, object]) -> bytes:
-    has_nonce = block.get(_key(block, NONCE.keys) or "nonce") is not None
+def _header_from_json(block: Mapping[str, object]) -> bytes:
+    has_nonce = block.get(_find_key(block, NONCE.keys) or "nonce") is not None
     fields = FIELDS if has_nonce else FIELDS[:-1]
-    header = b"".join(_field_bytes(field, block) for field in fields)
+    header = b"".join(_encode_field(field, block) for field in fields)
     # Some explorers mean UTC, and others local time. Only the id can prove that it is UTC.
-    time = str(block[_key(block, TIME.keys) or "time"]).strip()
-    if re.fullmatch(_DATE, time, re.IGNORECASE) and _id_in(block) != id_of(header):
+    time = str(block[_find_key(block, TIME.keys) or "time"]).strip()
+    if re.fullmatch(_DATE, time, re.IGNORECASE) and _claimed_id_or_none(block) != id_of(header):
         raise LocalError(
             f'the block\'s time "{time[:40]}" has no time zone: add Z for UTC, or the difference'
             " such as +02:00"
@@ -286,30 +287,30 @@ def _from_fields(block: Mapping[str, object]) -> bytes:
     return header
 
 
-def _field_bytes(field: Field, block: Mapping[str, object]) -> bytes:
-    key = _key(block, field.keys)
+def _encode_field(field: HeaderField, block: Mapping[str, object]) -> bytes:
+    key = _find_key(block, field.keys)
     # The first block has no previous hash: Bitcoin Core leaves it out, and Esplora writes null.
     if field is PREVIOUS and (block[key] is None if key else block.get("height") in (0, "0")):
         return bytes(DIGEST_SIZE)
     if key is None:
         raise LocalError(f'the block has no "{field.keys[0]}": add it, or {_FORMS}')
     if field in (PREVIOUS, MERKLE_ROOT):
-        return bytes.fromhex(_hash_digits(key, block[key]))[::-1]
-    return _word(field, key, block[key]).to_bytes(4, "little")
+        return bytes.fromhex(_validate_hash_hex(key, block[key]))[::-1]
+    return _parse_uint32(field, key, block[key]).to_bytes(4, "little")
 
 
-def _hash_digits(key: str, value: object) -> str:
-    found = isinstance(value, str) and re.fullmatch("(?:0x)?([0-9a-f]{64})", value.strip().lower())
-    if not found:
+def _validate_hash_hex(key: str, value: object) -> str:
+    match = isinstance(value, str) and re.fullmatch("(?:0x)?([0-9a-f]{64})", value.strip().lower())
+    if not match:
         raise LocalError(f'the block\'s "{key}" must be 64 hex digits, not {value!r:.80}')
-    return found[1]
+    return match[1]
 
 
-def _word(field: Field, key: str, value: object) -> int:
+def _parse_uint32(field: HeaderField, key: str, value: object) -> int:
     """A number of 32 bits. Some programs print it with a sign."""
-    if field is TIME and (seconds := _from_date(value)) is not None:
+    if field is TIME and (seconds := _parse_iso_time(value)) is not None:
         return seconds
-    number = _from_text(field, key, value.strip().lower()) if isinstance(value, str) else value
+    number = _parse_number(field, key, value.strip().lower()) if isinstance(value, str) else value
     number = plain_number(number)
     if isinstance(number, float) and number.is_integer():
         number = int(number)
@@ -324,20 +325,20 @@ def _word(field: Field, key: str, value: object) -> int:
     return number % 2**32
 
 
-def _from_date(value: object) -> int | None:
+def _parse_iso_time(value: object) -> int | None:
     """The seconds of a time as ISO 8601 writes it; None if it is not one that a header can have."""
     from datetime import datetime
 
     text = str(value).strip().upper() if isinstance(value, str | datetime) else ""
-    if found := re.fullmatch(f"({_DATE}) ?({_ZONE})?", text):
-        zone = "Z" if found[2] in (None, "UTC", "GMT") else found[2]
+    if match := re.fullmatch(f"({_DATE}) ?({_ZONE})?", text):
+        zone = "Z" if match[2] in (None, "UTC", "GMT") else match[2]
         with suppress(ValueError):
-            seconds = int(datetime.fromisoformat(found[1] + zone).timestamp())
+            seconds = int(datetime.fromisoformat(match[1] + zone).timestamp())
             return seconds if 0 <= seconds < 2**32 else None
     return None
 
 
-def _from_text(field: Field, key: str, text: str) -> int | None:
+def _parse_number(field: HeaderField, key: str, text: str) -> int | None:
     is_eight = re.fullmatch("[0-9a-f]{8}", text)
     if re.fullmatch("0x[0-9a-f]{1,8}", text) or (is_eight and field is BITS):
         return int(text, 16)

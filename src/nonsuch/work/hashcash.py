@@ -15,7 +15,7 @@ from nonsuch.work.puzzle import BLOCK_SIZE, Proof, Puzzle, as_bytes
 from nonsuch.work.target import Target
 
 ZERO_BITS = 20
-"""What the program `hashcash` makes unless it is told otherwise."""
+"""What the program `hashcash` makes by default."""
 
 ZERO_BITS_MAX = 160
 
@@ -56,14 +56,14 @@ class Stamp:
     counter: str = ""
 
     def __post_init__(self) -> None:
-        for name, (form, words) in _FIELDS.items():
+        for name, (form, description) in _FIELDS.items():
             if not re.fullmatch(form, value := getattr(self, name.lower())):
-                raise LocalError(f"{name} of a stamp must be {words}, not {value!r:.40}")
+                raise LocalError(f"{name} of a stamp must be {description}, not {value!r:.40}")
 
     @classmethod
     def read(cls, message: bytes | str) -> Stamp:
         """Read a stamp, or a mail's header `X-Hashcash:` with one. Raises `LocalError`."""
-        text = _unwrapped(message)
+        text = _unwrap_stamp(message)
         if "\n" in text or "\r" in text:
             raise LocalError("the message has several lines: give one stamp")
         version, *fields = text.split(":")
@@ -94,7 +94,7 @@ class Stamp:
         return "".join(map("".join, zip(("20", *"-- ::"), pairs, strict=False)))
 
 
-def _unwrapped(message: bytes | str) -> str:
+def _unwrap_stamp(message: bytes | str) -> str:
     """The text without the name of a mail's header and its folds, or the program's own label."""
     if len(content := as_bytes(message)) > STAMP_BYTES_MAX:
         raise LocalError(f"the stamp has more than {STAMP_BYTES_MAX} bytes: give one stamp")
@@ -104,12 +104,12 @@ def _unwrapped(message: bytes | str) -> str:
         raise LocalError("a stamp must be UTF-8 text, and this one is not") from None
     text = re.sub(r"(?i)\A(x-hashcash|hashcash stamp):\s*", "", text)
     first, *others = re.split(r"(?:\r\n?|\n)[ \t]", text)
-    return "".join(each.strip(" \t") for each in (first, *others))
+    return "".join(line.strip(" \t") for line in (first, *others))
 
 
-def unfinished(message: bytes | str, date: str, random: str) -> Stamp:
+def unfinished_stamp(message: bytes | str, date: str, random: str) -> Stamp:
     """A stamp for a resource, or the given stamp; `date` and `random` fill its empty fields."""
-    text = _unwrapped(message)
+    text = _unwrap_stamp(message)
     stamp = Stamp.read(text) if ":" in text else Stamp(str(ZERO_BITS), "", text)
     return replace(stamp, date=stamp.date or date, random=stamp.random or random, counter="")
 
@@ -117,7 +117,7 @@ def unfinished(message: bytes | str, date: str, random: str) -> Stamp:
 def puzzle_of(message: bytes | str) -> Puzzle:
     """The puzzle whose nonce is the counter of this stamp. A counter that it has is disregarded."""
     stamp = Stamp.read(message)
-    _check_new(stamp)
+    _validate_new_stamp(stamp)
     prefix = str(replace(stamp, counter=""))
     # Zeros move the nonce into the next block, if it and the padding might not fit into this one.
     room = -len(prefix) % BLOCK_SIZE
@@ -125,7 +125,7 @@ def puzzle_of(message: bytes | str) -> Puzzle:
     return Puzzle(prefix + zeros, hash="sha1")
 
 
-def _check_new(stamp: Stamp) -> None:
+def _validate_new_stamp(stamp: Stamp) -> None:
     """Only ASCII passes mail and all terminals unchanged."""
     if not stamp.date:
         raise LocalError(f"the stamp has no DATE: write it as YYMMDD in {_FORM}")

@@ -17,7 +17,7 @@ HEADER_BYTES_MAX = 2**20
 STAMPS_MAX = 1000
 """Ten times the recipients that each mail server must accept (RFC 5321, 4.5.3.1.8)."""
 
-_NAMES = ("x-hashcash", "hashcash")
+_FIELDS = ("x-hashcash", "hashcash")
 """The program `hashcash` reads both."""
 
 
@@ -38,7 +38,7 @@ def stamps_of(mail: bytes) -> list[bytes]:
     with suppress(LocalError):  # One copied field may have lost the indentation of its stamp.
         return [str(Stamp.read(header)).encode()]
     fields = HeaderParser().parsestr(header.decode("latin-1"))  # one character for each byte
-    stamps = [value.encode("latin-1") for name, value in fields.items() if name.lower() in _NAMES]
+    stamps = [value.encode("latin-1") for name, value in fields.items() if name.lower() in _FIELDS]
     if not stamps:
         rest = str(fields.get_payload()).strip().partition("\n")[0]
         end = f", which ends at the invalid line {rest[:40]!a}" if rest else ""

@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
 from nonsuch.basics.numerals import whole_numeral
-from nonsuch.errors import LocalError, extra_advice
+from nonsuch.errors import LocalError, install_advice
 
 NAME_CHARACTERS_MAX = 400
 """Room for all parameters and the longest salt."""
@@ -100,19 +100,19 @@ class HashFunction:
         return self.name.partition(":")[0]
 
 
-def hash_name(given: object) -> str | OwnFunction:
+def hash_name(choice: object) -> str | OwnFunction:
     """What a puzzle keeps: the full name of a function, or a function of the program's own.
 
     A function of `hashlib`, such as `hashlib.sha1`, becomes its name. Raises `LocalError`.
     """
-    if isinstance(given, str):
-        return hash_function(given).name
-    if not callable(given):
-        raise LocalError(f'hash= must be a name such as "sha1", or a function, not {given!r:.40}')
+    if isinstance(choice, str):
+        return hash_function(choice).name
+    if not callable(choice):
+        raise LocalError(f'hash= must be a name such as "sha1", or a function, not {choice!r:.40}')
     for name in hashlib.algorithms_guaranteed | _FAMILIES.keys():
-        if given is getattr(hashlib, name, None):
+        if choice is getattr(hashlib, name, None):
             return hash_function(name).name
-    own: OwnFunction = given
+    own: OwnFunction = choice
     try:
         hash(own)
     except TypeError:  # Puzzles must be hashable.
@@ -122,50 +122,50 @@ def hash_name(given: object) -> str | OwnFunction:
 
 
 @functools.lru_cache(FUNCTIONS_KEPT_MAX)
-def hash_function(given: str | OwnFunction) -> HashFunction:
+def hash_function(function: str | OwnFunction) -> HashFunction:
     """The function of this name. Raises `LocalError`; `MissingHash` if it is not installed."""
-    if not isinstance(given, str):
-        return _own(given)
-    if len(given) > NAME_CHARACTERS_MAX:
+    if not isinstance(function, str):
+        return _wrap_own_function(function)
+    if len(function) > NAME_CHARACTERS_MAX:
         raise LocalError(
             f"the name of a hash function has at most {NAME_CHARACTERS_MAX} characters, not"
-            f" {len(given):,}"
+            f" {len(function):,}"
         )
-    typed, _, parameters = given.partition(":")
-    name = _known(typed)
+    typed, _, parameters = function.partition(":")
+    name = _canonical_name(typed)
     if name in _FAMILIES:
         family = _FAMILIES[name]
-        return family.make(name, _values(name, parameters, family.defaults))
+        return family.make(name, _parse_parameters(name, parameters, family.defaults))
     if parameters:
         raise LocalError(f"{name} has no parameters, but {parameters!r:.40} follows its name")
     if name in TWICE:
-        return _twice(name)
-    return _keccak256() if name == "keccak256" else _of_hashlib(name)
+        return _double_hash_function(name)
+    return _make_keccak256() if name == "keccak256" else _hashlib_function(name)
 
 
 @functools.cache
 def hash_names() -> tuple[str, ...]:
     """The names that this Python has a function for, without parameters, sorted."""
-    found = []
-    for name in sorted(_names()):
+    families = []
+    for name in sorted(_candidate_names()):
         try:
-            found.append(hash_function(name).family)
+            families.append(hash_function(name).family)
         except LocalError:
             continue
-    return tuple(found)
+    return tuple(families)
 
 
-def _names() -> set[str]:
+def _candidate_names() -> set[str]:
     """Some builds of OpenSSL lack the last four."""
     listed = {name.lower() for name in hashlib.algorithms_available}
     return {*listed, *_FAMILIES, *TWICE, "keccak256", "md4", "ripemd160", "sm3", "whirlpool"}
 
 
-def _known(typed: str) -> str:
+def _canonical_name(typed: str) -> str:
     """The name as `hashlib` spells it: people also write SHA-1, SHA3-256 and SHA-512/256."""
-    plain = re.compile("[-_/ ]")
-    for name in sorted(_names(), reverse=True):
-        if plain.sub("", name) == plain.sub("", typed.lower()):
+    separators = re.compile("[-_/ ]")
+    for name in sorted(_candidate_names(), reverse=True):
+        if separators.sub("", name) == separators.sub("", typed.lower()):
             return name
     if "keccak" in typed.lower():  # The list would suggest SHA-3, which gives other hashes.
         advice = "write keccak256 for Ethereum's Keccak; other sizes are not supported"
@@ -177,10 +177,10 @@ def _known(typed: str) -> str:
 # The functions of hashlib.
 
 
-class State(Hashed, Protocol):
+class HashState(Hashed, Protocol):
     """A hash of `hashlib` that can be continued."""
 
-    def copy(self) -> State:
+    def copy(self) -> HashState:
         """An independent state with the same input so far."""
 
     def update(self, data: bytes, /) -> None:
@@ -198,17 +198,17 @@ class _LongPrefix:
 
 
 @functools.lru_cache(PREFIXES_KEPT_MAX)
-def _hashed(name: str, size: int | None, prefix: bytes | _LongPrefix) -> State:
-    """The state after a prefix. Copying it is faster than hashing even a short prefix again."""
+def _state_after_prefix(name: str, size: int | None, prefix: bytes | _LongPrefix) -> HashState:
+    """Copying this state is faster than hashing even a short prefix again."""
     text = prefix if isinstance(prefix, bytes) else prefix.text
     if size is None:
         return hashlib.new(name, text, usedforsecurity=False)
     return (hashlib.blake2b if name == "blake2b" else hashlib.blake2s)(text, digest_size=size)
 
 
-def _whole(name: str, size: int | None) -> Callable[[bytes], bytes]:
+def _message_hasher(name: str, size: int | None) -> Callable[[bytes], bytes]:
     """To copy an empty state is faster than to make one."""
-    copy = _hashed(name, size, b"").copy
+    copy = _state_after_prefix(name, size, b"").copy
 
     def digest(message: bytes) -> bytes:
         state = copy()
@@ -218,11 +218,11 @@ def _whole(name: str, size: int | None) -> Callable[[bytes], bytes]:
     return digest
 
 
-def _continued(
+def _hash_nonces(
     name: str, size: int | None, prefix: bytes, nonces: Sequence[bytes], suffix: bytes
 ) -> list[bytes]:
     key = prefix if len(prefix) <= LONG_PREFIX_BYTES else _LongPrefix(prefix)
-    copy, digests = _hashed(name, size, key).copy, []
+    copy, digests = _state_after_prefix(name, size, key).copy, []
     for nonce in nonces:
         state = copy()
         state.update(nonce + suffix)
@@ -230,8 +230,8 @@ def _continued(
     return digests
 
 
-def _twice(name: str) -> HashFunction:
-    once, again = _of_hashlib(TWICE[name]), getattr(hashlib, TWICE[name])
+def _double_hash_function(name: str) -> HashFunction:
+    once, again = _hashlib_function(TWICE[name]), getattr(hashlib, TWICE[name])
 
     def digest(message: bytes) -> bytes:
         return once.digest(once.digest(message))
@@ -242,7 +242,7 @@ def _twice(name: str) -> HashFunction:
     return HashFunction(name, once.size, digest, digests)
 
 
-def _of_hashlib(name: str) -> HashFunction:
+def _hashlib_function(name: str) -> HashFunction:
     try:
         size = hashlib.new(name, usedforsecurity=False).digest_size
     except ValueError:
@@ -251,35 +251,31 @@ def _of_hashlib(name: str) -> HashFunction:
         ) from None
     if size not in SIZES or name.startswith("shake"):
         raise LocalError(f"{name} has no fixed length: choose another function, such as sha3_256")
-    return HashFunction(name, size, _whole(name, None), functools.partial(_continued, name, None))
+    digests = functools.partial(_hash_nonces, name, None)
+    return HashFunction(name, size, _message_hasher(name, None), digests)
 
 
 # Functions that take only whole messages.
 
 
-def _keccak256() -> HashFunction:
+def _make_keccak256() -> HashFunction:
     """Ethereum's function. SHA-3 has another padding, so all its hashes differ."""
     try:
         from Crypto.Hash.keccak import new
     except ImportError:
-        raise MissingHash(f"keccak256 needs pycryptodome: {extra_advice('keccak')}") from None
+        raise MissingHash(f"keccak256 needs pycryptodome: {install_advice('keccak')}") from None
 
     def digest(message: bytes) -> bytes:
         return new(data=message, digest_bits=256).digest()
 
     # A call passes several layers of Python. It also hashes the prefix: a state cannot be copied.
+    digests = _batch_hasher(digest)
     return HashFunction(
-        "keccak256",
-        32,
-        digest,
-        _each(digest),
-        library="pycryptodome",
-        seconds=6e-6,
-        byte_seconds=4e-9,
+        "keccak256", 32, digest, digests, library="pycryptodome", seconds=6e-6, byte_seconds=4e-9
     )
 
 
-def _own(function: OwnFunction) -> HashFunction:
+def _wrap_own_function(function: OwnFunction) -> HashFunction:
     inner = function.func if isinstance(function, functools.partial) else function
     name = getattr(inner, "__name__", type(inner).__name__)
 
@@ -293,29 +289,29 @@ def _own(function: OwnFunction) -> HashFunction:
 
     sizes: Sequence[int] = SIZES
     sizes = [len(digest(b"one message, to learn the length of a digest"))]
-    return HashFunction(name, sizes[0], digest, _each(digest))
+    return HashFunction(name, sizes[0], digest, _batch_hasher(digest))
 
 
-def _each(digest: Callable[[bytes], bytes]) -> Digests:
+def _batch_hasher(digest: Callable[[bytes], bytes]) -> Digests:
     return lambda prefix, nonces, suffix: [digest(prefix + nonce + suffix) for nonce in nonces]
 
 
 # Functions with parameters.
 
 
-class _Values(NamedTuple):
+class _Parameters(NamedTuple):
     """The parameters of a function: whole numbers by name, and the salt if one was given."""
 
     numbers: Mapping[str, int]
     salt: bytes | None
 
-    def after(self, name: str) -> str:
+    def full_name(self, name: str) -> str:
         """The full name."""
         parts = [f"{key}={value}" for key, value in self.numbers.items()]
         salt = [] if self.salt is None else [f"salt={self.salt.hex()}"]
         return f"{name}:{','.join(parts + salt)}"
 
-    def within(self, name: str, key: str, least: int, most: int) -> int:
+    def number_within(self, name: str, key: str, least: int, most: int) -> int:
         """One number. Raises `LocalError` if it is outside these ends."""
         if not least <= (value := self.numbers[key]) <= most:
             raise LocalError(
@@ -324,24 +320,24 @@ class _Values(NamedTuple):
         return value
 
 
-def _values(name: str, text: str, defaults: Mapping[str, int | None]) -> _Values:
+def _parse_parameters(name: str, text: str, defaults: Mapping[str, int | None]) -> _Parameters:
     """Read `n=1024,r=1`. `defaults` has the names; that of the salt has None."""
-    given: dict[str, str] = {}
+    texts: dict[str, str] = {}
     compact = re.sub(r"[ _]|(?<=\d),(?=\d{3}\b)", "", text.lower())  # A comma as in 16,384.
     for part in filter(None, compact.split(",")):
         key, _, value = part.partition("=")
-        if key not in defaults or key in given:
+        if key not in defaults or key in texts:
             raise LocalError(
                 f"{name} takes the parameters {', '.join(defaults)}, each at most once and written"
                 f" as NAME=VALUE; {part!r:.40} is not one of them"
             )
-        given[key] = value
-    usual = {key: str(each) for key, each in defaults.items() if each is not None}
-    salt = _salt(name, given.pop("salt")) if "salt" in given else None
-    return _Values({key: _number(name, key, each) for key, each in (usual | given).items()}, salt)
+        texts[key] = value
+    texts = {key: str(value) for key, value in defaults.items() if value is not None} | texts
+    salt = _parse_salt(name, texts.pop("salt")) if "salt" in texts else None
+    return _Parameters({key: _parse_number(name, key, texts[key]) for key in texts}, salt)
 
 
-def _number(name: str, key: str, text: str) -> int:
+def _parse_number(name: str, key: str, text: str) -> int:
     number = whole_numeral(text) if text.isascii() else None
     if number is None or not 0 <= number < 2**64:
         raise LocalError(
@@ -350,7 +346,7 @@ def _number(name: str, key: str, text: str) -> int:
     return number
 
 
-def _salt(name: str, text: str) -> bytes:
+def _parse_salt(name: str, text: str) -> bytes:
     digits = text.removeprefix("0x")
     if not re.fullmatch(f"([0-9a-f]{{2}}){{0,{SALT_SIZE_MAX}}}", digits):
         raise LocalError(
@@ -359,73 +355,72 @@ def _salt(name: str, text: str) -> bytes:
     return bytes.fromhex(digits)
 
 
-def _blake2(name: str, values: _Values) -> HashFunction:
+def _make_blake2(name: str, values: _Parameters) -> HashFunction:
     """Its size is a parameter: a shorter digest is not the beginning of a longer one."""
-    whole = _of_hashlib(name)
-    size = values.within(name, "size", SIZES[0], whole.size)
+    whole = _hashlib_function(name)
+    size = values.number_within(name, "size", SIZES[0], whole.size)
     if size == whole.size:
         return whole
-    digests = functools.partial(_continued, name, size)
-    return HashFunction(values.after(name), size, _whole(name, size), digests)
+    digests = functools.partial(_hash_nonces, name, size)
+    return HashFunction(values.full_name(name), size, _message_hasher(name, size), digests)
 
 
-def _scrypt(name: str, values: _Values) -> HashFunction:
+def _make_scrypt(name: str, values: _Parameters) -> HashFunction:
     """RFC 7914. Without a salt the message is its own salt, as in Litecoin."""
     if not hasattr(hashlib, "scrypt"):
         raise MissingHash("the hashlib of this Python lacks scrypt: use a Python with OpenSSL")
-    r, p = (values.within(name, key, 1, 2**20) for key in "rp")
-    n = values.within(name, "n", 2, 2**31)
+    r, p = (values.number_within(name, key, 1, 2**20) for key in "rp")
+    n = values.number_within(name, "n", 2, 2**31)
     if r == 1 and n >= 2**16:  # RFC 7914, section 2: n is less than 2 ** (16 r).
         raise LocalError(f"with r=1, n of scrypt is at most 32,768, not {n:,}: add r=2 or more")
     if n & n - 1:
         raise LocalError(f"n of scrypt must be a power of two, such as 1024; {n} is not")
-    size = values.within(name, "size", SIZES[0], SIZES[-1])
-    memory = _allowed(name, 128 * r * (n + p + 2))
+    size = values.number_within(name, "size", SIZES[0], SIZES[-1])
+    memory = _validate_memory(name, 128 * r * (n + p + 2))
 
     def digest(message: bytes) -> bytes:
         salt = message if values.salt is None else values.salt
         try:
             return hashlib.scrypt(message, salt=salt, n=n, r=r, p=p, maxmem=MEMORY_MAX, dklen=size)
         except ValueError as error:
-            raise _failed(name, memory, error) from None
+            raise _hash_failure(name, memory, error) from None
 
     # For each 128 bytes: 2 n mixes, and what PBKDF2 takes before and after them.
     seconds = r * p * (n * 3e-7 + 3e-6) + size * 3e-8 + 1e-5
     # PBKDF2 hashes the salt again for each 32 of these bytes.
     byte_seconds = 2e-9 * (4 * r * p if values.salt is None else 2)
-    return HashFunction(
-        values.after(name), size, digest, _each(digest), memory, seconds, byte_seconds, *values
-    )
+    full_name, digests = values.full_name(name), _batch_hasher(digest)
+    return HashFunction(full_name, size, digest, digests, memory, seconds, byte_seconds, *values)
 
 
-def _argon2id(name: str, values: _Values) -> HashFunction:
+def _make_argon2id(name: str, values: _Parameters) -> HashFunction:
     """RFC 9106, version 0x13. `m` is in KiB. Without a salt, 16 zero bytes are the salt."""
-    p, t = values.within(name, "p", 1, 64), values.within(name, "t", 1, 2**32 - 1)
-    m = values.within(name, "m", 8 * p, 2**32 - 1)
-    size = values.within(name, "size", SIZES[0], SIZES[-1])
-    memory, salt = _allowed(name, 1024 * m), bytes(16) if values.salt is None else values.salt
+    p, t = values.number_within(name, "p", 1, 64), values.number_within(name, "t", 1, 2**32 - 1)
+    m = values.number_within(name, "m", 8 * p, 2**32 - 1)
+    size = values.number_within(name, "size", SIZES[0], SIZES[-1])
+    memory = _validate_memory(name, 1024 * m)
+    salt = bytes(16) if values.salt is None else values.salt
     if len(salt) < 8:
         raise LocalError(f"salt of argon2id must have at least 8 bytes, not {len(salt)}")
     try:
         from argon2.exceptions import HashingError
         from argon2.low_level import Type, hash_secret_raw
     except ImportError:
-        raise MissingHash(f"argon2id needs argon2-cffi: {extra_advice('argon2')}") from None
+        raise MissingHash(f"argon2id needs argon2-cffi: {install_advice('argon2')}") from None
 
     def digest(message: bytes) -> bytes:
         try:
             return hash_secret_raw(message, salt, t, m, p, size, Type.ID)
         except HashingError as error:
-            raise _failed(name, memory, error) from None
+            raise _hash_failure(name, memory, error) from None
 
     # For each KiB and pass. With several lanes, the library starts four threads a lane and pass.
     seconds = (t + 1) * m * 5e-7 + (p > 1) * t * p * 2e-4 + size * 1e-8 + 2e-5
-    return HashFunction(
-        values.after(name), size, digest, _each(digest), memory, seconds, library="argon2-cffi"
-    )
+    full_name, digests = values.full_name(name), _batch_hasher(digest)
+    return HashFunction(full_name, size, digest, digests, memory, seconds, library="argon2-cffi")
 
 
-def _allowed(name: str, memory: int) -> int:
+def _validate_memory(name: str, memory: int) -> int:
     if memory > MEMORY_MAX:
         raise LocalError(
             f"{name} with these parameters needs {memory / 2**20:,.0f} MiB for each hash, and less"
@@ -434,21 +429,21 @@ def _allowed(name: str, memory: int) -> int:
     return memory
 
 
-def _failed(name: str, memory: int, error: Exception) -> LocalError:
+def _hash_failure(name: str, memory: int, error: Exception) -> LocalError:
     return LocalError(
         f"{name} has failed ({error}): see that {memory / 2**20:,.0f} MiB of memory are free"
     )
 
 
 class _Family(NamedTuple):
-    make: Callable[[str, _Values], HashFunction]
+    make: Callable[[str, _Parameters], HashFunction]
     defaults: Mapping[str, int | None]
 
 
 _FAMILIES = {
-    "blake2b": _Family(_blake2, {"size": 64}),
-    "blake2s": _Family(_blake2, {"size": 32}),
-    "scrypt": _Family(_scrypt, {"n": 1024, "r": 1, "p": 1, "size": 32, "salt": None}),
-    "argon2id": _Family(_argon2id, {"m": 19_456, "t": 2, "p": 1, "size": 32, "salt": None}),
+    "blake2b": _Family(_make_blake2, {"size": 64}),
+    "blake2s": _Family(_make_blake2, {"size": 32}),
+    "scrypt": _Family(_make_scrypt, {"n": 1024, "r": 1, "p": 1, "size": 32, "salt": None}),
+    "argon2id": _Family(_make_argon2id, {"m": 19_456, "t": 2, "p": 1, "size": 32, "salt": None}),
 }
 """The defaults of scrypt are Litecoin's, and those of argon2id are OWASP's for passwords."""

@@ -13,11 +13,11 @@ CONTAINERS_MAX = 2**19
 _PIECE_BYTES = 2**16
 
 
-def loaded(text: str | bytes, what: str, advice: str) -> object:
+def parse_json(text: str | bytes, what: str, advice: str) -> object:
     """The value of this JSON. For other text, the `LocalError` says where it is invalid."""
     import json
 
-    _check_size(text.encode(errors="replace") if isinstance(text, str) else text, what, advice)
+    _validate_size(text.encode(errors="replace") if isinstance(text, str) else text, what, advice)
     try:
         return json.loads(text)
     except json.JSONDecodeError as error:
@@ -27,14 +27,14 @@ def loaded(text: str | bytes, what: str, advice: str) -> object:
     raise LocalError(f"{what} is not JSON ({why}): {advice}")
 
 
-def _check_size(text: bytes, what: str, advice: str) -> None:
-    if has_more(text, b",", VALUES_MAX):
+def _validate_size(text: bytes, what: str, advice: str) -> None:
+    if has_too_many_signs(text, b",", VALUES_MAX):
         raise LocalError(f"{what} has more than {VALUES_MAX} values: {advice}")
-    if has_more(text, b"[{", CONTAINERS_MAX):
+    if has_too_many_signs(text, b"[{", CONTAINERS_MAX):
         raise LocalError(f"{what} has more than {CONTAINERS_MAX} lists and objects: {advice}")
 
 
-def has_more(text: bytes, signs: bytes, limit: int) -> bool:
+def has_too_many_signs(text: bytes, signs: bytes, limit: int) -> bool:
     """Whether this JSON has more than `limit` of these signs outside of its strings."""
     if sum(map(text.count, signs)) <= limit:
         return False

@@ -59,33 +59,34 @@ class Attempt:
             return {}
         own, order = function.digest(right), "little" if puzzle.order == "big" else "big"
         read = f"the hash is read {order}-endian", f"The task reads it {puzzle.order}-endian."
-        found = {Mistake(*read): own[::-1]}
+        digests = {Mistake(*read): own[::-1]}
         if inner := TWICE.get(puzzle.hash):
-            name, once = inner.replace("sha", "SHA-"), _hashed(inner, right)
-            found[Mistake(f"{name} is applied once", "The task applies it twice.")] = once
+            name, once = inner.replace("sha", "SHA-"), _hashlib_digest(inner, right)
+            digests[Mistake(f"{name} is applied once", "The task applies it twice.")] = once
             text = f"the second {name} gets hex digits", f"The task gives it the {len(once)} bytes."
-            found[Mistake(*text)] = _hashed(inner, once.hex().encode())
+            digests[Mistake(*text)] = _hashlib_digest(inner, once.hex().encode())
         else:
             name = "SHA-256" if puzzle.hash == "sha256" else function.name
             twice = Mistake(f"{name} is applied twice", "The task applies it once.")
-            found[twice] = function.digest(own)
-            usual, rule = _hashed("sha256", right), f"The task uses {name}."
+            digests[twice] = function.digest(own)
+            usual, rule = _hashlib_digest("sha256", right), f"The task uses {name}."
             if usual != own and len(usual) >= len(own):
-                found[Mistake("SHA-256 is used", rule)] = usual[: len(own)]
+                digests[Mistake("SHA-256 is used", rule)] = usual[: len(own)]
             if name == "keccak256":
-                found[Mistake("sha3_256 is used", rule)] = _hashed("sha3_256", right)
-        for mistake, data in (*self.others.items(), *self._preimages()):
+                digests[Mistake("sha3_256 is used", rule)] = _hashlib_digest("sha3_256", right)
+        for mistake, data in (*self.others.items(), *self._mistaken_preimages()):
             if data != right:
-                found[mistake] = function.digest(data)
-        return found
+                digests[mistake] = function.digest(data)
+        return digests
 
-    def _preimages(self) -> Iterator[tuple[Mistake, bytes]]:
+    def _mistaken_preimages(self) -> Iterator[tuple[Mistake, bytes]]:
         parts = {**self.fields, self.nonce_name: self.puzzle.nonce.encode(self.nonce)}
-        end, everything = self.puzzle.suffix, f"The task hashes {listed(list(parts))}."
+        end, everything = self.puzzle.suffix, f"The task hashes {join_with_and(list(parts))}."
         for name, value in parts.items():
-            changes = self._nonces() if name == self.nonce_name else _written(name, value)
-            for mistake, other in ((Mistake(f"{name} is left out", everything), b""), *changes):
-                yield mistake, b"".join({**parts, name: other}.values()) + end
+            is_nonce = name == self.nonce_name
+            changes = self._mistaken_nonces() if is_nonce else _mistaken_encodings(name, value)
+            for mistake, changed in ((Mistake(f"{name} is left out", everything), b""), *changes):
+                yield mistake, b"".join({**parts, name: changed}.values()) + end
         yield Mistake(f"only {self.nonce_name} is hashed", everything), parts[self.nonce_name]
         whole = b"".join(parts.values()) + end
         yield Mistake("a line end is hashed too", "The task hashes none."), whole + b"\n"
@@ -94,15 +95,14 @@ class Attempt:
         yield Mistake("each field is hashed as Python prints it, b'…'", _BYTES), printed
         yield Mistake("blanks stand between the fields", everything), b" ".join(parts.values())
         for names in itertools.permutations(parts) if len(parts) <= ORDERED_FIELDS_MAX else ():
-            other = b"".join(parts[name] for name in names) + end
-            yield Mistake(f"the order is {listed(names)}", everything), other
+            changed = b"".join(parts[name] for name in names) + end
+            yield Mistake(f"the order is {join_with_and(names)}", everything), changed
 
-    def _nonces(self) -> Iterator[tuple[Mistake, bytes]]:
-        """Other bytes in place of the nonce."""
+    def _mistaken_nonces(self) -> Iterator[tuple[Mistake, bytes]]:
         encoding, nonce, name = self.puzzle.nonce, self.nonce, self.nonce_name
         own = encoding.encode(nonce)
         if isinstance(encoding, Raw):
-            yield from _written(name, own)
+            yield from _mistaken_encodings(name, own)
             yield Mistake(f"{name} is hashed as decimal digits", _BYTES), b"%d" % nonce
         elif isinstance(encoding, Decimal):
             digits = "The task hashes its decimal digits."
@@ -116,15 +116,14 @@ class Attempt:
                 yield mistake, encoding.encode(nonce + change)
             if isinstance(encoding, Raw):  # The task may leave the order of a counter open.
                 number = (int.from_bytes(own[::-1], encoding.order) + change) % encoding.count
-                other = mistake._replace(rule="Send the same bytes that you have hashed.")
-                yield other, encoding.encode(number)[::-1]
+                in_bytes = mistake._replace(rule="Send the same bytes that you have hashed.")
+                yield in_bytes, encoding.encode(number)[::-1]
 
 
 _BYTES = "The task hashes the bytes themselves."
 
 
-def _written(name: str, value: bytes) -> Iterator[tuple[Mistake, bytes]]:
-    """Other ways to write a field."""
+def _mistaken_encodings(name: str, value: bytes) -> Iterator[tuple[Mistake, bytes]]:
     yield Mistake(f"{name} is hashed as hex digits", _BYTES), value.hex().encode()
     yield Mistake(f"{name} is hashed as base64 text", _BYTES), base64.b64encode(value)
     yield Mistake(f"{name} is hashed as Python prints it, b'…'", _BYTES), repr(value).encode()
@@ -132,16 +131,16 @@ def _written(name: str, value: bytes) -> Iterator[tuple[Mistake, bytes]]:
     yield Mistake(f"the bytes of {name} are reversed", same), value[::-1]
 
 
-def _hashed(name: str, data: bytes) -> bytes:
+def _hashlib_digest(name: str, data: bytes) -> bytes:
     return hashlib.new(name, data).digest()
 
 
-def listed(names: Sequence[str]) -> str:
+def join_with_and(names: Sequence[str]) -> str:
     """The names as a sentence has them: "a, b and c"."""
     return f"{', '.join(names[:-1])} and {names[-1]}" if len(names) > 1 else names[0]
 
 
-def is_sure(target: Target, mistakes: int, proofs: int = 1) -> bool:
+def rules_out_luck(target: Target, mistakes: int, proofs: int = 1) -> bool:
     """Whether luck cannot explain that these proofs meet the target with one of these mistakes."""
     return proofs * math.log2(target.work) >= SURE_BITS + math.log2(mistakes)
 
@@ -152,18 +151,18 @@ def mistake_in_work(attempts: Sequence[Attempt], target: Target) -> Mistake | No
     An easy target needs several attempts. Equal hashes of one puzzle count once: without the nonce,
     all its attempts have the same hash.
     """
-    tried = [(each.puzzle, each.digests()) for each in attempts]
-    mistakes = (
-        [each for each in tried[0][1] if all(each in own for _, own in tried)] if tried else []
-    )
+    tried = [(attempt.puzzle, attempt.digests()) for attempt in attempts]
+    first = tried[0][1] if tried else {}
+    mistakes = [mistake for mistake in first if all(mistake in own for _, own in tried)]
     for mistake in mistakes:
         proofs = {(puzzle, digests[mistake]) for puzzle, digests in tried}
         meets = all(target.admits(puzzle.rank(digest)) for puzzle, digest in proofs)
-        if meets and is_sure(target, len(mistakes), len(proofs)):
+        if meets and rules_out_luck(target, len(mistakes), len(proofs)):
             return mistake
     return None
 
 
 def mistake_in_hash(attempt: Attempt, is_claimed: Callable[[bytes], bool]) -> Mistake | None:
     """The mistake that gives the hash which a program has reported; None if none does."""
-    return next((each for each, found in attempt.digests().items() if is_claimed(found)), None)
+    digests = attempt.digests()
+    return next((mistake for mistake in digests if is_claimed(digests[mistake])), None)

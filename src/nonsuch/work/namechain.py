@@ -27,7 +27,7 @@ def puzzle_of(message: bytes) -> Puzzle:
 
     Raises `LocalError` for what the course's server would refuse.
     """
-    previous, name, *nonce = _words(message)
+    previous, name, *nonce = _split_message(message)
     if nonce and not re.fullmatch("[0-9]+", nonce[0]):
         raise LocalError(
             f"{nonce[0][:40]!r} follows the name: a name has no blanks, and only decimal numbers"
@@ -49,7 +49,7 @@ def puzzle_of(message: bytes) -> Puzzle:
 
 def claim_of(message: bytes) -> tuple[str, str] | None:
     """The nonce of a whole block, and an empty text for its hash; None without a nonce."""
-    _, _, *nonce = _words(message)
+    _, _, *nonce = _split_message(message)
     return (nonce[0], "") if nonce else None
 
 
@@ -64,7 +64,7 @@ def mined_text(_message: bytes, proof: Proof) -> str:
     return block
 
 
-def _words(message: bytes) -> list[str]:
+def _split_message(message: bytes) -> list[str]:
     text = message.decode(errors="replace")
     words = text.split(maxsplit=3)
     if len(words) not in (2, 3):

@@ -20,7 +20,8 @@ from dataclasses import dataclass
 from itertools import accumulate, islice, product, repeat
 from typing import Literal, Protocol, TypeGuard
 
-from nonsuch.errors import LocalError, make_whole, shown, whole_number
+from nonsuch.basics.plain_numbers import make_whole, whole_number
+from nonsuch.errors import LocalError, shown
 from nonsuch.work.pickles import added_field
 
 NONCE_COUNT_MAX = 2**64
@@ -67,7 +68,7 @@ class OwnEncoding(Protocol):
 class Digits:
     """How a positional encoding writes nonces.
 
-    The digit d is the byte `classes[place][d]`, and place 0 has the lowest digit.
+    The digit d is the byte `classes[position][d]`, and position 0 has the lowest digit.
     The nonces before `stops[0]` have `width` digits, those before `stops[1]` one more, and so on.
     If it `restarts`, each width counts from zero again: "aa" follows "z", but "10" follows "9".
     With `is_little`, the lowest digit comes first.
@@ -81,7 +82,7 @@ class Digits:
 
     @property
     def characters(self) -> bytes:
-        """Those of the lowest place. Only a `Mask` has other ones in other places."""
+        """Those of the lowest position. Only a `Mask` has other ones elsewhere."""
         return self.classes[0]
 
     def width_of(self, nonce: int) -> int:
@@ -100,17 +101,17 @@ class Digits:
     def written(self, number: int, width: int) -> bytes:
         """The lowest `width` digits of a number."""
         text = bytearray(width)
-        for place, characters in enumerate(self.classes[:width]):
+        for position, characters in enumerate(self.classes[:width]):
             number, digit = divmod(number, len(characters))
-            text[place] = characters[digit]
+            text[position] = characters[digit]
         return bytes(text if self.is_little else text[::-1])
 
 
 @functools.lru_cache(ENCODINGS_KEPT_MAX)
-def _digits(
+def _uniform_digits(
     characters: bytes, width: int, widest: int, *, restarts: bool = False, is_little: bool = False
 ) -> Digits:
-    powers = [len(characters) ** each for each in range(width, widest + 1)]
+    powers = [len(characters) ** length for length in range(width, widest + 1)]
     stops = {min(stop, NONCE_COUNT_MAX) for stop in (accumulate(powers) if restarts else powers)}
     return Digits((characters,) * widest, width, tuple(sorted(stops)), restarts, is_little)
 
@@ -138,7 +139,7 @@ class Decimal:
     width: int = 1
 
     def __post_init__(self) -> None:
-        _check_width(self, "width", "a decimal nonce", "digits")
+        _validate_width(self, "width", "a decimal nonce", "digits")
 
     def __repr__(self) -> str:
         return f"{type(self).__qualname__}({f'width={self.width}' if self.width > 1 else ''})"
@@ -151,17 +152,17 @@ class Decimal:
     @property
     def digits(self) -> Digits:
         """How it writes nonces."""
-        return _digits(b"0123456789", self.width, WIDTH_MAX)
+        return _uniform_digits(b"0123456789", self.width, WIDTH_MAX)
 
     def encode(self, nonce: int) -> bytes:
         """The ASCII digits. Raises `LocalError` unless 0 <= nonce < 2**64."""
-        return (b"%d" % _nonce(nonce, self.count)).zfill(self.width)
+        return (b"%d" % _validate_nonce(nonce, self.count)).zfill(self.width)
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
         """Encode many ascending nonces, three times as fast as `encode`."""
-        nonces = _nonces(nonces, self.count)
+        nonces = _validate_nonces(nonces, self.count)
         if _is_long_run(nonces):
-            return _counted(self, nonces)
+            return _encode_consecutive(self, nonces)
         form = b"%d" if self.width == 1 else b"%%0%dd" % self.width
         return [form % nonce for nonce in nonces]
 
@@ -182,7 +183,7 @@ class Hex:
 
     def __post_init__(self) -> None:
         if self.width is not None:
-            _check_width(self, "width", "a hex nonce", "digits")
+            _validate_width(self, "width", "a hex nonce", "digits")
         if type(self.upper) is not bool:
             raise LocalError(f"upper must be True or False, not {self.upper!r:.40}")
 
@@ -199,17 +200,18 @@ class Hex:
     def digits(self) -> Digits:
         """How it writes nonces."""
         characters = b"0123456789ABCDEF" if self.upper else b"0123456789abcdef"
-        return _digits(characters, self.width or 1, self.width or WIDTH_MAX)
+        return _uniform_digits(characters, self.width or 1, self.width or WIDTH_MAX)
 
     def encode(self, nonce: int) -> bytes:
         """The ASCII digits. Raises `LocalError` unless 0 <= nonce < `count`."""
-        return (b"%0*X" if self.upper else b"%0*x") % (self.width or 1, _nonce(nonce, self.count))
+        form = b"%0*X" if self.upper else b"%0*x"
+        return form % (self.width or 1, _validate_nonce(nonce, self.count))
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
         """Encode many ascending nonces, three times as fast as `encode`."""
-        nonces = _nonces(nonces, self.count)
+        nonces = _validate_nonces(nonces, self.count)
         if _is_long_run(nonces):
-            return _counted(self, nonces)
+            return _encode_consecutive(self, nonces)
         form = (b"%%0%dX" if self.upper else b"%%0%dx") % (self.width or 1)
         return [form % nonce for nonce in nonces]
 
@@ -230,11 +232,11 @@ class Alphabet:
     length_max: int
 
     def __init__(self, characters: bytes | str, length: int, length_max: int | None = None) -> None:
-        object.__setattr__(self, "characters", _characters(characters))
+        object.__setattr__(self, "characters", _validate_alphabet(characters))
         object.__setattr__(self, "length", length)
         object.__setattr__(self, "length_max", length if length_max is None else length_max)
         for name in ("length", "length_max"):
-            _check_width(self, name, "a nonce from an alphabet", "characters")
+            _validate_width(self, name, "a nonce from an alphabet", "characters")
         if self.length_max < self.length:
             raise LocalError(
                 f"a nonce cannot have {self.length} to {self.length_max} characters: write the"
@@ -254,30 +256,30 @@ class Alphabet:
     @property
     def digits(self) -> Digits:
         """How it writes nonces."""
-        return _digits(self.characters, self.length, self.length_max, restarts=True)
+        return _uniform_digits(self.characters, self.length, self.length_max, restarts=True)
 
     def encode(self, nonce: int) -> bytes:
         """The text of a nonce. Raises `LocalError` unless 0 <= nonce < `count`."""
-        nonce, digits = _nonce(nonce, self.count), self.digits
+        nonce, digits = _validate_nonce(nonce, self.count), self.digits
         width = digits.width_of(nonce)
         return digits.written(nonce - digits.zero(width), width)
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
         """Encode many ascending nonces. For a range, this is much faster than `encode`."""
-        return _texts(self, nonces)
+        return _encode_texts(self, nonces)
 
     def decode(self, text: bytes | str) -> int:
         """The nonce of this text. Raises `LocalError` if no nonce is written like it."""
-        data, base = _ascii(text, "a nonce"), len(self.characters)
+        data, base = _as_ascii_bytes(text, "a nonce"), len(self.characters)
         if data.strip(self.characters) or not self.length <= len(data) <= self.length_max:
             longest = f" to {self.length_max}" if self.length_max > self.length else ""
             raise LocalError(
                 f"the nonce must be {self.length}{longest} of the characters"
-                f" {_quoted(self.characters)}, not {_quoted(data):.80}"
+                f" {_quote(self.characters)}, not {_quote(data):.80}"
             )
         nonce: int = sum(base**length for length in range(self.length, len(data)))
-        nonce += sum(self.characters.index(each) * base**n for n, each in enumerate(data[::-1]))
-        return _decoded(nonce, data, "an alphabet")
+        nonce += sum(self.characters.index(byte) * base**n for n, byte in enumerate(data[::-1]))
+        return _validate_decoded(nonce, data, "an alphabet")
 
 
 @dataclass(frozen=True, slots=True, init=False)
@@ -303,7 +305,8 @@ class Mask:
         listed = [*islice(classes, WIDTH_MAX + 1)]
         if not 1 <= len(listed) <= WIDTH_MAX:
             raise LocalError(f"a mask has 1 to {WIDTH_MAX} positions")
-        checked = tuple(_distinct(_ascii(text, "a class"), "a class") for text in listed)
+        texts = (_as_ascii_bytes(text, "a class") for text in listed)
+        checked = tuple(_validate_distinct(text, "a class") for text in texts)
         if text_count(checked) < 2:
             raise LocalError("a mask needs a character in each class, and two in at least one")
         object.__setattr__(self, "classes", checked)
@@ -324,59 +327,59 @@ class Mask:
 
     def encode(self, nonce: int) -> bytes:
         """The text of a nonce. Raises `LocalError` unless 0 <= nonce < `count`."""
-        return self.digits.written(_nonce(nonce, self.count), len(self.classes))
+        return self.digits.written(_validate_nonce(nonce, self.count), len(self.classes))
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
         """Encode many ascending nonces. For a range, this is much faster than `encode`."""
-        return _texts(self, nonces)
+        return _encode_texts(self, nonces)
 
     def decode(self, text: bytes | str) -> int:
         """The nonce of this text. Raises `LocalError` if no nonce is written like it."""
-        data, nonce = _ascii(text, "a nonce"), 0
+        data, nonce = _as_ascii_bytes(text, "a nonce"), 0
         if len(data) != len(self.classes):
             raise LocalError(
-                f"the nonce must have {len(self.classes)} characters, not {_quoted(data):.80}"
+                f"the nonce must have {len(self.classes)} characters, not {_quote(data):.80}"
             )
         for position, (byte, characters) in enumerate(zip(data, self.classes, strict=True), 1):
             if byte not in characters:
                 raise LocalError(
-                    f"character {position} of the nonce {_quoted(data)} must be one of"
-                    f" {_quoted(characters)}"
+                    f"character {position} of the nonce {_quote(data)} must be one of"
+                    f" {_quote(characters)}"
                 )
             nonce = nonce * len(characters) + characters.index(byte)
-        return _decoded(nonce, data, "a mask")
+        return _validate_decoded(nonce, data, "a mask")
 
 
-def _decoded(nonce: int, text: bytes, what: str) -> int:
+def _validate_decoded(nonce: int, text: bytes, what: str) -> int:
     if nonce >= NONCE_COUNT_MAX:
         raise LocalError(
-            f"only the first 2**64 texts of {what} are nonces, and {_quoted(text)} comes"
+            f"only the first 2**64 texts of {what} are nonces, and {_quote(text)} comes"
             " later: make its first characters a part of the text before the nonce"
         )
     return nonce
 
 
-def _texts(encoding: Alphabet | Mask, nonces: Sequence[int]) -> list[bytes]:
-    nonces = _nonces(nonces, encoding.count)
+def _encode_texts(encoding: Alphabet | Mask, nonces: Sequence[int]) -> list[bytes]:
+    nonces = _validate_nonces(nonces, encoding.count)
     if isinstance(nonces, range) and nonces.step == 1:
-        return _counted(encoding, nonces)
+        return _encode_consecutive(encoding, nonces)
     first, last = min(nonces, default=0), max(nonces, default=0)
     if not 0 < last - first < ENDINGS_GAP_MAX * len(nonces):
         return [*map(encoding.encode, nonces)]
-    texts = _counted(encoding, range(first, last + 1))
+    texts = _encode_consecutive(encoding, range(first, last + 1))
     return [texts[nonce - first] for nonce in nonces]
 
 
-def _counted(encoding: Written, nonces: range) -> list[bytes]:
+def _encode_consecutive(encoding: TextEncoding, nonces: range) -> list[bytes]:
     """The texts of nonces that follow each other. Neighbours differ only in the last characters."""
     digits = encoding.digits
     texts: list[bytes] = []
     while (nonce := nonces.start + len(texts)) < nonces.stop:
         text = encoding.encode(nonce)
-        endings = _endings(digits.classes[: len(text)])
+        endings = _ending_table(digits.classes[: len(text)])
         head = text[: -len(endings[0])]
         first = (nonce - digits.zero(len(text))) % len(endings)
-        texts += [head + each for each in endings[first : first + nonces.stop - nonce]]
+        texts += [head + ending for ending in endings[first : first + nonces.stop - nonce]]
     return texts
 
 
@@ -385,42 +388,42 @@ def _is_long_run(nonces: Sequence[int]) -> TypeGuard[range]:
 
 
 @functools.lru_cache(ENCODINGS_KEPT_MAX)
-def _endings(classes: tuple[bytes, ...]) -> list[bytes]:
-    """The last characters of the texts with these places, in their order."""
-    places = max(n for n in range(1, len(classes) + 1) if text_count(classes[:n]) <= ENDINGS_MAX)
-    return [*map(bytes, product(*reversed(classes[:places])))]
+def _ending_table(classes: tuple[bytes, ...]) -> list[bytes]:
+    """The last characters of the texts with these classes, in their order."""
+    length = max(n for n in range(1, len(classes) + 1) if text_count(classes[:n]) <= ENDINGS_MAX)
+    return [*map(bytes, product(*reversed(classes[:length])))]
 
 
-def _characters(given: object) -> bytes:
-    characters = _ascii(given, "an alphabet")
+def _validate_alphabet(value: object) -> bytes:
+    characters = _as_ascii_bytes(value, "an alphabet")
     if len(characters) < 2:
-        raise LocalError(f"an alphabet needs at least two characters, not {_quoted(characters)}")
-    return _distinct(characters, "the alphabet")
+        raise LocalError(f"an alphabet needs at least two characters, not {_quote(characters)}")
+    return _validate_distinct(characters, "the alphabet")
 
 
-def _distinct(characters: bytes, what: str) -> bytes:
-    if repeated := bytes(each for each in sorted({*characters}) if characters.count(each) > 1):
+def _validate_distinct(characters: bytes, what: str) -> bytes:
+    if repeated := bytes(byte for byte in sorted({*characters}) if characters.count(byte) > 1):
         raise LocalError(
-            f"{what} has {_quoted(repeated):.80} more than once: list each character once"
+            f"{what} has {_quote(repeated):.80} more than once: list each character once"
         )
     return characters
 
 
-def _ascii(given: object, what: str) -> bytes:
-    if isinstance(given, bytes | bytearray | memoryview):
-        return bytes(given)
-    if not isinstance(given, str) or not given.isascii():
+def _as_ascii_bytes(value: object, what: str) -> bytes:
+    if isinstance(value, bytes | bytearray | memoryview):
+        return bytes(value)
+    if not isinstance(value, str) or not value.isascii():
         raise LocalError(
-            f"{what} must be ASCII text or bytes, one byte for each character, not {given!r:.80}"
+            f"{what} must be ASCII text or bytes, one byte for each character, not {value!r:.80}"
         )
-    return given.encode()
+    return value.encode()
 
 
-def _quoted(characters: bytes) -> str:
+def _quote(characters: bytes) -> str:
     return repr(characters).removeprefix("b")
 
 
-def _check_width(encoding: object, name: str, what: str, unit: str) -> None:
+def _validate_width(encoding: object, name: str, what: str, unit: str) -> None:
     if type(getattr(encoding, name)) is not int:
         make_whole(encoding, name)
     if not 1 <= (width := getattr(encoding, name)) <= WIDTH_MAX:
@@ -454,16 +457,16 @@ class Raw:
     @property
     def digits(self) -> Digits:
         """How it writes nonces."""
-        return _digits(_BYTES, self.size, self.size, is_little=self.order == "little")
+        return _uniform_digits(_BYTES, self.size, self.size, is_little=self.order == "little")
 
     def encode(self, nonce: int) -> bytes:
         """Exactly `size` bytes. Raises `LocalError` unless 0 <= nonce < 256**size."""
-        return _nonce(nonce, self.count).to_bytes(self.size, self.order)
+        return _validate_nonce(nonce, self.count).to_bytes(self.size, self.order)
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
         """Encode many ascending nonces, three times as fast as `encode`."""
         size, order = self.size, self.order
-        return [nonce.to_bytes(size, order) for nonce in _nonces(nonces, self.count)]
+        return [nonce.to_bytes(size, order) for nonce in _validate_nonces(nonces, self.count)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -481,7 +484,7 @@ class SquareDifference:
     previous: int
 
     def __post_init__(self) -> None:
-        object.__setattr__(self, "previous", _nonce(self.previous, NONCE_COUNT_MAX))
+        object.__setattr__(self, "previous", _validate_nonce(self.previous, NONCE_COUNT_MAX))
 
     @property
     def count(self) -> int:
@@ -490,13 +493,13 @@ class SquareDifference:
 
     def encode(self, nonce: int) -> bytes:
         """Up to 40 ASCII bytes. Raises `LocalError` unless 0 <= nonce < 2**64."""
-        nonce = _nonce(nonce, self.count)
+        nonce = _validate_nonce(nonce, self.count)
         return b"%d" % (nonce * nonce - self.previous * self.previous)
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
         """Encode many ascending nonces, three times as fast as `encode`."""
         square = self.previous * self.previous
-        return [b"%d" % (nonce * nonce - square) for nonce in _nonces(nonces, self.count)]
+        return [b"%d" % (nonce * nonce - square) for nonce in _validate_nonces(nonces, self.count)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -533,25 +536,25 @@ class Versions:
 
     def split(self, nonce: int) -> tuple[int, int]:
         """The version, and the header's own nonce."""
-        own, place = divmod(nonce, VERSION_COUNT)
-        return self.versions[place], own
+        own, index = divmod(nonce, VERSION_COUNT)
+        return self.versions[index], own
 
     def encode(self, nonce: int) -> bytes:
         """The 80 bytes. Raises `LocalError` unless 0 <= nonce < 4 * 2**32."""
-        version, own = self.split(_nonce(nonce, self.count))
+        version, own = self.split(_validate_nonce(nonce, self.count))
         return self.FIELD.encode(version) + self.middle + self.FIELD.encode(own)
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
         """Encode many ascending nonces, three times as fast as `encode`."""
-        nonces = _nonces(nonces, self.count)
+        nonces = _validate_nonces(nonces, self.count)
         prefixes, count = self.prefixes, VERSION_COUNT
         return [prefixes[n % count] + (n // count).to_bytes(4, "little") for n in nonces]
 
 
-Written = Decimal | Hex | Alphabet | Mask
+TextEncoding = Decimal | Hex | Alphabet | Mask
 """The encodings that write a nonce as text, and that a template can name."""
 
-Positional = Written | Raw
+PositionalEncoding = TextEncoding | Raw
 NonceEncoding = Decimal | Hex | Alphabet | Mask | Raw | SquareDifference | Versions
 """How a puzzle writes its nonce, such as `Decimal`, `Hex` or `Raw`."""
 
@@ -566,27 +569,27 @@ def is_built_in(encoding: OwnEncoding) -> bool:
 
 def digits_of(encoding: OwnEncoding) -> Digits | None:
     """How an encoding writes nonces; None unless it is positional."""
-    if not isinstance(encoding, Positional):
+    if not isinstance(encoding, PositionalEncoding):
         return None
     return encoding.digits if type(encoding) in _CLASSES or is_built_in(encoding) else None
 
 
-def encoded_one(encoding: NonceEncoding, nonce: int) -> bytes:
+def encode_nonce(encoding: NonceEncoding, nonce: int) -> bytes:
     """The bytes of a nonce, also with a class of the program's own. Raises `LocalError`."""
     if type(encoding) in _CLASSES:
         return encoding.encode(nonce)
-    return encoded(encoding, (nonce,))[0]
+    return encode_nonces(encoding, (nonce,))[0]
 
 
-def encoded(encoding: NonceEncoding, nonces: Sequence[int]) -> list[bytes]:
+def encode_nonces(encoding: NonceEncoding, nonces: Sequence[int]) -> list[bytes]:
     """The bytes of each nonce, also with a class of the program's own. Raises `LocalError`."""
     if is_built_in(encoding):
         return encoding.encode_all(nonces)
-    texts = map(encoding.encode, _nonces(nonces, encoding.count))
-    return [text if type(text) is bytes else _returned(encoding, text) for text in texts]
+    texts = map(encoding.encode, _validate_nonces(nonces, encoding.count))
+    return [text if type(text) is bytes else _validate_encoded(encoding, text) for text in texts]
 
 
-def _returned(encoding: OwnEncoding, text: object) -> bytes:
+def _validate_encoded(encoding: OwnEncoding, text: object) -> bytes:
     if not isinstance(text, bytes | bytearray | memoryview):
         raise LocalError(
             f"{type(encoding).__name__}.encode must return bytes, not {text!r:.40}: for text,"
@@ -595,21 +598,21 @@ def _returned(encoding: OwnEncoding, text: object) -> bytes:
     return bytes(text)
 
 
-def _nonces(nonces: Sequence[int], count: int) -> Sequence[int]:
+def _validate_nonces(nonces: Sequence[int], count: int) -> Sequence[int]:
     """The nonces as plain numbers. Of a range, all fit if the first and the last do."""
     if type(nonces) is range:
         if nonces:
-            _nonce(nonces[0], count)
-            _nonce(nonces[-1], count)
+            _validate_nonce(nonces[0], count)
+            _validate_nonce(nonces[-1], count)
         return nonces
     nonces = tuple(nonces)
-    for each in nonces:
-        if type(each) is not int or not 0 <= each < count:
-            return list(map(_nonce, nonces, repeat(count)))
+    for nonce in nonces:
+        if type(nonce) is not int or not 0 <= nonce < count:
+            return list(map(_validate_nonce, nonces, repeat(count)))
     return nonces
 
 
-def _nonce(nonce: int, count: int) -> int:
+def _validate_nonce(nonce: int, count: int) -> int:
     if type(nonce) is not int:
         nonce = whole_number(nonce, "a nonce")
     if not 0 <= nonce < count:

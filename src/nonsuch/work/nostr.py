@@ -13,12 +13,13 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
-from nonsuch.errors import LocalError, plain_number
-from nonsuch.work.json_messages import loaded
+from nonsuch.basics.plain_numbers import plain_number
+from nonsuch.errors import LocalError
+from nonsuch.work.json_messages import parse_json
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.target import ZERO_BITS_MAX, Target
 
-Event = Mapping[str, object] | str | bytes
+NostrEvent = Mapping[str, object] | str | bytes
 """An event as a dictionary, or as JSON, also in a message `["EVENT", …]`."""
 
 KIND_MAX = 65_535
@@ -38,7 +39,7 @@ _FORMS = {
 
 
 @dataclass(frozen=True)
-class _Checked:
+class _ParsedEvent:
     """A valid event: all its `fields`, also unknown ones, and its tags around the nonce tag.
 
     `values` follow the name in that tag: the nonce and the zero bits, as far as it has them.
@@ -53,24 +54,24 @@ class _Checked:
         """All fields, with this nonce in the tag."""
         return {**self.fields, "tags": [*self.before, [_TAG, nonce, *self.values[1:]], *self.after]}
 
-    def hashed(self, nonce: str) -> bytes:
+    def preimage(self, nonce: str) -> bytes:
         """What the id is the hash of."""
         fields = self.with_nonce(nonce)
-        return _compact([0, *(fields[name] for name in _FORMS)])
+        return _compact_json([0, *(fields[name] for name in _FORMS)])
 
 
-def puzzle_of(event: Event) -> Puzzle:
+def puzzle_of(event: NostrEvent) -> Puzzle:
     """The puzzle whose hashes are the ids of this event. Raises `LocalError` for an invalid one."""
-    checked = _checked(event)
-    # Any text may occur in other tags too, so the nonce's place is found by changing it.
-    one, other = checked.hashed("0"), checked.hashed("1")
-    place = next(place for place, byte in enumerate(one) if byte != other[place])
-    return Puzzle(prefix=one[:place], suffix=one[place + 1 :])
+    parsed = _parse_event(event)
+    # Any text may occur in other tags too, so the nonce's offset is found by changing it.
+    first, second = parsed.preimage("0"), parsed.preimage("1")
+    offset = next(offset for offset, byte in enumerate(first) if byte != second[offset])
+    return Puzzle(prefix=first[:offset], suffix=first[offset + 1 :])
 
 
-def target_of(event: Event) -> Target | None:
+def target_of(event: NostrEvent) -> Target | None:
     """The target that the nonce tag names; None if there is no such tag, or it names no target."""
-    values = _checked(event).values
+    values = _parse_event(event).values
     if len(values) < 2:
         return None
     if not re.fullmatch("[0-9]{1,3}", values[1]) or int(values[1]) > ZERO_BITS_MAX:
@@ -81,56 +82,56 @@ def target_of(event: Event) -> Target | None:
     return Target.from_zero_bits(int(values[1]))
 
 
-def with_target(event: Event, target: Target | None) -> bytes:
+def with_target(event: NostrEvent, target: Target | None) -> bytes:
     """The event as JSON, with the zero bits of this target in its nonce tag, or with none."""
-    checked = _checked(event)
-    values = ["0"] if target is None else ["0", str(target.zero_bits), *checked.values[2:]]
-    return _compact(replace(checked, values=values).with_nonce("0"))
+    parsed = _parse_event(event)
+    values = ["0"] if target is None else ["0", str(target.zero_bits), *parsed.values[2:]]
+    return _compact_json(replace(parsed, values=values).with_nonce("0"))
 
 
-def claim_of(event: Event) -> tuple[str, str] | None:
+def claim_of(event: NostrEvent) -> tuple[str, str] | None:
     """The nonce that the event has, and its id or an empty text; None without a nonce."""
-    checked = _checked(event)
-    claimed = str(checked.fields.get("id") or "")
+    parsed = _parse_event(event)
+    claimed = str(parsed.fields.get("id") or "")
     if claimed and not _HEX_64.fullmatch(claimed):
         raise LocalError(
             f'the event\'s "id" must be 64 lower-case hex digits, not {claimed[:80]!r}'
         )
-    return (checked.values[0], claimed) if checked.values else None
+    return (parsed.values[0], claimed) if parsed.values else None
 
 
-def mined(event: Event, proof: Proof) -> dict[str, object]:
+def mined_event(event: NostrEvent, proof: Proof) -> dict[str, object]:
     """The event with the id and the nonce tag of its proof.
 
     A signature is dropped unless the id stays the same. Raises `LocalError` if the proof is one of
     another event, or has fewer zero bits than the tag names.
     """
-    checked, nonce = _checked(event), proof.puzzle.nonce.encode(proof.nonce).decode("latin-1")
+    parsed, nonce = _parse_event(event), proof.puzzle.nonce.encode(proof.nonce).decode("latin-1")
     # `with_target` may have changed the tag for the search.
     named = re.match(rb'","([0-9]{1,3})"', proof.puzzle.suffix)
     if named is not None:
-        checked = replace(checked, values=[nonce, named[1].decode(), *checked.values[2:]])
+        parsed = replace(parsed, values=[nonce, named[1].decode(), *parsed.values[2:]])
     elif proof.puzzle.suffix.startswith(b'"]'):
-        checked = replace(checked, values=[nonce])
-    if checked.hashed(nonce) != proof.puzzle.preimage(proof.nonce):
+        parsed = replace(parsed, values=[nonce])
+    if parsed.preimage(nonce) != proof.puzzle.preimage(proof.nonce):
         raise LocalError("this proof is one of another event: pass the event that was searched")
     if named and not Target.from_zero_bits(int(named[1])).admits(int(proof.hexdigest, 16)):
         raise LocalError(
             f"the nonce tag names {int(named[1])} zero bits, but the id {proof.hexdigest[:16]}… has"
             f" fewer: search for Target.from_zero_bits({int(named[1])})"
         )
-    fields = checked.with_nonce(nonce)
+    fields = parsed.with_nonce(nonce)
     if fields.pop("id", None) != proof.hexdigest:
         fields.pop("sig", None)
     return {"id": proof.hexdigest, **fields}
 
 
-def mined_text(event: Event, proof: Proof) -> str:
+def mined_text(event: NostrEvent, proof: Proof) -> str:
     """The same as one line of JSON."""
-    return _compact(mined(event, proof)).decode()
+    return _compact_json(mined_event(event, proof)).decode()
 
 
-def _compact(value: object) -> bytes:
+def _compact_json(value: object) -> bytes:
     """JSON without blanks, in UTF-8.
 
     NIP-01 would leave rare control characters unescaped. Programs escape them, as JSON demands.
@@ -147,36 +148,37 @@ def _compact(value: object) -> bytes:
         raise LocalError(f"the event cannot be written as JSON: {error}") from None
 
 
-def _checked(event: Event) -> _Checked:
+def _parse_event(event: NostrEvent) -> _ParsedEvent:
     advice = 'give one object, {"pubkey": …}, in a file or as text'
-    fields = (
-        _unwrapped(loaded(event, "the event", advice)) if isinstance(event, str | bytes) else event
-    )
+    fields: object = event
+    if isinstance(event, str | bytes):
+        fields = _unwrap_event(parse_json(event, "the event", advice))
     if not isinstance(fields, Mapping):
         raise LocalError(
             f"a Nostr event is one JSON object with {', '.join(_FORMS)}, not {fields!r:.40}"
         )
     fields = {**fields, "tags": fields.get("tags", [])}
     if not isinstance(event, str | bytes):  # In JSON, a relay may refuse `1.0` for 1.
-        fields |= {name: _whole(fields[name]) for name in ("created_at", "kind") if name in fields}
+        numbers = fields.keys() & {"created_at", "kind"}
+        fields |= {name: _as_int_if_whole(fields[name]) for name in numbers}
     for name, form in _FORMS.items():
         if name not in fields:
             raise LocalError(f'the event has no "{name}": add {form}')
-        if not _is_valid(name, fields[name]):
+        if not _is_valid_field(name, fields[name]):
             raise LocalError(f'the event\'s "{name}" must be {form}, not {fields[name]!r:.80}')
     tags = [list(tag) for tag in fields["tags"]]
-    place = next((place for place, tag in enumerate(tags) if tag[:1] == [_TAG]), len(tags))
-    values = tags[place][1:] if place < len(tags) else []
-    return _Checked(fields, tags[:place], values, tags[place + 1 :])
+    index = next((index for index, tag in enumerate(tags) if tag[:1] == [_TAG]), len(tags))
+    values = tags[index][1:] if index < len(tags) else []
+    return _ParsedEvent(fields, tags[:index], values, tags[index + 1 :])
 
 
-def _whole(value: object) -> object:
-    """A whole number as an `int`. `_is_valid` refuses all else, with the field's own advice."""
+def _as_int_if_whole(value: object) -> object:
+    """`_is_valid_field` refuses all that is not a whole number, with the field's own advice."""
     number = plain_number(value)
     return int(number) if isinstance(number, float) and number.is_integer() else number
 
 
-def _unwrapped(message: object) -> object:
+def _unwrap_event(message: object) -> object:
     """The event in a message of a client or of a relay (NIP-01); anything else as it is."""
     match message:
         case ["EVENT", dict() as event] | ["EVENT", str(), dict() as event]:
@@ -185,7 +187,7 @@ def _unwrapped(message: object) -> object:
             return message
 
 
-def _is_valid(name: str, value: object) -> bool:
+def _is_valid_field(name: str, value: object) -> bool:
     match name:
         case "pubkey":
             return isinstance(value, str) and _HEX_64.fullmatch(value) is not None
@@ -198,4 +200,4 @@ def _is_valid(name: str, value: object) -> bool:
 
 
 def _is_tag(tag: object) -> bool:
-    return isinstance(tag, list | tuple) and all(isinstance(each, str) for each in tag)
+    return isinstance(tag, list | tuple) and all(isinstance(item, str) for item in tag)

@@ -26,9 +26,9 @@ def added_field(name: str) -> Callable[[type[T]], type[T]]:
         return _empty, (type(self),), self.__getstate__()
 
     def restore(self: DataclassInstance, state: list[object] | dict[str, object]) -> None:
-        defaults = {each.name: each.default for each in fields(self)}
+        defaults = {field.name: field.default for field in fields(self)}
         if isinstance(state, list):  # A dataclass with slots pickles only its values.
-            names = [each for each in defaults if each != name or len(state) == len(defaults)]
+            names = [key for key in defaults if key != name or len(state) == len(defaults)]
             state = dict(zip(names, state, strict=False))
         for key, value in (defaults | state).items():
             object.__setattr__(self, key, value)

@@ -94,7 +94,7 @@ def gossip(data: bytes | str, parent: bytes = bytes(PARENT_SIZE)) -> Puzzle:
 
     Raises `LocalError` if the parent is not 32 bytes.
     """
-    parent = _binary(parent, "a parent hash")
+    parent = _require_bytes(parent, "a parent hash")
     if len(parent) != PARENT_SIZE:
         raise LocalError(f"a parent hash has {PARENT_SIZE} bytes, not {len(parent)}")
     return Puzzle(prefix=as_bytes(data) + parent, nonce=_GOSSIP_NONCE)
@@ -106,18 +106,18 @@ def coordinator(header: bytes) -> Puzzle:
     return Puzzle(prefix=prefix, nonce=Raw(HEADER_NONCE_SIZE, "little"), hash="sha256d")
 
 
-def bitcoin(header: bitcoin_header.Block) -> Puzzle:
+def bitcoin(header: bitcoin_header.BlockInput) -> Puzzle:
     """A Bitcoin block header of 80 bytes (its nonce is disregarded) or its first 76.
 
     It may also be a whole block, hex digits, or what a node or an explorer says about a block, as
     JSON or as a dictionary. Raises `LocalError` for anything else.
     """
-    prefix = bitcoin_header.read(header)[: bitcoin_header.NONCE.place.start]
+    prefix = bitcoin_header.read(header)[: bitcoin_header.NONCE.span.start]
     nonce = Raw(HEADER_NONCE_SIZE, "little")
     return Puzzle(prefix=prefix, nonce=nonce, hash="sha256d", order="little")
 
 
-def litecoin(header: bitcoin_header.Block) -> Puzzle:
+def litecoin(header: bitcoin_header.BlockInput) -> Puzzle:
     """A Litecoin block header: like Bitcoin's, but its proof is scrypt; only its id is sha256d."""
     return replace(bitcoin(header), hash="scrypt:n=1024,r=1,p=1")
 
@@ -127,7 +127,7 @@ def peer(previous_proof: int) -> Puzzle:
     return Puzzle(nonce=SquareDifference(previous_proof))
 
 
-def nostr(event: events.Event, zero_bits: int | None = None) -> Puzzle:
+def nostr(event: events.NostrEvent, zero_bits: int | None = None) -> Puzzle:
     """A Nostr event, as a dictionary or as JSON; its hashes are the event's ids (NIP-13).
 
     `zero_bits` is written into the nonce tag, so search for `Target.from_zero_bits(zero_bits)`.
@@ -138,9 +138,9 @@ def nostr(event: events.Event, zero_bits: int | None = None) -> Puzzle:
     return events.puzzle_of(event)
 
 
-def nostr_event(event: events.Event, proof: Proof) -> dict[str, object]:
+def nostr_event(event: events.NostrEvent, proof: Proof) -> dict[str, object]:
     """The event with the `id` and the nonce tag of its proof. Sign it afterwards."""
-    return events.mined(event, proof)
+    return events.mined_event(event, proof)
 
 
 def namechain(message: bytes | str) -> Puzzle:
@@ -182,7 +182,7 @@ class Preset:
     a message that the network could not have sent. `first_nonce` is where its searches begin.
     `nonce_of` reads the nonce of a whole header. `id_of` gives the id of a block from its
     preimage, if the network names blocks by another hash than that of the proof. If it
-    `takes_blocks`, its messages are headers like Bitcoin's, in any form that `bitcoin_header.py` reads.
+    `takes_blocks`, its messages are headers like Bitcoin's, in any form of `BlockInput`.
     """
 
     name: str
@@ -209,7 +209,7 @@ def preset_named(name: str) -> Preset:
     return PRESETS[name]
 
 
-def _binary(value: object, what: str) -> bytes:
+def _require_bytes(value: object, what: str) -> bytes:
     """Text is refused: it is most likely hex digits, which must not be hashed as letters."""
     if isinstance(value, str):
         raise LocalError(f"{what} must be bytes, not text ({value[:20]!r}): write bytes.fromhex(…)")
@@ -217,7 +217,7 @@ def _binary(value: object, what: str) -> bytes:
 
 
 def _coordinator_prefix(header: bytes) -> bytes:
-    header, size = _binary(header, "a header"), COORDINATOR_HEADER_SIZE
+    header, size = _require_bytes(header, "a header"), COORDINATOR_HEADER_SIZE
     if len(header) not in (size, size - HEADER_NONCE_SIZE):
         raise LocalError(
             f"a header has {size} bytes, or {size - HEADER_NONCE_SIZE} without its nonce;"
@@ -236,7 +236,7 @@ def _coordinator_target(header: bytes) -> Target:
     return Target(int.from_bytes(prefix[COORDINATOR_TARGET_OFFSET:], "big"))
 
 
-def _peer_from_text(message: bytes) -> Puzzle:
+def _peer_puzzle_from_text(message: bytes) -> Puzzle:
     if not message.isdigit() or len(message) > PROOF_DIGITS_MAX:
         raise LocalError(
             f"the peer preset's message is the previous proof, a whole number such as"
@@ -245,7 +245,7 @@ def _peer_from_text(message: bytes) -> Puzzle:
     return peer(int(message))
 
 
-def _gossip_from_parts(message: bytes) -> Puzzle:
+def _gossip_puzzle_of(message: bytes) -> Puzzle:
     if len(message) < PARENT_SIZE:
         raise LocalError(
             f"the gossip preset's message is the data followed by the parent's {PARENT_SIZE}-byte"
@@ -261,7 +261,7 @@ _ALL = (
     Preset(
         "gossip",
         "data and 32-byte parent, then 8 big-endian nonce bytes; target 2**235",
-        _gossip_from_parts,
+        _gossip_puzzle_of,
         lambda _: GOSSIP_TARGET,
     ),
     Preset(
@@ -282,7 +282,7 @@ _ALL = (
     Preset(
         "peer",
         "square of the nonce minus square of the previous proof; two zero digits",
-        _peer_from_text,
+        _peer_puzzle_from_text,
         lambda _: PEER_TARGET,
         first_nonce=1,
     ),

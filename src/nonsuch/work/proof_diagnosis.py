@@ -1,6 +1,6 @@
-"""The likely cause of one invalid proof, as `verify` tells it.
+"""The likely cause of one invalid proof, as `verify` prints it.
 
-Besides the mistakes of `miner_mistakes.py`, it tries those of people who put a block header together by
+Besides the mistakes of `miner_mistakes.py`, it tries those of people who build a block header by
 hand. A cause is named only if it gives the claimed hash, or more work than luck explains. The one
 exception is a merge-mined header, which its version marks.
 """
@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from nonsuch.errors import LocalError
 from nonsuch.work import bitcoin_header
-from nonsuch.work.miner_mistakes import Attempt, Mistake, is_sure, listed
+from nonsuch.work.miner_mistakes import Attempt, Mistake, join_with_and, rules_out_luck
 from nonsuch.work.presets import PRESETS
 from nonsuch.work.puzzle import Proof
 from nonsuch.work.questions import Subject
@@ -31,7 +31,7 @@ _MERGED = (
 )
 
 
-class _Guess(NamedTuple):
+class _MistakeGuess(NamedTuple):
     """A mistake, the hash that it gives, and the header if the mistake changes that."""
 
     mistake: Mistake
@@ -42,18 +42,18 @@ class _Guess(NamedTuple):
 def cause_of_hash(subject: Subject, proof: Proof, claimed: str) -> str | None:
     """Why these hex digits are not the hash of the proof; None if no known mistake gives them."""
     puzzle, id_of = proof.puzzle, subject.preset.id_of
-    turned = bytes.fromhex(claimed)[::-1].hex()
-    if turned in (proof.hexdigest, id_of and id_of(puzzle.preimage(proof.nonce))):
+    reversed_hash = bytes.fromhex(claimed)[::-1].hex()
+    if reversed_hash in (proof.hexdigest, id_of and id_of(puzzle.preimage(proof.nonce))):
         first = "last" if puzzle.order == "little" else "first"
         return f"The claimed hash has its bytes reversed. Write the {first} byte of a digest first."
-    for mistake, digest, header in _guesses(subject, proof):
+    for mistake, digest, header in _guess_mistakes(subject, proof):
         hashes = (
             Proof(puzzle, proof.nonce, digest).hexdigest,
             header and bitcoin_header.id_of(header),
         )
         if claimed in hashes:
             return f"The claimed hash results {mistake}"
-        if turned in hashes:
+        if reversed_hash in hashes:
             return f"The claimed hash results, with its bytes reversed, {mistake}"
     return None
 
@@ -64,11 +64,11 @@ def cause_of_work(subject: Subject, proof: Proof, target: Target | None) -> str 
     Without a target, that of a header's bits counts: a mistake may have changed them too.
     """
     puzzle, preimage = proof.puzzle, proof.puzzle.preimage(proof.nonce)
-    guesses = list(_guesses(subject, proof))
+    guesses = list(_guess_mistakes(subject, proof))
     for mistake, digest, header in guesses:
         with suppress(LocalError):  # Many reversed bits are invalid.
-            due = target or bitcoin_header.target_of(header or preimage)
-            if due.admits(puzzle.rank(digest)) and is_sure(due, len(guesses)):
+            required = target or bitcoin_header.target_of(header or preimage)
+            if required.admits(puzzle.rank(digest)) and rules_out_luck(required, len(guesses)):
                 return f"The hash meets the target {mistake}"
     return _MERGED if subject.preset.takes_blocks and _is_merge_mined(preimage) else None
 
@@ -82,21 +82,21 @@ def _is_merge_mined(header: bytes) -> bool:
     return 0 < chain < 0x2000 and 0x100 < rest <= 0x104
 
 
-def _guesses(subject: Subject, proof: Proof) -> Iterator[_Guess]:
+def _guess_mistakes(subject: Subject, proof: Proof) -> Iterator[_MistakeGuess]:
     preimage = proof.puzzle.preimage(proof.nonce)
     # A stamp is hashed as it stands: it has no fields that could be written in other ways.
     if subject.is_stamp or len(preimage) > PREIMAGE_BYTES_MAX:
         return
     function = proof.puzzle.function
     if subject.preset.takes_blocks and subject.function is None:
-        yield _other_chain(subject, proof)
-        for mistake, header in _other_headers(preimage):
-            yield _Guess(mistake, function.digest(header), header)
-    for mistake, digest in _attempt(subject, proof).digests().items():
-        yield _Guess(mistake, digest)
+        yield _guess_other_chain(subject, proof)
+        for mistake, header in _misordered_headers(preimage):
+            yield _MistakeGuess(mistake, function.digest(header), header)
+    for mistake, digest in _as_attempt(subject, proof).digests().items():
+        yield _MistakeGuess(mistake, digest)
 
 
-def _attempt(subject: Subject, proof: Proof) -> Attempt:
+def _as_attempt(subject: Subject, proof: Proof) -> Attempt:
     message, prefix = subject.message, proof.puzzle.prefix
     if not message or not prefix.startswith(message):
         name = "the rest of the header" if subject.preset.nonce_of else "the text before the nonce"
@@ -113,25 +113,26 @@ def _attempt(subject: Subject, proof: Proof) -> Attempt:
     return Attempt(proof.puzzle, proof.nonce, fields, others=others)
 
 
-def _other_chain(subject: Subject, proof: Proof) -> _Guess:
+def _guess_other_chain(subject: Subject, proof: Proof) -> _MistakeGuess:
     name = "litecoin" if subject.preset.name == "bitcoin" else "bitcoin"
     puzzle = PRESETS[name].build(subject.message)
     condition = f"the header is hashed with {puzzle.function.family}, as in {name.title()}"
-    return _Guess(Mistake(condition, f"Write --preset {name}."), puzzle.digest(proof.nonce))
+    return _MistakeGuess(Mistake(condition, f"Write --preset {name}."), puzzle.digest(proof.nonce))
 
 
-def _other_headers(header: bytes) -> Iterator[tuple[Mistake, bytes]]:
+def _misordered_headers(header: bytes) -> Iterator[tuple[Mistake, bytes]]:
     """The same fields in other byte orders. Of equal headers, the smallest change comes first."""
     fields = bitcoin_header.FIELDS
     for count in range(1, len(fields) + 1):
         for wrong in combinations(fields, count):
-            names = "all fields" if wrong == fields else listed([f"the {f.name}" for f in wrong])
-            other = b"".join(header[each.place][:: -1 if each in wrong else 1] for each in fields)
-            yield Mistake(f"the bytes of {names} are reversed", _ORDER), other
+            listed = join_with_and([f"the {field.name}" for field in wrong])
+            names = "all fields" if wrong == fields else listed
+            parts = (header[field.span][:: -1 if field in wrong else 1] for field in fields)
+            yield Mistake(f"the bytes of {names} are reversed", _ORDER), b"".join(parts)
     yield Mistake("all 80 bytes are reversed", "A header begins with its version."), header[::-1]
     words = b"".join(header[start : start + 4][::-1] for start in range(0, len(header), 4))
     swapped = "each group of four bytes is reversed"
     yield Mistake(swapped, "`getwork` and many miners keep a header in that form."), words
-    place = bitcoin_header.PREVIOUS.place
+    span = bitcoin_header.PREVIOUS.span
     mistake = Mistake(f"{swapped} in the previous hash", "Stratum sends it in that form.")
-    yield mistake, header[: place.start] + words[place] + header[place.stop :]
+    yield mistake, header[: span.start] + words[span] + header[span.stop :]

@@ -21,7 +21,7 @@ from nonsuch.work.hashes import SIZES, OwnFunction
 from nonsuch.work.nonce import SquareDifference
 from nonsuch.work.presets import PRESETS, Preset, preset_named
 from nonsuch.work.puzzle import DIGEST_BITS, Proof, Puzzle, as_bytes
-from nonsuch.work.target import Target, check_unpacked
+from nonsuch.work.target import Target, refuse_puzzle_target_pair
 
 SLOW_HASH_SECONDS = 30
 HASH_SECONDS_MAX = 3600
@@ -52,20 +52,18 @@ class Subject(NamedTuple):
     @classmethod
     def of(
         cls,
-        given: Puzzle | bytes | str,
+        source: Puzzle | bytes | str,
         preset: str = "plain",
         function: str | OwnFunction | None = None,
     ) -> Subject:
         """The subject of a message, or of a finished puzzle, for which `preset` has no meaning."""
-        if isinstance(given, Puzzle):
-            rules = PRESETS["peer" if isinstance(given.nonce, SquareDifference) else "plain"]
-            own = Preset(rules.name, rules.summary, lambda _: given, first_nonce=rules.first_nonce)
+        if isinstance(source, Puzzle):
+            rules = PRESETS["peer" if isinstance(source.nonce, SquareDifference) else "plain"]
+            own = Preset(rules.name, rules.summary, lambda _: source, first_nonce=rules.first_nonce)
             return cls(own, b"", function)
-        check_unpacked(given)
-        chosen, message = preset_named(preset), as_bytes(given)
-        return cls(
-            chosen, bitcoin_header.read(message) if chosen.takes_blocks else message, function
-        )
+        refuse_puzzle_target_pair(source)
+        named, message = preset_named(preset), as_bytes(source)
+        return cls(named, bitcoin_header.read(message) if named.takes_blocks else message, function)
 
     @property
     def is_stamp(self) -> bool:
@@ -75,7 +73,7 @@ class Subject(NamedTuple):
     @property
     def puzzle(self) -> Puzzle:
         """The puzzle of the message as it is."""
-        return self._with_function(self.preset.build(self.message))
+        return self._with_hash_function(self.preset.build(self.message))
 
     @property
     def target(self) -> Target | None:
@@ -107,7 +105,8 @@ class Subject(NamedTuple):
         """
         target = None if callable(wanted) else wanted
         preset, message, _ = self
-        puzzle = self._with_function(preset.puzzle_for(message, target)) if commits else self.puzzle
+        puzzle = preset.puzzle_for(message, target) if commits else preset.build(message)
+        puzzle = self._with_hash_function(puzzle)
         if callable(wanted):
             puzzle, target = wanted(puzzle)
         nonces = range(
@@ -117,7 +116,7 @@ class Subject(NamedTuple):
         check_range(puzzle, nonces)
         return Question(self, puzzle, target, nonces)
 
-    def _with_function(self, puzzle: Puzzle) -> Puzzle:
+    def _with_hash_function(self, puzzle: Puzzle) -> Puzzle:
         puzzle = puzzle if self.function is None else replace(puzzle, hash=self.function)
         function = puzzle.function
         if self.preset.name == "nostr" and puzzle.hash != "sha256":
@@ -151,15 +150,15 @@ class Question(NamedTuple):
                 f"the range is empty: its first nonce, {first}, is above its last one, {last}"
             )
         is_endless = self.nonces.stop - self.nonces.start > ENDLESS_NONCES
-        if is_endless and (why := self._unreachable):
+        if is_endless and (why := self._why_unreachable):
             raise LocalError(why)
 
     @property
-    def _unreachable(self) -> str:
+    def _why_unreachable(self) -> str:
         """Why no search can meet the target; empty if one can."""
         if self.target is None or self.target.value >= USUAL_TARGET_MIN:
             return ""
-        return self.too_many_zeros or self._compact
+        return self.too_many_zeros or self._compact_bits_advice
 
     @property
     def too_many_zeros(self) -> str:
@@ -174,7 +173,7 @@ class Question(NamedTuple):
         )
 
     @property
-    def _compact(self) -> str:
+    def _compact_bits_advice(self) -> str:
         if self.target is None or self.puzzle.origin or not self.target.looks_compact:
             return ""
         bits = f"{self.target.value:08x}"
@@ -194,7 +193,7 @@ class Question(NamedTuple):
 
     def warnings(self) -> Iterator[str]:
         """What has a true answer, but is probably not meant."""
-        if why := self._unreachable:
+        if why := self._why_unreachable:
             yield why
         if why := self.subject.missing_preset:
             yield why

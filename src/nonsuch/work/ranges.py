@@ -25,7 +25,7 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator
 
-from nonsuch.errors import whole_number
+from nonsuch.basics.plain_numbers import whole_number
 
 
 class RangeSet:
@@ -46,14 +46,14 @@ class RangeSet:
         """The union of `ranges`, in any order; they may overlap. Their steps must be 1."""
         self._starts: list[int] = []
         self._stops: list[int] = []
-        for each in ranges:
-            if each.step != 1:
-                raise ValueError(f"a set of ranges takes ranges of step 1, not {each}")
-            self.add(each.start, each.stop)
+        for numbers in ranges:
+            if numbers.step != 1:
+                raise ValueError(f"a set of ranges takes ranges of step 1, not {numbers}")
+            self.add(numbers.start, numbers.stop)
 
     def add(self, start: int, stop: int) -> None:
         """Put every number of [start, stop) into the set. O(log n + k), k ranges merged."""
-        start, stop = _ends(start, stop)
+        start, stop = _validate_ends(start, stop)
         if start == stop:
             return
         first = bisect_left(self._stops, start)  # the first that ends at start or after it: touches
@@ -66,7 +66,7 @@ class RangeSet:
 
     def remove(self, start: int, stop: int) -> None:
         """Take every number of [start, stop) out, if it is in. O(log n + k), k ranges cut."""
-        start, stop = _ends(start, stop)
+        start, stop = _validate_ends(start, stop)
         if start == stop:
             return
         first = bisect_right(self._stops, start)  # the first with a number at start or after it
@@ -74,9 +74,9 @@ class RangeSet:
         if first >= last:
             return
         pieces = ((self._starts[first], start), (stop, self._stops[last - 1]))
-        kept = [(low, high) for low, high in pieces if low < high]
-        self._starts[first:last] = [low for low, _ in kept]
-        self._stops[first:last] = [high for _, high in kept]
+        remaining = [(low, high) for low, high in pieces if low < high]
+        self._starts[first:last] = [low for low, _ in remaining]
+        self._stops[first:last] = [high for _, high in remaining]
 
     def take(self, count: int) -> range | None:
         """Remove the lowest numbers, at most `count` and only from one range; return them.
@@ -95,33 +95,33 @@ class RangeSet:
 
     def covers(self, start: int, stop: int) -> bool:
         """Whether every number of [start, stop) is in the set. O(log n)."""
-        start, stop = _ends(start, stop)
+        start, stop = _validate_ends(start, stop)
         if start == stop:
             return True
-        found = self._find(start)
-        has_start = found < len(self._starts) and self._starts[found] <= start
-        return has_start and stop <= self._stops[found]
+        index = self._first_ending_above(start)
+        has_start = index < len(self._starts) and self._starts[index] <= start
+        return has_start and stop <= self._stops[index]
 
     def gaps(self, start: int, stop: int) -> Iterator[range]:
         """The ranges of [start, stop) that are not in the set, ascending. O(log n) each.
 
         The set may be changed between one gap and the next: each is looked up when it is asked for.
         """
-        start, stop = _ends(start, stop)  # now, not when the first gap is asked for
-        return self._gaps(start, stop)
+        start, stop = _validate_ends(start, stop)  # now, not when the first gap is asked for
+        return self._iterate_gaps(start, stop)
 
-    def _gaps(self, start: int, stop: int) -> Iterator[range]:
+    def _iterate_gaps(self, start: int, stop: int) -> Iterator[range]:
         while start < stop:
-            found = self._find(start)
-            begins = self._starts[found] if found < len(self._starts) else stop
+            index = self._first_ending_above(start)
+            begins = self._starts[index] if index < len(self._starts) else stop
             if begins <= start:
-                start = self._stops[found]
+                start = self._stops[index]
             else:
                 end = min(begins, stop)
                 yield range(start, end)
                 start = end
 
-    def _find(self, number: int) -> int:
+    def _first_ending_above(self, number: int) -> int:
         """The index of the first range that ends above `number`; it may begin above it too."""
         return bisect_right(self._stops, number)
 
@@ -134,8 +134,8 @@ class RangeSet:
         """O(log n)."""
         if type(number) is not int:
             number = whole_number(number, "a number of the set")
-        found = self._find(number)
-        return found < len(self._starts) and self._starts[found] <= number
+        index = self._first_ending_above(number)
+        return index < len(self._starts) and self._starts[index] <= number
 
     def __iter__(self) -> Iterator[range]:
         """The ranges, ascending. Do not change the set while it is iterated over."""
@@ -159,7 +159,7 @@ class RangeSet:
         return f"RangeSet({list(self)})"
 
 
-def _ends(start: int, stop: int) -> tuple[int, int]:
+def _validate_ends(start: int, stop: int) -> tuple[int, int]:
     if type(start) is not int or type(stop) is not int:
         start = whole_number(start, "start", may_round=True)
         stop = whole_number(stop, "stop", may_round=True)

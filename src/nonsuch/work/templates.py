@@ -14,7 +14,7 @@ import re
 from itertools import chain, groupby, repeat
 
 from nonsuch.errors import LocalError
-from nonsuch.work.nonce import WIDTH_MAX, Alphabet, Decimal, Hex, Mask, NonceEncoding, Written
+from nonsuch.work.nonce import WIDTH_MAX, Alphabet, Decimal, Hex, Mask, NonceEncoding, TextEncoding
 
 FORMS_MAX = 1000
 """How often `{nonce:` may occur. One is the nonce; to rule out each other one takes time."""
@@ -25,7 +25,7 @@ FORMS_MAX = 1000
 _REPEATS = r"(?:\{[^{}]{0,16}\}|[+*?]?)"
 _CLASS = r"\[(?:\\.|[^\\\]]){0,%d}+\]" + _REPEATS
 _CLASSES = f"{_CLASS % 1024}(?:{_CLASS % 128}){{0,{WIDTH_MAX - 1}}}+"
-_PLACE = rf"(?s)\{{nonce(:{_CLASSES}|:[^{{}}]{{0,16}})?\}}"
+_PLACEHOLDER = rf"(?s)\{{nonce(:{_CLASSES}|:[^{{}}]{{0,16}})?\}}"
 _NUMBER = r"(?::(?:0([0-9]+))?([dxX]?))?"
 _LISTED = r"\[((?:\\.|[^\\\]])*)\]"
 _ALPHABET = rf"(?s):{_LISTED}\{{([0-9]+)(?:,([0-9]+))?\}}"
@@ -42,7 +42,7 @@ _FORMS = (
 )
 
 
-def split_template(template: bytes) -> tuple[bytes, Written, bytes]:
+def split_template(template: bytes) -> tuple[bytes, TextEncoding, bytes]:
     """The prefix, the encoding and the suffix. Raises `LocalError` for an invalid template."""
     if (count := template.count(b"{nonce:")) > FORMS_MAX:
         raise LocalError(
@@ -50,19 +50,19 @@ def split_template(template: bytes) -> tuple[bytes, Written, bytes]:
             f" this one has '{{nonce:' {count} times"
         )
     text = template.decode("latin-1")  # one character for each byte
-    before, *rest = re.split(_PLACE, text, maxsplit=2)
+    before, *rest = re.split(_PLACEHOLDER, text, maxsplit=2)
     if not rest and "{nonce:" in text:
-        raise _unknown(text[text.index("{nonce:") :])
+        raise _unknown_form_error(text[text.index("{nonce:") :])
     if len(rest) != 2:
         raise LocalError(
             f"a template must have {{nonce}} exactly once, as in 'block {{nonce}} of Anna';"
             f" this one has it {'more than once' if rest else 'nowhere'}"
         )
     form, after = rest
-    return before.encode("latin-1"), _encoding(form or ""), after.encode("latin-1")
+    return before.encode("latin-1"), _parse_encoding(form or ""), after.encode("latin-1")
 
 
-def _encoding(form: str) -> Written:
+def _parse_encoding(form: str) -> TextEncoding:
     if number := re.fullmatch(_NUMBER, form):
         width, kind = number.groups()
         if kind in ("x", "X"):
@@ -70,10 +70,10 @@ def _encoding(form: str) -> Written:
         return Decimal(int(width or 1))
     if alphabet := re.fullmatch(_ALPHABET, form):
         listed, length, length_max = alphabet.groups()
-        return Alphabet(_characters(listed), int(length), int(length_max or length))
+        return Alphabet(_parse_class(listed), int(length), int(length_max or length))
     if len(re.findall(_POSITIONS, form)) > 1:
         return mask_of(form[1:])
-    raise _unknown(f"{{nonce{form}}}")
+    raise _unknown_form_error(f"{{nonce{form}}}")
 
 
 def mask_of(listed: str) -> Mask:
@@ -84,15 +84,15 @@ def mask_of(listed: str) -> Mask:
             " each class as [a-z] or [a-z]{2}, and search each length with a template of its own"
         )
     positions = re.findall(_POSITIONS, listed)
-    runs = (repeat(_characters(text), int(count or 1)) for text, count in positions)
+    runs = (repeat(_parse_class(text), int(count or 1)) for text, count in positions)
     return Mask(chain.from_iterable(runs))
 
 
-def _unknown(place: str) -> LocalError:
-    return LocalError(f"unknown form of a nonce, {place[:60]!a}: {_FORMS}")
+def _unknown_form_error(placeholder: str) -> LocalError:
+    return LocalError(f"unknown form of a nonce, {placeholder[:60]!a}: {_FORMS}")
 
 
-def _characters(listed: str) -> bytes:
+def _parse_class(listed: str) -> bytes:
     if not listed.isascii():
         typed = listed.encode("latin-1").decode(errors="replace")
         raise LocalError(
@@ -102,22 +102,22 @@ def _characters(listed: str) -> bytes:
         raise LocalError(
             r"an alphabet cannot begin with ^: list the characters that it has, and write \^ for ^"
         )
-    return b"".join(map(_range, re.finditer(_RANGE, listed)))
+    return b"".join(map(_expand_range, re.finditer(_RANGE, listed)))
 
 
-def _range(found: re.Match[str]) -> bytes:
-    if found[1] is None:
+def _expand_range(match: re.Match[str]) -> bytes:
+    if match[1] is None:
         return b"0123456789"
-    first, last = _byte(found[1]), _byte(found[2] or found[1])
+    first, last = _parse_byte(match[1]), _parse_byte(match[2] or match[1])
     if first > last:
         raise LocalError(
-            rf"the range {found[0]!a} of the alphabet is empty: write its lower end first, or \-"
+            rf"the range {match[0]!a} of the alphabet is empty: write its lower end first, or \-"
             " for a minus sign"
         )
     return bytes(range(first, last + 1))
 
 
-def _byte(written: str) -> int:
+def _parse_byte(written: str) -> int:
     if len(written) == len(r"\xNN"):
         return int(written[-2:], 16)
     if written[1:].isalnum():
@@ -136,7 +136,7 @@ def characters_of(encoding: NonceEncoding, nonce: int | None) -> str:
 
     It is empty without a nonce, for plain decimal digits, and for an encoding that writes no text.
     """
-    if nonce is None or not isinstance(encoding, Written) or encoding == _PLAIN:
+    if nonce is None or not isinstance(encoding, TextEncoding) or encoding == _PLAIN:
         return ""
     return encoding.encode(nonce).decode("latin-1")
 
@@ -150,9 +150,9 @@ def form_of(encoding: NonceEncoding) -> str:
             return (f":0{digits}" if digits else ":") + ("X" if upper else "x")
         case Alphabet(characters=characters, length=length, length_max=length_max):
             longest = f",{length_max}" if length_max > length else ""
-            return f":[{_ranges(characters)}]{{{length}{longest}}}"
+            return f":[{_format_class(characters)}]{{{length}{longest}}}"
         case Mask(classes=classes):
-            runs = ((_ranges(listed), len([*run])) for listed, run in groupby(classes))
+            runs = ((_format_class(listed), len([*run])) for listed, run in groupby(classes))
             return ":" + "".join(
                 f"[{ranges}]" + f"{{{count}}}" * (count > 1) for ranges, count in runs
             )
@@ -160,15 +160,15 @@ def form_of(encoding: NonceEncoding) -> str:
             return ""
 
 
-def _ranges(characters: bytes) -> str:
+def _format_class(characters: bytes) -> str:
     """The characters as a regular expression lists them: `a-z` for bytes that follow each other."""
     if characters == b"-":
         return "-"
-    runs = groupby(enumerate(characters), key=lambda each: each[1] - each[0])
-    texts = ([_escaped(byte) for _, byte in run] for _, run in runs)
-    return "".join(f"{each[0]}-{each[-1]}" if len(each) > 3 else "".join(each) for each in texts)
+    runs = groupby(enumerate(characters), key=lambda pair: pair[1] - pair[0])
+    texts = ([_escape_byte(byte) for _, byte in run] for _, run in runs)
+    return "".join(f"{run[0]}-{run[-1]}" if len(run) > 3 else "".join(run) for run in texts)
 
 
-def _escaped(byte: int) -> str:
+def _escape_byte(byte: int) -> str:
     sign = chr(byte)
     return sign if " " <= sign <= "~" and sign not in r"\]^-" else rf"\x{byte:02x}"
