@@ -22,9 +22,9 @@ NETWORK = Network(
     {"bitcoin": Command(".cli.bitcoin:bitcoin", "Run a pool for Bitcoin miners", _BELOW)},
     section="Other networks",
     plan=".plan:PLAN",
-    processes=".fleets.processes:Processes",
-    simulated=".fleets.simulated:Simulated",
-    scenarios={"bitcoin": ".scenarios.bitcoin:Play"},
+    processes=".fleets.processes:BitcoinProcesses",
+    simulated=".fleets.simulated:BitcoinSimulation",
+    scenarios={"bitcoin": ".scenarios.bitcoin:BitcoinScenario"},
     picture=".web.picture:BitcoinPart",
     view="web/page",
 )

@@ -25,22 +25,22 @@ import msgspec
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin.base58 import from_base58check, to_base58check
 
-_TESTS = ("test", "testnet4", "signet")
+_TEST_CHAINS = ("test", "testnet4", "signet")
 
-CHAINS = ("main", *_TESTS, "regtest")
+CHAINS = ("main", *_TEST_CHAINS, "regtest")
 """The names that nodes use, as in the answer to `getblockchaininfo`."""
 
-_HUMAN_PARTS = {"bc": ("main",), "tb": _TESTS, "bcrt": ("regtest",)}
-_KEY_HASHES = {0x00: ("main",), 0x6F: (*_TESTS, "regtest")}
-_SCRIPT_HASHES = {0x05: ("main",), 0xC4: (*_TESTS, "regtest")}
+_HUMAN_PARTS = {"bc": ("main",), "tb": _TEST_CHAINS, "bcrt": ("regtest",)}
+_KEY_HASHES = {0x00: ("main",), 0x6F: (*_TEST_CHAINS, "regtest")}
+_SCRIPT_HASHES = {0x05: ("main",), 0xC4: (*_TEST_CHAINS, "regtest")}
 """Bitcoin Core, src/kernel/chainparams.cpp: what an address begins with on each chain."""
 
-_EXAMPLES = {"main": "bc1", "regtest": "bcrt1"} | dict.fromkeys(_TESTS, "tb1")
+_EXAMPLES = {"main": "bc1", "regtest": "bcrt1"} | dict.fromkeys(_TEST_CHAINS, "tb1")
 
 ADDRESS_CHARACTERS_MAX = 90
 """BIP 173."""
 
-_OLD_BYTES = 21
+_BASE58_BYTES = 21
 """What an address in base58 has: a version and a hash."""
 
 _BECH32 = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
@@ -50,7 +50,7 @@ _BECH32_RESIDUE, _BECH32M_RESIDUE = 1, 0x2BC830A3
 _VERSION_MAX = 16
 
 _SEGWIT = re.compile(r"(?i:bc|tb|bcrt)1[0-9A-Za-z]*")
-_OLD = re.compile(r"[123mn][0-9A-Za-z]{24,34}")
+_BASE58 = re.compile(r"[123mn][0-9A-Za-z]{24,34}")
 _SECRET = re.compile(
     r"[5KL9c][1-9A-HJ-NP-Za-km-z]{50,51}"  # a key as wallets export it
     r"|6P[1-9A-HJ-NP-Za-km-z]{56}"  # BIP 38: a key under a password
@@ -71,7 +71,7 @@ _BEGINNING_CHARACTERS = 4
 NAME_CHARACTERS_MAX = 24
 """A text with more letters and digits was meant as an address, not as the name of a device."""
 
-_OTHERS = {
+_FOREIGN_FORMATS = {
     re.compile(pattern): what
     for pattern, what in (
         (r"[^\s@]+@[^\s@]+\.\w+", "a Lightning name or an e-mail address"),
@@ -143,31 +143,31 @@ def read_address(text: str) -> Address:
             " wallet shows for receiving"
         )
     if _SEGWIT.fullmatch(text):
-        return _segwit(text)
-    if _OLD.fullmatch(text) or from_base58check(text, _OLD_BYTES):
-        return _old(text)
-    raise _explained(text)
+        return _parse_segwit_address(text)
+    if _BASE58.fullmatch(text) or from_base58check(text, _BASE58_BYTES):
+        return _parse_base58_address(text)
+    raise _diagnose_text(text)
 
 
-def _explained(text: str) -> LocalError:
+def _diagnose_text(text: str) -> LocalError:
     """What a text is that is not a Bitcoin address."""
-    for shape, what in _OTHERS.items():
+    for shape, what in _FOREIGN_FORMATS.items():
         if shape.fullmatch(text):
-            return LocalError(f"{_beginning(text)} is {what}; {_USE}")
+            return LocalError(f"{_quote_beginning(text)} is {what}; {_USE}")
     if not text.isalnum() or len(text) <= NAME_CHARACTERS_MAX:
         shown = repr(text) if len(text) <= _SHOWN_CHARACTERS_MAX else "this text"
         return NotAnAddress(f"{shown} is not a Bitcoin address; {_USE}")
-    wrong = f"{_beginning(text)} is not a Bitcoin address"
-    if found := _LETTER_FOR_ONE.fullmatch(text):
-        kind = MistypedAddress if _is_valid(f"{found[1]}1{found[2]}") else LocalError
+    wrong = f"{_quote_beginning(text)} is not a Bitcoin address"
+    if match := _LETTER_FOR_ONE.fullmatch(text):
+        kind = MistypedAddress if _is_valid_address(f"{match[1]}1{match[2]}") else LocalError
         return kind(
-            f"{wrong}: it has a letter where the digit 1 belongs; type {found[1]}1, or copy the"
+            f"{wrong}: it has a letter where the digit 1 belongs; type {match[1]}1, or copy the"
             " address from your wallet"
         )
     return LocalError(f"{wrong}: a character is missing or wrong; copy it from your wallet again")
 
 
-def _is_valid(text: str) -> bool:
+def _is_valid_address(text: str) -> bool:
     try:
         read_address(text)
     except LocalError:
@@ -175,12 +175,12 @@ def _is_valid(text: str) -> bool:
     return True
 
 
-def pasted_address(text: str) -> str:
+def clean_address(text: str) -> str:
     """An address as a person typed or pasted it: without `bitcoin:`, quotes and white space.
 
     Wallets show addresses in groups of four characters. Invisible characters come from web pages.
     """
-    text = "".join(each for each in text if each.isprintable() and not each.isspace())
+    text = "".join(char for char in text if char.isprintable() and not char.isspace())
     text = text.strip(_QUOTES)
     uri = _URI.fullmatch(text)
     address = text if uri is None else uri[1]
@@ -188,49 +188,48 @@ def pasted_address(text: str) -> str:
     return address.lower() if address.isupper() and _SEGWIT.fullmatch(address) else address
 
 
-def _beginning(text: str) -> str:
+def _quote_beginning(text: str) -> str:
     """The beginning of a text that may be a secret with a typing error."""
     return repr(f"{text[:_BEGINNING_CHARACTERS]}…")
 
 
 @lru_cache(maxsize=2048)
-def shown_address(script: bytes, chain: str) -> str:
+def format_address(script: bytes, chain: str) -> str:
     """The address of an output script, as wallets of this chain write it; empty without one."""
     if len(script) == 25 and script[:3] == b"\x76\xa9\x14" and script[23:] == b"\x88\xac":
-        return _to_base58(_prefix(_KEY_HASHES, chain), script[3:23])
+        return _encode_base58(_prefix_for_chain(_KEY_HASHES, chain), script[3:23])
     if len(script) == 23 and script[:2] == b"\xa9\x14" and script[22:] == b"\x87":
-        return _to_base58(_prefix(_SCRIPT_HASHES, chain), script[2:22])
+        return _encode_base58(_prefix_for_chain(_SCRIPT_HASHES, chain), script[2:22])
     if len(script) < 4 or script[1] != len(script) - 2 or 0 < script[0] <= 0x50:
         return ""
     version = max(0, script[0] - 0x50)
-    if version > _VERSION_MAX or not _fits(version, len(script) - 2):
+    if version > _VERSION_MAX or not _is_program_size(version, len(script) - 2):
         return ""
-    return _to_segwit(_prefix(_HUMAN_PARTS, chain), version, script[2:])
+    return _encode_segwit(_prefix_for_chain(_HUMAN_PARTS, chain), version, script[2:])
 
 
-def _prefix(prefixes: Mapping[P, tuple[str, ...]], chain: str) -> P:
-    """What an address of this chain begins with."""
+def _prefix_for_chain(prefixes: Mapping[P, tuple[str, ...]], chain: str) -> P:
     return next(prefix for prefix, chains in prefixes.items() if chain in chains)
 
 
-def _to_base58(version: int, digest: bytes) -> str:
+def _encode_base58(version: int, digest: bytes) -> str:
     return to_base58check(bytes([version]) + digest)
 
 
-def _to_segwit(human: str, version: int, program: bytes) -> str:
+def _encode_segwit(human: str, version: int, program: bytes) -> str:
     size = -(-8 * len(program) // 5)
     number = int.from_bytes(program, "big") << 5 * size - 8 * len(program)
-    symbols = [version, *(number >> 5 * place & 31 for place in reversed(range(size)))]
-    residue = _residue(human, [*symbols, *bytes(_CHECKSUM_SYMBOLS)])
+    symbols = [version, *(number >> 5 * index & 31 for index in reversed(range(size)))]
+    residue = _bech32_checksum(human, [*symbols, *bytes(_CHECKSUM_SYMBOLS)])
     residue ^= _BECH32M_RESIDUE if version else _BECH32_RESIDUE
-    symbols += (residue >> 5 * place & 31 for place in reversed(range(_CHECKSUM_SYMBOLS)))
+    symbols += (residue >> 5 * index & 31 for index in reversed(range(_CHECKSUM_SYMBOLS)))
     return f"{human}1" + "".join(_BECH32[symbol] for symbol in symbols)
 
 
-def _old(text: str) -> Address:
-    content = from_base58check(text, _OLD_BYTES)
+def _parse_base58_address(text: str) -> Address:
+    content = from_base58check(text, _BASE58_BYTES)
     if not content:
-        raise _mistyped(text)
+        raise _mistyped_error(text)
     version, digest = content[0], content[1:]
     if chains := _KEY_HASHES.get(version):
         return Address(b"\x76\xa9\x14" + digest + b"\x88\xac", chains)
@@ -240,9 +239,9 @@ def _old(text: str) -> Address:
     raise LocalError(f"{text} is a {currency} address; {_USE}")
 
 
-def _segwit(text: str) -> Address:
+def _parse_segwit_address(text: str) -> Address:
     if len(text) > ADDRESS_CHARACTERS_MAX:
-        raise _mistyped(text)
+        raise _mistyped_error(text)
     if text not in (text.lower(), text.upper()):
         raise MistypedAddress(
             f"{text} is not a valid address: it has upper-case and lower-case letters; write it in"
@@ -251,19 +250,19 @@ def _segwit(text: str) -> Address:
     human, _, rest = text.lower().rpartition("1")
     symbols = [_BECH32.find(character) for character in rest]
     if human not in _HUMAN_PARTS or len(symbols) <= _CHECKSUM_SYMBOLS or -1 in symbols:
-        raise _mistyped(text)
+        raise _mistyped_error(text)
     version, *data = symbols[:-_CHECKSUM_SYMBOLS]
     residue = _BECH32M_RESIDUE if version else _BECH32_RESIDUE
-    if _residue(human, symbols) != residue or version > _VERSION_MAX:
-        raise _mistyped(text)
-    program = _program(data)
-    if program is None or not _fits(version, len(program)):
-        raise _mistyped(text)
+    if _bech32_checksum(human, symbols) != residue or version > _VERSION_MAX:
+        raise _mistyped_error(text)
+    program = _symbols_to_bytes(data)
+    if program is None or not _is_program_size(version, len(program)):
+        raise _mistyped_error(text)
     opcode = 0x50 + version if version else 0
     return Address(bytes([opcode, len(program)]) + program, _HUMAN_PARTS[human])
 
 
-def _residue(human: str, symbols: Iterable[int]) -> int:
+def _bech32_checksum(human: str, symbols: Iterable[int]) -> int:
     """The checksum of BIP 173 over a whole address: a constant, if it has no typing error."""
     codes = human.encode()
     residue = 1
@@ -276,7 +275,7 @@ def _residue(human: str, symbols: Iterable[int]) -> int:
     return residue
 
 
-def _program(symbols: list[int]) -> bytes | None:
+def _symbols_to_bytes(symbols: list[int]) -> bytes | None:
     """Symbols of five bits as bytes. None unless fewer than five zero bits are left over."""
     number = 0
     for symbol in symbols:
@@ -287,12 +286,12 @@ def _program(symbols: list[int]) -> bytes | None:
     return (number >> spare).to_bytes(size, "big")
 
 
-def _fits(version: int, size: int) -> bool:
+def _is_program_size(version: int, size: int) -> bool:
     """BIP 141: a program has 2 to 40 bytes, in version 0 exactly 20 or 32."""
     return 2 <= size <= 40 and (version > 0 or size in (20, 32))
 
 
-def _mistyped(text: str) -> MistypedAddress:
+def _mistyped_error(text: str) -> MistypedAddress:
     return MistypedAddress(
         f"{text[:ADDRESS_CHARACTERS_MAX]} is not a valid address: a character is missing or wrong;"
         " copy it from your wallet again"

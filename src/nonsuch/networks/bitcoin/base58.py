@@ -22,13 +22,13 @@ def from_base58check(text: str, size: int) -> bytes:
     """The `size` bytes of a text; none if it has another size, or its checksum does not fit."""
     if len(text) > 2 * (size + _CHECKSUM_BYTES):  # The time grows with the square of the length.
         return b""
-    data = _from_base58(text)
+    data = _decode_base58(text)
     content, checksum = data[:-_CHECKSUM_BYTES], data[-_CHECKSUM_BYTES:]
     is_right = len(content) == size and sha256d(content)[:_CHECKSUM_BYTES] == checksum
     return content if is_right else b""
 
 
-def _from_base58(text: str) -> bytes:
+def _decode_base58(text: str) -> bytes:
     """The bytes of this text; none if it has a character that base58 does not use."""
     number = 0
     for character in text:

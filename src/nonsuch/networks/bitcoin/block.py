@@ -33,7 +33,7 @@ HashShare: TypeAlias = Callable[[bytes, bytes, Sequence[bytes]], bytes]
 """Takes a header without its Merkle root, a coinbase and its branches; returns the block's hash."""
 
 
-class Job(msgspec.Struct, frozen=True):
+class MiningJob(msgspec.Struct, frozen=True):
     """What miners search: a template, and a coinbase that was made for it.
 
     If several addresses share the reward, `split` says why each gets its part.

@@ -83,12 +83,12 @@ class Coinbase(msgspec.Struct, frozen=True):
         `pays` may also be several outputs, which share the reward.
         `tag` is a text for people who look at the block. Raises `LocalError` if it does not fit.
         """
-        height, commitment = template.height, template.commitment
+        height, auxiliary, commitment = template.height, template.auxiliary, template.commitment
         texts = tag, mark
-        head, after, end = _common(height, template.auxiliary, texts, extranonce_bytes, commitment)
+        head, after, end = _fixed_parts(height, auxiliary, texts, extranonce_bytes, commitment)
         paid = ((template.reward, pays),) if isinstance(pays, bytes) else pays
         count = compact_size(len(paid) + bool(commitment))
-        tail = b"".join([after, count, *[_output(*each) for each in paid], end])
+        tail = b"".join([after, count, *[_encode_output(*output) for output in paid], end])
         return cls(head, tail, extranonce_bytes, bool(commitment), paid)
 
     @property
@@ -141,7 +141,7 @@ def compact_size(number: int) -> bytes:
 
 
 @lru_cache(maxsize=16)
-def _common(
+def _fixed_parts(
     height: int,
     auxiliary: bytes,
     texts: tuple[bytes, ...],
@@ -152,8 +152,8 @@ def _common(
 
     The three parts end at the extranonces, at the outputs, and at the end.
     """
-    before = height_push(height) + auxiliary + _push(extranonce_bytes)
-    after = b"".join(map(pushed, texts))
+    before = height_push(height) + auxiliary + _push_opcode(extranonce_bytes)
+    after = b"".join(map(push_data, texts))
     length = len(before) + extranonce_bytes + len(after)
     if length > SCRIPT_BYTES_MAX:
         raise LocalError(
@@ -161,22 +161,21 @@ def _common(
             f" valid; shorten the tag by {length - SCRIPT_BYTES_MAX} bytes"
         )
     head = _VERSION + _INPUT + compact_size(length) + before
-    end = _output(0, commitment) if commitment else b""
+    end = _encode_output(0, commitment) if commitment else b""
     lock_time = (height - 1).to_bytes(_LOCK_TIME_BYTES, "little")
     return head, after + _SEQUENCE, end + lock_time
 
 
-def _output(value: int, script: bytes) -> bytes:
+def _encode_output(value: int, script: bytes) -> bytes:
     return struct.pack("<Q", value) + compact_size(len(script)) + script
 
 
-def pushed(data: bytes) -> bytes:
+def push_data(data: bytes) -> bytes:
     """How a script pushes these bytes; nothing for none."""
-    return _push(len(data)) + data if data else b""
+    return _push_opcode(len(data)) + data if data else b""
 
 
-def _push(size: int) -> bytes:
-    """What stands before `size` bytes of data in a script."""
+def _push_opcode(size: int) -> bytes:
     if not 1 <= size <= PUSH_BYTES_MAX:
         raise LocalError(
             f"the extranonces and the tag of a coinbase have 1 to {PUSH_BYTES_MAX} bytes each,"

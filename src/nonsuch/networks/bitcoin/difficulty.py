@@ -74,7 +74,7 @@ def plain_digits(number: float) -> str:
     return f"{Decimal(repr(number)):f}"
 
 
-def shown_difficulty(difficulty: float) -> str:
+def format_difficulty(difficulty: float) -> str:
     """A difficulty for people, never with an exponent: 0.0000123, 12.3 or 1,234."""
     if difficulty >= 100:
         return f"{difficulty:,.0f}"
@@ -86,11 +86,11 @@ def read_difficulty(value: float | str) -> float | None:
 
     Those below `DIFFICULTY_MIN` are raised to it.
     """
-    number = _typed(value) if isinstance(value, str) else float(value)
+    number = _parse_with_unit(value) if isinstance(value, str) else float(value)
     return max(DIFFICULTY_MIN, number) if 0 < number <= DIFFICULTY_MAX else None
 
 
-def _typed(text: str) -> float:
+def _parse_with_unit(text: str) -> float:
     """The number that a person or a device wrote; 0 if the text is not a number."""
     text = text.strip().lower()
     digits, size = (text[:-1], UNITS[text[-1]]) if text[-1:] in UNITS else (text, 1.0)

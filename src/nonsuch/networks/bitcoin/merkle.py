@@ -13,10 +13,10 @@ from collections.abc import Iterable, Sequence
 from nonsuch.work.puzzle import sha256d
 
 
-def merkle_branches(others: Sequence[bytes]) -> tuple[bytes, ...]:
+def merkle_branches(txids: Sequence[bytes]) -> tuple[bytes, ...]:
     """The branches of a coinbase that these transaction ids follow, from the bottom up."""
     branches = []
-    level = list(others)
+    level = list(txids)
     while level:
         branches.append(level[0])
         rest = level[1:]

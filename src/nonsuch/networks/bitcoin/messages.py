@@ -53,11 +53,11 @@ class Code(IntEnum):
     NOT_SUBSCRIBED = 25
 
 
-class _Message(msgspec.Struct, frozen=True):
+class _StratumMessage(msgspec.Struct, frozen=True):
     """A message in either direction."""
 
 
-class _WithId(_Message, frozen=True):
+class _WithId(_StratumMessage, frozen=True):
     """A request or the answer to it, which has the same id."""
 
     id: bytes
@@ -113,12 +113,12 @@ class Authorize(_WithId, frozen=True):
     @property
     def account(self) -> str:
         """The user without worker and difficulty; usually the address that is paid."""
-        return self._user_parts()[0]
+        return self._split_user_name()[0]
 
     @property
     def worker(self) -> str:
         """The name of the device, if the user name has one."""
-        return self._user_parts()[1]
+        return self._split_user_name()[1]
 
     @property
     def wanted(self) -> Wanted | None:
@@ -126,15 +126,15 @@ class Authorize(_WithId, frozen=True):
         for option, digits in _OPTION.findall(self.password):
             if difficulty := read_difficulty(digits):
                 return Wanted(difficulty, option.lower() == "fd")
-        difficulty = read_difficulty(self._user_parts()[2])
+        difficulty = read_difficulty(self._split_user_name()[2])
         return Wanted(difficulty) if difficulty else None
 
-    def _user_parts(self) -> tuple[str, str, str]:
-        found = _USER.fullmatch(self.user)
-        if found is None:
+    def _split_user_name(self) -> tuple[str, str, str]:
+        match = _USER.fullmatch(self.user)
+        if match is None:
             account, _, worker = self.user.partition(".")
             return account, worker, ""
-        return found["account"], found["worker"] or "", found["first"] or found["last"] or ""
+        return match["account"], match["worker"] or "", match["first"] or match["last"] or ""
 
 
 class SuggestDifficulty(_WithId, frozen=True):
@@ -172,13 +172,13 @@ class Refused(_WithId, frozen=True):
     reason: str
 
 
-class SetDifficulty(_Message, frozen=True):
+class SetDifficulty(_StratumMessage, frozen=True):
     """The share difficulty from the next `Notify` on."""
 
     difficulty: float
 
 
-class Notify(_Message, frozen=True):
+class Notify(_StratumMessage, frozen=True):
     """A job. The coinbase is `coinbase1`, `extranonce1`, `extranonce2` and `coinbase2`.
 
     After a job that `is_clean`, shares of older jobs are stale.
@@ -195,26 +195,26 @@ class Notify(_Message, frozen=True):
     is_clean: bool = False
 
 
-class SetExtranonce(_Message, frozen=True):
+class SetExtranonce(_StratumMessage, frozen=True):
     """Another part of the work, from the next `Notify` on."""
 
     extranonce1: bytes
     extranonce2_size: int
 
 
-class SetVersionMask(_Message, frozen=True):
+class SetVersionMask(_StratumMessage, frozen=True):
     """The bits of a version that the miner may change from now on."""
 
     version_mask: int
 
 
-class ShowMessage(_Message, frozen=True):
+class ShowMessage(_StratumMessage, frozen=True):
     """A text for the miner's owner."""
 
     text: str
 
 
-class Reconnect(_Message, frozen=True):
+class Reconnect(_StratumMessage, frozen=True):
     """Connect again after `wait_seconds`. An empty host and port 0 mean the present ones."""
 
     host: str = ""

@@ -1,4 +1,4 @@
-"""What a pool and its Bitcoin node tell each other, inside one process.
+"""The messages between a pool and its Bitcoin node, inside one process.
 
 The core gets these messages from `LOCAL`, and sends `FoundBlock`, `BlockAsked` and `ChainAsked`
 there. `networks/bitcoin/bitcoind/follower.py` speaks with the node.

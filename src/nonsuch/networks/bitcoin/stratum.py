@@ -110,9 +110,10 @@ class _LineWire:
         Raises `RemoteProtocolError` for a line that is not a message. The connection must then end.
         """
         *lines, self._buffer = (self._buffer + data).split(b"\n")
-        found = [self._message(self._read(line)) for line in lines if self._has_text(line)]
+        decoded = (self._decode_line(line) for line in lines if self._has_text(line))
+        parsed = [self._parse_message(line) for line in decoded]
         self._has_text(self._buffer)
-        return found
+        return parsed
 
     def _has_text(self, line: bytes) -> bool:
         """Whether a line is not blank. Raises `RemoteProtocolError` if it is too long."""
@@ -120,7 +121,7 @@ class _LineWire:
             raise RemoteProtocolError(f"a line of more than {self._line_bytes_max} bytes")
         return bool(line.strip())
 
-    def _read(self, data: bytes) -> _Line:
+    def _decode_line(self, data: bytes) -> _Line:
         if data.count(b"[") + data.count(b"{") > BRACKETS_MAX:
             raise RemoteProtocolError(f"a line with more than {BRACKETS_MAX} opening brackets")
         try:
@@ -131,19 +132,18 @@ class _LineWire:
             raise RemoteProtocolError(f"an id of more than {ID_BYTES_MAX} bytes")
         return line
 
-    def _message(self, line: _Line) -> object:
-        """The message of a line: an answer, a call, or a call that is `Invalid`."""
+    def _parse_message(self, line: _Line) -> object:
         if line.method is None:
-            return self._answer(line)
+            return self._parse_answer(line)
         try:
-            return self._call(line.method, bytes(line.id), line.params)
+            return self._parse_call(line.method, bytes(line.id), line.params)
         except (msgspec.DecodeError, ValueError) as error:
             return messages.Invalid(bytes(line.id), line.method[:TEXT_MAX], str(error))
 
-    def _answer(self, line: _Line) -> object:
+    def _parse_answer(self, line: _Line) -> object:
         raise NotImplementedError
 
-    def _call(self, method: str, request: bytes, params: Raw) -> object:
+    def _parse_call(self, method: str, request: bytes, params: Raw) -> object:
         """The message of a call. Raises `DecodeError` or `ValueError` if it is invalid."""
         raise NotImplementedError
 
@@ -219,23 +219,23 @@ class PoolWire(_LineWire):
     get zeros at their end, as old miners expect.
     """
 
-    __slots__ = ("_extranonce2_size", "_is_heard")
+    __slots__ = ("_extranonce2_size", "_has_received")
 
     def __init__(self) -> None:
         super().__init__(REQUEST_BYTES_MAX)
         self._extranonce2_size = 0
-        self._is_heard = False
+        self._has_received = False
 
     def feed(self, data: bytes) -> list[object]:
-        """Take received bytes, as above. A device that speaks Stratum V2 is told from the first."""
-        if self._extranonce2_size and not self._buffer and (share := self._usual_share(data)):
+        """Take received bytes, as above. The first ones show if a device speaks Stratum V2."""
+        if self._extranonce2_size and not self._buffer and (share := self._parse_usual_share(data)):
             return [share]
-        if not self._is_heard and is_key(data):
+        if not self._has_received and is_stratum2_key(data):
             raise RemoteProtocolError(OTHER_VERSION)
-        self._is_heard = True
+        self._has_received = True
         return super().feed(data)
 
-    def _usual_share(self, data: bytes) -> messages.Submit | None:
+    def _parse_usual_share(self, data: bytes) -> messages.Submit | None:
         """The share, if these bytes are one short line without any odd habit, as nearly all are.
 
         The general way gives the same message, but takes more than twice as long.
@@ -260,33 +260,33 @@ class PoolWire(_LineWire):
             bytes(line.id), share.user, share.job, extranonce2, timestamp, nonce, chosen
         )
 
-    def _answer(self, line: _Line) -> messages.Answer:
+    def _parse_answer(self, line: _Line) -> messages.Answer:
         try:
             text = msgspec.json.decode(line.result, type=str)
         except msgspec.DecodeError:
             text = ""
         return messages.Answer(bytes(line.id), text[:TEXT_MAX])
 
-    def _call(self, method: str, request: bytes, params: Raw) -> object:
+    def _parse_call(self, method: str, request: bytes, params: Raw) -> object:
         match method:
             case "mining.submit":
-                return self._submit(request, _read(_Submit, params))
+                return self._parse_submit(request, _decode_params(_Submit, params))
             case "mining.configure":
-                return _configuration(request, _read(_Configure, params))
+                return _parse_configure(request, _decode_params(_Configure, params))
             case "mining.subscribe":
-                asked = _read(_Subscribe, params)
-                return messages.Subscribe(request, _cut(asked.agent), _cut(asked.session))
+                hello = _decode_params(_Subscribe, params)
+                return messages.Subscribe(request, _truncate(hello.agent), _truncate(hello.session))
             case "mining.authorize":
-                who = _read(_Authorize, params)
-                password = who.password if isinstance(who.password, str) else ""
-                return messages.Authorize(request, who.user, _cut(password))
+                login = _decode_params(_Authorize, params)
+                password = login.password if isinstance(login.password, str) else ""
+                return messages.Authorize(request, login.user, _truncate(password))
             case "mining.suggest_difficulty":
-                return messages.SuggestDifficulty(
-                    request, _possible(_read(_Difficulty, params).difficulty)
-                )
+                wanted = _decode_params(_Difficulty, params).difficulty
+                return messages.SuggestDifficulty(request, _to_difficulty(wanted))
             case "mining.suggest_target":
-                target = int.from_bytes(_from_hex(_read(_Text, params).text, HASH_BYTES), "big")
-                return messages.SuggestDifficulty(request, _possible(Target(target).difficulty))
+                digits = _decode_params(_Text, params).text
+                target = Target(int.from_bytes(_parse_hex(digits, HASH_BYTES), "big"))
+                return messages.SuggestDifficulty(request, _to_difficulty(target.difficulty))
             case "mining.extranonce.subscribe":
                 return messages.SubscribeExtranonce(request)
             case "pong":  # a Bitaxe answers a ping with a call
@@ -294,19 +294,19 @@ class PoolWire(_LineWire):
             case _:
                 raise ValueError("unknown method")
 
-    def _submit(self, request: bytes, share: _Submit) -> messages.Submit:
+    def _parse_submit(self, request: bytes, share: _Submit) -> messages.Submit:
         bits = share.version_bits
         return messages.Submit(
             request,
             share.user,
             share.job,
-            self._sized(share.extranonce2),
-            _number(share.timestamp),
-            _number(share.nonce),
-            None if bits is None else _number(bits),
+            self._fit_extranonce2(share.extranonce2),
+            _parse_hex32(share.timestamp),
+            _parse_hex32(share.nonce),
+            None if bits is None else _parse_hex32(bits),
         )
 
-    def _sized(self, digits: str) -> bytes:
+    def _fit_extranonce2(self, digits: str) -> bytes:
         """An extranonce2 of the announced size. Before that, any size that is possible."""
         if not _ODD_HEX.fullmatch(digits):
             raise ValueError(f"extranonce2 is {digits[:80]!r}, which is not hex")
@@ -319,30 +319,30 @@ class PoolWire(_LineWire):
             return b'{"id":%b,"result":true,"error":null}\n' % message.id
         match message:
             case messages.Notify():
-                return _job(message)
+                return _encode_notify(message)
             case messages.SetDifficulty(difficulty=difficulty):
-                return _line(NO_ID, "mining.set_difficulty", _digits(difficulty))
+                return _encode_call(NO_ID, "mining.set_difficulty", _json_number(difficulty))
             case messages.Refused(id=request, code=code, reason=reason):
                 error = (request, code, msgspec.json.encode(reason))
                 return b'{"id":%b,"result":null,"error":[%d,%b,null]}\n' % error
             case messages.Configured():
-                return _result(message.id, _agreed(message))
+                return _encode_result(message.id, _configure_result(message))
             case messages.Subscribed(session=session):
                 self._extranonce2_size = message.extranonce2_size
                 kinds = [[f"mining.{kind}", session] for kind in ("set_difficulty", "notify")]
                 parts = [kinds, message.extranonce1.hex(), message.extranonce2_size]
-                return _result(message.id, parts)
+                return _encode_result(message.id, parts)
             case _:
                 return b""
 
 
-def _configuration(request: bytes, asked: _Configure) -> messages.Configure:
-    difficulty_min = read_difficulty(asked.values.difficulty_min)
-    mask = _number(asked.values.version_mask)
-    return messages.Configure(request, asked.extensions, mask, difficulty_min)
+def _parse_configure(request: bytes, params: _Configure) -> messages.Configure:
+    difficulty_min = read_difficulty(params.values.difficulty_min)
+    mask = _parse_hex32(params.values.version_mask)
+    return messages.Configure(request, params.extensions, mask, difficulty_min)
 
 
-def _agreed(message: messages.Configured) -> dict[str, bool | str]:
+def _configure_result(message: messages.Configured) -> dict[str, bool | str]:
     answer: dict[str, bool | str] = dict(message.extensions)
     if message.version_mask is not None:
         answer["version-rolling.mask"] = f"{message.version_mask:08x}"
@@ -350,9 +350,9 @@ def _agreed(message: messages.Configured) -> dict[str, bool | str]:
 
 
 @lru_cache(maxsize=16)
-def _job(job: messages.Notify) -> bytes:
+def _encode_notify(job: messages.Notify) -> bytes:
     """The line of a job. A pool sends the same job to thousands of miners at once."""
-    before, after = _block(
+    before, after = _encode_block_fields(
         job.parent, job.branches, job.version, job.bits, job.timestamp, job.is_clean
     )
     coinbase = msgspec.json.encode((job.coinbase1.hex(), job.coinbase2.hex()))[1:-1]
@@ -361,7 +361,7 @@ def _job(job: messages.Notify) -> bytes:
 
 
 @lru_cache(maxsize=16)
-def _block(
+def _encode_block_fields(
     parent: bytes,
     branches: tuple[bytes, ...],
     version: int,
@@ -372,7 +372,7 @@ def _block(
     """What a job has before and after the coinbase: the same for all miners of a block."""
     rest = [branch.hex() for branch in branches], f"{version:08x}", f"{bits:08x}"
     return (
-        msgspec.json.encode(_words_reversed(parent).hex()),
+        msgspec.json.encode(_swap_word_bytes(parent).hex()),
         msgspec.json.encode((*rest, f"{timestamp:08x}", is_clean))[1:-1],
     )
 
@@ -424,135 +424,137 @@ class MinerWire(_LineWire):
         super().__init__(JOB_BYTES_MAX)
         self._host = host
 
-    def _answer(self, line: _Line) -> object:
+    def _parse_answer(self, line: _Line) -> object:
         """An answer. Only `Subscribed` is a list, and only `Configured` an object."""
         request = bytes(line.id)
         try:
             for error in (line.error, line.reject_reason):
-                if reason := msgspec.json.decode(_valid(error), type=object):
-                    return _refusal(request, reason)
-            return _granted(request, bytes(line.result))
+                if reason := msgspec.json.decode(_decode_lossy(error), type=object):
+                    return _parse_refusal(request, reason)
+            return _parse_result(request, bytes(line.result))
         except (msgspec.DecodeError, ValueError) as wrong:
             raise RemoteProtocolError(f"an invalid answer: {wrong}") from None
 
-    def _call(self, method: str, request: bytes, params: Raw) -> object:
+    def _parse_call(self, method: str, request: bytes, params: Raw) -> object:
         match method:
             case "mining.notify":
-                return _received_job(_read(_Notify, params))
+                return _parse_notify(_decode_params(_Notify, params))
             case "mining.set_difficulty":
-                return messages.SetDifficulty(_possible(_read(_Difficulty, params).difficulty))
+                difficulty = _decode_params(_Difficulty, params).difficulty
+                return messages.SetDifficulty(_to_difficulty(difficulty))
             case "mining.set_extranonce":
-                given = _read(_Extranonce, params)
+                part = _decode_params(_Extranonce, params)
                 return messages.SetExtranonce(
-                    _extranonce1(given.extranonce1), given.extranonce2_size
+                    _parse_extranonce1(part.extranonce1), part.extranonce2_size
                 )
             case "mining.set_version_mask":
-                return messages.SetVersionMask(_number(_read(_Text, params).text))
+                return messages.SetVersionMask(_parse_hex32(_decode_params(_Text, params).text))
             case "mining.ping":
                 return messages.Ping(request)
             case "client.get_version":
                 return messages.GetVersion(request)
             case "client.show_message":
-                return messages.ShowMessage(_cut(_read(_Text, params).text))
+                return messages.ShowMessage(_truncate(_decode_params(_Text, params).text))
             case "client.reconnect":
-                return self._reconnect(_read(_Reconnect, params))
+                return self._parse_reconnect(_decode_params(_Reconnect, params))
             case _:
                 raise ValueError("unknown method")
 
-    def _reconnect(self, asked: _Reconnect) -> messages.Reconnect:
-        host, port = asked.host or "", int(asked.port or 0)
-        if fault := other_host(self._host, host):
+    def _parse_reconnect(self, params: _Reconnect) -> messages.Reconnect:
+        host, port = params.host or "", int(params.port or 0)
+        if fault := redirect_fault(self._host, host):
             raise ValueError(fault)
         if not 0 <= port < 2**16:
             raise ValueError(f"port {str(port)[:80]} does not exist")
-        seconds = float(asked.wait_seconds or 0)
+        seconds = float(params.wait_seconds or 0)
         return messages.Reconnect(host, port, min(max(0.0, seconds), WAIT_SECONDS_MAX))
 
     def encode(self, message: object) -> bytes:
         """The line of a message; empty if a miner does not send such messages."""
         match message:
             case messages.Submit():
-                return _line(message.id, "mining.submit", *_share(message))
+                return _encode_call(message.id, "mining.submit", *_submit_params(message))
             case messages.Configure():
-                return _line(message.id, "mining.configure", message.extensions, _values(message))
+                values = _configure_params(message)
+                return _encode_call(message.id, "mining.configure", message.extensions, values)
             case messages.Subscribe(agent=agent, session=session):
-                known = (agent, session) if session else (agent,)
-                return _line(message.id, "mining.subscribe", *known)
+                params = (agent, session) if session else (agent,)
+                return _encode_call(message.id, "mining.subscribe", *params)
             case messages.Authorize(user=user, password=password):
-                return _line(message.id, "mining.authorize", user, password)
-            case messages.SuggestDifficulty(difficulty=difficulty):
-                return _line(message.id, "mining.suggest_difficulty", _digits(difficulty))
+                return _encode_call(message.id, "mining.authorize", user, password)
+            case messages.SuggestDifficulty(difficulty=wanted):
+                return _encode_call(message.id, "mining.suggest_difficulty", _json_number(wanted))
             case messages.SubscribeExtranonce():
-                return _line(message.id, "mining.extranonce.subscribe")
+                return _encode_call(message.id, "mining.extranonce.subscribe")
             case messages.Answer(text=text):
-                return _result(message.id, text)
+                return _encode_result(message.id, text)
             case _:
                 return b""
 
 
-def other_host(own: str, named: str) -> str:
+def redirect_fault(own: str, named: str) -> str:
     """Why a miner does not follow the pool `own` to the host `named`; empty if it does."""
     if not named or named.lower() == own.lower():
         return ""
     return f"the pool {own} sends its miners to another, {named[:80]!r}"
 
 
-def _received_job(job: _Notify) -> messages.Notify:
+def _parse_notify(job: _Notify) -> messages.Notify:
     return messages.Notify(
         job.job,
-        _words_reversed(_from_hex(job.parent)),
-        _from_hex(job.coinbase1),
-        _from_hex(job.coinbase2),
-        tuple(map(_from_hex, job.branches)),
-        _number(job.version),
-        _number(job.bits),
-        _number(job.timestamp),
+        _swap_word_bytes(_parse_hex(job.parent)),
+        _parse_hex(job.coinbase1),
+        _parse_hex(job.coinbase2),
+        tuple(map(_parse_hex, job.branches)),
+        _parse_hex32(job.version),
+        _parse_hex32(job.bits),
+        _parse_hex32(job.timestamp),
         bool(job.is_clean),
     )
 
 
-def _granted(
+def _parse_result(
     request: bytes, result: bytes
 ) -> messages.Subscribed | messages.Configured | messages.Accepted | messages.Refused:
     match result[:1]:
         case b"[":
-            return _subscription(request, result)
+            return _parse_subscribed(request, result)
         case b"{":
-            return _configured(request, result)
+            return _parse_configured(request, result)
         case _ if result in (b"null", b"false"):
             return messages.Refused(request, messages.Code.OTHER, NO_REASON)
         case _:
             return messages.Accepted(request)
 
 
-def _subscription(request: bytes, result: bytes) -> messages.Subscribed:
-    given = msgspec.json.decode(result, type=_Subscribed)
-    subscriptions = msgspec.json.decode(_valid(given.subscriptions), type=object)
-    first = _extranonce1(given.extranonce1)
-    return messages.Subscribed(request, _session(subscriptions), first, given.extranonce2_size)
+def _parse_subscribed(request: bytes, result: bytes) -> messages.Subscribed:
+    answer = msgspec.json.decode(result, type=_Subscribed)
+    subscriptions = msgspec.json.decode(_decode_lossy(answer.subscriptions), type=object)
+    first, size = _parse_extranonce1(answer.extranonce1), answer.extranonce2_size
+    return messages.Subscribed(request, _find_session_id(subscriptions), first, size)
 
 
-def _session(subscriptions: object) -> str:
+def _find_session_id(subscriptions: object) -> str:
     """The session in a list of pairs, or in a single pair, as some pools send it."""
     match subscriptions:
         case ["mining.notify", str(session), *_]:
             return session[:TEXT_MAX]
         case [*pairs]:
-            return next(filter(None, (_session(pair) for pair in pairs)), "")
+            return next(filter(None, (_find_session_id(pair) for pair in pairs)), "")
         case _:
             return ""
 
 
-def _configured(request: bytes, result: bytes) -> messages.Configured:
+def _parse_configured(request: bytes, result: bytes) -> messages.Configured:
     values = msgspec.json.decode(result, type=dict[str, bool | str | float | None])
     mask = values.pop("version-rolling.mask", None)
     extensions = {name: value is True for name, value in values.items() if "." not in name}
     return messages.Configured(
-        request, extensions, _number(mask) if isinstance(mask, str) else None
+        request, extensions, _parse_hex32(mask) if isinstance(mask, str) else None
     )
 
 
-def _refusal(request: bytes, error: object) -> messages.Refused:
+def _parse_refusal(request: bytes, error: object) -> messages.Refused:
     """Why a pool refuses: a list, an object or a text, with or without a code."""
     match error:
         case [int(code), reason, *_] | {"code": int(code), "message": reason}:
@@ -561,14 +563,14 @@ def _refusal(request: bytes, error: object) -> messages.Refused:
             return messages.Refused(request, messages.Code.OTHER, str(error)[:TEXT_MAX])
 
 
-def _values(message: messages.Configure) -> dict[str, str | Raw]:
+def _configure_params(message: messages.Configure) -> dict[str, str | Raw]:
     values: dict[str, str | Raw] = {"version-rolling.mask": f"{message.version_mask:08x}"}
     if message.difficulty_min is not None:
-        values["minimum-difficulty.value"] = _digits(message.difficulty_min)
+        values["minimum-difficulty.value"] = _json_number(message.difficulty_min)
     return values
 
 
-def _share(share: messages.Submit) -> tuple[str, ...]:
+def _submit_params(share: messages.Submit) -> tuple[str, ...]:
     numbers = (share.timestamp, share.nonce, share.version_bits)
     digits = (f"{number:08x}" for number in numbers if number is not None)
     return share.user, share.job, share.extranonce2.hex(), *digits
@@ -577,7 +579,7 @@ def _share(share: messages.Submit) -> tuple[str, ...]:
 # Values and lines.
 
 
-def is_key(data: bytes) -> bool:
+def is_stratum2_key(data: bytes) -> bool:
     """Whether these are the first bytes of Stratum V2."""
     if len(data) != KEY_BYTES or len(set(data)) < KEY_VALUES_MIN:
         return False
@@ -588,16 +590,16 @@ def is_key(data: bytes) -> bool:
     return False
 
 
-def _line(request: bytes, method: str, *params: object) -> bytes:
+def _encode_call(request: bytes, method: str, *params: object) -> bytes:
     call = (request, method.encode(), msgspec.json.encode(params))
     return b'{"id":%b,"method":"%b","params":%b}\n' % call
 
 
-def _result(request: bytes, result: object) -> bytes:
+def _encode_result(request: bytes, result: object) -> bytes:
     return b'{"id":%b,"result":%b,"error":null}\n' % (request, msgspec.json.encode(result))
 
 
-def _read(kind: type[T], params: Raw) -> T:
+def _decode_params(kind: type[T], params: Raw) -> T:
     """The parameters of a call.
 
     If they are not valid at first, these mistakes are repaired: null, Latin-1, and a single value
@@ -606,7 +608,7 @@ def _read(kind: type[T], params: Raw) -> T:
     try:
         return msgspec.json.decode(params, type=kind)
     except msgspec.DecodeError:
-        repaired = _valid(params)
+        repaired = _decode_lossy(params)
         if repaired == "null":
             repaired = "[]"
         elif not repaired.startswith(("[", "{")):
@@ -614,46 +616,46 @@ def _read(kind: type[T], params: Raw) -> T:
         return msgspec.json.decode(repaired, type=kind)
 
 
-def _digits(number: float) -> Raw:
+def _json_number(number: float) -> Raw:
     return Raw(plain_digits(number).encode())
 
 
-def _valid(text: Raw) -> str:
+def _decode_lossy(text: Raw) -> str:
     return bytes(text).decode(errors="replace")
 
 
-def _cut(text: str | None) -> str:
+def _truncate(text: str | None) -> str:
     return (text or "")[:TEXT_MAX]
 
 
-def _possible(value: float | str) -> float:
+def _to_difficulty(value: float | str) -> float:
     difficulty = read_difficulty(value)
     if difficulty is None:
         raise ValueError(f"{str(value)[:80]!r} is not a possible difficulty")
     return difficulty
 
 
-def _number(digits: str) -> int:
+def _parse_hex32(digits: str) -> int:
     """A number of 32 bits. Some devices leave out leading zeros."""
-    found = _NUMBER.fullmatch(digits)
-    if found is None:
+    match = _NUMBER.fullmatch(digits)
+    if match is None:
         raise ValueError(f"{digits[:80]!r} is not a number of up to eight hex digits")
-    return int(found[1], 16)
+    return int(match[1], 16)
 
 
-def _from_hex(digits: str, size: int | None = None) -> bytes:
+def _parse_hex(digits: str, size: int | None = None) -> bytes:
     if not _HEX.fullmatch(digits) or size not in (None, len(digits) // 2):
         wanted = "hex" if size is None else f"{2 * size} hex digits"
         raise ValueError(f"{digits[:80]!r} is not {wanted}")
     return bytes.fromhex(digits)
 
 
-def _extranonce1(digits: str) -> bytes:
+def _parse_extranonce1(digits: str) -> bytes:
     if len(digits) > 2 * EXTRANONCE_BYTES_MAX:
         raise ValueError(f"extranonce1 has more than {EXTRANONCE_BYTES_MAX} bytes")
-    return _from_hex(digits)
+    return _parse_hex(digits)
 
 
-def _words_reversed(block_hash: bytes) -> bytes:
+def _swap_word_bytes(block_hash: bytes) -> bytes:
     """A block's hash from a block's order into Stratum's, and back."""
     return b"".join(block_hash[at : at + 4][::-1] for at in range(0, HASH_BYTES, 4))

@@ -87,7 +87,7 @@ class _Transaction(msgspec.Struct, frozen=True, gc=False):
     weight: _Unsigned32 = 0
 
 
-class _Answer(msgspec.Struct, frozen=True):
+class _TemplateJson(msgspec.Struct, frozen=True):
     version: Annotated[int, Meta(ge=-(2**31), lt=2**32)]
     previousblockhash: _Hash
     height: Annotated[int, Meta(ge=1, lt=2**31)]
@@ -149,23 +149,23 @@ def read_template(answer: bytes) -> Template:
     mine blocks of the node's network.
     """
     try:
-        found = msgspec.json.decode(answer, type=_Answer)
+        fields = msgspec.json.decode(answer, type=_TemplateJson)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise _invalid(str(error)) from None
-    _check_network(found)
-    template = _template(found)
-    _check(template, found)
+        raise _bad_template(str(error)) from None
+    _validate_network(fields)
+    template = _build_template(fields)
+    _validate_template(template, fields)
     return template
 
 
-def unknown_rule(rule: str) -> str:
+def unknown_rule_advice(rule: str) -> str:
     """What to do if blocks must follow a rule that is not one of the `KNOWN_RULES`."""
     if rule == OTHER_WORK:
         return OTHER_CHAIN
     return f"this version of Nonsuch does not know the rule {rule!r}; install a newer version"
 
 
-def timed(template: Template, parent_timestamp: int) -> Template:
+def with_time_limits(template: Template, parent_timestamp: int) -> Template:
     """A template of one of the `TIMED_CHAINS`, with the times at which its `bits` are right.
 
     A miner that raises the time beyond them would find a block that all nodes refuse.
@@ -178,95 +178,96 @@ def timed(template: Template, parent_timestamp: int) -> Template:
     return msgspec.structs.replace(template, timestamp_min=max(template.timestamp_min, last + 1))
 
 
-def _template(found: _Answer) -> Template:
-    bits = int.from_bytes(_from_hex(found.bits, "bits"), "big")
+def _build_template(answer: _TemplateJson) -> Template:
+    bits = int.from_bytes(_parse_hex(answer.bits, "bits"), "big")
     try:
         target = Target.from_bits(bits)
     except LocalError as error:
-        raise _invalid(str(error)) from None
+        raise _bad_template(str(error)) from None
     return Template(
-        version=found.version % 2**32,
-        parent=_hash(found.previousblockhash, "previousblockhash"),
-        height=found.height,
+        version=answer.version % 2**32,
+        parent=_parse_hash(answer.previousblockhash, "previousblockhash"),
+        height=answer.height,
         bits=bits,
         target=target,
-        reward=found.coinbasevalue,
-        timestamp=found.curtime,
-        timestamp_min=found.mintime,
-        auxiliary=b"".join(_from_hex(each, "coinbaseaux") for each in found.coinbaseaux.values()),
-        commitment=_commitment(found),
-        transactions=b"".join(_from_hex(each.data, "data") for each in found.transactions),
-        transaction_count=len(found.transactions),
-        weight_left=found.weightlimit - sum(map(_weight, found.transactions)),
-        branches=merkle_branches([_hash(each.txid, "txid") for each in found.transactions]),
+        reward=answer.coinbasevalue,
+        timestamp=answer.curtime,
+        timestamp_min=answer.mintime,
+        auxiliary=b"".join(_parse_hex(aux, "coinbaseaux") for aux in answer.coinbaseaux.values()),
+        commitment=_witness_commitment(answer),
+        transactions=b"".join(_parse_hex(tx.data, "data") for tx in answer.transactions),
+        transaction_count=len(answer.transactions),
+        weight_left=answer.weightlimit - sum(map(_transaction_weight, answer.transactions)),
+        branches=merkle_branches([_parse_hash(tx.txid, "txid") for tx in answer.transactions]),
     )
 
 
-def _weight(transaction: _Transaction) -> int:
+def _transaction_weight(transaction: _Transaction) -> int:
     """BIP 145 lets a node leave the weight out. It is highest if no byte is a witness."""
     return transaction.weight or BYTE_WEIGHT * len(transaction.data) // 2
 
 
-def _commitment(found: _Answer) -> bytes:
+def _witness_commitment(answer: _TemplateJson) -> bytes:
     """The commitment, if blocks may have one: bcoin also sends it before SegWit is active."""
-    if found.rules is not None and not {"segwit", "!segwit"}.intersection(found.rules):
+    if answer.rules is not None and not {"segwit", "!segwit"}.intersection(answer.rules):
         return b""
-    return _from_hex(found.default_witness_commitment, "default_witness_commitment")
+    return _parse_hex(answer.default_witness_commitment, "default_witness_commitment")
 
 
-def _check_network(found: _Answer) -> None:
+def _validate_network(answer: _TemplateJson) -> None:
     """Raise `LocalError` if blocks of this network need more than this package does."""
-    required = {rule[1:] for rule in found.rules or () if rule.startswith("!")}
+    required = {rule[1:] for rule in answer.rules or () if rule.startswith("!")}
     if unknown := sorted(required - KNOWN_RULES):
-        raise LocalError(f"the node's blocks have another rule: {unknown_rule(unknown[0])}")
-    if found.signet_challenge != TRIVIAL_CHALLENGE:
+        raise LocalError(f"the node's blocks have another rule: {unknown_rule_advice(unknown[0])}")
+    if answer.signet_challenge != TRIVIAL_CHALLENGE:
         raise LocalError(
             "blocks of this signet need a signature, so a pool cannot mine them; use regtest,"
             f" testnet4, or a signet with -signetchallenge={TRIVIAL_CHALLENGE}"
         )
 
 
-def _check(template: Template, found: _Answer) -> None:
-    """Raise `InvalidTemplate` if parts of the template do not fit each other."""
+def _validate_template(template: Template, answer: _TemplateJson) -> None:
     if template.timestamp < template.timestamp_min:
-        raise _invalid(f"curtime {template.timestamp} is before mintime {template.timestamp_min}")
+        raise _bad_template(
+            f"curtime {template.timestamp} is before mintime {template.timestamp_min}"
+        )
     if len(template.transactions) > BLOCK_BYTES_MAX:
-        raise _invalid(f"its transactions have {len(template.transactions)} bytes")
+        raise _bad_template(f"its transactions have {len(template.transactions)} bytes")
     marker = _WITNESS_MARKER.hex()
-    if not template.commitment and any(each.data[8:12] == marker for each in found.transactions):
-        raise _invalid("it has transactions with witnesses, but no default_witness_commitment")
+    if not template.commitment and any(tx.data[8:12] == marker for tx in answer.transactions):
+        raise _bad_template("it has transactions with witnesses, but no default_witness_commitment")
 
 
-def _hash(digits: str, field: str) -> bytes:
-    return _from_hex(digits, field)[::-1]
+def _parse_hash(digits: str, field: str) -> bytes:
+    return _parse_hex(digits, field)[::-1]
 
 
-def _from_hex(digits: str, field: str) -> bytes:
+def _parse_hex(digits: str, field: str) -> bytes:
     try:
         data = bytes.fromhex(digits)
     except ValueError:
         data = b""
     if 2 * len(data) != len(digits):  # `fromhex` also takes spaces
-        raise _invalid(f"{field} is {digits[:80]!r}, which is not hex")
+        raise _bad_template(f"{field} is {digits[:80]!r}, which is not hex")
     return data
 
 
-def _invalid(why: str) -> InvalidTemplate:
+def _bad_template(why: str) -> InvalidTemplate:
     return InvalidTemplate(
         f"the node sent an invalid block template: {why}; check that it is a Bitcoin node"
     )
 
 
-def about_coins(chain: str) -> str:
+def test_coins_note(chain: str) -> str:
     """What people must read beside an amount of this chain; empty for Bitcoin itself."""
     return "" if chain == "main" else f"the chain {chain} is for tests, and its coins have no value"
 
 
-def shown_reward(satoshis: int) -> str:
+def format_reward(satoshis: int) -> str:
     """An amount without zeros at its end: `3.125 BTC`."""
-    return f"{bitcoins(satoshis).rstrip('0').rstrip('.')} BTC"
+    return f"{format_btc(satoshis).rstrip('0').rstrip('.')} BTC"
 
 
-def bitcoins(satoshis: int) -> str:
+def format_btc(satoshis: int) -> str:
     """An amount with eight decimal places, as nodes write it."""
     return f"{satoshis // SATOSHIS}.{satoshis % SATOSHIS:08}"

@@ -11,21 +11,21 @@ import msgspec
 from nonsuch.cli import options
 from nonsuch.cli.access import check_strangers, parse_address
 from nonsuch.cli.inputs import chosen_target
-from nonsuch.cli.join_instructions import WITHOUT_TOKEN, Way, joined
+from nonsuch.cli.join_instructions import WITHOUT_TOKEN, JoinMethod, joinable
 from nonsuch.cli.logs import Logger, fact_logger
-from nonsuch.cli.node_dashboard import Page, Watching, dashboard_token
+from nonsuch.cli.node_dashboard import NodeDashboard, Page, dashboard_token
 from nonsuch.cli.options import argument, option
 from nonsuch.cli.serving import (
     Job,
     Service,
     connections_possible,
+    display_job,
     new_rng,
     open_journal,
     opened_engine,
     origin_seconds,
+    send_time,
     serve_metrics,
-    show,
-    tell_time,
 )
 from nonsuch.cli.terminal import is_shown_live, live_line, live_picture
 from nonsuch.live.child_processes import Child, Children
@@ -39,9 +39,9 @@ from nonsuch.networks.coordinator.settings import AgentSettings, CoordinatorSett
 from nonsuch.networks.coordinator.statistics import CoordinatorStatistics
 from nonsuch.networks.coordinator.wire import HeaderWire
 from nonsuch.protocols import service_detection
-from nonsuch.text.addresses import Place, host_of, own_host
+from nonsuch.text.addresses import HostPort, host_of, own_host
 from nonsuch.text.formatting import format_count, format_duration, format_rate, plural
-from nonsuch.text.tables import aligned
+from nonsuch.text.tables import align_columns
 from nonsuch.web.node_reports import NodeSeen, NodesSeen
 
 COORDINATOR_PORT = service_detection.COORDINATOR.port
@@ -65,7 +65,7 @@ class AgentEnded(msgspec.Struct, frozen=True):
     status: int
 
 
-@joined(Way("agents", WITHOUT_TOKEN, "{program} agent {place}", service_detection.COORDINATOR.port))
+@joinable(JoinMethod("agents", WITHOUT_TOKEN, "{program} agent {place}", COORDINATOR_PORT))
 def coordinator(
     host: options.Host = "127.0.0.1",
     port: Annotated[int, options.port("Port for agents")] = COORDINATOR_PORT,
@@ -115,23 +115,25 @@ def coordinator(
         half_life_seconds=half_life_seconds,
         agents_max=connections_possible(connections, log),
     )
-    kept = open_journal(journal, records, "coordinator", "coordinator", port)
+    opened = open_journal(journal, records, "coordinator", "coordinator", port)
     core = Coordinator(settings, new_rng(), origin_seconds())
     title = f"Coordinator on {socket.gethostname()}"
     name = settings.name
-    watching = Watching(
+    watching = NodeDashboard(
         dashboard,
         Page("coordinator", name, "coordinator", title, host, token, json=json),
         log,
-        look=lambda now: [_seen(core.statistics(now))],
+        look=lambda now: [_dashboard_agents(core.statistics(now))],
     )
-    jobs: list[Job] = [tell_time, serve_metrics(metrics, core.statistics, log)]
+    jobs: list[Job] = [send_time, serve_metrics(metrics, core.statistics, log)]
     if agents:
         jobs.append(lambda node: _run_agents(agents, log, node))
     if is_shown_live():
-        jobs.append(show(lambda now: _table(core.statistics(now), log.block), live_picture))
+        jobs.append(
+            display_job(lambda now: _status_table(core.statistics(now), log.block), live_picture)
+        )
     listeners = [Listener(host, port, HeaderWire)]
-    return Service(core, log, *jobs, watching=watching, listeners=listeners, journal=kept).run()
+    return Service(core, log, *jobs, watching=watching, listeners=listeners, journal=opened).run()
 
 
 def agent(
@@ -151,18 +153,18 @@ def agent(
 
     Example: nonsuch agent 192.0.2.7
     """
-    place = parse_address(address, "COORDINATOR", COORDINATOR_PORT)
+    host_port = parse_address(address, "COORDINATOR", COORDINATOR_PORT)
     core = Agent(AgentSettings(), new_rng())
     log = fact_logger(json=json, verbose=verbose or json)
-    line = show(lambda _now: _agent_line(core, place), live_line)
+    line = display_job(lambda _now: _agent_status_line(core, host_port), live_line)
     with opened_engine(engine, threads, insecure=insecure, device=device) as opened:
-        return Service(core, log, line, dial=Address(*place, HeaderWire), engine=opened).run()
+        return Service(core, log, line, dial=Address(*host_port, HeaderWire), engine=opened).run()
 
 
-def _agent_line(core: Agent, place: Place) -> str:
+def _agent_status_line(core: Agent, address: HostPort) -> str:
     now = core.statistics()
     if not now.coordinator:
-        return f"waiting for the coordinator at {place}"
+        return f"waiting for the coordinator at {address}"
     return (
         f"{plural(now.headers, 'header')} · {format_count(now.answers)} solved ·"
         f" {format_rate(now.rate)}"
@@ -193,43 +195,41 @@ class _BlockLog:
 
 
 async def _run_agents(count: int, log: Logger, node: Node) -> None:
-    """Run the agents of --agents until the coordinator stops."""
     children = Children(lambda _name, _line: None, lambda name, code: log(AgentEnded(name, code)))
     host, port = node.addresses[0]
-    place = Place(own_host(host), port)
+    address = HostPort(own_host(host), port)
     try:
         for number in range(1, count + 1):
-            arguments = ("agent", str(place), "--threads", "1", "--json")
+            arguments = ("agent", str(address), "--threads", "1", "--json")
             await children.start(Child(f"agent-{number}", arguments))
         await asyncio.Event().wait()
     finally:
         await children.close()
 
 
-def _seen(now: CoordinatorStatistics) -> NodesSeen:
+def _dashboard_agents(now: CoordinatorStatistics) -> NodesSeen:
     """The agents, for the dashboard. Their rates are estimates, so two digits are enough.
 
     Their protocol has no names, and each connection has another port: they are known by hosts.
     """
     agents = (
-        NodeSeen(host_of(each.agent), "agent", each.agent, rate=float(f"{each.rate_estimate:.2g}"))
-        for each in now.agents_described
+        NodeSeen(host_of(row.agent), "agent", row.agent, rate=float(f"{row.rate_estimate:.2g}"))
+        for row in now.agents_described
     )
     return NodesSeen.by(agents)
 
 
-def _table(now: CoordinatorStatistics, last: facts.BlockAccepted | None) -> str:
-    """The agents with their rates, and the height of the chain."""
-    rate = sum(each.rate_estimate for each in now.agents_described)
+def _status_table(now: CoordinatorStatistics, last: facts.BlockAccepted | None) -> str:
+    rate = sum(row.rate_estimate for row in now.agents_described)
     title = [f"height {format_count(now.height)}" if now.height >= 0 else "no block yet"]
     title += [plural(now.agents, "agent"), f"{format_rate(rate)} (estimate)"]
     title.append(plural(now.stale, "stale answer"))
     rows = [["agent", "accepted", "stale", "errors", "estimated rate", "connected"]]
-    for each in now.agents_described[:AGENTS_SHOWN]:
-        counts = (format_count(count) for count in (each.accepted, each.stale, each.errors))
-        rate_text = format_rate(each.rate_estimate)
-        rows.append([each.agent, *counts, rate_text, format_duration(each.seconds)])
-    lines = [" · ".join(title), aligned(rows, left=["agent"])]
+    for row in now.agents_described[:AGENTS_SHOWN]:
+        counts = (format_count(count) for count in (row.accepted, row.stale, row.errors))
+        rate_text = format_rate(row.rate_estimate)
+        rows.append([row.agent, *counts, rate_text, format_duration(row.seconds)])
+    lines = [" · ".join(title), align_columns(rows, left=["agent"])]
     if now.agents > AGENTS_SHOWN:
         lines.append(f"and {now.agents - AGENTS_SHOWN} more")
     if last is not None:

@@ -99,7 +99,7 @@ class Header(msgspec.Struct, frozen=True, gc=False):
     @property
     def target(self) -> Target:
         """The highest hash that solves the header. Raises `LocalError` if the field is zero."""
-        return _target_of(self.threshold)
+        return _decode_target(self.threshold)
 
     @property
     def nonce(self) -> int:
@@ -139,7 +139,7 @@ class Half(msgspec.Struct, frozen=True):
     """
 
 
-class Block:
+class HeaderBlock:
     """A header and its hash, valid or not."""
 
     __slots__ = ("header", "id")
@@ -180,6 +180,6 @@ class Block:
 
 
 @functools.lru_cache(maxsize=64)
-def _target_of(threshold: bytes) -> Target:
+def _decode_target(threshold: bytes) -> Target:
     """Cached: without retargeting, all blocks of a chain have the same target."""
     return Target(int.from_bytes(threshold, "big"))

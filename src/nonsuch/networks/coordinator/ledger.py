@@ -28,22 +28,22 @@ from nonsuch.chain.validation import (
     check_work,
 )
 from nonsuch.errors import LocalError
-from nonsuch.networks.coordinator.header import ID_BYTES, ROOT, Block, Header
+from nonsuch.networks.coordinator.header import ID_BYTES, ROOT, Header, HeaderBlock
 from nonsuch.networks.coordinator.settings import CoordinatorSettings
 from nonsuch.work.target import Target
 
 
-class Ledger:
+class HeaderLedger:
     """A chain, and what its next block must be. Raises `LocalError` for invalid settings."""
 
     def __init__(self, settings: CoordinatorSettings) -> None:
         # A block that does not follow the tip is refused, so there are no orphans.
         none = OrphanLimits(count=0, bytes=0, per_source=0)
-        self.tree: BlockTree[Block] = BlockTree(ROOT, self._validate, orphans=none)
+        self.tree: BlockTree[HeaderBlock] = BlockTree(ROOT, self._validate_block, orphans=none)
         self._settings = settings
         self._timestamps: deque[int] = deque(maxlen=MEDIAN_BLOCKS)
-        self._rule = _rule(settings, 0)
-        self._expect()
+        self._rule = _retarget_rule(settings, 0)
+        self._update_target_and_time()
 
     @property
     def tip(self) -> bytes:
@@ -56,7 +56,7 @@ class Ledger:
         """The height of the tip; -1 if there is no block."""
         return self.tree.height
 
-    def append(self, block: Block) -> None:
+    def append(self, block: HeaderBlock) -> None:
         """Add a block to the chain. Raises an `InvalidBlock` if it breaks a rule."""
         check_parent(block.parent, self.tip)
         check_work(block.rank, self.target)
@@ -66,22 +66,22 @@ class Ledger:
         assert isinstance(change, Extended), "the block does not follow the tip"
         self._timestamps.append(block.timestamp)
         if not self.height:
-            self._rule = _rule(self._settings, block.timestamp)
-        self._expect()
+            self._rule = _retarget_rule(self._settings, block.timestamp)
+        self._update_target_and_time()
 
     def restore(self, number: int, record: object) -> None:
         """Add a block from disk. Raises `LocalError` if it does not fit this chain."""
         try:
             if not isinstance(record, Header):
                 raise LocalError(f"{type(record).__name__} is not a header")
-            self.append(Block(record))
+            self.append(HeaderBlock(record))
         except (InvalidBlock, LocalError) as error:
             raise LocalError(
                 f"record {number} of the journal is invalid: {error}; if the chain was made with"
                 " another target or retargeting, use those settings, or start a new journal"
             ) from None
 
-    def follower_target(self, block_id: bytes) -> Target | None:
+    def target_after(self, block_id: bytes) -> Target | None:
         """The target of the block after this one; None if this one is not in the chain."""
         if block_id == self.tip:
             return self.target
@@ -90,17 +90,13 @@ class Ledger:
         entry = self.tree.entry(block_id)
         return None if entry is None else self.tree.best(entry.height + 1).block.target
 
-    def _expect(self) -> None:
-        """Compute what the next block must be."""
-        self.target = self._rule.next_target(self.height + 1, self._ancestor)
+    def _update_target_and_time(self) -> None:
+        self.target = self._rule.next_target(self.height + 1, lambda at: self.tree.best(at).block)
         past = sorted(self._timestamps)
         self.earliest = past[len(past) // 2] if past else 0
         """The earliest valid timestamp, in Unix seconds."""
 
-    def _ancestor(self, height: int) -> Block:
-        return self.tree.best(height).block
-
-    def _validate(self, block: Block, _parent: Entry[Block] | None) -> None:
+    def _validate_block(self, block: HeaderBlock, _parent: Entry[HeaderBlock] | None) -> None:
         header = block.header
         if header.version != self._settings.version:
             raise WrongVersion(
@@ -120,7 +116,7 @@ class Ledger:
         assert len(self.tree.leaves()) == min(1, len(self.tree))
 
 
-def _rule(settings: CoordinatorSettings, genesis_timestamp: int) -> Retarget:
+def _retarget_rule(settings: CoordinatorSettings, genesis_timestamp: int) -> Retarget:
     """How targets change. The first block is aserti's anchor, one spacing after its parent."""
     target, spacing = settings.target, settings.spacing_seconds
     match settings.retarget:

@@ -46,7 +46,7 @@ class CoordinatorSettings(Settings, frozen=True):
     """The version of the headers."""
 
     block_seconds: Annotated[
-        float, SECONDS.saying("Longest time between new headers, in seconds")
+        float, SECONDS.with_help("Longest time between new headers, in seconds")
     ] = 15.0
     """How often all agents get a new header if no block is found."""
 
@@ -71,7 +71,7 @@ class CoordinatorSettings(Settings, frozen=True):
     ahead_seconds_max: int = 2 * ROLL_SECONDS_MAX
     """How far ahead of the coordinator's clock an answer may be dated."""
 
-    agents_max: Annotated[int, COUNT.saying("Maximum number of connected agents")] = 10_000
+    agents_max: Annotated[int, COUNT.with_help("Maximum number of connected agents")] = 10_000
     """Agents at once; the coordinator refuses further ones."""
 
     half_seconds: Annotated[float, SECONDS] = 10.0

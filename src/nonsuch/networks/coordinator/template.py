@@ -1,9 +1,9 @@
 """The headers that agents get for one tip, so that no two agents ever try the same one.
 
 Headers for one tip differ in their timestamp, the nonce at which the search begins, and the Merkle
-root. Each connected agent has its own *place*, a small number. The 32 bits of nonces are divided
-into equal strides, one for each place. If there are more places than strides, the next places get
-another root and the same strides again.
+root. Each connected agent has its own *index*, a small number. The 32 bits of nonces are divided
+into equal strides, one for each index. If there are more indexes than strides, the next indexes
+get another root and the same strides again.
 
 A stride is at least `STRIDE_WORKS` times the expected work. So an agent nearly always finds a
 solution in its own stride; the chance that it does not is e**-64. At the stock target, 2048 agents
@@ -17,7 +17,7 @@ that is chosen when the coordinator starts, so it does not repeat itself after a
 **Answers** must name this tip and a root that was issued for it. They must not be dated before the
 first header that was issued, nor further ahead of our clock than `ahead_seconds_max`: an agent that
 has tried all nonces may raise the timestamp. To check this, a template remembers one root for each
-group of places.
+group of indexes.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from typing import ClassVar
 
 from nonsuch.chain.validation import TimestampTooNew, TimestampTooOld, WrongRoot, check_parent
 from nonsuch.networks.coordinator.header import NONCE_BYTES, NONCE_COUNT, TIMESTAMP_MAX, Header
-from nonsuch.networks.coordinator.ledger import Ledger
+from nonsuch.networks.coordinator.ledger import HeaderLedger
 from nonsuch.networks.coordinator.settings import CoordinatorSettings
 from nonsuch.work.puzzle import sha256d
 
@@ -56,38 +56,37 @@ def merkle_root(name: str, height: int, extranonce: int) -> bytes:
     return sha256d(numbers + name.encode(errors="replace"))
 
 
-class Template:
-    """The next block of a ledger. `first_extranonce` is that of the first group of places."""
+class HeaderTemplate:
+    """The next block of a ledger. `first_extranonce` is that of the first group of indexes."""
 
     def __init__(
-        self, settings: CoordinatorSettings, ledger: Ledger, first_extranonce: int
+        self, settings: CoordinatorSettings, ledger: HeaderLedger, first_extranonce: int
     ) -> None:
         self._settings = settings
         self.parent = ledger.tip
         self.height = ledger.height + 1
         self.target = ledger.target
-        self.strides = _strides(ledger.target.work)
+        self.strides = _stride_count(ledger.target.work)
         self._stride_nonces = NONCE_COUNT // self.strides
         self._first_extranonce = first_extranonce
         self._roots: set[bytes] = set()
         self._first_timestamp = self._timestamp = ledger.earliest
 
-    def issue(self, places: Iterable[int], unix: float) -> Iterator[Header]:
-        """A header for each of these places, dated `unix`, or the earliest valid time after it."""
+    def issue(self, indexes: Iterable[int], unix: float) -> Iterator[Header]:
+        """A header for each of these indexes, dated `unix`, or the earliest valid time after it."""
         self._timestamp = min(max(self._timestamp, int(unix)), TIMESTAMP_MAX)
         if not self._roots:
             self._first_timestamp = self._timestamp
         heads: dict[int, bytes] = {}
-        for place in places:
-            group, stride = divmod(place, self.strides)
+        for index in indexes:
+            group, stride = divmod(index, self.strides)
             head = heads.get(group)
             if head is None:
-                head = heads[group] = self._head(group)
+                head = heads[group] = self._header_prefix(group)
             nonce = stride * self._stride_nonces
             yield Header(head + nonce.to_bytes(NONCE_BYTES, "little"))
 
-    def _head(self, group: int) -> bytes:
-        """The bytes of a header before its nonce."""
+    def _header_prefix(self, group: int) -> bytes:
         root = merkle_root(self._settings.name, self.height, self._first_extranonce + group)
         self._roots.add(root)
         version, timestamp = self._settings.version, self._timestamp
@@ -118,7 +117,7 @@ class Template:
         assert self.strides * self._stride_nonces == NONCE_COUNT
 
 
-def _strides(work: int) -> int:
+def _stride_count(work: int) -> int:
     """How many agents share a root, a power of two."""
     fit = NONCE_COUNT // (STRIDE_WORKS * work)
     return min(STRIDES_MAX, 1 << max(0, fit.bit_length() - 1))

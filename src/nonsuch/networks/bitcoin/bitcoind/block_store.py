@@ -14,12 +14,12 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from zlib import crc32
 
-from nonsuch.errors import LocalError, os_errors_told
+from nonsuch.errors import LocalError, as_local_error
 from nonsuch.live.journal import Journal, JournalDamaged
-from nonsuch.live.journal.lines import is_begun
+from nonsuch.live.journal.lines import has_header
 from nonsuch.node import Persist
 from nonsuch.system.files import read_at, sync, write_at
-from nonsuch.system.locks import try_to_hold
+from nonsuch.system.locks import try_lock_file
 
 POOL_JOURNAL = "pool.journal"
 """The journal of a pool that serves this chain is in the same folder."""
@@ -52,7 +52,7 @@ FILE_BYTES = 16 * 2**20
 _OTHER = "name another folder for a new chain"
 
 
-class KeptBlocks:
+class BlockStore:
     """The blocks in a folder, which no other process can use until `close`."""
 
     def __init__(self, folder: Path) -> None:
@@ -61,52 +61,51 @@ class KeptBlocks:
         self._waiting: list[bytes] = []
         self._journal: Journal | None = None
         self._count = 0
-        with os_errors_told(f"cannot keep a chain in {folder}"):
+        with as_local_error(f"cannot keep a chain in {folder}"):
             folder.mkdir(parents=True, exist_ok=True)
-            lock = try_to_hold(folder / LOCK)
+            lock = try_lock_file(folder / LOCK)
         if lock is None:
             raise LocalError(f"another node uses the chain in {folder}: stop it, or name another")
         self._lock = lock
 
-    def read(self, take: Callable[[bytes], None]) -> None:
-        """Give all blocks to `take`, in the order in which they came.
+    def read(self, on_block: Callable[[bytes], None]) -> None:
+        """Give all blocks to `on_block`, in the order in which they came.
 
         Raises `LocalError` if a file is damaged or missing. A new folder has no blocks.
         """
-        earlier = self._earlier()
-        self._check_there(has_earlier=earlier is not None)
+        earlier = self._find_legacy_files()
+        self._require_chain_file(has_earlier=earlier is not None)
         try:
-            self._journal = Journal(self.path, _encoded, bytes, OWNER)
+            self._journal = Journal(self.path, _as_bytes, bytes, OWNER)
             blocks = self._journal.read()
         except JournalDamaged as error:
-            raise self._damaged(error) from None
-        self._check_count(len(blocks), was_cut=self._journal.was_cut or not blocks)
+            raise self._damage_error(error) from None
+        self._require_block_count(len(blocks), was_cut=self._journal.was_cut or not blocks)
         for block in blocks:
-            self._taken(_encoded(block), take)
+            self._replay_block(_as_bytes(block), on_block)
         if not blocks and earlier is not None:
-            self._convert(earlier, take)
-        self._mark()
+            self._import_legacy_blocks(earlier, on_block)
+        self._write_count_mark()
 
-    def _earlier(self) -> Path | None:
-        """Where an earlier release has left the blocks, if it has."""
+    def _find_legacy_files(self) -> Path | None:
         replay, blocks = self.folder / REPLAY, self.folder / BLOCKS
         if replay.exists():
             return replay
         return blocks if any(blocks.glob("*.dat")) else None
 
-    def _convert(self, earlier: Path, take: Callable[[bytes], None]) -> None:
+    def _import_legacy_blocks(self, earlier: Path, on_block: Callable[[bytes], None]) -> None:
         """Keep the blocks of an earlier release, if all are valid. Its files stay as they are."""
-        blocks = [*_blocks_of(earlier)]
+        blocks = [*_read_legacy_blocks(earlier)]
         try:
             for block in blocks:
-                take(block)
+                on_block(block)
         except LocalError as error:
             raise LocalError(
                 f"the chain in {earlier} is damaged: {error}; restore a copy, or {_OTHER}"
             ) from None
         self.replace(blocks)
 
-    def _check_there(self, *, has_earlier: bool) -> None:
+    def _require_chain_file(self, *, has_earlier: bool) -> None:
         """Raise `LocalError` if the folder had a chain, and its file has nothing of it."""
         is_marked = os.fstat(self._lock).st_size > 0
         is_used = (self.folder / POOL_JOURNAL).exists() and not has_earlier
@@ -114,19 +113,19 @@ class KeptBlocks:
         if self.path.exists():
             with self.path.open("rb") as file:
                 is_empty = not os.fstat(file.fileno()).st_size
-                state = "" if is_begun(file) else "empty" if is_empty else "cut in its first line"
+                state = "" if has_header(file) else "empty" if is_empty else "cut in its first line"
         if state and (is_marked or is_used):
             raise LocalError(
                 f"the file of the chain, {self.path}, is {state}: restore a copy (nonsuch journal"
                 f" restore COPY {self.path}), or {_OTHER}"
             )
 
-    def _check_count(self, count: int, *, was_cut: bool) -> None:
+    def _require_block_count(self, count: int, *, was_cut: bool) -> None:
         """Raise `LocalError` if more than an interrupted write is missing at the end of the file.
 
         An older copy has fewer blocks too, but it was not cut.
         """
-        lock, wanted = self.folder / LOCK, _marked(read_at(self._lock, MARK_BYTES_MAX, 0))
+        lock, wanted = self.folder / LOCK, _parse_count_mark(read_at(self._lock, MARK_BYTES_MAX, 0))
         if was_cut and (wanted is None or count < wanted):
             why = f"the file of the chain, {self.path}, has {count} of {wanted} blocks"
             if wanted is None:
@@ -137,20 +136,20 @@ class KeptBlocks:
             raise JournalDamaged(why, self.path, way_out)
         self._count = count
 
-    def _mark(self) -> None:
+    def _write_count_mark(self) -> None:
         """From now on, the file of the chain must be there, with this number of blocks."""
         with contextlib.suppress(OSError):  # The disk may be full. The next start tries again.
             mark = f"{CHAIN} {self._count:012}".encode()
             write_at(self._lock, b"%s %08x" % (mark, crc32(mark)), 0)
 
-    def _taken(self, block: bytes, take: Callable[[bytes], None]) -> None:
+    def _replay_block(self, block: bytes, on_block: Callable[[bytes], None]) -> None:
         try:
-            take(block)
+            on_block(block)
         except LocalError as error:
             why = f"the file of the chain, {self.path}, is damaged: {error}"
             raise JournalDamaged(why, self.path, _OTHER) from None
 
-    def _damaged(self, error: JournalDamaged) -> LocalError:
+    def _damage_error(self, error: JournalDamaged) -> LocalError:
         if "journal mend" in str(error):
             return LocalError(f"{error}, or {_OTHER}")
         return JournalDamaged(error.why, self.path, _OTHER)
@@ -162,23 +161,23 @@ class KeptBlocks:
     def write(self) -> None:
         """Write the new blocks to the disk. Raises `LocalError` if it is full; then try again."""
         if self._waiting:
-            self._commit([Persist(SUBJECT, block) for block in self._waiting])
+            self._commit_to_journal([Persist(SUBJECT, block) for block in self._waiting])
             self._count += len(self._waiting)
             self._waiting.clear()
-            self._mark()
+            self._write_count_mark()
 
     def replace(self, blocks: Iterable[bytes]) -> None:
         """Keep these blocks in place of all others. After a crash there are either all or none."""
         effects = [Persist(SUBJECT, block) for block in blocks]
         self._count = min(self._count, len(effects))
-        self._mark()
+        self._write_count_mark()
         sync(self._lock)
-        self._commit([Persist(SUBJECT, None, replaces=True), *effects])
+        self._commit_to_journal([Persist(SUBJECT, None, replaces=True), *effects])
         self._count = len(effects)
         self._waiting.clear()
-        self._mark()
+        self._write_count_mark()
 
-    def _commit(self, effects: Iterable[Persist]) -> None:
+    def _commit_to_journal(self, effects: Iterable[Persist]) -> None:
         assert self._journal is not None, "`read` has opened it"
         self._journal.commit(effects)
 
@@ -196,45 +195,45 @@ class KeptBlocks:
             os.close(self._lock)
 
 
-def _marked(mark: bytes) -> int | None:
+def _parse_count_mark(mark: bytes) -> int | None:
     """The number of blocks in the contents of `LOCK`; None if these have changed."""
-    found = _MARK.fullmatch(mark)
-    if found is None:
+    match = _MARK.fullmatch(mark)
+    if match is None:
         return None if mark else 0
-    is_whole = found[3] is None or int(found[3], 16) == crc32(found[1])
-    return int(found[2] or 0) if is_whole else None
+    is_whole = match[3] is None or int(match[3], 16) == crc32(match[1])
+    return int(match[2] or 0) if is_whole else None
 
 
-def _blocks_of(place: Path) -> Iterator[bytes]:
+def _read_legacy_blocks(path: Path) -> Iterator[bytes]:
     """The blocks of an earlier release. Raises `LocalError` if a file is damaged."""
-    if place.is_dir():
-        files = sorted(place.glob("blk*.dat"))
-        key = _read(place / KEY) if (place / KEY).exists() else b""
+    if path.is_dir():
+        files = sorted(path.glob("blk*.dat"))
+        key = _read_file(path / KEY) if (path / KEY).exists() else b""
     else:
-        files, key = [place], b""
+        files, key = [path], b""
     if not files:
-        raise LocalError(f"the chain is missing in {place}: restore blk00000.dat, or {_OTHER}")
+        raise LocalError(f"the chain is missing in {path}: restore blk00000.dat, or {_OTHER}")
     for file in files:
-        data = _read(file)
+        data = _read_file(file)
         end = 0
-        for block in _blocks_in(_clear(data, key)):
+        for block in _split_blocks(_undo_xor(data, key)):
             end += HEAD_BYTES + len(block)
             yield block
-        is_last = place.is_dir() and file == files[-1]
+        is_last = path.is_dir() and file == files[-1]
         if not end or data[end:].strip(b"\0") or (is_last and len(data) % FILE_BYTES):
-            also = f" (or {KEY} beside it)" if (place / KEY).exists() and not end else ""
+            also = f" (or {KEY} beside it)" if (path / KEY).exists() and not end else ""
             raise LocalError(
                 f"the file of the chain, {file}{also}, is damaged after byte {end}: restore a copy,"
                 f" or {_OTHER}"
             )
 
 
-def _read(file: Path) -> bytes:
-    with os_errors_told(f"cannot read {file}", file):
+def _read_file(file: Path) -> bytes:
+    with as_local_error(f"cannot read {file}", file):
         return file.read_bytes()
 
 
-def _clear(data: bytes, key: bytes) -> bytes:
+def _undo_xor(data: bytes, key: bytes) -> bytes:
     """Bitcoin Core combines its files with a random key, so that no virus scanner finds a virus."""
     if not any(key):
         return data
@@ -243,7 +242,7 @@ def _clear(data: bytes, key: bytes) -> bytes:
     return (int.from_bytes(data, "big") ^ int.from_bytes(mask, "big")).to_bytes(size, "big")
 
 
-def _blocks_in(data: bytes) -> Iterator[bytes]:
+def _split_blocks(data: bytes) -> Iterator[bytes]:
     end = 0
     while data[end : end + len(MAGIC)] == MAGIC:
         begin = end + HEAD_BYTES
@@ -253,6 +252,6 @@ def _blocks_in(data: bytes) -> Iterator[bytes]:
         yield data[begin:end]
 
 
-def _encoded(block: object) -> bytes:
-    assert isinstance(block, bytes), "a journal has what `KeptBlocks` gives it"
+def _as_bytes(block: object) -> bytes:
+    assert isinstance(block, bytes), "a journal has what `BlockStore` gives it"
     return block

@@ -12,7 +12,7 @@ from nonsuch.work.puzzle import sha256d
 _HEADER = struct.Struct("<i32s32sIII")
 
 
-class Entry(Struct, frozen=True):
+class BlockEntry(Struct, frozen=True):
     """A block that the chain knows, with the fields of its header. The `version` is signed."""
 
     hash: str
@@ -27,7 +27,7 @@ class Entry(Struct, frozen=True):
     nonce: int
 
     @classmethod
-    def of(cls, header: bytes, height: int, *, is_active: bool) -> Entry:
+    def of(cls, header: bytes, height: int, *, is_active: bool) -> BlockEntry:
         """The block with this header."""
         version, parent, root, *numbers = _HEADER.unpack(header)
         parent, root = hash_text(parent), hash_text(root)

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 
 from nonsuch.errors import LocalError
 from nonsuch.live.data_folders import remove_abandoned, temporary_folder
-from nonsuch.system.files import for_c_library
+from nonsuch.system.files import ascii_folders
 
 if TYPE_CHECKING:
     import pbk
@@ -44,9 +44,9 @@ class Consensus:
         """The names of the verdicts on the last blocks."""
         self._failure = kernel.ProcessBlockException
         self._closing = contextlib.ExitStack()
-        path = str(self._closing.enter_context(temporary_folder(_place(folder))))
-        self._place = Path(path).parent
-        seen = kernel.ValidationInterfaceCallbacks(block_checked=self._checked)
+        path = str(self._closing.enter_context(temporary_folder(_folder_with_room(folder))))
+        self._folder = Path(path).parent
+        seen = kernel.ValidationInterfaceCallbacks(block_checked=self._on_block_checked)
         self._context = kernel.make_context(kernel.ChainType.REGTEST, validation_callbacks=seen)
         options = kernel.ChainstateManagerOptions(self._context, path, f"{path}/blocks")
         options.update_block_tree_db_in_memory(True)
@@ -59,7 +59,7 @@ class Consensus:
             self._closing.close()
             raise LocalError(f"cannot begin a chain in {path}: {error}") from None
 
-    def judge(self, block: pbk.Block) -> bool:
+    def validate(self, block: pbk.Block) -> bool:
         """Take a block if it is valid. Returns whether it is new; `verdicts` has the rest.
 
         Raises `LocalError` if the code could not write its files. It must then be made again.
@@ -72,11 +72,13 @@ class Consensus:
             if self.verdicts.get(str(block.block_hash), "UNSET") == "UNSET":
                 raise LocalError(
                     "Bitcoin Core's code cannot write its temporary files in"
-                    f" {self._place}: it needs {_MEGABYTES} MB of free disk there"
+                    f" {self._folder}: it needs {_MEGABYTES} MB of free disk there"
                 ) from None
             return False
 
-    def _checked(self, _data: object, block: pbk.Block, state: pbk.BlockValidationState) -> None:
+    def _on_block_checked(
+        self, _: object, block: pbk.Block, state: pbk.BlockValidationState
+    ) -> None:
         self.verdicts[str(block.block_hash)] = state.block_validation_result.name
 
     def close(self) -> None:
@@ -85,22 +87,22 @@ class Consensus:
         self._closing.close()
 
 
-def _place(folder: Path | None) -> Path:
-    """The first place with enough room. Files of processes that were killed are removed there."""
-    places = for_c_library([*_places(folder)])
-    for place in places:
-        remove_abandoned(place)
+def _folder_with_room(folder: Path | None) -> Path:
+    """The first folder with enough room. Files of processes that were killed are removed there."""
+    folders = ascii_folders([*_candidate_folders(folder)])
+    for candidate in folders:
+        remove_abandoned(candidate)
         with contextlib.suppress(OSError):
-            if shutil.disk_usage(place).free >= FREE_BYTES:
-                return place
+            if shutil.disk_usage(candidate).free >= FREE_BYTES:
+                return candidate
     raise LocalError(
         f"Bitcoin Core's code needs {_MEGABYTES} MB of free disk for temporary files, and"
-        f" there is less in {' and '.join(map(str, places)) or 'every folder'}: free some, or name"
+        f" there is less in {' and '.join(map(str, folders)) or 'every folder'}: free some, or name"
         " a folder on another disk in the variable TMPDIR"
     )
 
 
-def _places(folder: Path | None) -> Iterator[Path]:
+def _candidate_folders(folder: Path | None) -> Iterator[Path]:
     if folder is not None:
         yield folder
     with contextlib.suppress(FileNotFoundError):  # Python tries to write there.

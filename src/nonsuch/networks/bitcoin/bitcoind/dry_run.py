@@ -9,37 +9,37 @@ from __future__ import annotations
 
 from nonsuch.networks.bitcoin.bitcoind.random_payments import ANYONE
 from nonsuch.networks.bitcoin.bitcoind.regtest import VALID, Regtest
-from nonsuch.networks.bitcoin.bitcoind.templates import Builder
+from nonsuch.networks.bitcoin.bitcoind.templates import BlockBuilder
 
 EMPTY_MAX = 50
 """If more empty blocks are needed, a new copy takes less time: each costs a millisecond."""
 
 
-class Rehearsal:
+class DryRun:
     """A copy of a chain, which is made when it is first needed."""
 
     def __init__(self, chain: Regtest) -> None:
         self._chain = chain
         self._copy: Regtest | None = None
 
-    def judge(self, block: bytes) -> str:
+    def validate(self, block: bytes) -> str:
         """The name of the verdict on a block after the last one of the chain."""
-        verdict = None if self._copy is None else self._judged(self._copy, block)
+        verdict = None if self._copy is None else self._validate_on_copy(self._copy, block)
         if verdict is None:
             self.close()
             self._copy = Regtest()
-            verdict = self._judged(self._copy, block)
+            verdict = self._validate_on_copy(self._copy, block)
         assert verdict is not None, "the block is longer than all others"
         return verdict
 
-    def _judged(self, copy: Regtest, block: bytes) -> str | None:
-        """The verdict; None if this copy cannot tell it any more."""
-        self._follow(copy)
+    def _validate_on_copy(self, copy: Regtest, block: bytes) -> str | None:
+        """The verdict; None if this copy cannot give it any more."""
+        self._sync_copy(copy)
         verdict = copy.add(block)
         if verdict is not None:
             return None if verdict == "CACHED_INVALID" else verdict
         block_hash = copy.parse(block).hash
-        last, builder = copy.find(block_hash), Builder(copy)
+        last, builder = copy.find(block_hash), BlockBuilder(copy)
         if last is None or copy.height - last.height >= EMPTY_MAX:
             return None
         while last is not None and not last.is_active:
@@ -50,8 +50,7 @@ class Rehearsal:
             last = copy.find(copy.parse(empty).hash)
         return VALID
 
-    def _follow(self, copy: Regtest) -> None:
-        """Give the copy the blocks that it does not have."""
+    def _sync_copy(self, copy: Regtest) -> None:
         height = self._chain.height
         while copy.find(self._chain.at(height).hash) is None:
             height -= 1

@@ -16,23 +16,28 @@ import msgspec
 
 from nonsuch.errors import LocalError
 from nonsuch.live.journal import CHECK_SECONDS
-from nonsuch.networks.bitcoin.bitcoind.blocks import Entry, ParsedBlock
-from nonsuch.networks.bitcoin.bitcoind.dry_run import Rehearsal
+from nonsuch.networks.bitcoin.bitcoind.blocks import BlockEntry, ParsedBlock
+from nonsuch.networks.bitcoin.bitcoind.dry_run import DryRun
 from nonsuch.networks.bitcoin.bitcoind.facts import BlockAdded, BlockInvalidated, BlockRefused
 from nonsuch.networks.bitcoin.bitcoind.interface import (
     ASKED_MAX,
     NodeUnusable,
-    Verdict,
-    explained,
-    judged,
-    mined,
+    SubmitResult,
+    parse_mined_block,
+    reason_with_advice,
+    submit_result,
 )
 from nonsuch.networks.bitcoin.bitcoind.mempool import Mempool
-from nonsuch.networks.bitcoin.bitcoind.random_payments import ANYONE, PAYMENTS_MAX, Payment, Purse
+from nonsuch.networks.bitcoin.bitcoind.random_payments import ANYONE, PAYMENTS_MAX, Payer, Payment
 from nonsuch.networks.bitcoin.bitcoind.regtest import VALID, Regtest
-from nonsuch.networks.bitcoin.bitcoind.reject_reasons import reason
-from nonsuch.networks.bitcoin.bitcoind.templates import COMMITMENT, Builder, next_block, solved
-from nonsuch.networks.bitcoin.bitcoind.utxo_set import Coins
+from nonsuch.networks.bitcoin.bitcoind.reject_reasons import reject_reason
+from nonsuch.networks.bitcoin.bitcoind.templates import (
+    COMMITMENT,
+    BlockBuilder,
+    solve_header,
+    template_json,
+)
+from nonsuch.networks.bitcoin.bitcoind.utxo_set import UtxoSet
 from nonsuch.networks.bitcoin.block import hash_text
 from nonsuch.networks.bitcoin.coinbase import MATURITY, Coinbase
 from nonsuch.networks.bitcoin.difficulty import REGTEST_BITS
@@ -62,18 +67,18 @@ class EmbeddedNode:
         if not 0 <= transactions <= PAYMENTS_MAX:
             raise LocalError(f"transactions must be 0 to {PAYMENTS_MAX}, not {transactions}")
         self.blocks = Regtest(folder)
-        coins = Coins(self.blocks)
-        self.mempool = Mempool(coins, self._is_minable)
-        self._purse = Purse(coins, transactions)
-        self._builder = Builder(self.blocks)
-        self._rehearsal = Rehearsal(self.blocks)
+        coins = UtxoSet(self.blocks)
+        self.mempool = Mempool(coins, self._may_mine_payments)
+        self._payer = Payer(coins, transactions)
+        self._builder = BlockBuilder(self.blocks)
+        self._dry_run = DryRun(self.blocks)
         self._clock = clock
         self._grown = asyncio.Event()
         self._observe: Callable[[object], None] = lambda _fact: None
         for _ in range(MATURITY + 2):
-            if len(self._purse.payments()) >= transactions:
+            if len(self._payer.payments()) >= transactions:
                 break
-            self._extend(ANYONE)
+            self._mine_block(ANYONE)
         self.blocks.write()
         self._observe = observe
 
@@ -86,59 +91,60 @@ class EmbeddedNode:
 
         With the id of a template, the node waits until there is a better one.
         """
-        await self.until(lambda: self.blocks.tip.hash != longpollid)
-        return msgspec.json.encode(next_block(self.blocks, self._payments(), int(self._clock())))
+        await self.wait_until(lambda: self.blocks.tip.hash != longpollid)
+        template = template_json(self.blocks, self._next_payments(), int(self._clock()))
+        return msgspec.json.encode(template)
 
     async def has_grown(self, template: Template, seconds: float) -> bool:
         """Whether the last block is no longer the parent of this template, after a wait."""
         parent = hash_text(template.parent)
-        await self.until(lambda: self.blocks.tip.hash != parent, seconds)
+        await self.wait_until(lambda: self.blocks.tip.hash != parent, seconds)
         return self.blocks.tip.hash != parent
 
-    async def until(self, is_so: Callable[[], bool], seconds: float | None = None) -> None:
+    async def wait_until(self, condition: Callable[[], bool], seconds: float | None = None) -> None:
         """Wait for a change of the chain after which this holds, at most for `seconds`."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(seconds):
-                while not is_so():
+                while not condition():
                     await self._grown.wait()
 
-    async def submit(self, block: str) -> Verdict:
+    async def submit(self, block: str) -> SubmitResult:
         """Add a block in hex, and say what became of it."""
         try:
             data = bytes.fromhex(block)
             block_hash = self.blocks.parse(data).hash
         except ValueError:  # or `InvalidBlock`, which is one
-            return Verdict("refused", "these bytes are not a block")
+            return SubmitResult("refused", "these bytes are not a block")
         try:
             answer = self.add(data)
         except LocalError as error:  # The disk is full.
             raise NodeUnusable(str(error)) from None
-        return judged(answer, is_in_chain=await self.has(block_hash))
+        return submit_result(answer, is_in_chain=await self.has(block_hash))
 
     async def has(self, block_hash: str) -> bool:
         """Whether a block is in the best chain."""
-        found = self.blocks.find(block_hash)
-        return found is not None and found.is_active
+        entry = self.blocks.find(block_hash)
+        return entry is not None and entry.is_active
 
     async def blocks_from(self, height: int) -> tuple[MinedBlock, ...]:
         """The blocks from this height on, at most `ASKED_MAX`."""
         end = min(height + ASKED_MAX, self.blocks.height + 1)
-        return tuple(map(self._mined, range(height, end)))
+        return tuple(map(self._mined_block_at, range(height, end)))
 
-    def _mined(self, height: int) -> MinedBlock:
+    def _mined_block_at(self, height: int) -> MinedBlock:
         entry = self.blocks.at(height)
         coinbase = self.blocks.parse(self.blocks.data(entry.hash)).coinbase
-        return mined(entry.hash, height, entry.timestamp, coinbase)
+        return parse_mined_block(entry.hash, height, entry.timestamp, coinbase)
 
     async def keep(self) -> None:
-        """Keep the file of the chain in its place until cancelled, or raise `LocalError`."""
+        """Keep the file of the chain at its path until cancelled, or raise `LocalError`."""
         while True:
             await asyncio.sleep(CHECK_SECONDS)
             self.blocks.check()
 
     async def close(self) -> None:
         """Free the chain; one in memory is lost."""
-        self._rehearsal.close()
+        self._dry_run.close()
         self.blocks.close()
 
     def add(self, data: bytes) -> str | None:
@@ -147,37 +153,36 @@ class EmbeddedNode:
         Raises another `LocalError` if the disk is full. The block may be sent again.
         """
         self.blocks.write()  # The disk may have been full before.
-        answer = self._add(data)
+        answer = self._add_unsaved(data)
         self.blocks.write()
         return answer
 
-    def _add(self, data: bytes) -> str | None:
-        """The same, but the block is not on disk yet."""
-        block = _completed(self.blocks.parse(data))
+    def _add_unsaved(self, data: bytes) -> str | None:
+        block = _add_coinbase_witness(self.blocks.parse(data))
         is_known = self.blocks.find(block.hash) is not None
         before = self.blocks.tip
         verdict = self.blocks.add(block.data)
-        self._tell_waiting(before)
+        self._wake_long_polls(before)
         if verdict == VALID:
             self._observe(BlockAdded(self.blocks.height, block.hash))
             return None
         why = "duplicate" if is_known else "inconclusive"
         if verdict is not None:
-            why = self._reason(verdict, block)
+            why = self._reject_reason(verdict, block)
         self._observe(BlockRefused(block.hash, why))
         return why
 
-    def rehearse(self, data: bytes) -> str | None:
+    def check_proposal(self, data: bytes) -> str | None:
         """The answer to a proposal. Raises `InvalidBlock` for bytes that are not a block."""
         block = self.blocks.parse(data)
-        own = Entry.of(block.header, 0, is_active=False)
+        own = BlockEntry.of(block.header, 0, is_active=False)
         if own.parent != self.blocks.tip.hash:
             return "inconclusive-not-best-prevblk"
         if own.bits != REGTEST_BITS:
             return "bad-diffbits"
-        whole = msgspec.structs.replace(block, header=solved(block.header))
-        verdict = self._rehearsal.judge(whole.data)
-        return None if verdict == VALID else self._reason(verdict, whole)
+        whole = msgspec.structs.replace(block, header=solve_header(block.header))
+        verdict = self._dry_run.validate(whole.data)
+        return None if verdict == VALID else self._reject_reason(verdict, whole)
 
     async def generate(self, count: int, script: bytes) -> list[str]:
         """Mine blocks that pay to this script. Returns their hashes."""
@@ -185,7 +190,7 @@ class EmbeddedNode:
         hashes = []
         try:
             for number in range(1, count + 1):
-                hashes.append(self._extend(script))
+                hashes.append(self._mine_block(script))
                 if number % WRITTEN_BLOCKS == 0:
                     self.blocks.write()
                 await asyncio.sleep(0)
@@ -197,9 +202,9 @@ class EmbeddedNode:
         """The next block, with these transactions. It is solved, but not added."""
         return self._builder.build(script, payments, int(self._clock()))
 
-    def _extend(self, script: bytes) -> str:
-        if why := self._add(self.build(self._payments(), script)):
-            raise LocalError(f"cannot mine another block now: {explained(why)}")
+    def _mine_block(self, script: bytes) -> str:
+        if why := self._add_unsaved(self.build(self._next_payments(), script)):
+            raise LocalError(f"cannot mine another block now: {reason_with_advice(why)}")
         return self.blocks.tip.hash
 
     # Other branches of the chain.
@@ -209,36 +214,36 @@ class EmbeddedNode:
         before = self.blocks.tip
         self.blocks.invalidate(block_hash)
         self._observe(BlockInvalidated(self.blocks.height, block_hash))
-        self._tell_waiting(before)
+        self._wake_long_polls(before)
 
     def reconsider(self, block_hash: str) -> None:
         """Take an invalid block back, with those before and after it."""
         before = self.blocks.tip
         self.blocks.reconsider(block_hash)
         self.blocks.write()
-        self._tell_waiting(before)
+        self._wake_long_polls(before)
 
-    def _tell_waiting(self, before: Entry) -> None:
-        """End the long polls if the chain has another last block than before."""
+    def _wake_long_polls(self, before: BlockEntry) -> None:
         if self.blocks.tip != before:
             self._grown.set()
             self._grown = asyncio.Event()
 
     # Templates.
 
-    def _payments(self) -> tuple[Payment, ...]:
+    def _next_payments(self) -> tuple[Payment, ...]:
         """The transactions for the next block: those that callers have sent, and our own."""
         sent = self.mempool.payments()
-        return (*sent, *self._purse.payments(self.mempool.taken()))
+        return (*sent, *self._payer.payments(self.mempool.spent_outputs()))
 
-    def _is_minable(self, payments: Sequence[Payment]) -> bool:
-        return self._rehearsal.judge(self.build(payments, ANYONE)) == VALID
+    def _may_mine_payments(self, payments: Sequence[Payment]) -> bool:
+        return self._dry_run.validate(self.build(payments, ANYONE)) == VALID
 
-    def _reason(self, verdict: str, block: ParsedBlock) -> str:
-        return reason(verdict, block, self.blocks, {each.id: each.fee for each in self._payments()})
+    def _reject_reason(self, verdict: str, block: ParsedBlock) -> str:
+        fees = {tx.id: tx.fee for tx in self._next_payments()}
+        return reject_reason(verdict, block, self.blocks, fees)
 
 
-def _completed(block: ParsedBlock) -> ParsedBlock:
+def _add_coinbase_witness(block: ParsedBlock) -> ParsedBlock:
     """The block with the witness of its coinbase, which Bitcoin Core adds if it is missing."""
     plain = block.coinbase
     if COMMITMENT not in plain or plain[4:6] == b"\x00\x01":

@@ -16,11 +16,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import TypeVar
 
 from nonsuch.errors import NonsuchError
-from nonsuch.networks.bitcoin.bitcoind.interface import (
-    NodeUnusable,
-    NodeWrong,
-    Verdict,
-)
+from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable, NodeWrong, SubmitResult
 from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
 from nonsuch.networks.bitcoin.node_messages import MinedBlock
 from nonsuch.networks.bitcoin.pool.facts import NodeChanged, SpareFailed
@@ -40,16 +36,16 @@ seconds to check a block."""
 T = TypeVar("T")
 
 
-class SparedNode:
-    """A `BitcoinNode` made of several. `tell` gets the facts about them."""
+class FallbackNode:
+    """A `BitcoinNode` made of several. `emit` gets the facts about them."""
 
-    def __init__(self, nodes: Sequence[RpcNode], tell: Callable[[object], None]) -> None:
+    def __init__(self, nodes: Sequence[RpcNode], emit: Callable[[object], None]) -> None:
         self._nodes = nodes
-        self._tell = tell
+        self._emit = emit
         self._used = nodes[0]
         self._height = 0
         self._troubles: dict[str, str] = {}
-        self._sending: set[asyncio.Task[Verdict]] = set()
+        self._sending: set[asyncio.Task[SubmitResult]] = set()
 
     @property
     def chain(self) -> str:
@@ -61,80 +57,82 @@ class SparedNode:
         errors = []
         for node in self._nodes:
             try:
-                await _in_time(node, node.open(), PATIENCE_SECONDS)
+                await _await_with_timeout(node, node.open(), PATIENCE_SECONDS)
             except NodeUnusable as error:
                 errors.append(error)
             else:
                 self._used = node
                 if errors:
-                    self._tell(NodeChanged(node.place, str(errors[0])))
+                    self._emit(NodeChanged(node.address, str(errors[0])))
                 return
-        kind = NodeWrong if all(isinstance(each, NodeWrong) for each in errors) else NodeUnusable
+        kind = NodeWrong if all(isinstance(error, NodeWrong) for error in errors) else NodeUnusable
         raise kind("; ".join(map(str, errors)))
 
     # Questions that show whether the node in use works.
 
     async def template(self) -> Template:
         """The next block."""
-        found = await self._ask(lambda node: node.template())
-        self._height = found.height
-        return found
+        template = await self._call_or_failover(lambda node: node.template())
+        self._height = template.height
+        return template
 
     async def has_grown(self, template: Template, seconds: float) -> bool:
         """Whether the last block of the chain is no longer the parent of this template."""
-        patience = seconds + PATIENCE_SECONDS
-        return await self._ask(lambda node: node.has_grown(template, seconds), patience)
+        limit = seconds + PATIENCE_SECONDS
+        return await self._call_or_failover(lambda node: node.has_grown(template, seconds), limit)
 
-    async def _ask(self, ask: Callable[[RpcNode], Awaitable[T]], seconds: float | None = None) -> T:
+    async def _call_or_failover(
+        self, ask: Callable[[RpcNode], Awaitable[T]], seconds: float | None = None
+    ) -> T:
         """Ask the node in use, or another one if it fails or takes longer."""
         node = self._used
         try:
-            return await _in_time(node, ask(node), seconds)
+            return await _await_with_timeout(node, ask(node), seconds)
         except NodeUnusable as error:
             if node is self._used:
-                await self._replace(node, error)
+                await self._fail_over(node, error)
         return await ask(self._used)
 
-    async def _replace(self, lost: RpcNode, failed: NodeUnusable) -> None:
+    async def _fail_over(self, lost: RpcNode, failed: NodeUnusable) -> None:
         """Use the first other node that works. If all fail, raise their errors."""
         errors = [failed]
         for node in self._nodes:
             if node is not lost:
                 try:
-                    await self._try(node)
+                    await self._probe_height(node)
                 except NodeUnusable as error:
                     errors.append(error)
                 else:
-                    self._use(node, str(failed))
+                    self._switch_to(node, str(failed))
                     return
         raise NodeUnusable("; ".join(map(str, errors)))
 
-    async def _try(self, node: RpcNode) -> int:
+    async def _probe_height(self, node: RpcNode) -> int:
         """The height of a node's next block. Raises `NodeUnusable` if the pool cannot use it."""
-        await _in_time(node, node.open(), PATIENCE_SECONDS)
+        await _await_with_timeout(node, node.open(), PATIENCE_SECONDS)
         if node.chain != self.chain:
             raise NodeWrong(
-                f"the node at {node.place} has the chain {node.chain}, not {self.chain}: correct"
+                f"the node at {node.address} has the chain {node.chain}, not {self.chain}: correct"
                 " --node"
             )
         height = (await node.template()).height
         if height < self._height:
             raise NodeUnusable(
-                f"the node at {node.place} lacks the latest blocks: wait until it has caught up"
+                f"the node at {node.address} lacks the latest blocks: wait until it has caught up"
             )
         if height > self._height and 0 < node.work < self._used.work:
             # Nodes of other currencies also call their chain "main".
             raise NodeUnusable(
-                f"the node at {node.place} follows another chain, with more blocks but less work:"
+                f"the node at {node.address} follows another chain, with more blocks but less work:"
                 " use Bitcoin Core"
             )
-        self._troubles.pop(node.place, None)
+        self._troubles.pop(node.address, None)
         return height
 
-    def _use(self, node: RpcNode, why: str) -> None:
+    def _switch_to(self, node: RpcNode, why: str) -> None:
         if node is not self._used:
             self._used = node
-            self._tell(NodeChanged(node.place, why))
+            self._emit(NodeChanged(node.address, why))
 
     # Other questions. A node may answer them differently, or not allow them.
 
@@ -148,14 +146,14 @@ class SparedNode:
 
     # Blocks.
 
-    async def submit(self, block: str) -> Verdict:
+    async def submit(self, block: str) -> SubmitResult:
         """Send a block to all nodes. It has won if one of them has it in its best chain."""
         tasks = [asyncio.ensure_future(node.submit(block)) for node in self._nodes]
         used = tasks[self._nodes.index(self._used)]
         self._sending.update(tasks)
         for task in tasks:
-            task.add_done_callback(self._has_sent)
-        verdicts: list[Verdict] = []
+            task.add_done_callback(self._on_submit_done)
+        verdicts: list[SubmitResult] = []
         errors: list[str] = []
         for done in asyncio.as_completed(tasks):
             try:
@@ -166,13 +164,13 @@ class SparedNode:
             if verdict.result == "won":
                 return verdict  # The others get it too.
             verdicts.append(verdict)
-        best = min(verdicts, key=lambda each: each.result != "lost", default=None)
-        # A spare node also refuses a block if it lacks the one before.
+        best = min(verdicts, key=lambda v: v.result != "lost", default=None)
+        # A fallback node also refuses a block if it lacks the one before.
         if best is None or (best.result == "refused" and used.exception()):
             raise NodeUnusable("; ".join(errors))
         return best
 
-    def _has_sent(self, task: asyncio.Task[Verdict]) -> None:
+    def _on_submit_done(self, task: asyncio.Task[SubmitResult]) -> None:
         self._sending.discard(task)
         if not task.cancelled():
             task.exception()  # Otherwise asyncio logs it if the block has won elsewhere.
@@ -180,7 +178,7 @@ class SparedNode:
     # The nodes that are not in use.
 
     async def watch(self) -> None:
-        """Change to a better node, and tell of spare nodes that do not work."""
+        """Change to a better node, and report fallback nodes that do not work."""
         while True:
             await asyncio.sleep(CHECK_SECONDS)
             await self.check()
@@ -191,32 +189,34 @@ class SparedNode:
             if node is self._used:
                 continue
             try:
-                await self._use_if_better(node)
+                await self._switch_if_better(node)
             except NodeUnusable as error:
                 why = str(error)
-                if self._troubles.get(node.place) != why:
-                    self._tell(SpareFailed(node.place, why))
-                self._troubles[node.place] = why
+                if self._troubles.get(node.address) != why:
+                    self._emit(SpareFailed(node.address, why))
+                self._troubles[node.address] = why
 
-    async def _use_if_better(self, node: RpcNode) -> None:
+    async def _switch_if_better(self, node: RpcNode) -> None:
         """Use a node that is earlier in the list, or stays ahead. Raises `NodeUnusable`."""
-        height = await self._try(node)
+        height = await self._probe_height(node)
         if self._nodes.index(node) < self._nodes.index(self._used):
-            self._use(node, "it works again")
+            self._switch_to(node, "it works again")
         elif height > self._height:
             await asyncio.sleep(SECOND_LOOK_SECONDS)
-            if height > self._height and await self._try(node) > self._height:
+            if height > self._height and await self._probe_height(node) > self._height:
                 self._height = height  # The stuck node must not pass for one that works again.
-                self._use(
+                self._switch_to(
                     node,
-                    f"the node at {self._used.place} still lacks block {height - 1:,} after"
+                    f"the node at {self._used.address} still lacks block {height - 1:,} after"
                     f" {SECOND_LOOK_SECONDS:g} s; check its connection to the Internet",
                 )
 
 
-async def _in_time(node: RpcNode, answer: Awaitable[T], seconds: float | None) -> T:
+async def _await_with_timeout(node: RpcNode, answer: Awaitable[T], seconds: float | None) -> T:
     try:
         async with timeout(seconds):
             return await answer
     except TimeoutError:
-        raise NodeUnusable(f"the node at {node.place} has not answered for {seconds:g} s") from None
+        raise NodeUnusable(
+            f"the node at {node.address} has not answered for {seconds:g} s"
+        ) from None

@@ -56,18 +56,18 @@ async def follow(
     `blocks` has the blocks for the node, and questions about them.
     """
     async with asyncio.TaskGroup() as tasks:
-        tasks.create_task(_Watch(node, deliver, poll_seconds, refresh_seconds).run())
+        tasks.create_task(_TemplateWatcher(node, deliver, poll_seconds, refresh_seconds).run())
         while True:
             block = await blocks.get()
             if isinstance(block, BlockAsked):  # No found block waits for the answer.
-                tasks.create_task(_look_up(node, deliver, block))
+                tasks.create_task(_check_block(node, deliver, block))
             elif isinstance(block, ChainAsked):
-                tasks.create_task(_tell_chain(node, deliver, block))
+                tasks.create_task(_deliver_chain(node, deliver, block))
             else:
-                deliver(await _judged(node, block, poll_seconds, submit_seconds))
+                deliver(await _submit_with_retries(node, block, poll_seconds, submit_seconds))
 
 
-class _Watch(Struct, eq=False):
+class _TemplateWatcher(Struct, eq=False):
     """Delivers each new template, and what is wrong with the node."""
 
     node: BitcoinNode
@@ -75,35 +75,35 @@ class _Watch(Struct, eq=False):
     poll_seconds: float
     refresh_seconds: float
     latest: Template | None = None
-    told: str | None = None
+    last_trouble: str | None = None
 
     async def run(self) -> None:
         while True:
             try:
-                self.latest = await self._next()
+                self.latest = await self._next_template()
             except NonsuchError as error:
-                self._tell(str(error))
+                self._report_trouble(str(error))
                 await asyncio.sleep(self.poll_seconds)
             else:
-                self._tell("")
+                self._report_trouble("")
                 self.deliver(NewTemplate(self.latest))
 
-    def _tell(self, why: str) -> None:
-        if why != self.told:
-            self.told = why
+    def _report_trouble(self, why: str) -> None:
+        if why != self.last_trouble:
+            self.last_trouble = why
             self.deliver(NodeTold(why))
 
-    async def _next(self) -> Template:
+    async def _next_template(self) -> Template:
         """The next template: at once after an error, otherwise when there is a reason for it."""
-        if self.latest is None or self.told:
+        if self.latest is None or self.last_trouble:
             return await self.node.template()
-        has_grown = await self._outdated(self.latest)
-        found = await self.node.template()
-        if has_grown and found.parent == self.latest.parent:
+        has_grown = await self._wait_until_outdated(self.latest)
+        template = await self.node.template()
+        if has_grown and template.parent == self.latest.parent:
             await asyncio.sleep(self.poll_seconds)  # Two nodes that differ may share an address.
-        return found
+        return template
 
-    async def _outdated(self, latest: Template) -> bool:
+    async def _wait_until_outdated(self, latest: Template) -> bool:
         """Wait until the chain has grown, or the template is old. Returns whether it has grown."""
         clock = asyncio.get_running_loop().time
         wait_seconds = min(WAIT_SECONDS, self.refresh_seconds)
@@ -118,24 +118,23 @@ class _Watch(Struct, eq=False):
                 await asyncio.sleep(self.poll_seconds)
 
 
-async def _look_up(node: BitcoinNode, deliver: Callable[[object], None], asked: BlockAsked) -> None:
-    """Look whether a block is still in the best chain."""
-    with contextlib.suppress(NonsuchError):  # The core asks again when the chain grows.
-        deliver(BlockJudged(asked.number, "won" if await node.has(asked.hash) else "lost"))
-
-
-async def _tell_chain(
-    node: BitcoinNode, deliver: Callable[[object], None], asked: ChainAsked
+async def _check_block(
+    node: BitcoinNode, deliver: Callable[[object], None], query: BlockAsked
 ) -> None:
-    """Tell of the blocks from a height on."""
     with contextlib.suppress(NonsuchError):  # The core asks again when the chain grows.
-        deliver(ChainTold(await node.blocks_from(asked.height)))
+        deliver(BlockJudged(query.number, "won" if await node.has(query.hash) else "lost"))
 
 
-async def _judged(
+async def _deliver_chain(
+    node: BitcoinNode, deliver: Callable[[object], None], query: ChainAsked
+) -> None:
+    with contextlib.suppress(NonsuchError):  # The core asks again when the chain grows.
+        deliver(ChainTold(await node.blocks_from(query.height)))
+
+
+async def _submit_with_retries(
     node: BitcoinNode, block: FoundBlock, poll_seconds: float, submit_seconds: float
 ) -> BlockJudged:
-    """Send a block until the node has judged it, or the time is over."""
     clock = asyncio.get_running_loop().time
     late_at = clock() + submit_seconds
     while True:

@@ -57,7 +57,7 @@ class NodeWrong(NodeUnusable):
     """A Bitcoin node will not serve this pool until a person corrects an option or a setting."""
 
 
-class Verdict(Struct, frozen=True):
+class SubmitResult(Struct, frozen=True):
     """What became of a block, and why if it did not win."""
 
     result: Result
@@ -81,7 +81,7 @@ class BitcoinNode(Protocol):
         and answer at once.
         """
 
-    async def submit(self, block: str) -> Verdict:
+    async def submit(self, block: str) -> SubmitResult:
         """Send a block in hex, and see what becomes of it."""
 
     async def has(self, block_hash: str) -> bool:
@@ -91,27 +91,27 @@ class BitcoinNode(Protocol):
         """The blocks of the best chain from this height on, at most `ASKED_MAX`."""
 
 
-def mined(block_hash: str, height: int, timestamp: int, coinbase: bytes) -> MinedBlock:
+def parse_mined_block(block_hash: str, height: int, timestamp: int, coinbase: bytes) -> MinedBlock:
     """A block of the chain, by its first transaction. Raises `InvalidTransaction`."""
     first = read_transaction(coinbase)
-    outputs = tuple((each.value, each.script) for each in first.outputs)
-    paid = tuple(each for each in outputs if each[0]) or outputs[:1]
+    outputs = tuple((output.value, output.script) for output in first.outputs)
+    paid = tuple(output for output in outputs if output[0]) or outputs[:1]
     return MinedBlock(block_hash, height, timestamp, first.inputs[0].script, paid)
 
 
-def judged(answer: str | None, *, is_in_chain: bool) -> Verdict:
+def submit_result(answer: str | None, *, is_in_chain: bool) -> SubmitResult:
     """What became of a block after this answer to `submitblock`.
 
     The chain decides, not the answer: nodes also say null to a block that lost the race, and refuse
     a block that they already have.
     """
     if is_in_chain:
-        return Verdict("won")
+        return SubmitResult("won")
     if answer is None or answer in _NOT_REFUSED:
-        return Verdict("lost", "another block of this height came first")
-    return Verdict("refused", f"the node says {explained(answer)}")
+        return SubmitResult("lost", "another block of this height came first")
+    return SubmitResult("refused", f"the node says {reason_with_advice(answer)}")
 
 
-def explained(answer: str) -> str:
+def reason_with_advice(answer: str) -> str:
     """A node's reason for refusing a block, and what people can do about it."""
     return f"{answer} ({_ADVICE[answer]})" if answer in _ADVICE else answer

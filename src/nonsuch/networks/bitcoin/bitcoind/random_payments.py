@@ -10,8 +10,8 @@ import struct
 
 from msgspec import Struct
 
-from nonsuch.networks.bitcoin.bitcoind.transactions import Point, Transaction
-from nonsuch.networks.bitcoin.bitcoind.utxo_set import Coins
+from nonsuch.networks.bitcoin.bitcoind.transactions import Point, RawTransaction
+from nonsuch.networks.bitcoin.bitcoind.utxo_set import UtxoSet
 from nonsuch.networks.bitcoin.coinbase import compact_size
 from nonsuch.work.puzzle import sha256d
 
@@ -43,16 +43,16 @@ class Payment(Struct, frozen=True):
     sigops: int | None = None
 
     @classmethod
-    def of(cls, moved: Transaction, fee: int) -> Payment:
+    def of(cls, tx: RawTransaction, fee: int) -> Payment:
         """A transaction that someone else has made."""
-        parents = tuple(each.spent[0] for each in moved.inputs)
-        return cls(moved.data, moved.id, moved.witness_id, fee, moved.weight, parents)
+        parents = tuple(txin.spent[0] for txin in tx.inputs)
+        return cls(tx.data, tx.id, tx.witness_id, fee, tx.weight, parents)
 
 
-class Purse:
+class Payer:
     """Makes `count` payments for the next block, out of coins that anyone can spend."""
 
-    def __init__(self, coins: Coins, count: int) -> None:
+    def __init__(self, coins: UtxoSet, count: int) -> None:
         self._coins = coins
         self._count = count
         self._made_of: tuple[str, frozenset[Point]] = "", frozenset()
@@ -67,10 +67,10 @@ class Purse:
             self._coins.read()
             if self._made_of != (self._coins.tip, taken):
                 self._made_of = self._coins.tip, taken
-                self._payments = self._made(taken)
+                self._payments = self._build_payments(taken)
         return self._payments
 
-    def _made(self, taken: frozenset[Point]) -> tuple[Payment, ...]:
+    def _build_payments(self, taken: frozenset[Point]) -> tuple[Payment, ...]:
         next_height = self._coins.height + 1
         ready = [
             (point, coin.value)
@@ -79,21 +79,21 @@ class Purse:
             if point not in taken
         ]
         if len(ready) >= self._count:
-            return tuple(_payment(point, value, 1) for point, value in ready[: self._count])
+            return tuple(_build_payment(point, value, 1) for point, value in ready[: self._count])
         if not ready:
             return ()
-        return (_payment(*max(ready, key=lambda each: each[1]), self._count),)
+        return (_build_payment(*max(ready, key=lambda coin: coin[1]), self._count),)
 
 
-def _payment(point: Point, value: int, parts: int) -> Payment:
+def _build_payment(point: Point, value: int, parts: int) -> Payment:
     """Move a coin, in equal parts. The witness is the script OP_TRUE."""
     part = max(0, value - FEE) // parts or value // parts
     index = struct.pack("<I", point[1])
     inputs = b"\x01" + point[0] + index + b"\x00" + b"\xff" * 4
     output = struct.pack("<Q", part) + compact_size(len(ANYONE)) + ANYONE
-    moved = inputs + compact_size(parts) + output * parts
+    body = inputs + compact_size(parts) + output * parts
     version, lock_time = b"\x02\x00\x00\x00", bytes(4)
-    plain = version + moved + lock_time
-    data = version + b"\x00\x01" + moved + b"\x01\x01\x51" + lock_time
+    plain = version + body + lock_time
+    data = version + b"\x00\x01" + body + b"\x01\x01\x51" + lock_time
     weight = 3 * len(plain) + len(data)
     return Payment(data, sha256d(plain), sha256d(data), value - part * parts, weight, sigops=0)

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from nonsuch.errors import LocalError, NonsuchError
 from nonsuch.networks.bitcoin.bitcoind.interface import METHODS, NEEDED, USEFUL
 from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
-from nonsuch.networks.bitcoin.block import VERSION_MASK, Job, offered_version
+from nonsuch.networks.bitcoin.block import VERSION_MASK, MiningJob, offered_version
 from nonsuch.networks.bitcoin.pool.jobs import COINBASE_BYTES, MARK_BYTES, SHARED, Work
 from nonsuch.networks.bitcoin.pool.settings import TAG_BYTES_MAX, PoolSettings
 from nonsuch.networks.bitcoin.template import Template
@@ -23,7 +23,7 @@ TRIES = 3
 TOO_OLD = "inconclusive-not-best-prevblk"
 """Bitcoin Core's answer to such a block (src/rpc/mining.cpp)."""
 
-_CROWD = {b"\x76\xa9\x14" + bytes([each]) * 20 + b"\x88\xac": 1.0 for each in range(20)}
+_CROWD = {b"\x76\xa9\x14" + bytes([byte]) * 20 + b"\x88\xac": 1.0 for byte in range(20)}
 """More addresses than a coinbase has room for. Their kind (P2PKH) also counts as a signature."""
 
 
@@ -52,24 +52,24 @@ async def check_node(node: RpcNode, address: str) -> Readiness:
     except LocalError as error:
         problems.append(str(error))
         settings, pays = PoolSettings(chain="regtest"), ""  # The rest can be tried without it.
-    largest, why = await _judged(node, settings)
-    others, warnings = await _other_checks(node)
-    found = Readiness(
+    largest, why = await _propose_blocks(node, settings)
+    others, warnings = await _check_rights_and_work(node)
+    result = Readiness(
         node.chain, pays, problems=tuple(filter(None, (*problems, why, *others))), warnings=warnings
     )
     if largest is None:
-        return found
+        return result
     template, size = largest.template, largest.coinbase.size
-    return replace(found, height=template.height, reward=template.reward, coinbase_bytes=size)
+    return replace(result, height=template.height, reward=template.reward, coinbase_bytes=size)
 
 
-async def _other_checks(node: RpcNode) -> tuple[tuple[str, ...], tuple[str, ...]]:
+async def _check_rights_and_work(node: RpcNode) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Problems and warnings about the user's rights, and about the chain's proof of work."""
     problems: list[str] = []
     warnings: list[str] = []
     unchecked = "the rights of this user, and the node's proof of work"
     try:
-        forbidden = [each for each in METHODS if not await node.allows(each)]
+        forbidden = [name for name in METHODS if not await node.allows(name)]
         for method in forbidden:
             loss = USEFUL.get(method, "the pool wins no block")
             (problems if method in NEEDED else warnings).append(
@@ -77,21 +77,21 @@ async def _other_checks(node: RpcNode) -> tuple[tuple[str, ...], tuple[str, ...]
             )
         unchecked = "whether the node leaves Bitcoin's proof of work"
         if "getdeploymentinfo" not in forbidden:
-            problems.append(await node.other_work())
+            problems.append(await node.other_work_fault())
     except NonsuchError as error:
         warnings.append(f"doctor cannot check {unchecked}: {error}")
     return tuple(problems), tuple(warnings)
 
 
-async def _judged(node: RpcNode, settings: PoolSettings) -> tuple[Job | None, str]:
+async def _propose_blocks(node: RpcNode, settings: PoolSettings) -> tuple[MiningJob | None, str]:
     """The next block with its largest coinbase, and why a pool cannot mine it; empty if it can."""
-    largest: Job | None = None
+    largest: MiningJob | None = None
     answer: str | None = None
     try:
         for _ in range(TRIES):
             template = await node.template()
-            alone, largest = _alone(template, settings), _largest(template)
-            answer = await node.propose(_block(alone)) or await node.propose(_block(largest))
+            solo, largest = _solo_job(template, settings), _largest_job(template)
+            answer = await node.propose(_block_hex(solo)) or await node.propose(_block_hex(largest))
             if answer != TOO_OLD:
                 break
     except NonsuchError as error:
@@ -104,25 +104,25 @@ async def _judged(node: RpcNode, settings: PoolSettings) -> tuple[Job | None, st
     )
 
 
-def _work(template: Template, tag: bytes) -> Work:
+def _sample_work(template: Template, tag: bytes) -> Work:
     return Work(0, template, template.timestamp, tag, bytes(MARK_BYTES), _CROWD)
 
 
-def _alone(template: Template, settings: PoolSettings) -> Job:
+def _solo_job(template: Template, settings: PoolSettings) -> MiningJob:
     """The job of a miner that names no address. Raises `LocalError` if a pool would."""
-    work = _work(template, settings.tag_bytes)
+    work = _sample_work(template, settings.tag_bytes)
     work.check_room()
     return work.job(settings.payee.script)
 
 
-def _largest(template: Template) -> Job:
+def _largest_job(template: Template) -> MiningJob:
     """A job that many addresses share. Its tag fills the room that their outputs leave."""
-    job = _work(template, b"/").job(SHARED.script)
+    job = _sample_work(template, b"/").job(SHARED.script)
     left = min(job.bytes_left, COINBASE_BYTES[SHARED.script] - job.coinbase.size)
-    return _work(template, b"/" * min(1 + left, TAG_BYTES_MAX)).job(SHARED.script)
+    return _sample_work(template, b"/" * min(1 + left, TAG_BYTES_MAX)).job(SHARED.script)
 
 
-def _block(job: Job) -> str:
+def _block_hex(job: MiningJob) -> str:
     """The block of a job, without proof of work."""
     template, extranonces = job.template, bytes(job.coinbase.extranonce_bytes)
     version = offered_version(template.version, VERSION_MASK)

@@ -15,11 +15,11 @@ from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING
 
-import msgspec
+from msgspec.structs import replace
 
-from nonsuch.errors import LocalError, extra_advice
-from nonsuch.networks.bitcoin.bitcoind.block_store import KeptBlocks
-from nonsuch.networks.bitcoin.bitcoind.blocks import Entry, ParsedBlock
+from nonsuch.errors import LocalError, install_advice
+from nonsuch.networks.bitcoin.bitcoind.block_store import BlockStore
+from nonsuch.networks.bitcoin.bitcoind.blocks import BlockEntry, ParsedBlock
 from nonsuch.networks.bitcoin.bitcoind.consensus import Consensus
 from nonsuch.networks.bitcoin.bitcoind.transactions import read_block
 from nonsuch.networks.bitcoin.block import HEADER_BYTES, hash_text
@@ -50,35 +50,35 @@ class _NotDamaged(Exception):
 
 
 class Regtest:
-    """A chain that is kept in a folder, or in no place."""
+    """A chain that is kept in a folder, or only in memory."""
 
     def __init__(self, folder: Path | None = None) -> None:
-        self._kernel = kernel()
+        self._kernel = import_kernel()
         self._folder = folder
-        self._withdrawn = Withdrawn()
+        self._invalidated = InvalidatedBlocks()
         self._seen: deque[str] = deque(maxlen=SEEN_MAX)
         self._is_stuck = False
         with contextlib.ExitStack() as undone:
-            self._kept = None if folder is None else KeptBlocks(folder)
-            if self._kept is not None:
-                undone.callback(self._kept.close)
+            self._store = None if folder is None else BlockStore(folder)
+            if self._store is not None:
+                undone.callback(self._store.close)
             self._consensus = Consensus(self._kernel, folder)
             undone.callback(self._consensus.close)
-            if self._kept is not None:
-                self._restore(self._kept)
+            if self._store is not None:
+                self._load_blocks(self._store)
             undone.pop_all()
 
-    def _restore(self, kept: KeptBlocks) -> None:
+    def _load_blocks(self, store: BlockStore) -> None:
         try:
-            kept.read(self._take_again)
+            store.read(self._replay_block)
         except _NotDamaged as error:
-            raise LocalError(f"cannot use the chain in {kept.folder}: {error}") from None
+            raise LocalError(f"cannot use the chain in {store.folder}: {error}") from None
 
-    def _take_again(self, block: bytes) -> None:
+    def _replay_block(self, block: bytes) -> None:
         """Take a block that was valid before. Raises `InvalidBlock` if it has changed."""
-        parsed = self._block(block)
+        parsed = self._kernel_block(block)
         try:
-            self._take(parsed)
+            self._process_block(parsed)
         except LocalError as error:
             raise _NotDamaged(str(error)) from None
         verdict = self._consensus.verdicts.get(str(parsed.block_hash), VALID)
@@ -87,8 +87,8 @@ class Regtest:
         if verdict != VALID:
             raise InvalidBlock(f"its next block is invalid ({verdict})")
 
-    def _take(self, block: pbk.Block) -> bool:
-        is_new = self._consensus.judge(block)
+    def _process_block(self, block: pbk.Block) -> bool:
+        is_new = self._consensus.validate(block)
         if is_new:
             self._seen.append(str(block.block_hash))
         return is_new
@@ -96,11 +96,11 @@ class Regtest:
     def close(self) -> None:
         """Free the chain. One without a folder is lost."""
         self._consensus.close()
-        if self._kept is not None:
-            self._kept.close()
+        if self._store is not None:
+            self._store.close()
 
     @property
-    def _manager(self) -> pbk.ChainstateManager:
+    def _chainstate(self) -> pbk.ChainstateManager:
         return self._consensus.manager
 
     # The chain.
@@ -108,31 +108,31 @@ class Regtest:
     @property
     def height(self) -> int:
         """The height of the last block."""
-        return int(self._manager.get_active_chain().height)
+        return int(self._chainstate.get_active_chain().height)
 
     @property
-    def tip(self) -> Entry:
+    def tip(self) -> BlockEntry:
         """The last block."""
         return self.at(self.height)
 
-    def at(self, height: int) -> Entry:
+    def at(self, height: int) -> BlockEntry:
         """The block at a height of the best chain."""
-        return self._entry(self._manager.get_active_chain().block_tree_entries[height])
+        return self._to_block_entry(self._chainstate.get_active_chain().block_tree_entries[height])
 
-    def find(self, block_hash: str) -> Entry | None:
+    def find(self, block_hash: str) -> BlockEntry | None:
         """A block of any branch; None if it is not known."""
-        if withdrawn := self._withdrawn.find(block_hash):
+        if withdrawn := self._invalidated.find(block_hash):
             return withdrawn[0]
-        entry = self._find(block_hash)
-        return None if entry is None else self._entry(entry)
+        entry = self._find_tree_entry(block_hash)
+        return None if entry is None else self._to_block_entry(entry)
 
     def data(self, block_hash: str) -> bytes:
         """A whole block that is known."""
-        if withdrawn := self._withdrawn.find(block_hash):
+        if withdrawn := self._invalidated.find(block_hash):
             return withdrawn[1]
-        return bytes(self._manager.blocks[self._find(block_hash)])
+        return bytes(self._chainstate.blocks[self._find_tree_entry(block_hash)])
 
-    def median(self, entry: Entry) -> int:
+    def median(self, entry: BlockEntry) -> int:
         """The median time of a block and the ten before it, which the next one must exceed."""
         times = [entry.timestamp]
         while len(times) < MEDIAN_BLOCKS and (before := self.find(entry.parent)):
@@ -140,15 +140,15 @@ class Regtest:
             times.append(entry.timestamp)
         return sorted(times)[len(times) // 2]
 
-    def _find(self, block_hash: str) -> pbk.BlockTreeEntry | None:
+    def _find_tree_entry(self, block_hash: str) -> pbk.BlockTreeEntry | None:
         key = self._kernel.BlockHash(bytes.fromhex(block_hash)[::-1])
         with contextlib.suppress(KeyError):
-            return self._manager.block_tree_entries[key]
+            return self._chainstate.block_tree_entries[key]
         return None
 
-    def _entry(self, entry: pbk.BlockTreeEntry) -> Entry:
-        active = self._manager.get_active_chain().block_tree_entries
-        return Entry.of(bytes(entry.block_header), int(entry.height), is_active=entry in active)
+    def _to_block_entry(self, entry: pbk.BlockTreeEntry) -> BlockEntry:
+        is_active = entry in self._chainstate.get_active_chain().block_tree_entries
+        return BlockEntry.of(bytes(entry.block_header), int(entry.height), is_active=is_active)
 
     # Blocks.
 
@@ -159,33 +159,33 @@ class Regtest:
         for a known block, and for a block of a branch that is not longer than the best. The kernel
         judges such a branch when it becomes longer; `about` is then the hash of an earlier block.
         """
-        parsed = self._block(block)
+        parsed = self._kernel_block(block)
         block_hash = str(parsed.block_hash)
-        if self._withdrawn.find(block_hash):
+        if self._invalidated.find(block_hash):
             return "CACHED_INVALID"
-        if self._withdrawn.find(hash_text(block[4:36])):
+        if self._invalidated.find(hash_text(block[4:36])):
             return "INVALID_PREV"
         if self._is_stuck:
-            self._build([*self._valid()])
+            self._rebuild_chain([*self._valid_blocks()])
         try:
-            is_new = self._take(parsed)
+            is_new = self._process_block(parsed)
         except LocalError:
             self._is_stuck = True
             raise
         verdict = self._consensus.verdicts.get(block_hash)
-        if self._kept is not None and is_new and verdict in (None, VALID):
-            self._kept.add(block)
+        if self._store is not None and is_new and verdict in (None, VALID):
+            self._store.add(block)
         return self._consensus.verdicts.get(about or block_hash)
 
     def write(self) -> None:
         """Write the new blocks to the disk. Raises `LocalError` if it is full; then try again."""
-        if self._kept is not None:
-            self._kept.write()
+        if self._store is not None:
+            self._store.write()
 
     def check(self) -> None:
-        """Keep the file of the chain in its place. Raises `LocalError` if that is impossible."""
-        if self._kept is not None:
-            self._kept.check()
+        """Keep the file of the chain at its path. Raises `LocalError` if that is impossible."""
+        if self._store is not None:
+            self._store.check()
 
     def invalidate(self, block_hash: str) -> None:
         """Build the chain again without a block that is known, and without those after it."""
@@ -196,21 +196,21 @@ class Regtest:
                 f"only the last {WITHDRAWN_MAX} blocks of the chain can be declared invalid, and"
                 " never the first one"
             )
-        self._withdrawn.declare(block_hash)
+        self._invalidated.declare(block_hash)
         try:
-            self._build([*self._valid()])
+            self._rebuild_chain([*self._valid_blocks()])
         except LocalError:
-            self._withdrawn.release(block_hash)
+            self._invalidated.release(block_hash)
             raise
 
-    def _build(self, blocks: Sequence[bytes]) -> None:
+    def _rebuild_chain(self, blocks: Sequence[bytes]) -> None:
         """Build the chain again from these blocks. It stays as it is if that is impossible."""
         new = Consensus(self._kernel, self._folder)
         try:
             for block in blocks:
-                new.judge(self._block(block))
-            if self._kept is not None:
-                self._kept.replace(blocks)
+                new.validate(self._kernel_block(block))
+            if self._store is not None:
+                self._store.replace(blocks)
         except LocalError:
             new.close()
             raise
@@ -219,23 +219,23 @@ class Regtest:
 
     def reconsider(self, block_hash: str) -> None:
         """Declare a block valid again, and those before and after it."""
-        for block in self._withdrawn.release(block_hash):
+        for block in self._invalidated.release(block_hash):
             self.add(block)
 
-    def _valid(self) -> Iterator[bytes]:
+    def _valid_blocks(self) -> Iterator[bytes]:
         """All blocks that are not declared invalid: the best chain first, then the branches."""
-        others = {each: self._find(each) for each in self._seen}
-        branches = (self._entry(each) for each in others.values() if each is not None)
+        others = {name: self._find_tree_entry(name) for name in self._seen}
+        branches = (self._to_block_entry(node) for node in others.values() if node is not None)
         chain = [self.at(height) for height in range(1, self.height + 1)]
-        rest = [each for each in branches if not each.is_active]
-        for entry in (*chain, *sorted(rest, key=lambda each: each.height)):
+        rest = [branch for branch in branches if not branch.is_active]
+        for entry in (*chain, *sorted(rest, key=lambda block: block.height)):
             data = self.data(entry.hash)
-            if not self._withdrawn.takes(msgspec.structs.replace(entry, is_active=False), data):
+            if not self._invalidated.add_if_invalid(replace(entry, is_active=False), data):
                 yield data
 
     def parse(self, block: bytes) -> ParsedBlock:
         """The parts of a block. Raises `InvalidBlock` for other bytes."""
-        parsed = self._block(block)
+        parsed = self._kernel_block(block)
         size = len(parsed.transactions)
         coinbase = bytes(parsed.transactions[0]) if size else b""
         count, rest = compact_size(size), block[HEADER_BYTES:]
@@ -247,27 +247,27 @@ class Regtest:
 
         Nothing is known of a block that was never in the best chain.
         """
-        entry = self._find(block_hash)
+        entry = self._find_tree_entry(block_hash)
         if entry is None or not entry.height:
             return ()
         try:
-            spent = self._manager.block_spent_outputs[entry].transactions
+            spent = self._chainstate.block_spent_outputs[entry].transactions
         except RuntimeError:
             return ()
-        before = (sum(int(coin.output.amount) for coin in each.coins) for each in spent)
+        before = (sum(int(coin.output.amount) for coin in tx.coins) for tx in spent)
         others = read_block(self.data(block_hash))[1:]
-        after = (sum(each.value for each in moved.outputs) for moved in others)
-        return tuple(given - kept for given, kept in zip(before, after, strict=True))
+        after = (sum(output.value for output in tx.outputs) for tx in others)
+        return tuple(inputs - outputs for inputs, outputs in zip(before, after, strict=True))
 
     def is_root_right(self, block: bytes) -> bool:
         """Whether the Merkle root of a block fits its transactions."""
         kernel = self._kernel
         parameters = kernel.ChainParameters(kernel.ChainType.REGTEST)
         flags = kernel.BlockCheckFlags.MERKLE
-        state = self._block(block).check(parameters.consensus_params, flags)
+        state = self._kernel_block(block).check(parameters.consensus_params, flags)
         return bool(state.block_validation_result != kernel.BlockValidationResult.MUTATED)
 
-    def _block(self, block: bytes) -> pbk.Block:
+    def _kernel_block(self, block: bytes) -> pbk.Block:
         try:
             return self._kernel.Block(block)
         except RuntimeError:
@@ -279,7 +279,7 @@ class Regtest:
             yield self.data(self.at(height).hash)
 
 
-def kernel() -> ModuleType:
+def import_kernel() -> ModuleType:
     """The package with Bitcoin Core's consensus code.
 
     Raises `LocalError`, which says what to install, if this system does not have it.
@@ -287,20 +287,20 @@ def kernel() -> ModuleType:
     with contextlib.suppress(ImportError, OSError):
         return import_module("pbk")
     raise LocalError(
-        f"the regtest node inside this program is not installed: {_how_to_install()};"
+        f"the regtest node inside this program is not installed: {_install_advice()};"
         " or run nonsuch bitcoin pool, which uses a node of your own with --node"
     )
 
 
-def _how_to_install() -> str:
+def _install_advice() -> str:
     if sys.maxsize < 2**32:
         return "use a 64-bit system"
     if sys.version_info >= (3, 14):  # pip takes no wheel of an older Python; dev.py does.
         return "start it with dev.py in a checkout, or use Python 3.13 and the extra `bitcoin`"
-    return extra_advice("bitcoin")
+    return install_advice("bitcoin")
 
 
-class Withdrawn:
+class InvalidatedBlocks:
     """Blocks that a caller has declared invalid, and all blocks after them, parents first.
 
     The consensus code inside this process has no such function. So the chain is built again without
@@ -310,13 +310,13 @@ class Withdrawn:
 
     def __init__(self) -> None:
         self._declared: set[str] = set()
-        self._blocks: dict[str, tuple[Entry, bytes]] = {}
+        self._blocks: dict[str, tuple[BlockEntry, bytes]] = {}
 
     def declare(self, block_hash: str) -> None:
-        """From now on, `takes` returns true for this block and those after it."""
+        """From now on, `add_if_invalid` returns true for this block and those after it."""
         self._declared.add(block_hash)
 
-    def takes(self, entry: Entry, data: bytes) -> bool:
+    def add_if_invalid(self, entry: BlockEntry, data: bytes) -> bool:
         """Keep a block if it is invalid. Returns whether it is."""
         if entry.hash not in self._declared and entry.parent not in self._blocks:
             return False
@@ -327,7 +327,7 @@ class Withdrawn:
             self._declared.discard(oldest)
         return True
 
-    def find(self, block_hash: str) -> tuple[Entry, bytes] | None:
+    def find(self, block_hash: str) -> tuple[BlockEntry, bytes] | None:
         """A block that is here; None for others."""
         return self._blocks.get(block_hash)
 
@@ -337,9 +337,9 @@ class Withdrawn:
         for entry, _data in self._blocks.values():
             if entry.parent in valid:
                 valid.add(entry.hash)
-        while (found := self._blocks.get(block_hash)) is not None:
-            block_hash = found[0].parent
+        while (withdrawn := self._blocks.get(block_hash)) is not None:
+            block_hash = withdrawn[0].parent
             valid.add(block_hash)
         self._declared -= valid
         before, self._blocks = self._blocks, {}
-        return [data for entry, data in before.values() if not self.takes(entry, data)]
+        return [data for entry, data in before.values() if not self.add_if_invalid(entry, data)]

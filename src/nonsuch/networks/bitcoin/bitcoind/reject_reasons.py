@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from nonsuch.networks.bitcoin.bitcoind.blocks import Entry, ParsedBlock
+from nonsuch.networks.bitcoin.bitcoind.blocks import BlockEntry, ParsedBlock
 from nonsuch.networks.bitcoin.bitcoind.regtest import Regtest
 from nonsuch.networks.bitcoin.bitcoind.templates import COMMITMENT, TARGET, subsidy
 from nonsuch.networks.bitcoin.bitcoind.transactions import NO_OUTPUT, read_block
@@ -31,7 +31,7 @@ VERSION_MIN = 4
 """BIP 65: older versions are refused."""
 
 
-def reason(
+def reject_reason(
     verdict: str, block: ParsedBlock, chain: Regtest, known_fees: Mapping[bytes, int]
 ) -> str:
     """The answer of `submitblock` to a block with this verdict.
@@ -41,17 +41,17 @@ def reason(
     parent = chain.find(hash_text(block.header[4:36]))
     match verdict:
         case "INVALID_HEADER" if parent is not None:
-            return _of_header(block, parent, chain.median(parent))
+            return _header_reason(block, parent, chain.median(parent))
         case "MUTATED":
-            return _of_witnesses(block, chain)
+            return _witness_reason(block, chain)
         case "CONSENSUS" if parent is not None:
-            return _of_coinbase(block, parent.height + 1, known_fees)
+            return _coinbase_reason(block, parent.height + 1, known_fees)
         case _:
             return _CLASSES.get(verdict, _UNKNOWN)
 
 
-def _of_header(block: ParsedBlock, parent: Entry, median: int) -> str:
-    own = Entry.of(block.header, parent.height + 1, is_active=False)
+def _header_reason(block: ParsedBlock, parent: BlockEntry, median: int) -> str:
+    own = BlockEntry.of(block.header, parent.height + 1, is_active=False)
     rank = int.from_bytes(sha256d(block.header), "little")
     if own.bits != REGTEST_BITS or not TARGET.admits(rank):
         return "high-hash"
@@ -62,25 +62,25 @@ def _of_header(block: ParsedBlock, parent: Entry, median: int) -> str:
     return _UNKNOWN
 
 
-def _of_witnesses(block: ParsedBlock, chain: Regtest) -> str:
+def _witness_reason(block: ParsedBlock, chain: Regtest) -> str:
     if not chain.is_root_right(block.data):
         return "bad-txnmrklroot"
     return "bad-witness-merkle-match" if COMMITMENT in block.coinbase else "unexpected-witness"
 
 
-def _of_coinbase(block: ParsedBlock, height: int, known_fees: Mapping[bytes, int]) -> str:
+def _coinbase_reason(block: ParsedBlock, height: int, known_fees: Mapping[bytes, int]) -> str:
     if not block.coinbase:
         return "bad-blk-length"
     coinbase, *others = read_block(block.data)
-    if [each.spent for each in coinbase.inputs] != [NO_OUTPUT]:
+    if [txin.spent for txin in coinbase.inputs] != [NO_OUTPUT]:
         return "bad-cb-missing"
     script = coinbase.inputs[0].script
     if not 2 <= len(script) <= SCRIPT_BYTES_MAX:
         return "bad-cb-length"
     if not script.startswith(height_push(height)):
         return "bad-cb-height"
-    if any(each.id not in known_fees for each in others):
+    if any(tx.id not in known_fees for tx in others):
         return _UNKNOWN
-    allowed = subsidy(height) + sum(known_fees[each.id] for each in others)
-    paid = sum(each.value for each in coinbase.outputs)
+    allowed = subsidy(height) + sum(known_fees[tx.id] for tx in others)
+    paid = sum(output.value for output in coinbase.outputs)
     return "bad-cb-amount" if paid > allowed else _UNKNOWN

@@ -19,16 +19,16 @@ import msgspec
 from msgspec import Meta, Raw
 
 from nonsuch.errors import LocalError, RemoteError, RemoteProtocolError
-from nonsuch.live.httpclient import HttpClient, Reply, Streams
+from nonsuch.live.httpclient import HttpClient, HttpReply, Streams
 from nonsuch.live.tcp import reason_of
 from nonsuch.networks.bitcoin.bitcoind.interface import (
     ASKED_MAX,
     METHODS,
     NodeUnusable,
     NodeWrong,
-    Verdict,
-    judged,
-    mined,
+    SubmitResult,
+    parse_mined_block,
+    submit_result,
 )
 from nonsuch.networks.bitcoin.block import HEADER_BYTES, hash_text
 from nonsuch.networks.bitcoin.node_messages import MinedBlock
@@ -37,12 +37,12 @@ from nonsuch.networks.bitcoin.template import (
     TIMED_CHAINS,
     Template,
     read_template,
-    timed,
-    unknown_rule,
+    unknown_rule_advice,
+    with_time_limits,
 )
 from nonsuch.system.durable_files import first_bytes
 from nonsuch.system.timers import timeout
-from nonsuch.text.addresses import read_url
+from nonsuch.text.addresses import parse_url
 from nonsuch.text.encodings import decode_text
 from nonsuch.work.puzzle import sha256d
 
@@ -108,12 +108,12 @@ class _Error(msgspec.Struct, frozen=True):
     message: str = ""
 
 
-class _Answer(msgspec.Struct, frozen=True):
+class _RpcAnswer(msgspec.Struct, frozen=True):
     result: Raw = Raw(b"null")
     error: _Error | None = None
 
 
-class _Chain(msgspec.Struct, frozen=True):
+class _ChainInfo(msgspec.Struct, frozen=True):
     """What `getblockchaininfo` says."""
 
     chain: Annotated[str, Meta(max_length=20)]
@@ -122,7 +122,7 @@ class _Chain(msgspec.Struct, frozen=True):
     chainwork: Annotated[str, Meta(pattern="^[0-9a-fA-F]{1,64}$")] = "0"
 
 
-class _Place(msgspec.Struct, frozen=True):
+class _Confirmations(msgspec.Struct, frozen=True):
     """What `getblockheader` says. A block outside of the best chain has -1 confirmations."""
 
     confirmations: int
@@ -182,10 +182,10 @@ class _Login(NamedTuple):
 
     def header(self) -> str:
         """The value of the header `Authorization`."""
-        pair = f"{self.user}:{self.password}".encode() if self.cookie is None else self._read()
+        pair = self._read_cookie() if self.cookie else f"{self.user}:{self.password}".encode()
         return f"Basic {b64encode(pair).decode()}"
 
-    def _read(self) -> bytes:
+    def _read_cookie(self) -> bytes:
         assert self.cookie is not None, "the caller has looked"
         try:
             content = first_bytes(self.cookie, COOKIE_BYTES_MAX)
@@ -213,16 +213,16 @@ class RpcNode:
 
     def __init__(self, url: str, *, password: str = "", cookie: Path | None = None) -> None:
         # The URL may have a password, so the message does not show it.
-        found = read_url(url, _PORTS, f"the node's address is not valid; {_WRITE}")
-        name, _, secret = found.login.partition(":")
+        parsed = parse_url(url, _PORTS, f"the node's address is not valid; {_WRITE}")
+        name, _, secret = parsed.login.partition(":")
         self.user = unquote(name)
         self._login = _Login(self.user, unquote(secret) or password, cookie)
-        self._client = HttpClient(found)
+        self._client = HttpClient(parsed)
         self._authorization = ""
         self._can_wait = True
         self._has_grown = self._was_checked = False
         self.chain = ""  # Its name, as nodes write it.
-        self.place = str(found.place)
+        self.address = str(parsed.address)
         self.work = 0
         """The work in its chain when it was last asked; 0 if it does not say it."""
 
@@ -235,7 +235,7 @@ class RpcNode:
 
     async def open(self) -> None:
         """Ask for the chain. Raises `NodeUnusable`; if waiting does not help, `NodeWrong`."""
-        self.chain = (await self._chain_now()).chain
+        self.chain = (await self._fetch_chain_info()).chain
 
     async def template(self) -> Template:
         """The next block."""
@@ -243,33 +243,33 @@ class RpcNode:
         is_urgent = self._has_grown and self._was_checked
         self._has_grown = self._was_checked = False
         if not is_urgent:
-            self._check(await self._chain_now())
+            self._require_synced_chain(await self._fetch_chain_info())
             self._was_checked = True
-        result = await self._ask("getblocktemplate", {"rules": RULES})
+        result = await self._call_or_fail("getblocktemplate", {"rules": RULES})
         try:
             template = read_template(bytes(result))
         except RemoteError as error:
-            raise NodeUnusable(f"{self.place}: {error}") from None
+            raise NodeUnusable(f"{self.address}: {error}") from None
         except LocalError as error:
             raise NodeWrong(str(error)) from None
         if self.chain == "main":
-            await self._check_age(template)
+            await self._require_recent_tip(template)
         if self.chain not in TIMED_CHAINS:
             return template
-        return timed(template, await self._parent_time(template))
+        return with_time_limits(template, await self._fetch_parent_time(template))
 
-    async def _parent_time(self, template: Template) -> int:
-        parent = await self._ask("getblockheader", hash_text(template.parent))
-        return self._read(parent, _Time).time
+    async def _fetch_parent_time(self, template: Template) -> int:
+        parent = await self._call_or_fail("getblockheader", hash_text(template.parent))
+        return self._decode(parent, _Time).time
 
-    async def _check_age(self, template: Template) -> None:
+    async def _require_recent_tip(self, template: Template) -> None:
         """Raise `NodeUnusable` if the last block is too old, by the node's own clock."""
         oldest = template.timestamp - STUCK_SECONDS
         # `timestamp_min` is the median time of the last 11 blocks. It saves nearly all calls.
-        if template.timestamp_min < oldest and await self._parent_time(template) < oldest:
+        if template.timestamp_min < oldest and await self._fetch_parent_time(template) < oldest:
             raise NodeUnusable(
-                f"the last block of the node at {self.place} is over {STUCK_SECONDS // 3600} hours"
-                " old: check its connection to the Internet, and its clock"
+                f"the last block of the node at {self.address} is over {STUCK_SECONDS // 3600}"
+                " hours old: check its connection to the Internet, and its clock"
             )
 
     async def has_grown(self, template: Template, seconds: float) -> bool:
@@ -283,8 +283,8 @@ class RpcNode:
             milliseconds = max(1, round(1000 * seconds))  # 0 has no limit.
             try:
                 async with timeout(seconds + LATE_SECONDS):
-                    tip = await self._call("waitforblockheight", template.height, milliseconds)
-                self._has_grown = self._read(tip, _Tip).hash != parent
+                    tip = await self._call_rpc("waitforblockheight", template.height, milliseconds)
+                self._has_grown = self._decode(tip, _Tip).hash != parent
             except TimeoutError:
                 pass  # Something between here and the node may have lost the answer.
             except (_Forbidden, _Refused):
@@ -296,42 +296,42 @@ class RpcNode:
 
     async def best(self) -> str:
         """The hash of the last block of the best chain."""
-        best = self._read(await self._ask("getbestblockhash"), str)
+        best = self._decode(await self._call_or_fail("getbestblockhash"), str)
         if not _HASH.fullmatch(best):
-            raise self._strange("its best hash is not one")
+            raise self._bad_answer_error("its best hash is not one")
         return best
 
-    async def submit(self, block: str) -> Verdict:
+    async def submit(self, block: str) -> SubmitResult:
         """Send a block in hex, and look whether it is in the best chain."""
         try:
-            answer = self._judgement(await self._sent(block))
+            answer = self._decode_reject_reason(await self._submit_with_resends(block))
         except _Refused as error:
-            answer = _cut(str(error))
+            answer = _truncate(str(error))
         header = bytes.fromhex(block[: 2 * HEADER_BYTES])
-        return judged(answer, is_in_chain=await self.has(hash_text(sha256d(header))))
+        return submit_result(answer, is_in_chain=await self.has(hash_text(sha256d(header))))
 
-    async def _sent(self, block: str) -> Raw:
+    async def _submit_with_resends(self, block: str) -> Raw:
         """The node's answer to a found block. Without one, the block is soon sent again."""
         for seconds in RESEND_SECONDS:
             with contextlib.suppress(TimeoutError):
                 async with timeout(seconds):
-                    return await self._call("submitblock", block)
-        return await self._call("submitblock", block)
+                    return await self._call_rpc("submitblock", block)
+        return await self._call_rpc("submitblock", block)
 
     async def propose(self, block: str) -> str | None:
         """What the node says of a block without proof of work; None if it is valid."""
-        asked = {"mode": "proposal", "rules": RULES, "data": block}
-        return self._judgement(await self._ask("getblocktemplate", asked))
+        request = {"mode": "proposal", "rules": RULES, "data": block}
+        return self._decode_reject_reason(await self._call_or_fail("getblocktemplate", request))
 
     async def reorganise(self, blocks: int) -> int:
         """Replace the last blocks of a regtest chain by a longer branch. Returns how many."""
-        height = (await self._chain_now()).blocks
+        height = (await self._fetch_chain_info()).blocks
         if not height:
             raise LocalError("the chain has no blocks yet: wait until a miner has found one")
         replaced = min(blocks, height)
-        first = self._read(await self._ask("getblockhash", height - replaced + 1), str)
-        await self._ask("invalidateblock", first)
-        await self._ask("generatetoaddress", replaced + 1, UNOWNED)
+        first = self._decode(await self._call_or_fail("getblockhash", height - replaced + 1), str)
+        await self._call_or_fail("invalidateblock", first)
+        await self._call_or_fail("generatetoaddress", replaced + 1, UNOWNED)
         return replaced
 
     async def has(self, block_hash: str) -> bool:
@@ -339,165 +339,164 @@ class RpcNode:
         if await self.best() == block_hash:
             return True
         try:
-            found = self._read(await self._call("getblockheader", block_hash), _Place)
+            answer = await self._call_rpc("getblockheader", block_hash)
         except _Refused:
             return False  # Nodes have different codes for a block that they do not know.
-        return found.confirmations > 0
+        return self._decode(answer, _Confirmations).confirmations > 0
 
     async def blocks_from(self, height: int) -> tuple[MinedBlock, ...]:
         """The blocks of the best chain from this height on, at most `ASKED_MAX`."""
-        found: list[MinedBlock] = []
+        blocks: list[MinedBlock] = []
         with contextlib.suppress(_Refused):  # A pruned node has only its latest blocks.
-            at = self._read(await self._call("getblockhash", height), str)
-            while at and len(found) < ASKED_MAX:
-                block = self._read(await self._call("getblock", at, 1), _Mined)
-                coinbase = await self._call("getrawtransaction", block.tx[0], False, at)
+            at = self._decode(await self._call_rpc("getblockhash", height), str)
+            while at and len(blocks) < ASKED_MAX:
+                block = self._decode(await self._call_rpc("getblock", at, 1), _Mined)
+                coinbase = await self._call_rpc("getrawtransaction", block.tx[0], False, at)
                 try:
-                    data = bytes.fromhex(self._read(coinbase, str))
-                    found.append(mined(at, block.height, block.time, data))
+                    data = bytes.fromhex(self._decode(coinbase, str))
+                    blocks.append(parse_mined_block(at, block.height, block.time, data))
                 except ValueError as error:  # This includes `InvalidTransaction`.
-                    raise self._strange(_cut(str(error))) from None
+                    raise self._bad_answer_error(_truncate(str(error))) from None
                 at = block.nextblockhash
-        return tuple(found)
+        return tuple(blocks)
 
     async def block(self, block_hash: str) -> bytes:
         """A whole block."""
-        answer = self._read(await self._ask("getblock", block_hash, 0), str)
+        answer = self._decode(await self._call_or_fail("getblock", block_hash, 0), str)
         try:
             return bytes.fromhex(answer)
         except ValueError as error:
-            raise self._strange(_cut(str(error))) from None
+            raise self._bad_answer_error(_truncate(str(error))) from None
 
-    async def other_work(self) -> str:
+    async def other_work_fault(self) -> str:
         """Why miners for Bitcoin cannot search blocks of this chain; empty if they can."""
         try:
-            found = self._read(await self._call("getdeploymentinfo"), _Deployments).blake2b
+            rule = self._decode(await self._call_rpc("getdeploymentinfo"), _Deployments).blake2b
         except _Refused as error:
             if error.code == _UNKNOWN_METHOD:  # Each release with the other work has this method.
                 return ""
-            raise self._unusable(error) from None
-        return f"from block {found.height:,} on, {OTHER_CHAIN}" if found else ""
+            raise self._rpc_error(error) from None
+        return f"from block {rule.height:,} on, {OTHER_CHAIN}" if rule else ""
 
     async def allows(self, method: str) -> bool:
         """Whether this user may call one of the `METHODS`. Without arguments, none has effects."""
         try:
             with contextlib.suppress(_Refused):
-                await self._call(method)
+                await self._call_rpc(method)
         except _Forbidden:
             return False
         return True
 
-    async def _chain_now(self) -> _Chain:
-        now = self._read(await self._ask("getblockchaininfo"), _Chain)
+    async def _fetch_chain_info(self) -> _ChainInfo:
+        now = self._decode(await self._call_or_fail("getblockchaininfo"), _ChainInfo)
         self.work = int(now.chainwork, 16)
         return now
 
-    def _check(self, now: _Chain) -> None:
+    def _require_synced_chain(self, now: _ChainInfo) -> None:
         if self.chain and now.chain != self.chain:
             raise NodeUnusable(
-                f"the node at {self.place} has changed from the chain {self.chain} to {now.chain}:"
-                " start it with the old chain, or start this program again"
+                f"the node at {self.address} has changed from the chain {self.chain} to"
+                f" {now.chain}: start it with the old chain, or start this program again"
             )
         if now.headers - now.blocks > BLOCKS_BEHIND_MAX:
             # Without the number: each new text is a line in the log.
             raise NodeUnusable(
-                f"the node at {self.place} lacks the latest blocks: wait until it has caught up"
+                f"the node at {self.address} lacks the latest blocks: wait until it has caught up"
             )
 
     # Questions and answers.
 
-    async def _ask(self, method: str, *params: object) -> Raw:
+    async def _call_or_fail(self, method: str, *params: object) -> Raw:
         """The result of a call. Raises `NodeUnusable` if the node answers with an error."""
         try:
-            return await self._call(method, *params)
+            return await self._call_rpc(method, *params)
         except _Refused as error:
-            raise self._unusable(error) from None
+            raise self._rpc_error(error) from None
 
-    async def _call(self, method: str, *params: object) -> Raw:
+    async def _call_rpc(self, method: str, *params: object) -> Raw:
         body = msgspec.json.encode({"id": 1, "method": method, "params": params})
-        reply = await self._post(body)
+        reply = await self._post_request(body)
         if reply.status == HTTPStatus.UNAUTHORIZED:  # A node writes a new cookie when it starts.
             self._authorization = ""
-            reply = await self._post(body)
+            reply = await self._post_request(body)
         try:
-            found = msgspec.json.decode(reply.body, type=_Answer)
+            answer = msgspec.json.decode(reply.body, type=_RpcAnswer)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
-            raise self._no_answer(reply.status) from None
-        if found.error is None:
-            return found.result
-        refused = _Refused(found.error)
+            raise self._http_error(reply.status) from None
+        if answer.error is None:
+            return answer.result
+        refused = _Refused(answer.error)
         # A node that is starting has not looked at the question.
-        raise self._unusable(refused) if refused.code == _STARTING else refused
+        raise self._rpc_error(refused) if refused.code == _STARTING else refused
 
-    async def _post(self, body: bytes) -> Reply:
+    async def _post_request(self, body: bytes) -> HttpReply:
         self._authorization = self._authorization or self._login.header()
         headers = {"Authorization": self._authorization}
-        streams = await self._connected()
+        streams = await self._open_connection()
         try:
             async with timeout(ANSWER_SECONDS):
                 reply = await self._client.post(streams, body, headers, bytes_max=ANSWER_BYTES_MAX)
         except TimeoutError:
             raise NodeUnusable(
-                f"the node at {self.place} has not answered for {ANSWER_SECONDS:.0f} seconds: look"
-                " into its log, and start it again if it hangs"
+                f"the node at {self.address} has not answered for {ANSWER_SECONDS:.0f} seconds:"
+                " look into its log, and start it again if it hangs"
             ) from None
         except OSError as error:
             # Bitcoin Core 32 answers no machine that it does not know.
             raise NodeUnusable(
-                f"the node at {self.place} has ended the connection ({reason_of(error)}): check"
+                f"the node at {self.address} has ended the connection ({reason_of(error)}): check"
                 " that it runs, and that its option -rpcallowip names the address of this machine;"
                 " if it speaks TLS, write https://"
             ) from None
         except RemoteProtocolError as error:
-            raise self._strange(_cut(str(error))) from None
+            raise self._bad_answer_error(_truncate(str(error))) from None
         if len(reply.body) > ANSWER_BYTES_MAX:
-            raise self._strange(f"more than {ANSWER_BYTES_MAX} bytes")
+            raise self._bad_answer_error(f"more than {ANSWER_BYTES_MAX} bytes")
         return reply
 
-    async def _connected(self) -> Streams:
+    async def _open_connection(self) -> Streams:
         try:
             async with timeout(CONNECT_SECONDS):
                 return await self._client.connect()
         except ssl.SSLCertVerificationError as error:
             raise NodeWrong(
-                f"the certificate of {self.place} is not trusted here ({error.verify_message}): add"
-                " it to those of the system, or use http:// on this machine"
+                f"the certificate of {self.address} is not trusted here ({error.verify_message}):"
+                " add it to those of the system, or use http:// on this machine"
             ) from None
         except ssl.SSLError:
             raise NodeWrong(
-                f"{self.place} does not speak TLS: write http://, not https://"
+                f"{self.address} does not speak TLS: write http://, not https://"
             ) from None
         except (OSError, TimeoutError) as error:
             self._can_wait = True  # It may start again with other settings.
             raise NodeUnusable(
-                f"cannot reach the node at {self.place} ({reason_of(error)}): start it with"
+                f"cannot reach the node at {self.address} ({reason_of(error)}): start it with"
                 " -server, or correct the address"
             ) from None
 
-    def _read(self, result: Raw, kind: type[T]) -> T:
+    def _decode(self, result: Raw, kind: type[T]) -> T:
         try:
             return msgspec.json.decode(result, type=kind)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
-            raise self._strange(_cut(str(error))) from None
+            raise self._bad_answer_error(_truncate(str(error))) from None
 
-    def _judgement(self, result: Raw) -> str | None:
-        """Why a node refuses a block; None if it does not."""
-        return None if result == Raw(b"null") else _cut(self._read(result, str))
+    def _decode_reject_reason(self, result: Raw) -> str | None:
+        return None if result == Raw(b"null") else _truncate(self._decode(result, str))
 
     # What is wrong, and what to do.
 
-    def _unusable(self, error: _Refused) -> NodeUnusable:
+    def _rpc_error(self, error: _Refused) -> NodeUnusable:
         advice = _ADVICE.get(error.code, "look into its log")
-        said = _cut(str(error)).rstrip(".")
-        if rule := _UNKNOWN_RULE.match(said):
-            advice = unknown_rule(rule[1])
-        return NodeUnusable(f"the node at {self.place} says {said!r} ({error.code}): {advice}")
+        message = _truncate(str(error)).rstrip(".")
+        if rule := _UNKNOWN_RULE.match(message):
+            advice = unknown_rule_advice(rule[1])
+        return NodeUnusable(f"the node at {self.address} says {message!r} ({error.code}): {advice}")
 
-    def _no_answer(self, status: int) -> NodeUnusable:
+    def _http_error(self, status: int) -> NodeUnusable:
         kind: type[NodeUnusable] = NodeWrong
         match status:
             case HTTPStatus.OK:
-                return self._strange("it is not JSON")
+                return self._bad_answer_error("it is not JSON")
             case HTTPStatus.UNAUTHORIZED if self._login.cookie is not None:
                 advice = (
                     f"{self._login.cookie} is the cookie of another node, or has changed: correct"
@@ -520,14 +519,14 @@ class RpcNode:
                 kind, advice = NodeUnusable, "start the node behind this address"
             case _:
                 advice = "check that it is a Bitcoin node"
-        return kind(f"the node at {self.place} answers with HTTP status {status}: {advice}")
+        return kind(f"the node at {self.address} answers with HTTP status {status}: {advice}")
 
-    def _strange(self, why: str) -> NodeWrong:
+    def _bad_answer_error(self, why: str) -> NodeWrong:
         return NodeWrong(
-            f"the node at {self.place} gave no valid answer ({why}): check that it is a Bitcoin"
+            f"the node at {self.address} gave no valid answer ({why}): check that it is a Bitcoin"
             " node, and that it runs; if it speaks TLS, write https://"
         )
 
 
-def _cut(text: str) -> str:
+def _truncate(text: str) -> str:
     return text[:TEXT_CHARACTERS_MAX]

@@ -10,21 +10,21 @@ from msgspec import Raw, Struct
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin.address import output_script
-from nonsuch.networks.bitcoin.bitcoind.blocks import Entry
+from nonsuch.networks.bitcoin.bitcoind.blocks import BlockEntry
 from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
-from nonsuch.networks.bitcoin.bitcoind.mempool import KNOWN, MISSING, TransactionRefused
+from nonsuch.networks.bitcoin.bitcoind.mempool import KNOWN, MISSING, MempoolRefusal
 from nonsuch.networks.bitcoin.bitcoind.random_payments import Payment
 from nonsuch.networks.bitcoin.bitcoind.regtest import InvalidBlock
 from nonsuch.networks.bitcoin.bitcoind.rpc_json import (
-    described_block,
-    described_difficulty,
-    described_header,
-    described_transaction,
-    described_work,
+    block_json,
+    chainwork_hex,
+    difficulty_json,
+    header_json,
+    transaction_json,
 )
 from nonsuch.networks.bitcoin.bitcoind.transactions import (
     InvalidTransaction,
-    Transaction,
+    RawTransaction,
     read_block,
     read_transaction,
 )
@@ -87,7 +87,7 @@ class RpcError(Exception):
         self.code = code
 
 
-class _Asked(Struct, frozen=True):
+class _TemplateRequest(Struct, frozen=True):
     """The argument of `getblocktemplate`."""
 
     mode: str = "template"
@@ -99,14 +99,14 @@ class _Asked(Struct, frozen=True):
 class _Params:
     """The parameters of a call, read one after the other. They may have names."""
 
-    def __init__(self, method: str, given: Sequence[object] | Mapping[str, object]) -> None:
+    def __init__(self, method: str, values: Sequence[object] | Mapping[str, object]) -> None:
         self._method = method
-        self._named = given if isinstance(given, Mapping) else {}
-        self._given = [] if isinstance(given, Mapping) else [*given]
+        self._named = values if isinstance(values, Mapping) else {}
+        self._positional = [] if isinstance(values, Mapping) else [*values]
 
     def next(self, name: str, kind: type[T], default: T | None = None) -> T:
         """The next parameter. Without a default it must be there."""
-        value = self._given.pop(0) if self._given else self._named.get(name)
+        value = self._positional.pop(0) if self._positional else self._named.get(name)
         if value is None:
             if default is None:
                 raise RpcError(MISC, f"{self._method} needs the parameter {name!r}")
@@ -117,7 +117,7 @@ class _Params:
             raise RpcError(WRONG_TYPE, f"parameter {name!r}: {error}") from None
 
 
-class Methods:
+class RpcMethods:
     """The methods of the node: `_on_getblock` answers `getblock`."""
 
     def __init__(self, node: EmbeddedNode) -> None:
@@ -126,71 +126,70 @@ class Methods:
 
     async def call(self, method: str, params: Sequence[object] | Mapping[str, object]) -> object:
         """The result of a method. Raises `RpcError`."""
-        found = getattr(self, f"_on_{method}", None)
-        if found is None:
+        handler = getattr(self, f"_on_{method}", None)
+        if handler is None:
             raise RpcError(NO_METHOD, "Method not found")
         try:
-            return await found(_Params(method, params))
+            return await handler(_Params(method, params))
         except LocalError as error:  # The disk is full.
             raise RpcError(MISC, str(error)) from None
 
     # Mining.
 
     async def _on_getblocktemplate(self, params: _Params) -> object:
-        asked = params.next("template_request", _Asked, _Asked())
-        if asked.mode == "proposal":
-            if asked.data is None:
+        request = params.next("template_request", _TemplateRequest, _TemplateRequest())
+        if request.mode == "proposal":
+            if request.data is None:
                 raise RpcError(WRONG_TYPE, "Missing data String key for proposal")
-            return _judged(self._node.rehearse, asked.data)
-        if asked.mode != "template":
+            return _validate_hex_block(self._node.check_proposal, request.data)
+        if request.mode != "template":
             raise RpcError(INVALID_PARAMETER, "Invalid mode")
-        if "segwit" not in asked.rules:
+        if "segwit" not in request.rules:
             raise RpcError(
                 INVALID_PARAMETER,
                 "getblocktemplate must be called with the segwit rule set"
                 ' (call with {"rules": ["segwit"]})',
             )
-        return Raw(await self._node.described(asked.longpollid))
+        return Raw(await self._node.described(request.longpollid))
 
     async def _on_waitfornewblock(self, params: _Params) -> object:
         before = self._blocks.tip
-        return await self._waited(lambda: self._blocks.tip != before, params)
+        return await self._wait_for_tip(lambda: self._blocks.tip != before, params)
 
     async def _on_waitforblockheight(self, params: _Params) -> object:
         height = params.next("height", int)
-        return await self._waited(lambda: self._blocks.height >= height, params)
+        return await self._wait_for_tip(lambda: self._blocks.height >= height, params)
 
-    async def _waited(self, is_so: Callable[[], bool], params: _Params) -> object:
-        """The last block, as soon as this holds or the time is over."""
+    async def _wait_for_tip(self, condition: Callable[[], bool], params: _Params) -> object:
         milliseconds = params.next("timeout", int, 0)
         if milliseconds < 0:
             raise RpcError(MISC, "Negative timeout")
-        await self._node.until(is_so, milliseconds / 1000 or None)
+        await self._node.wait_until(condition, milliseconds / 1000 or None)
         return {"hash": self._blocks.tip.hash, "height": self._blocks.height}
 
     async def _on_submitblock(self, params: _Params) -> object:
-        return _judged(self._node.add, params.next("hexdata", str))
+        return _validate_hex_block(self._node.add, params.next("hexdata", str))
 
     async def _on_generatetoaddress(self, params: _Params) -> object:
         count, address = params.next("nblocks", int), params.next("address", str)
         if not 0 <= count <= BLOCKS_MAX:
             raise RpcError(INVALID_PARAMETER, f"nblocks must be 0 to {BLOCKS_MAX}, not {count}")
-        return await self._node.generate(count, self._script(address))
+        return await self._node.generate(count, self._address_script(address))
 
     async def _on_generateblock(self, params: _Params) -> object:
         """A block with these transactions only. Its miner gets no fees, as in Bitcoin Core."""
-        script = self._script(params.next("output", str))
-        payments = [self._chosen(each) for each in params.next("transactions", list[str])]
+        script = self._address_script(params.next("output", str))
+        payments = list(map(self._payment_by_id_or_hex, params.next("transactions", list[str])))
         block = self._node.build(payments, script)
-        if why := self._node.rehearse(block):
+        if why := self._node.check_proposal(block):
             raise RpcError(NOT_ACCEPTED, f"TestBlockValidity failed: {why}")
-        found = {"hash": self._blocks.parse(block).hash}
+        result = {"hash": self._blocks.parse(block).hash}
         if not params.next("submit", bool, True):
-            return found | {"hex": block.hex()}
+            return result | {"hex": block.hex()}
         self._node.add(block)
-        return found
+        return result
 
-    def _script(self, address: str) -> bytes:
+    def _address_script(self, address: str) -> bytes:
         try:
             return output_script(address, self._node.chain)
         except LocalError as error:
@@ -201,9 +200,9 @@ class Methods:
         if count < -1 or count == 0 or not -1 <= height <= self._blocks.height:
             wanted = f"nblocks -1 or above 0, and height up to {self._blocks.height}"
             raise RpcError(INVALID_PARAMETER, f"getnetworkhashps needs {wanted}")
-        return self._rate(count, height)
+        return self._network_hash_rate(count, height)
 
-    def _rate(self, count: int = RATE_BLOCKS, height: int = -1) -> float:
+    def _network_hash_rate(self, count: int = RATE_BLOCKS, height: int = -1) -> float:
         """Hashes a second over the last blocks up to a height; -1 means all, and the last one."""
         last = self._blocks.tip if height == -1 else self._blocks.at(height)
         count = last.height if count == -1 else min(count, last.height)
@@ -212,11 +211,11 @@ class Methods:
 
     async def _on_getmininginfo(self, _params: _Params) -> object:
         tip = self._blocks.tip
-        difficulty = described_difficulty(tip)
+        difficulty = difficulty_json(tip)
         return {
             "blocks": tip.height,
             **difficulty,
-            "networkhashps": self._rate(),
+            "networkhashps": self._network_hash_rate(),
             "pooledtx": len(self._node.mempool.payments()),
             "chain": self._node.chain,
             "next": {"height": tip.height + 1, **difficulty},
@@ -226,34 +225,33 @@ class Methods:
     # Transactions.
 
     async def _on_sendrawtransaction(self, params: _Params) -> object:
-        moved = _decoded(params.next("hexstring", str))
+        tx = _decode_transaction(params.next("hexstring", str))
         try:
-            return hash_text(self._node.mempool.add(moved.data))
-        except TransactionRefused as error:
+            return hash_text(self._node.mempool.add(tx.data))
+        except MempoolRefusal as error:
             raise RpcError(_REFUSED.get(str(error), REJECTED), str(error)) from None
 
     async def _on_decoderawtransaction(self, params: _Params) -> object:
-        moved = _decoded(params.next("hexstring", str))
-        if not params.next("iswitness", bool, True) and any(each.witness for each in moved.inputs):
+        tx = _decode_transaction(params.next("hexstring", str))
+        if not params.next("iswitness", bool, True) and any(txin.witness for txin in tx.inputs):
             raise RpcError(UNREADABLE, "TX decode failed. It has witnesses")
-        return described_transaction(moved)
+        return transaction_json(tx)
 
     async def _on_getrawmempool(self, _params: _Params) -> object:
-        return [hash_text(each.id) for each in self._node.mempool.payments()]
+        return [hash_text(tx.id) for tx in self._node.mempool.payments()]
 
-    def _chosen(self, text: str) -> Payment:
-        """A transaction in hex, or one that waits, by its id."""
+    def _payment_by_id_or_hex(self, text: str) -> Payment:
         if len(text) == HASH_DIGITS:
-            for each in self._node.mempool.payments():
-                if hash_text(each.id) == text:
-                    return msgspec.structs.replace(each, fee=0)
+            for payment in self._node.mempool.payments():
+                if hash_text(payment.id) == text:
+                    return msgspec.structs.replace(payment, fee=0)
             raise RpcError(NOT_FOUND, f"Transaction {text} not in mempool.")
-        return Payment.of(_decoded(text), 0)
+        return Payment.of(_decode_transaction(text), 0)
 
     # Other branches of the chain.
 
     async def _on_invalidateblock(self, params: _Params) -> object:
-        entry = self._found(params.next("blockhash", str))
+        entry = self._require_block(params.next("blockhash", str))
         try:
             self._node.invalidate(entry.hash)
         except LocalError as error:
@@ -261,7 +259,7 @@ class Methods:
         return None
 
     async def _on_reconsiderblock(self, params: _Params) -> object:
-        self._node.reconsider(self._found(params.next("blockhash", str)).hash)
+        self._node.reconsider(self._require_block(params.next("blockhash", str)).hash)
         return None
 
     # The network.
@@ -282,7 +280,7 @@ class Methods:
     # The chain.
 
     async def _on_getdifficulty(self, _params: _Params) -> object:
-        return described_difficulty(self._blocks.tip)["difficulty"]
+        return difficulty_json(self._blocks.tip)["difficulty"]
 
     async def _on_getbestblockhash(self, _params: _Params) -> object:
         return self._blocks.tip.hash
@@ -303,42 +301,42 @@ class Methods:
             "blocks": tip.height,
             "headers": tip.height,
             "bestblockhash": tip.hash,
-            **described_difficulty(tip),
+            **difficulty_json(tip),
             "time": tip.timestamp,
             "mediantime": self._blocks.median(tip),
             "verificationprogress": 1,
             "initialblockdownload": False,
-            "chainwork": described_work(tip),
+            "chainwork": chainwork_hex(tip),
             "size_on_disk": 0,
             "pruned": False,
             "warnings": [],
         }
 
     async def _on_getblockheader(self, params: _Params) -> object:
-        entry = self._found(params.next("blockhash", str))
+        entry = self._require_block(params.next("blockhash", str))
         is_wanted = params.next("verbose", bool, True)
-        return described_header(self._blocks, entry) if is_wanted else entry.header.hex()
+        return header_json(self._blocks, entry) if is_wanted else entry.header.hex()
 
     async def _on_getblock(self, params: _Params) -> object:
-        entry = self._found(params.next("blockhash", str))
+        entry = self._require_block(params.next("blockhash", str))
         verbosity = params.next("verbosity", object, 1)  # true and false are 1 and 0
         if verbosity not in (0, 1, 2):
             raise RpcError(INVALID_PARAMETER, f"verbosity must be 0, 1 or 2 here, not {verbosity}")
         if not verbosity:
             return self._blocks.data(entry.hash).hex()
-        return described_block(self._blocks, entry, is_whole=verbosity == 2)
+        return block_json(self._blocks, entry, is_whole=verbosity == 2)
 
     async def _on_getrawtransaction(self, params: _Params) -> object:
         txid = params.next("txid", str)
         if params.next("verbosity", object, 0):  # true and false are 1 and 0
             raise RpcError(INVALID_PARAMETER, "verbosity must be 0 here")
-        entry = self._found(params.next("blockhash", str))
-        for each in read_block(self._blocks.data(entry.hash)):
-            if hash_text(each.id) == txid:
-                return each.data.hex()
+        entry = self._require_block(params.next("blockhash", str))
+        for tx in read_block(self._blocks.data(entry.hash)):
+            if hash_text(tx.id) == txid:
+                return tx.data.hex()
         raise RpcError(NOT_FOUND, "No such transaction found in the provided block")
 
-    def _found(self, block_hash: str) -> Entry:
+    def _require_block(self, block_hash: str) -> BlockEntry:
         if len(block_hash) != HASH_DIGITS:
             raise RpcError(
                 INVALID_PARAMETER,
@@ -358,26 +356,26 @@ class Methods:
             script = output_script(address, self._node.chain)
         except LocalError as error:
             return {"isvalid": False, "error_locations": [], "error": str(error)}
-        found: dict[str, object] = {"isvalid": True, "address": address}
-        found["scriptPubKey"] = script.hex()
-        found["iswitness"] = is_witness = len(script) == script[1] + 2
-        found["isscript"] = script[0] == 0xA9 or (is_witness and len(script) == 34)
+        result: dict[str, object] = {"isvalid": True, "address": address}
+        result["scriptPubKey"] = script.hex()
+        result["iswitness"] = is_witness = len(script) == script[1] + 2
+        result["isscript"] = script[0] == 0xA9 or (is_witness and len(script) == 34)
         if is_witness:
-            found["witness_version"] = max(0, script[0] - 0x50)
-            found["witness_program"] = script[2:].hex()
-        return found
+            result["witness_version"] = max(0, script[0] - 0x50)
+            result["witness_program"] = script[2:].hex()
+        return result
 
 
-def _decoded(text: str) -> Transaction:
+def _decode_transaction(text: str) -> RawTransaction:
     try:
         return read_transaction(bytes.fromhex(text))
     except (InvalidTransaction, ValueError):
         raise RpcError(UNREADABLE, "TX decode failed. It must be a whole transaction") from None
 
 
-def _judged(judge: Callable[[bytes], str | None], digits: str) -> str | None:
+def _validate_hex_block(validate: Callable[[bytes], str | None], digits: str) -> str | None:
     try:
-        return judge(bytes.fromhex(digits))
+        return validate(bytes.fromhex(digits))
     except ValueError as error:
         if isinstance(error, LocalError) and not isinstance(error, InvalidBlock):
             raise

@@ -15,12 +15,12 @@ from typing import TYPE_CHECKING, Annotated
 import msgspec
 from msgspec import UNSET, Meta, Raw, Struct, UnsetType
 
-from nonsuch.errors import LocalError, os_errors_told
+from nonsuch.errors import LocalError, as_local_error
 from nonsuch.live.httpserver import HttpServer
 from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
-from nonsuch.networks.bitcoin.bitcoind.rpc_methods import NO_METHOD, Methods, RpcError
+from nonsuch.networks.bitcoin.bitcoind.rpc_methods import NO_METHOD, RpcError, RpcMethods
 from nonsuch.system.durable_files import write_private
-from nonsuch.system.permissions import private_folder
+from nonsuch.system.permissions import ensure_private_folder
 
 if TYPE_CHECKING:
     from starlette.types import Receive, Scope, Send
@@ -51,7 +51,7 @@ _STATUS = {INVALID_REQUEST: HTTPStatus.BAD_REQUEST, NO_METHOD: HTTPStatus.NOT_FO
 _NO_ID = Raw(b"null")
 
 
-class _Call(Struct, frozen=True):
+class _RpcCall(Struct, frozen=True):
     method: str
     params: list[object] | dict[str, object] | None = None
     id: Raw | UnsetType = UNSET
@@ -72,8 +72,8 @@ class RpcServer(HttpServer):
     """Serves a node until `close`. Make one with `start`."""
 
     def __init__(self, node: EmbeddedNode, password: str) -> None:
-        super().__init__(self._serve)
-        self._methods = Methods(node)
+        super().__init__(self._serve_request)
+        self._methods = RpcMethods(node)
         self._login = b"Basic " + b64encode(f"{COOKIE_USER}:{password}".encode())
 
     @classmethod
@@ -94,16 +94,16 @@ class RpcServer(HttpServer):
         """The port at which it listens."""
         return self.address[1]
 
-    async def _serve(self, scope: Scope, receive: Receive, send: Send) -> None:
+    async def _serve_request(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Answer a request, unless the caller hangs up: a long poll may take hours."""
         headers = [(b"Content-Type", b"application/json")]
-        body = await _body(receive)
+        body = await _read_body(receive)
         if body is None:
             status, answer = HTTPStatus.REQUEST_ENTITY_TOO_LARGE, b""
             headers.append((b"Connection", b"close"))
         else:
             login = dict(scope["headers"]).get(b"authorization", b"")
-            answering = asyncio.ensure_future(self._answer(scope["method"], login, body))
+            answering = asyncio.ensure_future(self._answer_request(scope["method"], login, body))
             gone = asyncio.ensure_future(receive())
             await asyncio.wait([answering, gone], return_when=asyncio.FIRST_COMPLETED)
             gone.cancel()
@@ -119,44 +119,46 @@ class RpcServer(HttpServer):
         await send({"type": "http.response.start", "status": status, "headers": headers})
         await send({"type": "http.response.body", "body": answer})
 
-    async def _answer(self, method: str, login: bytes, body: bytes) -> tuple[HTTPStatus, bytes]:
+    async def _answer_request(
+        self, method: str, login: bytes, body: bytes
+    ) -> tuple[HTTPStatus, bytes]:
         if method != "POST":
             return HTTPStatus.METHOD_NOT_ALLOWED, b"JSONRPC server handles only POST requests"
         if not hmac.compare_digest(login, self._login):
             return HTTPStatus.UNAUTHORIZED, b""
         if body.lstrip()[:1] != b"[":
-            return await self._call(body)
+            return await self._answer_call(body)
         try:
             calls = msgspec.json.decode(body, type=_Calls)
         except msgspec.ValidationError:
             why = f"a request has at most {BATCH_MAX} calls"
-            return _encoded(_NO_ID, error=_Error(INVALID_REQUEST, why))
+            return _encode_answer(_NO_ID, error=_Error(INVALID_REQUEST, why))
         except _NOT_JSON:
-            return _encoded(_NO_ID, error=_Error(PARSE_ERROR, "Parse error"))
-        answers = [answer for each in calls if (answer := (await self._call(bytes(each)))[1])]
+            return _encode_answer(_NO_ID, error=_Error(PARSE_ERROR, "Parse error"))
+        answers = [data for call in calls if (data := (await self._answer_call(bytes(call)))[1])]
         if calls and not answers:
             return HTTPStatus.NO_CONTENT, b""
         return HTTPStatus.OK, b"[" + b",".join(answers) + b"]"
 
-    async def _call(self, body: bytes) -> tuple[HTTPStatus, bytes]:
+    async def _answer_call(self, body: bytes) -> tuple[HTTPStatus, bytes]:
         """The answer to one call. It is empty if the caller wants none."""
         try:
-            call = msgspec.json.decode(body, type=_Call)
+            call = msgspec.json.decode(body, type=_RpcCall)
         except msgspec.ValidationError as error:
-            return _encoded(_NO_ID, error=_Error(INVALID_REQUEST, str(error)))
+            return _encode_answer(_NO_ID, error=_Error(INVALID_REQUEST, str(error)))
         except _NOT_JSON:
-            return _encoded(_NO_ID, error=_Error(PARSE_ERROR, "Parse error"))
-        number = _NO_ID if call.id is UNSET else call.id
+            return _encode_answer(_NO_ID, error=_Error(PARSE_ERROR, "Parse error"))
+        number, is_new = _NO_ID if call.id is UNSET else call.id, call.is_new
         try:
             result = await self._methods.call(call.method, call.params or ())
         except RpcError as error:
-            answer = _encoded(number, error=_Error(error.code, str(error)), is_new=call.is_new)
+            answer = _encode_answer(number, error=_Error(error.code, str(error)), is_new=is_new)
         else:
-            answer = _encoded(number, result, is_new=call.is_new)
-        return (HTTPStatus.NO_CONTENT, b"") if call.is_new and call.id is UNSET else answer
+            answer = _encode_answer(number, result, is_new=is_new)
+        return (HTTPStatus.NO_CONTENT, b"") if is_new and call.id is UNSET else answer
 
 
-async def _body(receive: Receive) -> bytes | None:
+async def _read_body(receive: Receive) -> bytes | None:
     """The body of a request; None if it is too long, or does not arrive whole."""
     body, is_whole = bytearray(), False
     while not is_whole:
@@ -168,7 +170,7 @@ async def _body(receive: Receive) -> bytes | None:
     return bytes(body)
 
 
-def _encoded(
+def _encode_answer(
     request: Raw, result: object = None, *, error: _Error | None = None, is_new: bool = False
 ) -> tuple[HTTPStatus, bytes]:
     """The status and body of an answer. JSON-RPC 2.0 has either a result or an error."""
@@ -183,6 +185,6 @@ def _encoded(
 
 def write_cookie(path: Path, password: str) -> None:
     """Write a password into a file that only the user can read."""
-    with os_errors_told(f"cannot write the cookie file {path}"):
-        private_folder(path.parent)
+    with as_local_error(f"cannot write the cookie file {path}"):
+        ensure_private_folder(path.parent)
         write_private(path, f"{COOKIE_USER}:{password}".encode())

@@ -10,10 +10,10 @@ from collections.abc import Sequence
 
 import msgspec
 
-from nonsuch.networks.bitcoin.bitcoind.blocks import Entry
+from nonsuch.networks.bitcoin.bitcoind.blocks import BlockEntry
 from nonsuch.networks.bitcoin.bitcoind.random_payments import Payment
 from nonsuch.networks.bitcoin.bitcoind.regtest import Regtest
-from nonsuch.networks.bitcoin.block import Job, hash_text
+from nonsuch.networks.bitcoin.block import MiningJob, hash_text
 from nonsuch.networks.bitcoin.coinbase import EXTRANONCE_BYTES, Coinbase
 from nonsuch.networks.bitcoin.difficulty import REGTEST_BITS
 from nonsuch.networks.bitcoin.merkle import merkle_branches, merkle_root
@@ -37,14 +37,14 @@ def subsidy(height: int) -> int:
     return REWARD >> height // HALVING_BLOCKS
 
 
-def next_block(
-    chain: Regtest, payments: Sequence[Payment], now: int, parent: Entry | None = None
+def template_json(
+    chain: Regtest, payments: Sequence[Payment], now: int, parent: BlockEntry | None = None
 ) -> dict[str, object]:
     """The result of `getblocktemplate`, for a block after the last one or after `parent`."""
     tip = parent or chain.tip
     height = tip.height + 1
     earliest = chain.median(tip) + 1
-    witnesses = merkle_root(bytes(32), merkle_branches([each.witness_id for each in payments]))
+    witnesses = merkle_root(bytes(32), merkle_branches([tx.witness_id for tx in payments]))
     return {
         "capabilities": ["proposal"],
         "version": VERSION,
@@ -52,9 +52,9 @@ def next_block(
         "vbavailable": {},
         "vbrequired": 0,
         "previousblockhash": tip.hash,
-        "transactions": _described(payments),
+        "transactions": _transactions_json(payments),
         "coinbaseaux": {},
-        "coinbasevalue": subsidy(height) + sum(each.fee for each in payments),
+        "coinbasevalue": subsidy(height) + sum(tx.fee for tx in payments),
         "longpollid": tip.hash,
         "target": f"{TARGET.value:064x}",
         "mintime": earliest,
@@ -70,24 +70,24 @@ def next_block(
     }
 
 
-def _described(payments: Sequence[Payment]) -> list[dict[str, object]]:
-    places = {each.id: place for place, each in enumerate(payments, 1) if each.parents}
+def _transactions_json(payments: Sequence[Payment]) -> list[dict[str, object]]:
+    indexes = {tx.id: index for index, tx in enumerate(payments, 1) if tx.parents}
     return [
         {
-            "data": each.data.hex(),
-            "txid": hash_text(each.id),
-            "hash": hash_text(each.witness_id),
-            "depends": sorted({places[one] for one in each.parents if one in places}),
-            "fee": each.fee,
+            "data": tx.data.hex(),
+            "txid": hash_text(tx.id),
+            "hash": hash_text(tx.witness_id),
+            "depends": sorted({indexes[txid] for txid in tx.parents if txid in indexes}),
+            "fee": tx.fee,
             # BIP 22: without this field, the cost is unknown.
-            **({} if each.sigops is None else {"sigops": each.sigops}),
-            "weight": each.weight,
+            **({} if tx.sigops is None else {"sigops": tx.sigops}),
+            "weight": tx.weight,
         }
-        for each in payments
+        for tx in payments
     ]
 
 
-class Builder:
+class BlockBuilder:
     """Makes blocks for a chain, each with another coinbase: two equal blocks would be one."""
 
     def __init__(self, chain: Regtest) -> None:
@@ -99,19 +99,19 @@ class Builder:
         script: bytes,
         payments: Sequence[Payment] = (),
         now: int = 0,
-        parent: Entry | None = None,
+        parent: BlockEntry | None = None,
     ) -> bytes:
         """A block that pays to this script, after the last block or after `parent`."""
-        described = next_block(self._chain, payments, now, parent)
+        described = template_json(self._chain, payments, now, parent)
         template = read_template(msgspec.json.encode(described))
-        job = Job(template, Coinbase.of(template, script))
+        job = MiningJob(template, Coinbase.of(template, script))
         extranonces = next(self._numbers).to_bytes(EXTRANONCE_BYTES, "big")
         header = job.header(extranonces, template.timestamp, 0, template.version)
-        return bytes.fromhex(job.block(solved(header), extranonces))
+        return bytes.fromhex(job.block(solve_header(header), extranonces))
 
 
-def solved(header: bytes) -> bytes:
+def solve_header(header: bytes) -> bytes:
     """The header with the first nonce that meets the target: one of the first few."""
     puzzle = bitcoin(header)
-    nonce = next(each for each in itertools.count() if TARGET.admits(puzzle.prove(each).rank))
+    nonce = next(n for n in itertools.count() if TARGET.admits(puzzle.prove(n).rank))
     return header[:-4] + nonce.to_bytes(4, "little")

@@ -40,7 +40,7 @@ class Output(Struct, frozen=True):
     script: bytes
 
 
-class Transaction(Struct, frozen=True):
+class RawTransaction(Struct, frozen=True):
     """A transaction. `data` is the whole, and `plain_bytes` its size without witnesses."""
 
     data: bytes
@@ -62,19 +62,19 @@ class Transaction(Struct, frozen=True):
         return 3 * self.plain_bytes + len(self.data)
 
 
-def read_transaction(data: bytes) -> Transaction:
+def read_transaction(data: bytes) -> RawTransaction:
     """The transaction in these bytes. Raises `InvalidTransaction`."""
     reader = _Reader(data)
-    found = _transaction(reader)
-    if reader.at != len(data) or not found.inputs:
+    transaction = _parse_transaction(reader)
+    if reader.at != len(data) or not transaction.inputs:
         raise InvalidTransaction("these bytes are not a transaction")
-    return found
+    return transaction
 
 
-def read_block(block: bytes) -> tuple[Transaction, ...]:
+def read_block(block: bytes) -> tuple[RawTransaction, ...]:
     """The transactions of a block."""
     reader = _Reader(block, HEADER_BYTES)
-    return tuple(_transaction(reader) for _ in range(reader.count()))
+    return tuple(_parse_transaction(reader) for _ in range(reader.count()))
 
 
 class _Reader:
@@ -99,24 +99,24 @@ class _Reader:
         first = self.number(1)
         return first if first < 0xFD else self.number(2 ** (first - 0xFC))
 
-    def text(self) -> bytes:
+    def var_bytes(self) -> bytes:
         return self.take(self.count())
 
 
-def _transaction(reader: _Reader) -> Transaction:
+def _parse_transaction(reader: _Reader) -> RawTransaction:
     begin = reader.at
     version = reader.take(4)
     has_witness = reader.data[reader.at : reader.at + 2] == _WITNESS_FLAG
     if has_witness:
         reader.take(2)
-    moved_at = reader.at
-    spending = [_input(reader) for _ in range(reader.count())]
-    outputs = tuple(Output(reader.number(8), reader.text()) for _ in range(reader.count()))
-    moved = reader.data[moved_at : reader.at]
-    inputs = tuple(Input(*each, _witness(reader) if has_witness else ()) for each in spending)
+    body_at = reader.at
+    spending = [_parse_input(reader) for _ in range(reader.count())]
+    outputs = tuple(Output(reader.number(8), reader.var_bytes()) for _ in range(reader.count()))
+    body = reader.data[body_at : reader.at]
+    inputs = tuple(Input(*txin, _parse_witness(reader) if has_witness else ()) for txin in spending)
     lock_time = reader.take(4)
-    plain = version + moved + lock_time
-    return Transaction(
+    plain = version + body + lock_time
+    return RawTransaction(
         data=reader.data[begin : reader.at],
         plain_bytes=len(plain),
         id=sha256d(plain),
@@ -127,10 +127,10 @@ def _transaction(reader: _Reader) -> Transaction:
     )
 
 
-def _input(reader: _Reader) -> tuple[Point, bytes, int]:
+def _parse_input(reader: _Reader) -> tuple[Point, bytes, int]:
     spent = reader.take(32), reader.number(4)
-    return spent, reader.text(), reader.number(4)
+    return spent, reader.var_bytes(), reader.number(4)
 
 
-def _witness(reader: _Reader) -> tuple[bytes, ...]:
-    return tuple(reader.text() for _ in range(reader.count()))
+def _parse_witness(reader: _Reader) -> tuple[bytes, ...]:
+    return tuple(reader.var_bytes() for _ in range(reader.count()))

@@ -20,7 +20,7 @@ class Coin(Struct, frozen=True):
     usable_from: int
 
 
-class Coins:
+class UtxoSet:
     """The coins after the last block that `read` has read."""
 
     def __init__(self, chain: Regtest) -> None:
@@ -39,15 +39,15 @@ class Coins:
             self.height = 0
         for block in chain.active(self.height + 1):
             self.height += 1
-            self._add(block)
+            self._apply_block(block)
         self.tip = chain.tip.hash
 
-    def _add(self, block: bytes) -> None:
+    def _apply_block(self, block: bytes) -> None:
         usable_from = self.height + MATURITY
-        for moved in read_block(block):
-            for each in moved.inputs:
-                self.all.pop(each.spent, None)
-            for index, output in enumerate(moved.outputs):
+        for tx in read_block(block):
+            for txin in tx.inputs:
+                self.all.pop(txin.spent, None)
+            for index, output in enumerate(tx.outputs):
                 if not output.script.startswith(_NO_COIN):
-                    self.all[moved.id, index] = Coin(output.value, output.script, usable_from)
+                    self.all[tx.id, index] = Coin(output.value, output.script, usable_from)
             usable_from = self.height + 1  # All but the first can be spent at once.

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Annotated
 
 from nonsuch import LocalError
@@ -11,7 +10,7 @@ from nonsuch.cli import EXIT_NO, options
 from nonsuch.cli.serving import journal_path
 from nonsuch.cli.terminal import output, printable
 from nonsuch.live.journal.backups import records_of
-from nonsuch.networks.bitcoin.address import shown_address
+from nonsuch.networks.bitcoin.address import format_address
 from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable
 from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
 from nonsuch.networks.bitcoin.bitcoind.transactions import read_block
@@ -24,7 +23,7 @@ from nonsuch.networks.bitcoin.pool.share_audit import (
     shared_blocks,
     unexplained_blocks,
 )
-from nonsuch.networks.bitcoin.template import about_coins, bitcoins
+from nonsuch.networks.bitcoin.template import format_btc, test_coins_note
 from nonsuch.protocols import service_detection
 from nonsuch.system.event_loop import run_in_loop
 from nonsuch.text.formatting import format_count
@@ -49,33 +48,33 @@ def audit(
 
     Example: nonsuch bitcoin audit --node http://127.0.0.1:8332 --cookie .cookie
     """
-    return run_in_loop(_audit(node_at(node, cookie, password_file), journal, port))
+    return run_in_loop(_audit_blocks(node_at(node, cookie, password_file), journal, port))
 
 
-async def _audit(node: RpcNode, journal: str | None, port: int) -> int:
+async def _audit_blocks(node: RpcNode, journal: str | None, port: int) -> int:
     await node.open()
     path = journal_path(journal, *journal_names(node.chain), port)
     if path is None:
         raise LocalError("an audit needs the journal of the pool: name its file, not 'off'")
     if not path.exists():
         raise LocalError(f"there is no journal {path}: name that of the pool (--journal PATH)")
-    records = tuple(_records(path))
+    records = tuple(map(decode_record, records_of(path)))  # The pool may be writing it.
     blocks = shared_blocks(records)
     for lost in unexplained_blocks(records):
-        output.print(printable(_title(lost)))
+        output.print(printable(_block_heading(lost)))
         output.print(
             "verdict  unknown: the pool was killed before its journal had the work for this block"
         )
     if not blocks:
         output.print(printable(f"{path}: no block that miners share"))
-    elif about := about_coins(node.chain):
+    elif about := test_coins_note(node.chain):
         output.print(printable(f"note     {about}"))
     has_problem = False
-    for each in blocks:
-        is_paid = await node.has(each.block.hash)
-        problems = await _problems(node, each) if is_paid else ()
+    for shared in blocks:
+        is_paid = await node.has(shared.block.hash)
+        problems = await _block_problems(node, shared) if is_paid else ()
         has_problem = has_problem or bool(problems)
-        for line in _lines(each, node.chain):
+        for line in _payment_lines(shared, node.chain):
             output.print(printable(line))
         for problem in problems:
             output.print(printable(f"problem  {problem}"))
@@ -85,31 +84,25 @@ async def _audit(node: RpcNode, journal: str | None, port: int) -> int:
     return EXIT_NO if has_problem else 0
 
 
-def _records(journal: Path) -> Iterator[object]:
-    """The records of a journal that a pool may be writing."""
-    return map(decode_record, records_of(journal))
-
-
-async def _problems(node: RpcNode, shared: SharedBlock) -> tuple[str, ...]:
-    """What is wrong with a block of the chain."""
+async def _block_problems(node: RpcNode, shared: SharedBlock) -> tuple[str, ...]:
     try:
         data = await node.block(shared.block.hash)
     except NodeUnusable as error:
         return (f"the node does not give the block; a pruned node has no old ones ({error})",)
-    outputs = ((each.value, each.script) for each in read_block(data)[0].outputs)
+    outputs = ((output.value, output.script) for output in read_block(data)[0].outputs)
     return shared.problems(data[PARENT], outputs)
 
 
-def _title(block: BlockKept) -> str:
+def _block_heading(block: BlockKept) -> str:
     return f"block    {format_count(block.height)}  {block.hash}"
 
 
-def _lines(shared: SharedBlock, chain: str) -> Iterator[str]:
-    yield _title(shared.block)
-    for each in shared.payments:
-        why = "" if each.paid == each.earned else f"  (earned {bitcoins(each.earned)}; lots drawn)"
-        address = shown_address(each.script, chain) or f"script {each.script.hex()}"
-        yield f"{each.part:8.3%}  {bitcoins(each.paid)} BTC  {address}{why}"
+def _payment_lines(shared: SharedBlock, chain: str) -> Iterator[str]:
+    yield _block_heading(shared.block)
+    for pay in shared.payments:
+        why = "" if pay.paid == pay.earned else f"  (earned {format_btc(pay.earned)}; lots drawn)"
+        address = format_address(pay.script, chain) or f"script {pay.script.hex()}"
+        yield f"{pay.part:8.3%}  {format_btc(pay.paid)} BTC  {address}{why}"
     if shared.may_lack_addresses:
         yield (
             "note     an earlier version made this block: it counted only the"

@@ -17,9 +17,9 @@ from msgspec import Struct
 
 from nonsuch.cli import options
 from nonsuch.cli.facts import Stopped
-from nonsuch.cli.join_instructions import Way, is_for_people, joined
+from nonsuch.cli.join_instructions import JoinMethod, is_for_people, joinable
 from nonsuch.cli.logs import Logger, fact_logger
-from nonsuch.cli.node_dashboard import Page, Watching, dashboard_token
+from nonsuch.cli.node_dashboard import NodeDashboard, Page, dashboard_token
 from nonsuch.cli.options import flag, option
 from nonsuch.cli.serving import connections_possible, new_rng, open_journal, origin_seconds
 from nonsuch.cli.terminal import errors
@@ -31,16 +31,16 @@ from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
 from nonsuch.networks.bitcoin.bitcoind.random_payments import PAYMENTS_MAX
 from nonsuch.networks.bitcoin.bitcoind.rpc_server import PORT, RpcServer, write_cookie
 from nonsuch.networks.bitcoin.cli.pool import SETTINGS, MinerPort, run_pool
-from nonsuch.networks.bitcoin.cli.stratum2_key import KeyFile, Versions
+from nonsuch.networks.bitcoin.cli.stratum2_key import KeyFile, StratumVersions
 from nonsuch.networks.bitcoin.pool import records
 from nonsuch.networks.bitcoin.pool.facts import MinerJoined, MinerLeft
-from nonsuch.networks.bitcoin.pool.pool import Pool
+from nonsuch.networks.bitcoin.pool.pool import StratumPool
 from nonsuch.networks.bitcoin.pool.settings import CONNECTIONS_MAX, PoolSettings
 from nonsuch.node import Backoff
 from nonsuch.protocols import service_detection
 from nonsuch.system.durable_files import state_folder
 from nonsuch.system.event_loop import run_in_loop
-from nonsuch.text.addresses import Place, is_loopback
+from nonsuch.text.addresses import HostPort, is_loopback
 
 OWN_MINER = "built-in"
 """The user name of the miner that --miner starts."""
@@ -70,8 +70,8 @@ class MinerEnded(Struct, frozen=True):
     status: int
 
 
-@joined(
-    Way(
+@joinable(
+    JoinMethod(
         "miners",
         "--host 0.0.0.0 lets",
         "{program} bitcoin miner {place} --user NAME",
@@ -117,10 +117,10 @@ def bitcoin(
     own = _OwnMiner(log)
     try:
         journal = None if data is None else data / POOL_JOURNAL
-        versions = Versions(key_file, journal, log)
-        kept = open_journal(journal, records, "Stratum pool")
-        core = Pool(settings, new_rng(), origin_seconds(), key=versions.key)
-        watching = Watching(
+        versions = StratumVersions(key_file, journal, log)
+        opened = open_journal(journal, records, "Stratum pool")
+        core = StratumPool(settings, new_rng(), origin_seconds(), key=versions.key)
+        watching = NodeDashboard(
             None if headless else dashboard,
             Page("bitcoin", "pool", "pool", TITLE, host, token, json=json),
             own,
@@ -132,23 +132,23 @@ def bitcoin(
             core,
             own,
             versions.run,
-            _tell_settings,
+            _print_miner_settings,
             lambda _node: chain.keep(),
             *([own.run] if miner else []),
             listener=versions.listener(host, port),
-            journal=kept,
+            journal=opened,
             watching=watching,
         )
     finally:
         run_in_loop(chain.close())
 
 
-async def _tell_settings(node: Node) -> None:
-    """Print what a miner on this machine needs. If others can connect, `joined` tells them."""
-    place = Place(*node.addresses[0])
-    if is_for_people() and is_loopback(place.host):
+async def _print_miner_settings(node: Node) -> None:
+    """Print what a miner on this machine needs. If others can connect, `joinable` does that."""
+    address = HostPort(*node.addresses[0])
+    if is_for_people() and is_loopback(address.host):
         errors.print(
-            f"nonsuch: give a miner the address stratum+tcp://{place}, any user name and any"
+            f"nonsuch: give a miner the address stratum+tcp://{address}, any user name and any"
             " password"
         )
 
@@ -174,16 +174,16 @@ class _OwnMiner:
 
     async def run(self, node: Node) -> None:
         """Start and stop the miner until the pool stops."""
-        children = Children(lambda _name, _line: None, lambda _name, code: self._ended(code))
-        place = str(Place(*node.addresses[0]))
-        arguments = ("bitcoin", "miner", place, "--user", OWN_MINER, "--threads", "1", "--json")
+        children = Children(lambda _name, _line: None, self._on_miner_exit)
+        address = str(HostPort(*node.addresses[0]))
+        arguments = ("bitcoin", "miner", address, "--user", OWN_MINER, "--threads", "1", "--json")
         child = Child(OWN_MINER, arguments)
         clock, backoff = asyncio.get_running_loop().time, Backoff(AGAIN_SECONDS, AGAIN_SECONDS_MAX)
         try:
             while True:
                 self._has_ended, began = False, clock()
                 await children.start(child)
-                await self._until(lambda: self._miners > 1 or self._has_ended)
+                await self._wait_until(lambda: self._miners > 1 or self._has_ended)
                 if not self._has_ended and is_for_people():
                     errors.print(f"nonsuch: the {OWN_MINER} miner pauses while another one is here")
                 await children.stop(child.name)
@@ -191,17 +191,17 @@ class _OwnMiner:
                     backoff.reset()
                 if self._has_ended:
                     await asyncio.sleep(backoff.next_seconds(0.0))
-                await self._until(lambda: not self._miners)
+                await self._wait_until(lambda: not self._miners)
         finally:
             await children.close()
 
-    def _ended(self, status: int) -> None:
+    def _on_miner_exit(self, _name: str, status: int) -> None:
         self._has_ended = True
         self._changed.set()
         self._log(MinerEnded(status))
 
-    async def _until(self, is_so: Callable[[], bool]) -> None:
-        while not is_so():
+    async def _wait_until(self, condition: Callable[[], bool]) -> None:
+        while not condition():
             self._changed.clear()
             await self._changed.wait()
 
@@ -239,12 +239,12 @@ def node(
     if cookie is None:
         cookie = state_folder() / f"bitcoin-node-{port}.cookie"
     log = fact_logger(json=json)
-    run_until_signal(lambda: _serve(data, port, transactions, cookie, log))
+    run_until_signal(lambda: _serve_regtest_node(data, port, transactions, cookie, log))
     log(Stopped())
     return 0
 
 
-async def _serve(
+async def _serve_regtest_node(
     data: Path | None, port: int, transactions: int, cookie: Path, log: Logger
 ) -> None:
     async with contextlib.AsyncExitStack() as closing:

@@ -18,28 +18,28 @@ from nonsuch.cli.logs import fact_logger
 from nonsuch.cli.options import argument, flag, option
 from nonsuch.cli.serving import (
     Service,
+    display_job,
     new_rng,
     opened_engine,
     origin_seconds,
-    show,
-    tell_capacity,
-    tell_time,
+    send_capacity,
+    send_time,
 )
 from nonsuch.cli.terminal import live_line
 from nonsuch.errors import LocalError, check_text
 from nonsuch.live.tcp import Address
-from nonsuch.networks.bitcoin.difficulty import shown_difficulty
+from nonsuch.networks.bitcoin.difficulty import format_difficulty
 from nonsuch.networks.bitcoin.miner.link import Login
-from nonsuch.networks.bitcoin.miner.miner import Miner
+from nonsuch.networks.bitcoin.miner.miner import StratumMiner
 from nonsuch.networks.bitcoin.miner.share_counts import MinerStatistics
-from nonsuch.networks.bitcoin.pool.payout import check_user
+from nonsuch.networks.bitcoin.pool.payout import validate_user
 from nonsuch.networks.bitcoin.stratum import MinerWire
 from nonsuch.networks.bitcoin.stratum2.keys import MISSING, SCHEME, PoolAddress, read_key
 from nonsuch.node import Wire
 from nonsuch.protocols import service_detection
 from nonsuch.search.backends import shares_words
 from nonsuch.search.engines.factory import GPU
-from nonsuch.text.addresses import Place
+from nonsuch.text.addresses import HostPort
 from nonsuch.text.formatting import format_count, format_rate
 
 _SCHEMES = {"stratum+tcp": False, "stratum+tcps": True, "stratum+ssl": True, "stratum+tls": True}
@@ -92,45 +92,45 @@ def miner(
 
     Example: nonsuch bitcoin miner 192.0.2.7:3333 --user ADDRESS.laptop
     """
-    stratum2 = _read_stratum2(pool)
-    place, is_secure = (stratum2.place, False) if stratum2 else _read_address(pool)
-    wire: Callable[[], Wire] = partial(MinerWire, place.host)
-    refused = f"the pool at {place} refuses the user {user!r}; check --user and --password"
+    stratum2 = _parse_stratum2_url(pool)
+    address, is_secure = (stratum2.host_port, False) if stratum2 else _parse_pool_address(pool)
+    wire: Callable[[], Wire] = partial(MinerWire, address.host)
+    refused = f"the pool at {address} refuses the user {user!r}; check --user and --password"
     if stratum2:
         options.refuse_useless(context, _STRATUM2_USELESS)
-        wire, refused = _encrypted_wire(stratum2), f"cannot mine at {place}"
+        wire, refused = _encrypted_wire_factory(stratum2), f"cannot mine at {address}"
     check_text(user, "--user")
-    check_user(user)
+    validate_user(user)
     check_text(password, "--password")
     # Only some processors gain by it. This one stands for those of a cluster too.
     rolls = not no_version_rolling and engine != GPU and device is None and shares_words()
     login = Login(user, password, difficulty, f"nonsuch/{__version__}", rolls)
-    core = Miner(login, new_rng(), stratum2, origin_seconds())
+    core = StratumMiner(login, new_rng(), stratum2, origin_seconds())
     secure = client_tls(tls=tls or is_secure, authority=tls_ca)
-    ports = _Ports(Address(*place, wire, secure, needed=True))
+    ports = _Ports(Address(*address, wire, secure, needed=True))
     log = fact_logger(json=json, verbose=verbose or json)
     if stratum2 and not stratum2.key:
         log(PoolUnchecked())
-    line = show(lambda now: _line(core.statistics(now), place), live_line)
+    line = display_job(lambda now: _status_line(core.statistics(now), address), live_line)
     with opened_engine(engine, threads, insecure=insecure, device=device) as opened:
-        capacity = partial(tell_capacity, engine=opened, tell=log)
-        service = Service(core, log, capacity, line, tell_time, dial=ports, engine=opened)
+        capacity = partial(send_capacity, engine=opened, emit=log)
+        service = Service(core, log, capacity, line, send_time, dial=ports, engine=opened)
         return service.run(refused=refused)
 
 
-def _read_stratum2(text: str) -> PoolAddress | None:
+def _parse_stratum2_url(text: str) -> PoolAddress | None:
     """The address of a pool that speaks Stratum V2; None if the text has another scheme."""
     scheme, _, rest = text.strip().partition("://")
     if scheme.lower() != SCHEME:
         if _MEANT_AS_STRATUM2.search(text):
             raise LocalError(f"POOL seems to be for Stratum V2: type {SCHEME}://HOST:PORT/KEY")
         return None
-    place, _, key = rest.rstrip("/").partition("/")
-    found = parse_address(place, "POOL", service_detection.STRATUM.port)
-    return PoolAddress(*found, read_key(key) if key else b"")
+    host_port, _, key = rest.rstrip("/").partition("/")
+    address = parse_address(host_port, "POOL", service_detection.STRATUM.port)
+    return PoolAddress(*address, read_key(key) if key else b"")
 
 
-def _encrypted_wire(pool: PoolAddress) -> Callable[[], Wire]:
+def _encrypted_wire_factory(pool: PoolAddress) -> Callable[[], Wire]:
     try:
         from nonsuch.networks.bitcoin.stratum2.wires import EncryptedMinerWire
     except ImportError:
@@ -138,14 +138,13 @@ def _encrypted_wire(pool: PoolAddress) -> Callable[[], Wire]:
     return partial(EncryptedMinerWire, pool.key, secrets.token_bytes)
 
 
-def _read_address(text: str) -> tuple[Place, bool]:
+def _parse_pool_address(text: str) -> tuple[HostPort, bool]:
     """A pool's address, with or without `stratum+tcp://`, and whether it asks for TLS."""
     scheme, _, rest = text.strip().partition("://")
-    known = scheme in _SCHEMES
-    place = parse_address(
-        rest.rstrip("/") if known else text, "POOL", service_detection.STRATUM.port
-    )
-    return place, known and _SCHEMES[scheme]
+    has_scheme = scheme in _SCHEMES
+    host_port = rest.rstrip("/") if has_scheme else text
+    address = parse_address(host_port, "POOL", service_detection.STRATUM.port)
+    return address, has_scheme and _SCHEMES[scheme]
 
 
 class _Ports(Mapping[str, Address]):
@@ -166,16 +165,15 @@ class _Ports(Mapping[str, Address]):
         return 1
 
 
-def _line(now: MinerStatistics, place: Place) -> str:
-    """The line that shows what the miner does."""
+def _status_line(now: MinerStatistics, address: HostPort) -> str:
     if not now.pool:
-        return f"waiting for the pool at {place}"
+        return f"waiting for the pool at {address}"
     if not now.difficulty:
-        return f"waiting for a job from {place}"
+        return f"waiting for a job from {address}"
     parts = [format_rate(now.rate), f"{format_count(now.accepted)} accepted"]
     if refused := now.stale + sum(now.refused.values()):
         parts.append(f"{format_count(refused)} refused")
-    parts.append(f"difficulty {shown_difficulty(now.difficulty)}")
+    parts.append(f"difficulty {format_difficulty(now.difficulty)}")
     if now.best:
-        parts.append(f"best {shown_difficulty(now.best)}")
+        parts.append(f"best {format_difficulty(now.best)}")
     return " · ".join(parts)

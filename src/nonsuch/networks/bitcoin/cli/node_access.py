@@ -19,11 +19,11 @@ from nonsuch.cli.logs import Logger
 from nonsuch.cli.options import option
 from nonsuch.cli.terminal import output, printable
 from nonsuch.live.run import run_until_signal
-from nonsuch.networks.bitcoin.bitcoind.fallback import SparedNode
+from nonsuch.networks.bitcoin.bitcoind.fallback import FallbackNode
 from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable, NodeWrong
 from nonsuch.networks.bitcoin.bitcoind.readiness import Readiness, check_node
 from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
-from nonsuch.networks.bitcoin.template import about_coins, bitcoins
+from nonsuch.networks.bitcoin.template import format_btc, test_coins_note
 from nonsuch.system.event_loop import run_in_loop
 from nonsuch.text.formatting import format_count
 
@@ -74,7 +74,7 @@ def nodes_at(
     The first cookie is for the first node without a user in its URL, and so on. All others have the
     password. Raises `LocalError` if the options do not fit each other.
     """
-    left = [Path(each) for each in cookies or ()]  # Typer leaves the items of a list as text.
+    left = [Path(path) for path in cookies or ()]  # Typer leaves the items of a list as text.
     if len(urls) == 1 and len(left) <= 1:
         return [node_at(urls[0], left[0] if left else None, password_file)]
     nodes = []
@@ -90,8 +90,8 @@ def nodes_at(
     return nodes
 
 
-def wait_for(
-    node: RpcNode | SparedNode, log: Logger, beside: Callable[[], Awaitable[None]]
+def wait_for_node(
+    node: RpcNode | FallbackNode, log: Logger, beside: Callable[[], Awaitable[None]]
 ) -> bool:
     """Wait until a node answers. Returns whether it does; otherwise a signal has come.
 
@@ -100,7 +100,7 @@ def wait_for(
     answered = asyncio.Event()
 
     async def wait() -> None:
-        told = ""
+        last_error = ""
         while not answered.is_set():
             try:
                 await node.open()
@@ -108,20 +108,20 @@ def wait_for(
             except NodeWrong:
                 raise
             except NodeUnusable as error:
-                if str(error) != told:
-                    told = str(error)
-                    log(NodeAwaited(told))
+                if str(error) != last_error:
+                    last_error = str(error)
+                    log(NodeAwaited(last_error))
                 await asyncio.sleep(AGAIN_SECONDS)
 
-    async def wait_and_tell() -> None:
-        telling = asyncio.ensure_future(beside())
+    async def wait_beside() -> None:
+        task = asyncio.ensure_future(beside())
         try:
             await wait()
         finally:
-            telling.cancel()
-            await asyncio.wait([telling])
+            task.cancel()
+            await asyncio.wait([task])
 
-    run_until_signal(wait_and_tell)
+    run_until_signal(wait_beside)
     return answered.is_set()
 
 
@@ -140,13 +140,13 @@ def doctor(
 
     Example: nonsuch bitcoin doctor --node http://127.0.0.1:8332 --cookie .cookie --address ADDRESS
     """
-    found = run_in_loop(_checked(node_at(node, cookie, password_file), address))
-    for line in _lines(found):
+    readiness = run_in_loop(_open_and_check(node_at(node, cookie, password_file), address))
+    for line in _readiness_lines(readiness):
         output.print(printable(line))
-    return EXIT_NO if found.problems else 0
+    return EXIT_NO if readiness.problems else 0
 
 
-async def _checked(node: RpcNode, address: str) -> Readiness:
+async def _open_and_check(node: RpcNode, address: str) -> Readiness:
     try:
         await node.open()
     except NodeUnusable as error:
@@ -154,21 +154,21 @@ async def _checked(node: RpcNode, address: str) -> Readiness:
     return await check_node(node, address)
 
 
-def _lines(found: Readiness) -> Iterator[str]:
-    if found.chain:
-        yield f"chain    {found.chain}"
-    if found.pays:
-        yield f"pays     {found.pays}"
-    if found.height:
-        yield f"height   {format_count(found.height)}"
-        yield f"reward   {bitcoins(found.reward)} BTC, with all fees"
-        yield f"coinbase up to {found.coinbase_bytes} bytes, with --share"
-        if about := about_coins(found.chain):
+def _readiness_lines(result: Readiness) -> Iterator[str]:
+    if result.chain:
+        yield f"chain    {result.chain}"
+    if result.pays:
+        yield f"pays     {result.pays}"
+    if result.height:
+        yield f"height   {format_count(result.height)}"
+        yield f"reward   {format_btc(result.reward)} BTC, with all fees"
+        yield f"coinbase up to {result.coinbase_bytes} bytes, with --share"
+        if about := test_coins_note(result.chain):
             yield f"note     {about}"
-    for warning in found.warnings:
+    for warning in result.warnings:
         yield f"warning  {warning}"
-    for problem in found.problems:
+    for problem in result.problems:
         yield f"problem  {problem}"
-    if not found.problems:
-        but = ", but read the warnings above" if found.warnings else ""
+    if not result.problems:
+        but = ", but read the warnings above" if result.warnings else ""
         yield f"verdict  the block is valid: a pool can use this node{but}"

@@ -1,6 +1,6 @@
-"""What a Bitcoin pool tells its owner, in sentences: its blocks, best shares, miners and node.
+"""The notifications for a Bitcoin pool's owner: its blocks, best shares, miners and node.
 
-`Notices` hears all facts of the pool, and makes sentences of some. Time is an argument. A sentence
+`Notices` gets all facts of the pool, and makes sentences of some. Time is an argument. A sentence
 about a worker or the node is held back for a minute: if all miners lose their power at once, it
 names them all, and nothing is said of a node that was only started again.
 
@@ -17,10 +17,10 @@ import re
 import msgspec
 
 from nonsuch.networks.bitcoin.cli.node_access import NodeAwaited
-from nonsuch.networks.bitcoin.difficulty import shown_difficulty
+from nonsuch.networks.bitcoin.difficulty import format_difficulty
 from nonsuch.networks.bitcoin.pool import facts
-from nonsuch.networks.bitcoin.template import about_coins, shown_reward
-from nonsuch.networks.bitcoin.web.picture import shown_worker
+from nonsuch.networks.bitcoin.template import format_reward, test_coins_note
+from nonsuch.networks.bitcoin.web.picture import short_worker_name
 from nonsuch.text.formatting import format_count
 
 HELD_SECONDS = 60.0
@@ -34,13 +34,13 @@ _UNUSUAL = re.compile(r"[^\w =…-]")
 
 
 class _Held(msgspec.Struct):
-    """A sentence that is not told yet. `{names}` in its text stands for the workers."""
+    """A sentence that is not sent yet. `{names}` in its text stands for the workers."""
 
     until: float
     text: str
     names: dict[str, None] = msgspec.field(default_factory=dict)
 
-    def told(self) -> str:
+    def sentence(self) -> str:
         """The whole sentence."""
         names = list(self.names)
         if len(names) > NAMED_MAX:
@@ -58,107 +58,109 @@ class Notices:
         self._held: dict[str, _Held] = {}
         self._is_node_lost = False
 
-    def hear(self, fact: object, now: float) -> bool:
-        """Take a fact. Returns whether it changes what `take` returns, or when."""
-        if isinstance(fact, _Block):
-            text, about = _of_block(fact), about_coins(self.chain)
+    def on_fact(self, fact: object, now: float) -> bool:
+        """Take a fact. Returns whether it changes what `pop_due` returns, or when."""
+        if isinstance(fact, _BlockFact):
+            text, about = _block_sentence(fact), test_coins_note(self.chain)
             self._ready.append(f"{text} Note: {about}." if about else text)
             return True
         match fact:
             case facts.BestImproved(of_all=True):
-                text = f"New best share: difficulty {shown_difficulty(fact.difficulty)}, by"
-                self._hold("best", f"{text} {_name(fact.worker)}.", now)
+                text = f"New best share: difficulty {format_difficulty(fact.difficulty)}, by"
+                self._delay_sentence("best", f"{text} {_sanitize_name(fact.worker)}.", now)
             case facts.WorkerSilent():
-                self._change(fact.worker, "silent", "No more shares from {names}.", "back", now)
+                text = "No more shares from {names}."
+                self._note_worker(fact.worker, "silent", text, "back", now)
             case facts.WorkerReturned():
-                self._change(fact.worker, "back", "Shares again from {names}.", "silent", now)
+                self._note_worker(fact.worker, "back", "Shares again from {names}.", "silent", now)
             case _:
-                return self._hear_of_node(fact, now)
+                return self._on_node_fact(fact, now)
         return True
 
-    def _hear_of_node(self, fact: object, now: float) -> bool:
+    def _on_node_fact(self, fact: object, now: float) -> bool:
         match fact:
             case facts.NodeLost() | NodeAwaited():
                 if not self._is_node_lost:
                     text = f"The Bitcoin node does not serve the pool: {fact.why.rstrip('.')}."
-                    self._hold("node", text, now)
+                    self._delay_sentence("node", text, now)
             case facts.NodeReached():
-                self._node_is_back()
+                self._on_node_back()
             case facts.PortClosed():
-                self._hold("closed", "The pool refuses miners until a Bitcoin node works.", now)
+                text = "The pool refuses miners until a Bitcoin node works."
+                self._delay_sentence("closed", text, now)
             case facts.PortOpened():
                 self._held.pop("closed", None)
             case facts.NodeChanged():
                 text = f"The pool uses the Bitcoin node at {fact.node} now: {fact.why.rstrip('.')}."
-                self._hold("changed", text, now)
+                self._delay_sentence("changed", text, now)
             case facts.SpareFailed():
                 text = f"The pool cannot use its other Bitcoin node: {fact.why.rstrip('.')}."
-                self._hold("spare", text, now)
+                self._delay_sentence("spare", text, now)
             case _:
                 return False
         return True
 
-    def take(self, now: float) -> list[str]:
-        """The sentences to tell now."""
+    def pop_due(self, now: float) -> list[str]:
+        """The sentences to send now."""
         for key in [key for key, held in self._held.items() if held.until <= now]:
-            self._ready.append(self._held.pop(key).told())
+            self._ready.append(self._held.pop(key).sentence())
             self._is_node_lost = self._is_node_lost or key == "node"
         ready, self._ready = self._ready, []
         return ready
 
-    def last(self, now: float) -> list[str]:
-        """The sentences to tell when the pool stops.
+    def pop_final(self, now: float) -> list[str]:
+        """The sentences to send when the pool stops.
 
         A best share is among them. A worker or a node may be silent only because all stop.
         """
         if best := self._held.get("best"):
             best.until = now
-        return self.take(now)
+        return self.pop_due(now)
 
     @property
     def due_at(self) -> float:
-        """When `take` has the next sentence; infinite if no sentence waits."""
+        """When `pop_due` has the next sentence; infinite if no sentence waits."""
         if self._ready:
             return -math.inf
         return min((held.until for held in self._held.values()), default=math.inf)
 
-    def _hold(self, key: str, text: str, now: float) -> _Held:
-        """Tell this within a minute, instead of what is held with the same key."""
+    def _delay_sentence(self, key: str, text: str, now: float) -> _Held:
+        """Send this within a minute, instead of what is held with the same key."""
         held = self._held.setdefault(key, _Held(now + HELD_SECONDS, text))
         held.text = text
         return held
 
-    def _change(self, worker: str, key: str, text: str, opposite: str, now: float) -> None:
+    def _note_worker(self, worker: str, key: str, text: str, opposite: str, now: float) -> None:
         """Add a worker to a sentence. If the opposite is still held back, leave out both."""
-        name = _name(worker)
+        name = _sanitize_name(worker)
         before = self._held.get(opposite)
         if before is not None and name in before.names:
             del before.names[name]
             if not before.names:
                 del self._held[opposite]
             return
-        names = self._hold(key, text, now).names
+        names = self._delay_sentence(key, text, now).names
         if len(names) < NAMES_MAX:
             names[name] = None
 
-    def _node_is_back(self) -> None:
+    def _on_node_back(self) -> None:
         if self._is_node_lost:
             self._ready.append("The Bitcoin node serves the pool again.")
         self._is_node_lost = False
         self._held.pop("node", None)
 
 
-_Block = facts.BlockFound | facts.Judged | facts.BlockMatured
+_BlockFact = facts.BlockFound | facts.Judged | facts.BlockMatured
 
 
-def _of_block(fact: _Block) -> str:
-    """What has become of a block."""
+def _block_sentence(fact: _BlockFact) -> str:
     block = f"Block {format_count(fact.height)}"
-    by = f"{block} of {_name(fact.worker)}"
+    worker = _sanitize_name(fact.worker)
+    by = f"{block} of {worker}"
     match fact:
         case facts.BlockFound():
-            worth = shown_reward(fact.reward)
-            return f"{block} found by {_name(fact.worker)}! It pays {worth} to {fact.pays}."
+            worth = format_reward(fact.reward)
+            return f"{block} found by {worker}! It pays {worth} to {fact.pays}."
         case facts.BlockWon():
             return f"{by} is accepted: it is in the best chain."
         case facts.BlockMatured():
@@ -171,6 +173,6 @@ def _of_block(fact: _Block) -> str:
             return f"{by} still waits for the Bitcoin node: {fact.why.rstrip('.')}."
 
 
-def _name(worker: str) -> str:
+def _sanitize_name(worker: str) -> str:
     """A worker's name without the middle of its address, and without unusual characters."""
-    return _UNUSUAL.sub("·", shown_worker(worker))
+    return _UNUSUAL.sub("·", short_worker_name(worker))

@@ -1,4 +1,4 @@
-"""`--notify` and `--notify-command`: a pool that tells its owner what happens."""
+"""`--notify` and `--notify-command`: a pool that notifies its owner of what happens."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from nonsuch import LocalError, __version__
 from nonsuch.cli.logs import Logger
 from nonsuch.cli.options import option
 from nonsuch.cli.terminal import printable
-from nonsuch.errors import os_errors_told
+from nonsuch.errors import as_local_error
 from nonsuch.live.driver import Node
 from nonsuch.live.notification_targets import CommandReceiver, WebReceiver
 from nonsuch.live.notifications import Receiver, Sender
@@ -46,7 +46,7 @@ class NoticeFailed(Fact, frozen=True):
     why: str
 
 
-class Notifying:
+class Notifier:
     """Sends news to all receivers. The pool gets `log` as its logger, and `run` as a job."""
 
     def __init__(
@@ -55,24 +55,24 @@ class Notifying:
         if urls is None:
             urls = os.environ.get(URL_VARIABLE, "").split()
         receivers: list[Receiver] = [WebReceiver(url, AGENT) for url in urls]
-        receivers += [CommandReceiver(_words(command)) for command in commands or ()]
-        self._tell = log
-        self._senders = [Sender(each, self._failed) for each in receivers]
+        receivers += [CommandReceiver(_split_command(command)) for command in commands or ()]
+        self._log = log
+        self._senders = [Sender(receiver, self._log_failure) for receiver in receivers]
         self._notices = Notices()
-        self._heard: asyncio.Event | None = None
-        self.log = self._hear if receivers else log
+        self._has_news: asyncio.Event | None = None
+        self.log = self._on_fact if receivers else log
 
     def set_chain(self, chain: str) -> None:
         """The node has named its chain."""
         self._notices.chain = chain
 
-    def _failed(self, receiver: str, why: str) -> None:
-        self._tell(NoticeFailed(receiver, why))
+    def _log_failure(self, receiver: str, why: str) -> None:
+        self._log(NoticeFailed(receiver, why))
 
-    def _hear(self, fact: object) -> None:
-        self._tell(fact)
-        if self._notices.hear(fact, _now()) and self._heard is not None:
-            self._heard.set()
+    def _on_fact(self, fact: object) -> None:
+        self._log(fact)
+        if self._notices.on_fact(fact, _loop_time()) and self._has_news is not None:
+            self._has_news.set()
 
     async def run(self, _node: Node) -> None:
         """Send the news until the pool stops, and then what still waits.
@@ -80,10 +80,10 @@ class Notifying:
         The first text shows that the address works.
         """
         if self._senders:
-            self._put(
+            self._queue_text(
                 f"The pool on {socket.gethostname()} has started, and sends its notifications here."
             )
-            self._notices.hear(NodeReached(), _now())  # The pool may have waited for it.
+            self._notices.on_fact(NodeReached(), _loop_time())  # The pool may have waited for it.
             await self.send(STOP_SECONDS)
 
     async def send(self, last_seconds: float = 0.0) -> None:
@@ -94,43 +94,42 @@ class Notifying:
         async with asyncio.TaskGroup() as tasks:
             sending = [tasks.create_task(sender.run()) for sender in self._senders]
             try:
-                await self._collect()
+                await self._queue_due_texts()
             finally:
                 if last_seconds:
-                    await self._finish(sending, last_seconds)
+                    await self._flush_senders(sending, last_seconds)
 
-    async def _collect(self) -> None:
-        """Give all senders the sentences, each at its time."""
-        heard = self._heard = asyncio.Event()
+    async def _queue_due_texts(self) -> None:
+        has_news = self._has_news = asyncio.Event()
         while True:
-            heard.clear()
-            for text in self._notices.take(_now()):
-                self._put(text)
+            has_news.clear()
+            for text in self._notices.pop_due(_loop_time()):
+                self._queue_text(text)
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout_at(self._notices.due_at):
-                    await heard.wait()
+                    await has_news.wait()
 
-    async def _finish(self, sending: Sequence[asyncio.Task[None]], seconds: float) -> None:
-        for text in self._notices.last(_now()):
-            self._put(text)
+    async def _flush_senders(self, sending: Sequence[asyncio.Task[None]], seconds: float) -> None:
+        for text in self._notices.pop_final(_loop_time()):
+            self._queue_text(text)
         for sender in self._senders:
-            sender.finish(_now() + seconds)
+            sender.finish(_loop_time() + seconds)
         await asyncio.wait(sending, timeout=seconds)
         for sender in self._senders:
             if lost := len(sender.outbox):
                 why = f"it has missed {plural(lost, 'message')}, because the pool stops"
-                self._failed(sender.name, why)
+                self._log_failure(sender.name, why)
 
-    def _put(self, text: str) -> None:
+    def _queue_text(self, text: str) -> None:
         for sender in self._senders:
             sender.put(printable(text))
 
 
-def _now() -> float:
+def _loop_time() -> float:
     return asyncio.get_running_loop().time()
 
 
-def _words(command: str) -> list[str]:
+def _split_command(command: str) -> list[str]:
     """The words of a command. Raises `LocalError` if it cannot run."""
     try:
         words = quoting.split(command)
@@ -140,6 +139,6 @@ def _words(command: str) -> list[str]:
         name = words[0] if words else command
         advice = programs.HOW_EXECUTABLE if os.path.isfile(name) else "type its whole path"  # noqa: PTH113
         raise LocalError(f"--notify-command: there is no program '{name}': {advice}")
-    with os_errors_told("--notify-command"):
+    with as_local_error("--notify-command"):
         programs.startable(words, text="")
     return words

@@ -11,28 +11,28 @@ import msgspec
 from nonsuch.cli import options
 from nonsuch.cli.access import server_tls
 from nonsuch.cli.facts import Stopped
-from nonsuch.cli.join_instructions import Way, joined
+from nonsuch.cli.join_instructions import JoinMethod, joinable
 from nonsuch.cli.logs import Logger, fact_logger
-from nonsuch.cli.node_dashboard import Page, Watching, dashboard_token
+from nonsuch.cli.node_dashboard import NodeDashboard, Page, dashboard_token
 from nonsuch.cli.options import option
 from nonsuch.cli.serving import (
     Job,
     Service,
     connections_possible,
+    display_job,
     journal_path,
     new_rng,
     open_journal,
     origin_seconds,
+    send_time,
     serve_metrics,
-    show,
-    tell_time,
 )
 from nonsuch.cli.terminal import live_line
 from nonsuch.live.child_processes import has_parent
 from nonsuch.live.driver import Node
 from nonsuch.live.journal import Journal
 from nonsuch.live.tcp import Listener
-from nonsuch.networks.bitcoin.bitcoind.fallback import SparedNode
+from nonsuch.networks.bitcoin.bitcoind.fallback import FallbackNode
 from nonsuch.networks.bitcoin.bitcoind.follower import follow
 from nonsuch.networks.bitcoin.bitcoind.interface import BitcoinNode
 from nonsuch.networks.bitcoin.cli.node_access import (
@@ -40,14 +40,14 @@ from nonsuch.networks.bitcoin.cli.node_access import (
     NodeUrls,
     PasswordFile,
     nodes_at,
-    wait_for,
+    wait_for_node,
 )
-from nonsuch.networks.bitcoin.cli.notifications import Commands, Notifying, Urls
-from nonsuch.networks.bitcoin.cli.stratum2_key import KeyFile, Versions
+from nonsuch.networks.bitcoin.cli.notifications import Commands, Notifier, Urls
+from nonsuch.networks.bitcoin.cli.stratum2_key import KeyFile, StratumVersions
 from nonsuch.networks.bitcoin.node_messages import ToNode
 from nonsuch.networks.bitcoin.pool import records
 from nonsuch.networks.bitcoin.pool.payout import own_payee
-from nonsuch.networks.bitcoin.pool.pool import Pool
+from nonsuch.networks.bitcoin.pool.pool import StratumPool
 from nonsuch.networks.bitcoin.pool.settings import LEAST_DIFFICULTY, PoolSettings
 from nonsuch.networks.bitcoin.pool.statistics import PoolStatistics
 from nonsuch.node import LOCAL, Received
@@ -62,7 +62,7 @@ REPORT_SECONDS = 1.0
 MinerPort = Annotated[int, options.port("Port for miners")]
 
 
-@joined(Way("miners", "--host 0.0.0.0 lets", "stratum+{tcp}://{place}"))
+@joinable(JoinMethod("miners", "--host 0.0.0.0 lets", "stratum+{tcp}://{place}"))
 def pool(
     node: NodeUrls,
     address: str = SETTINGS.address,
@@ -109,17 +109,17 @@ def pool(
     """
     token = dashboard_token(dashboard, token_file)
     log = fact_logger(json=json, verbose=verbose)
-    notifying = Notifying(notify, notify_command, log)
+    notifier = Notifier(notify, notify_command, log)
     tls = server_tls(tls_cert, tls_key)
-    own_payee(address, "regtest")  # Tell of a typing error before the node names its chain.
+    own_payee(address, "regtest")  # Report a typing error before the node names its chain.
     nodes = nodes_at(node, cookie, password_file)
-    versions = Versions(key_file, journal_path(journal) if journal else None, log, tls)
-    spared = SparedNode(nodes, notifying.log)
-    source = nodes[0] if len(nodes) == 1 else spared
-    if not wait_for(source, notifying.log, notifying.send):
+    versions = StratumVersions(key_file, journal_path(journal) if journal else None, log, tls)
+    fallback = FallbackNode(nodes, notifier.log)
+    source = nodes[0] if len(nodes) == 1 else fallback
+    if not wait_for_node(source, notifier.log, notifier.send):
         log(Stopped())
         return 0
-    notifying.set_chain(source.chain)
+    notifier.set_chain(source.chain)
     settings = PoolSettings(
         chain=source.chain,
         address=address,
@@ -130,12 +130,12 @@ def pool(
         block_seconds=block_seconds,
         connections_max=connections_possible(connections, log),
     )
-    core = Pool(settings, new_rng(), origin_seconds(), generated_hash(), versions.key)
+    core = StratumPool(settings, new_rng(), origin_seconds(), generated_hash(), versions.key)
     title = f"Bitcoin pool on {socket.gethostname()}"
-    watching = Watching(
+    watching = NodeDashboard(
         dashboard,
         Page("bitcoin", "pool", "pool", title, host, token, json=json),
-        notifying.log,
+        notifier.log,
         look=lambda now: [core.statistics(now), core.week(now), *versions.urls],
     )
     return run_pool(
@@ -143,10 +143,10 @@ def pool(
         core,
         log,
         serve_metrics(metrics, core.measured, log, core.report),
-        notifying.run,
+        notifier.run,
         versions.run,
-        *([lambda _node: spared.watch()] if len(nodes) > 1 else []),
-        *([lambda _node: _report(core, log)] if has_parent() else []),
+        *([lambda _node: fallback.watch()] if len(nodes) > 1 else []),
+        *([lambda _node: _log_statistics(core, log)] if has_parent() else []),
         listener=versions.listener(host, port),
         journal=open_journal(journal, records, "Stratum pool", *journal_names(source.chain), port),
         watching=watching,
@@ -164,12 +164,12 @@ def journal_names(chain: str) -> tuple[str, ...]:
 
 def run_pool(
     source: BitcoinNode,
-    core: Pool,
+    core: StratumPool,
     log: Logger,
     *jobs: Job,
     listener: Listener,
     journal: Journal | None,
-    watching: Watching,
+    watching: NodeDashboard,
     crowd: bool = False,
 ) -> int:
     """Run a pool in front of a Bitcoin node until a signal, and return the exit code.
@@ -189,8 +189,8 @@ def run_pool(
         core,
         log,
         follow_node,
-        tell_time,
-        show(lambda now: _line(core.statistics(now)), live_line),
+        send_time,
+        display_job(lambda now: _status_line(core.statistics(now)), live_line),
         *jobs,
         watching=watching,
         listeners=[listener],
@@ -199,7 +199,7 @@ def run_pool(
     ).run(crowd=crowd)
 
 
-async def _report(core: Pool, log: Logger) -> None:
+async def _log_statistics(core: StratumPool, log: Logger) -> None:
     """Log what a dashboard asks for, if `nonsuch up` has started this pool.
 
     Only the first report has the blocks found: there are facts of all later ones. The last week
@@ -216,8 +216,7 @@ async def _report(core: Pool, log: Logger) -> None:
             log(week)
 
 
-def _line(now: PoolStatistics) -> str:
-    """The line that shows what the pool does."""
+def _status_line(now: PoolStatistics) -> str:
     if now.outage:
         return "no usable Bitcoin node · the port for miners is closed"
     if not now.height:

@@ -1,6 +1,6 @@
-"""The key with which a Bitcoin pool speaks Stratum V2: its file, and what people are told of it.
+"""The key with which a Bitcoin pool speaks Stratum V2: its file, and the settings for devices.
 
-The file has the secret key in hex, and is made at the first start. Its usual place is beside the
+The file has the secret key in hex, and is made at the first start. It usually lies beside the
 pool's journal. All usual journals are in one folder, so a device keeps its settings when its owner
 changes from the chain for tests to the real one.
 """
@@ -32,8 +32,8 @@ from nonsuch.networks.bitcoin.stratum2 import keys
 from nonsuch.networks.bitcoin.stratum2.channels import UNREAD_BYTES_MAX
 from nonsuch.node import Wire
 from nonsuch.system.durable_files import state_folder, write_private_once
-from nonsuch.system.permissions import private_folder
-from nonsuch.text.addresses import ANY_ADDRESS, THIS_MACHINE, Place, is_loopback
+from nonsuch.system.permissions import ensure_private_folder
+from nonsuch.text.addresses import ANY_ADDRESS, THIS_MACHINE, HostPort, is_loopback
 
 FILE_NAME = "stratum2.key"
 
@@ -70,7 +70,7 @@ class Stratum2Served(reporting.Fact, frozen=True):
     key: str
 
 
-class Versions:
+class StratumVersions:
     """The versions of Stratum on a pool's port. Raises `LocalError` if its key cannot be used.
 
     Stratum V2 needs its extra, and a port without `tls`. `key` is then the public key as people
@@ -101,7 +101,7 @@ class Versions:
                 raise LocalError(f"--key-file is for Stratum V2: {keys.MISSING}") from None
             return
         usual = (state_folder() if journal is None else journal.parent) / FILE_NAME
-        secret = _kept_secret(key_file or usual, log, is_named=key_file is not None)
+        secret = _load_or_create_secret(key_file or usual, log, is_named=key_file is not None)
         self._public = noise.public_key(secret)
         responder = noise.Responder(secret, secrets.token_bytes)
         self._wire, self._prepare = partial(wires.EitherPoolWire, responder), responder.prepare
@@ -116,21 +116,20 @@ class Versions:
         return Listener(host, port, self._wire, self._tls, UNREAD_BYTES_MAX)
 
     async def run(self, node: Node) -> None:
-        """Beside the pool: tell its addresses, and make keys for handshakes."""
+        """Beside the pool: announce its addresses, and make keys for handshakes."""
         host, port = node.addresses[0]
         if host in ANY_ADDRESS:
-            host = next((each.address for each in own_addresses(host)), THIS_MACHINE)
+            host = next((own.address for own in own_addresses(host)), THIS_MACHINE)
         scheme = "stratum+tcp" if self._tls is None else "stratum+tcps"
-        self.urls = (PoolUrl(f"{scheme}://{Place(host, port)}"),)
+        self.urls = (PoolUrl(f"{scheme}://{HostPort(host, port)}"),)
         if self._prepare is None:
             return
-        self._tell(host, port)
+        self._announce_address(host, port)
         while True:
             wants_more = self._prepare(KEYS_AT_ONCE)
             await asyncio.sleep(PREPARE_SECONDS if wants_more else REST_SECONDS)
 
-    def _tell(self, host: str, port: int) -> None:
-        """Log the address, and print the settings of a device."""
+    def _announce_address(self, host: str, port: int) -> None:
         self._log(Stratum2Served(str(keys.PoolAddress(host, port, self._public)), self.key))
         if is_for_people() and not is_loopback(host):
             errors.print(
@@ -142,13 +141,12 @@ class Versions:
             )
 
 
-def _kept_secret(file: Path, log: Logger, *, is_named: bool) -> bytes:
-    """The secret key in a file, which is made if it is missing."""
+def _load_or_create_secret(file: Path, log: Logger, *, is_named: bool) -> bytes:
     if not os.path.lexists(file):
         secret = keys.new_secret(secrets.token_bytes)
         try:
             if not is_named:  # A missing folder in an option is rather a typing error.
-                private_folder(file.parent)
+                ensure_private_folder(file.parent)
             if write_private_once(file, f"{secret.hex()}\n".encode()):
                 log(KeyMade(str(file)))
         except OSError as error:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import hashlib
 from abc import abstractmethod
 
-from nonsuch.fleets.base import Controlled
-from nonsuch.networks.bitcoin.address import shown_address
+from nonsuch.fleets.base import ControlledFleet
+from nonsuch.networks.bitcoin.address import format_address
 from nonsuch.networks.bitcoin.plan import PLAN
 from nonsuch.text.formatting import plural
 from nonsuch.web.fleet import Asked
@@ -24,10 +24,10 @@ def stratum_user(miner: str) -> str:
     The address is one for tests. It has no key, so the reward can never be spent.
     """
     digest = hashlib.sha256(miner.encode()).digest()
-    return f"{shown_address(KEY_HASH + digest[:20], 'regtest')}.{miner}"
+    return f"{format_address(KEY_HASH + digest[:20], 'regtest')}.{miner}"
 
 
-class BitcoinFleet(Controlled):
+class BitcoinFleet(ControlledFleet):
     """A fleet whose chain can be reorganised."""
 
     plan = PLAN
@@ -36,11 +36,11 @@ class BitcoinFleet(Controlled):
         """See `Fleet`."""
         async with self._acting:
             self._check_awake(PLAN.source)
-            blocks = await self._reorganise()
+            blocks = await self._replace_last_blocks()
             text = f"{plural(blocks, 'block')} gave way to a longer branch of {blocks + 1}."
             self.tell(Asked(f"The chain was reorganised: {text}"))
         return f"The chain was reorganised: {text}"
 
     @abstractmethod
-    async def _reorganise(self) -> int:
+    async def _replace_last_blocks(self) -> int:
         """Replace the last blocks of the chain by a longer branch. Returns how many."""

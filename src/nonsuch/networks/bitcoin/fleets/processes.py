@@ -6,17 +6,17 @@ import random
 
 from nonsuch.errors import LocalError
 from nonsuch.fleets.localhost import HOST, LocalHost
-from nonsuch.fleets.processes import Arguments, Order, Ports, ProcessFleet, Tell, at
+from nonsuch.fleets.processes import Arguments, EmitFact, LiarOrder, Ports, ProcessFleet, at
 from nonsuch.live.driver import Node
 from nonsuch.live.run import answered_in_time
 from nonsuch.live.tcp import Address
-from nonsuch.networks.bitcoin.bitcoind.regtest import kernel
+from nonsuch.networks.bitcoin.bitcoind.regtest import import_kernel
 from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
 from nonsuch.networks.bitcoin.fleets import REPLACED_BLOCKS, BitcoinFleet, stratum_user
 from nonsuch.networks.bitcoin.miner.link import Login
-from nonsuch.networks.bitcoin.miner.miner import Miner
+from nonsuch.networks.bitcoin.miner.miner import StratumMiner
 from nonsuch.networks.bitcoin.plan import PLAN
-from nonsuch.networks.bitcoin.scenarios.miners import Cheat
+from nonsuch.networks.bitcoin.scenarios.miners import BitcoinCheat
 from nonsuch.networks.bitcoin.stratum import MinerWire
 from nonsuch.scenarios.plans import Member, Plan
 
@@ -24,24 +24,24 @@ COOKIE = "node.cookie"
 """The file with the password of the Bitcoin node."""
 
 
-def _liar(order: Order, tell: Tell) -> Node:
-    cheat = Cheat(Miner(Login(stratum_user(order.name)), random.Random()))
+def _create_cheat_node(order: LiarOrder, emit: EmitFact) -> Node:
+    cheat = BitcoinCheat(StratumMiner(Login(stratum_user(order.name)), random.Random()))
     pool = Address(HOST, order.ports[0], lambda: MinerWire(HOST))
-    return Node(cheat, dial=pool, threads=order.threads, observe=tell)
+    return Node(cheat, dial=pool, threads=order.threads, observe=emit)
 
 
-class Processes(BitcoinFleet, ProcessFleet):
+class BitcoinProcesses(BitcoinFleet, ProcessFleet):
     """Each node is a process."""
 
     listening = ("listening", "node served")
     members_listen = False
-    liar = _liar
+    liar = _create_cheat_node
 
     @classmethod
     def plan_on(cls, host: LocalHost) -> Plan:
         """Raises `LocalError` if there is no Bitcoin node to start: a child's message is cut."""
         try:
-            kernel()
+            import_kernel()
         except LocalError as error:
             raise LocalError(f"{error}; nonsuch up --sim needs no node") from None
         return PLAN
@@ -61,10 +61,10 @@ class Processes(BitcoinFleet, ProcessFleet):
 
     def how_to_join(self) -> str:
         """See `ProcessFleet`."""
-        place = self._members["pool"].address
-        return f"any program on this machine that speaks Stratum can mine too: {place}"
+        address = self._members["pool"].address
+        return f"any program on this machine that speaks Stratum can mine too: {address}"
 
-    async def _reorganise(self) -> int:
+    async def _replace_last_blocks(self) -> int:
         address = f"http://{at(self.host.port(PLAN.source))}"
         async with answered_in_time():
             node = await RpcNode.connect(address, cookie=self.host.file(COOKIE))

@@ -9,11 +9,11 @@ from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.networks.bitcoin.difficulty import DIFFICULTY_MIN, HASHES, REGTEST_BITS
 from nonsuch.networks.bitcoin.fleets import REPLACED_BLOCKS, BitcoinFleet, stratum_user
 from nonsuch.networks.bitcoin.miner.link import Login
-from nonsuch.networks.bitcoin.miner.miner import Miner
+from nonsuch.networks.bitcoin.miner.miner import StratumMiner
 from nonsuch.networks.bitcoin.plan import PLAN
-from nonsuch.networks.bitcoin.pool.pool import Pool
+from nonsuch.networks.bitcoin.pool.pool import StratumPool
 from nonsuch.networks.bitcoin.pool.settings import PoolSettings
-from nonsuch.networks.bitcoin.scenarios.miners import Cheat
+from nonsuch.networks.bitcoin.scenarios.miners import BitcoinCheat
 from nonsuch.networks.bitcoin.scenarios.node import Follower, SimulatedNode
 from nonsuch.node import Core
 from nonsuch.scenarios.plans import Member
@@ -34,15 +34,15 @@ LOOKS = 10.0
 """How often a simulated pool reports its statistics in a real second, at most."""
 
 
-class Simulated(BitcoinFleet, SimulatedFleet):
+class BitcoinSimulation(BitcoinFleet, SimulatedFleet):
     """Each node is a simulated machine. The Bitcoin `node` is that of the scenarios."""
 
     delay_seconds_max = 14.0  # A round trip must be shorter than a miner's `ANSWER_SECONDS`.
 
     def prepare(self) -> None:
         """See `SimulatedFleet`."""
-        both = {PLAN.source, PLAN.hub}
-        self.node = _Node(self.world, lambda: PLAN.source in self.running and not self._cut & both)
+        source, both = PLAN.source, {PLAN.source, PLAN.hub}
+        self.node = _FleetNode(self.world, lambda: source in self.running and not self._cut & both)
 
     def local(self, member: Member) -> Callable[[object], object] | None:
         """See `SimulatedFleet`."""
@@ -53,15 +53,15 @@ class Simulated(BitcoinFleet, SimulatedFleet):
         if member.role == "node":
             return BaseCore()  # Its machine can be killed and frozen, but the pool asks `node`.
         if member.role == "miner":
-            honest = Miner(Login(stratum_user(member.name)), self.world.new_rng())
-            return Cheat(honest) if member.name in self.liars else honest
-        pool = Pool(self._settings(), self.world.new_rng())
+            honest = StratumMiner(Login(stratum_user(member.name)), self.world.new_rng())
+            return BitcoinCheat(honest) if member.name in self.liars else honest
+        pool = StratumPool(self._pool_settings(), self.world.new_rng())
         self._follower: Follower = Follower(self.node, member.name, pool)
         seconds = max(1.0, self._speed / LOOKS)
         self.keep_reporting(member.name, pool, seconds, lambda now: [pool.statistics(now)])
         return pool
 
-    def _settings(self) -> PoolSettings:
+    def _pool_settings(self) -> PoolSettings:
         share_seconds = self.less_often(SHARE_SECONDS)
         difficulty = max(DIFFICULTY_MIN, self.hashes / self.nodes * share_seconds / HASHES)
         return PoolSettings(
@@ -73,11 +73,11 @@ class Simulated(BitcoinFleet, SimulatedFleet):
             idle_seconds=IDLE_SHARES * share_seconds,
         )
 
-    async def _reorganise(self) -> int:
+    async def _replace_last_blocks(self) -> int:
         return self.node.reorganise(REPLACED_BLOCKS)
 
 
-class _Node(SimulatedNode):
+class _FleetNode(SimulatedNode):
     """A node that answers while its machine runs and the pool can reach it."""
 
     def __init__(self, world: World, is_reached: Callable[[], bool]) -> None:

@@ -30,7 +30,7 @@ _HEADER = struct.Struct("<I32s32sII")
 """A header without its nonce; see `block`."""
 
 
-class Part(msgspec.Struct, frozen=True):
+class Extranonce(msgspec.Struct, frozen=True):
     """What a pool left to this miner: `extranonce2_size` bytes of the coinbase."""
 
     extranonce1: bytes
@@ -46,7 +46,7 @@ class Work(msgspec.Struct, frozen=True, eq=False):
     """
 
     job: Notify
-    part: Part
+    extranonce: Extranonce
     limit: Target
     first: int
     since: float
@@ -56,14 +56,14 @@ class Work(msgspec.Struct, frozen=True, eq=False):
     def versions(self) -> tuple[int, ...]:
         """The versions that are searched together; empty if the mask has fewer than two bits."""
         # Other bits than those of BIP 320 could make a block invalid, whatever the pool allows.
-        bits = [1 << place for place in range(32) if self.mask & VERSION_MASK & 1 << place]
+        bits = [1 << bit for bit in range(32) if self.mask & VERSION_MASK & 1 << bit]
         if len(bits) < 2:
             return ()
         return tuple(self.job.version ^ flip for flip in (0, bits[0], bits[1], bits[0] | bits[1]))
 
-    def header(self, number: int) -> Header:
+    def header(self, number: int) -> MinerHeader:
         """The header with this number; `first` or above."""
-        part, job = self.part, self.job
+        part, job = self.extranonce, self.job
         extranonce2_count = 256**part.extranonce2_size
         extranonce2 = (number % extranonce2_count).to_bytes(part.extranonce2_size, "big")
         seconds = (number - self.first) // extranonce2_count
@@ -75,10 +75,10 @@ class Work(msgspec.Struct, frozen=True, eq=False):
         if versions := self.versions:
             rolled = Versions(versions, head[Versions.FIELD.size :])
             puzzle = dataclasses.replace(puzzle, prefix=b"", nonce=rolled)
-        return Header(self, puzzle, extranonce2, timestamp)
+        return MinerHeader(self, puzzle, extranonce2, timestamp)
 
 
-class Header(msgspec.Struct, eq=False):
+class MinerHeader(msgspec.Struct, eq=False):
     """A header, and what a share must say of it. The nonces from `next` on are not searched yet."""
 
     work: Work

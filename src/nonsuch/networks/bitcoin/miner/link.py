@@ -109,7 +109,7 @@ class BaseLink(core.Link):
         self._was_known = False
         self.failure: str | None = None
 
-    def hear(self) -> None:
+    def reset_silence_timer(self) -> None:
         """The pool has sent something that shows that it works."""
         if self.peer:
             self.expect(self.silence_seconds, NO_ANSWER)
@@ -146,15 +146,15 @@ class BaseLink(core.Link):
         self._core.emit(facts.VersionRollingStopped())
         self.close("the pool refuses shares with changed version bits")
 
-    def move(self, asked: messages.Reconnect) -> None:
+    def follow_reconnect(self, request: messages.Reconnect) -> None:
         """Connect again, as the pool asked: it may name another port of the same host."""
-        if asked.port:
-            self.name = str(asked.port)
-        self._core.emit(facts.PoolMoved(asked.port, asked.wait_seconds))
+        if request.port:
+            self.name = str(request.port)
+        self._core.emit(facts.PoolMoved(request.port, request.wait_seconds))
         self.close("the pool asked for a new connection")
 
 
-class Link(BaseLink):
+class Stratum1Link(BaseLink):
     """The connection to a pool that speaks Stratum v1."""
 
     def __init__(self, miner: core.BaseCore, login: Login, rng: random.Random) -> None:
@@ -173,14 +173,14 @@ class Link(BaseLink):
     @property
     def _awaits_login(self) -> bool:
         kinds = messages.Subscribe | messages.Authorize
-        return any(isinstance(each, kinds) for each in self._requests.values())
+        return any(isinstance(request, kinds) for request in self._requests.values())
 
     def connected(self, event: Connected) -> None:
         """The connection is made: ask for work."""
         super().connected(event)
         if self._sends_configure:
-            self._ask(messages.Configure, (EXTENSION,), VERSION_MASK)
-        self._subscribe()
+            self._send_request(messages.Configure, (EXTENSION,), VERSION_MASK)
+        self._send_subscribe()
 
     def disconnected(self, event: Disconnected) -> None:
         """The connection has ended, or could not be made: try again later."""
@@ -191,25 +191,25 @@ class Link(BaseLink):
         has_hung_up = self.peer != 0 and not self.has_lasted
         super().disconnected(event)
         if has_hung_up:
-            self._leave_out()
+            self._omit_unanswered_request()
         self._requests.clear()
         wanted_at = self._core.now + self._wait_seconds
         self._wait_seconds = 0.0
         self._core.at(max(wanted_at, self._core.planned_at(self.dial)), self.dial)
 
-    def _leave_out(self) -> None:
+    def _omit_unanswered_request(self) -> None:
         """If an optional request has no answer, it may be why the pool has hung up."""
-        for each in self._requests.values():
-            if method := _OPTIONAL.get(type(each)):
-                self._left_out.add(type(each))
+        for request in self._requests.values():
+            if method := _OPTIONAL.get(type(request)):
+                self._left_out.add(type(request))
                 self._core.emit(facts.RequestLeftOut(method))
                 return
 
-    def move(self, asked: messages.Reconnect) -> None:
+    def follow_reconnect(self, request: messages.Reconnect) -> None:
         """Connect again, after the time that the pool has named."""
-        self._wait_seconds = asked.wait_seconds
+        self._wait_seconds = request.wait_seconds
         self._requests.clear()  # The pool owes no answers now.
-        super().move(asked)
+        super().follow_reconnect(request)
 
     # Requests and their answers.
 
@@ -217,11 +217,11 @@ class Link(BaseLink):
         """Take the answers to the first messages. An unasked `Configured` does not count."""
         match message:
             case messages.Subscribed():
-                self._subscribed(message)
-            case messages.Configured() if not self._configured(message):
+                self._on_subscribed(message)
+            case messages.Configured() if not self._on_configured(message):
                 return ()
             case messages.Accepted() | messages.Refused():
-                self._answered(message)
+                self._on_login_answer(message)
             case _:
                 pass
         return (message,)
@@ -230,29 +230,28 @@ class Link(BaseLink):
         """Send a share, which has the changed bits of its version."""
         self.send(share)
 
-    def _ask(
+    def _send_request(
         self, kind: Callable[Concatenate[bytes, P], object], *fields: P.args, **named: P.kwargs
     ) -> None:
-        """Send a request with the next id."""
         request = self.new_id()
         message = self._requests[request] = kind(request, *fields, **named)
         self.send(message)
 
-    def _subscribe(self) -> None:
-        self._ask(messages.Subscribe, self._login.agent, self._session)
+    def _send_subscribe(self) -> None:
+        self._send_request(messages.Subscribe, self._login.agent, self._session)
 
-    def _subscribed(self, answer: messages.Subscribed) -> None:
+    def _on_subscribed(self, answer: messages.Subscribed) -> None:
         """The pool has given this miner its part of the work. Without a question it is ignored."""
         requests = self._requests.items()
-        asked = [number for number, each in requests if isinstance(each, messages.Subscribe)]
-        if asked:
-            del self._requests[asked[0]]
+        ids = [number for number, sent in requests if isinstance(sent, messages.Subscribe)]
+        if ids:
+            del self._requests[ids[0]]
             self._session = answer.session
             self._was_answered = True
             self.welcomed()
-            self._ask(messages.Authorize, self._login.user, self._login.password)
+            self._send_request(messages.Authorize, self._login.user, self._login.password)
 
-    def _configured(self, answer: messages.Configured) -> bool:
+    def _on_configured(self, answer: messages.Configured) -> bool:
         """The pool has named its extensions. Returns whether the miner has asked for that."""
         is_asked = isinstance(self._requests.get(answer.id), messages.Configure)
         if is_asked:
@@ -260,25 +259,24 @@ class Link(BaseLink):
             self._was_configured = True
         return is_asked
 
-    def _answered(self, answer: messages.Accepted | messages.Refused) -> None:
-        """The answer to one of the first messages."""
+    def _on_login_answer(self, answer: messages.Accepted | messages.Refused) -> None:
         match self._requests.pop(answer.id, None), answer:
             case messages.Subscribe(session=session), messages.Refused(reason=reason):
                 if not session:
                     self.close(f"the pool refuses mining.subscribe: {reason}")
                 else:  # It may have forgotten the session.
                     self._session = ""
-                    self._subscribe()
+                    self._send_subscribe()
             case messages.Authorize(), messages.Accepted():
                 self._was_known = True
                 if self._doubts_configure:
                     self._wants_rolling = self._doubts_configure = False
                     self._core.emit(facts.RequestLeftOut("mining.configure"))
                 if messages.SubscribeExtranonce not in self._left_out:
-                    self._ask(messages.SubscribeExtranonce)
+                    self._send_request(messages.SubscribeExtranonce)
                 difficulty = self._login.difficulty
                 if difficulty is not None and messages.SuggestDifficulty not in self._left_out:
-                    self._ask(messages.SuggestDifficulty, difficulty)
+                    self._send_request(messages.SuggestDifficulty, difficulty)
             case messages.Authorize(), messages.Refused(reason=reason):
                 if self._was_known:  # The fault is the pool's own.
                     self.close(f"the pool refuses the user: {reason}")

@@ -33,12 +33,12 @@ from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin import messages
 from nonsuch.networks.bitcoin.difficulty import REGTEST_BITS, bdiff_target
 from nonsuch.networks.bitcoin.miner import facts
-from nonsuch.networks.bitcoin.miner.headers import Header, Part, Work
-from nonsuch.networks.bitcoin.miner.link import BaseLink, Link, Login
-from nonsuch.networks.bitcoin.miner.share_counts import Meter, MinerStatistics, Tally
-from nonsuch.networks.bitcoin.miner.version_rolling import Rolling
+from nonsuch.networks.bitcoin.miner.headers import Extranonce, MinerHeader, Work
+from nonsuch.networks.bitcoin.miner.link import BaseLink, Login, Stratum1Link
+from nonsuch.networks.bitcoin.miner.share_counts import HashRateMeter, MinerStatistics, ShareCounts
+from nonsuch.networks.bitcoin.miner.version_rolling import VersionRolling
 from nonsuch.networks.bitcoin.stratum2.keys import PoolAddress
-from nonsuch.networks.bitcoin.stratum2.link import ChannelLink
+from nonsuch.networks.bitcoin.stratum2.link import Stratum2Link
 from nonsuch.node import Advanced, Cancel, Capacity, Connected, Search, Searched
 from nonsuch.work.goals import Shares
 from nonsuch.work.target import Target
@@ -62,19 +62,19 @@ SEARCHES_A_SECOND_MAX = 100
 BATCH_SHARES = 64
 """Shares that one search should return, at most and on average."""
 
-METHODS_TOLD_MAX = 16
+IGNORED_METHODS_MAX = 16
 """Methods that are reported because the miner does not follow them."""
 
 
 class _Task(msgspec.Struct, eq=False):
     """A search. `hashes` is the number of nonces that are known to be tried."""
 
-    header: Header
+    header: MinerHeader
     began: float
     hashes: int = 0
 
 
-class Miner(Caller):
+class StratumMiner(Caller):
     """The core of a miner. `rng`, a random generator, spreads its attempts to reconnect.
 
     It receives its number of slots as `Received(LOCAL, Capacity)`, and has one until then. It dials
@@ -95,21 +95,23 @@ class Miner(Caller):
     ) -> None:
         super().__init__(origin_seconds)
         self._login = login
-        self.link = ChannelLink(self, login, rng, stratum2) if stratum2 else Link(self, login, rng)
-        self._tally = Tally(self)
-        self._meter = Meter(self)
-        self._rolling = Rolling()
+        self.link = (
+            Stratum2Link(self, login, rng, stratum2) if stratum2 else Stratum1Link(self, login, rng)
+        )
+        self._shares = ShareCounts(self)
+        self._meter = HashRateMeter(self)
+        self._rolling = VersionRolling()
         self._slots = 1
-        self._part: Part | None = None
-        self._early: messages.Notify | None = None
+        self._extranonce: Extranonce | None = None
+        self._early_job: messages.Notify | None = None
         self._difficulty = 1.0
         self._work: Work | None = None
         self._headers = 0
         self._searches: dict[int, _Task] = {}
         self._number = 0
         self._nonces_per_second = 0.0
-        self._told_impossible = False
-        self._told_methods: set[str] = set()
+        self._reported_bad_job = False
+        self._ignored_methods: set[str] = set()
 
     @property
     def failure(self) -> str | None:
@@ -120,14 +122,14 @@ class Miner(Caller):
 
     def on_connected(self, event: Connected) -> None:
         """Each connection has its own extranonces and difficulty."""
-        self._part, self._early, self._difficulty = None, None, 1.0
+        self._extranonce, self._early_job, self._difficulty = None, None, 1.0
         super().on_connected(event)
 
     def forget(self) -> None:
         """Without a pool, searches and their shares are useless."""
-        self._tally.forget()
+        self._shares.forget()
         self._rolling.forget(was_answer_due=self.link.answers_at_once)
-        self._check_rolling()
+        self._stop_rolling_if_failed()
         self._forget_work()
 
     def settle(self) -> None:
@@ -141,18 +143,18 @@ class Miner(Caller):
         """The machine or the cluster has another number of slots."""
         if isinstance(message, Capacity):
             self._slots = max(0, min(message.slots, SLOTS_MAX))
-        self._search_more()
+        self._start_searches()
 
     def take(self, message: object) -> None:
         """Take a message of the pool."""
-        for each in self.link.take(message):
+        for translated in self.link.take(message):
             if self.link.peer:
-                self._take(each)
+                self._dispatch_message(translated)
 
-    def _take(self, message: object) -> None:
-        is_job = isinstance(message, messages.Notify) and self._part is not None
+    def _dispatch_message(self, message: object) -> None:
+        is_job = isinstance(message, messages.Notify) and self._extranonce is not None
         if is_job or isinstance(message, messages.Subscribed) or self._work is not None:
-            self.link.hear()
+            self.link.reset_silence_timer()
         match message:
             case messages.Accepted() | messages.Refused():
                 self._on_answer(message)
@@ -162,13 +164,13 @@ class Miner(Caller):
                 self._difficulty = difficulty
                 self.emit(facts.DifficultySet(difficulty))
             case messages.Subscribed():
-                self._part = Part(message.extranonce1, message.extranonce2_size)
-                if self._early is not None:
-                    self._on_job(self._early)
+                self._extranonce = Extranonce(message.extranonce1, message.extranonce2_size)
+                if self._early_job is not None:
+                    self._on_job(self._early_job)
             case messages.SetExtranonce():
-                self._part = Part(message.extranonce1, message.extranonce2_size)
+                self._extranonce = Extranonce(message.extranonce1, message.extranonce2_size)
             case messages.Configured() | messages.SetVersionMask():
-                self._on_mask(message)
+                self._on_version_mask(message)
             case _:
                 self._on_request(message)
 
@@ -180,92 +182,93 @@ class Miner(Caller):
             case messages.GetVersion(id=request):
                 self.link.send(messages.Answer(request, self._login.agent))
             case messages.Reconnect():
-                self.link.move(message)
+                self.link.follow_reconnect(message)
             case messages.ShowMessage(text=text):
                 self.emit(facts.PoolMessage(text))
             case messages.Invalid(method="mining.notify", reason=reason):
-                self._on_impossible(reason)
+                self._report_bad_job(reason)
             case messages.Invalid(method=method, reason=reason):
-                if method not in self._told_methods and len(self._told_methods) < METHODS_TOLD_MAX:
-                    self._told_methods.add(method)
+                ignored = self._ignored_methods
+                if method not in ignored and len(ignored) < IGNORED_METHODS_MAX:
+                    ignored.add(method)
                     self.emit(facts.RequestIgnored(method, reason))
             case _:
                 pass
 
     def _on_answer(self, answer: messages.Accepted | messages.Refused) -> None:
-        if not self._tally.count(answer):
+        if not self._shares.count_answer(answer):
             return
-        self._rolling.answered(answer, self._work)
-        self._check_rolling()
+        self._rolling.on_answer(answer, self._work)
+        self._stop_rolling_if_failed()
         if self.link.peer:
-            self._search_more()
+            self._start_searches()
 
-    def _check_rolling(self) -> None:
+    def _stop_rolling_if_failed(self) -> None:
         if self._rolling.has_failed:
-            self._rolling = Rolling()
+            self._rolling = VersionRolling()
             self.link.stop_rolling()
 
-    def _on_mask(self, message: messages.Configured | messages.SetVersionMask) -> None:
-        self._rolling.take(message)
+    def _on_version_mask(self, message: messages.Configured | messages.SetVersionMask) -> None:
+        self._rolling.set_mask(message)
         work, mask = self._work, self._rolling.mask
         if work is not None and work.mask != mask:
             self._work = msgspec.structs.replace(work, mask=mask)
-            self._cancel(list(self._searches))
-            self._search_more()
+            self._cancel_searches(list(self._searches))
+            self._start_searches()
 
     # Jobs.
 
     def _on_job(self, job: messages.Notify) -> None:
-        if self._part is None:
-            self._early = job
+        if self._extranonce is None:
+            self._early_job = job
             return
-        self._early = None
+        self._early_job = None
         try:
             Target.from_bits(job.bits)
         except LocalError as error:
             if job.is_clean:
                 self._forget_work()
-            self._on_impossible(str(error))
+            self._report_bad_job(str(error))
             return
-        self._told_impossible = False
+        self._reported_bad_job = False
         self.link.settled()
         limit = bdiff_target(self._difficulty)
         work = self._work = Work(
-            job, self._part, limit, self._headers, self.now, self._rolling.mask
+            job, self._extranonce, limit, self._headers, self.now, self._rolling.mask
         )
-        self._cancel([each for each, task in self._searches.items() if self._is_old(task, work)])
-        self._search_more()
+        outdated = [n for n, task in self._searches.items() if self._is_outdated(task, work)]
+        self._cancel_searches(outdated)
+        self._start_searches()
         self.emit(facts.JobTaken(job.job, job.is_clean))
 
-    def _on_impossible(self, reason: str) -> None:
-        if not self._told_impossible:
-            self._told_impossible = True
+    def _report_bad_job(self, reason: str) -> None:
+        if not self._reported_bad_job:
+            self._reported_bad_job = True
             self.emit(facts.JobRefused(reason))
 
-    def _is_old(self, task: _Task, now: Work) -> bool:
-        """Whether a search should end because there is new work."""
-        before = task.header.work
-        has_changed = now.job.is_clean or now.limit != before.limit or now.part != before.part
-        return has_changed or self._slots <= 1 or now.since > before.since + OLD_SECONDS
+    def _is_outdated(self, task: _Task, new: Work) -> bool:
+        old = task.header.work
+        has_changed = new.job.is_clean or new.limit != old.limit or new.extranonce != old.extranonce
+        return has_changed or self._slots <= 1 or new.since > old.since + OLD_SECONDS
 
     # Searches.
 
-    def _search_more(self, begun: Header | None = None) -> None:
+    def _start_searches(self, begun: MinerHeader | None = None) -> None:
         """Start searches, the first in a header that has `begun` if it is not too old."""
         work = self._work
         searches_max = 2 * self._slots if self._slots > 1 else 1
         while (
             work is not None
             and len(self._searches) < searches_max
-            and self._tally.unanswered < UNANSWERED_MAX
+            and self._shares.unanswered < UNANSWERED_MAX
         ):
             if begun is None or begun.work is not work or begun.next >= begun.stop:
                 begun = work.header(self._headers)
                 self._headers += 1
-            self._search(begun)
+            self._start_search(begun)
             begun = None
 
-    def _search(self, header: Header) -> None:
+    def _start_search(self, header: MinerHeader) -> None:
         self._number += 1
         self._searches[self._number] = _Task(header, self.now)
         self._meter.add(0)
@@ -279,7 +282,7 @@ class Miner(Caller):
         goal = Shares(limit, until=until)
         self.do(Search(self._number, header.puzzle, range(header.next, stop), goal))
 
-    def _cancel(self, numbers: Iterable[int]) -> None:
+    def _cancel_searches(self, numbers: Iterable[int]) -> None:
         for number in numbers:
             del self._searches[number]
             self.do(Cancel(number))
@@ -287,14 +290,14 @@ class Miner(Caller):
     def _forget_work(self) -> None:
         """Stop all searches, because their shares would be useless."""
         self._work = None
-        self._meter.rest()
-        self._cancel(list(self._searches))
+        self._meter.pause()
+        self._cancel_searches(list(self._searches))
 
     def on_advanced(self, event: Advanced) -> None:
         """Count the hashes of a search."""
-        self._count(event.task, event.hashes)
+        self._count_hashes(event.task, event.hashes)
 
-    def _count(self, number: int, hashes: int) -> None:
+    def _count_hashes(self, number: int, hashes: int) -> None:
         task = self._searches.get(number)
         if task is not None and hashes > task.hashes:
             self._meter.add(hashes - task.hashes)
@@ -306,55 +309,53 @@ class Miner(Caller):
             return
         header = task.header
         hashes = event.stop - header.next
-        self._count(event.task, hashes)
+        self._count_hashes(event.task, hashes)
         del self._searches[event.task]
         if self.now > task.began:
             self._nonces_per_second = hashes / (self.now - task.began)
         header.next = event.stop
         for nonce in event.nonces:
-            self._share(header, nonce)
-        self._search_more(header)
+            self._submit_share(header, nonce)
+        self._start_searches(header)
 
-    def _share(self, header: Header, nonce: int) -> None:
-        """Send a share, after its hash was checked."""
+    def _submit_share(self, header: MinerHeader, nonce: int) -> None:
         proof, work = header.puzzle.prove(nonce), header.work
         check_work(proof.rank, work.limit)
         request, job = self.link.new_id(), work.job.job
-        self._tally.sent(request, job, proof.rank)
+        self._shares.add_sent(request, job, proof.rank)
         version, nonce = header.split(nonce)
-        self._rolling.sent(request, work, version)
+        self._rolling.on_sent(request, work, version)
         bits = version & work.mask if work.versions else None
         share = header.extranonce2, header.timestamp, nonce, bits
         self.link.submit(messages.Submit(request, self._login.user, job, *share), version)
-        self._expect_answers()
+        self._check_answer_timeout()
         if Target.from_bits(work.job.bits).admits(proof.rank):
             self.counts["blocks"] += 1
             # On regtest every share is a block, and the pool adds only some of them to the chain.
             if work.job.bits != REGTEST_BITS:
                 self.emit(facts.BlockFound(proof.hexdigest, job))
 
-    def _expect_answers(self) -> None:
-        """End the connection if a share waits too long for its answer."""
-        late_at = self._tally.waits_since + self.link.share_seconds_max
+    def _check_answer_timeout(self) -> None:
+        late_at = self._shares.waits_since + self.link.share_seconds_max
         if self.now >= late_at:
             self.link.close("the pool does not answer shares")
         else:
-            self.at(late_at, self._expect_answers)
+            self.at(late_at, self._check_answer_timeout)
 
     # For users of the miner.
 
     def statistics(self, now: float) -> MinerStatistics:
         """The state of the miner at this moment."""
-        tally = self._tally
+        counts = self._shares
         return MinerStatistics(
             pool=self.link.address,
             difficulty=self._difficulty if self._work is not None else 0.0,
-            accepted=tally.accepted,
-            stale=tally.stale,
-            refused=dict(tally.refused),
-            unanswered=tally.unanswered,
+            accepted=counts.accepted,
+            stale=counts.stale,
+            refused=dict(counts.refused),
+            unanswered=counts.unanswered,
             blocks=self.counts["blocks"],
-            best=tally.best,
+            best=counts.best,
             hashes=self._meter.hashes,
             rate=self._meter.rate(now),
         )
@@ -363,7 +364,7 @@ class Miner(Caller):
         """Assert every invariant."""
         assert self.link.peer or not self._searches, "searches without a pool"
         assert self._work is not None or not self._searches, "searches without a job"
-        assert self.link.peer or not self._tally.unanswered, "shares wait for no pool"
+        assert self.link.peer or not self._shares.unanswered, "shares wait for no pool"
         assert len(self._searches) <= 2 * SLOTS_MAX
         headers = {id(task.header) for task in self._searches.values()}
         assert len(headers) == len(self._searches), "two searches in one header"

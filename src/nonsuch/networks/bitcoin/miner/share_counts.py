@@ -12,8 +12,8 @@ from nonsuch.networks.bitcoin.difficulty import share_difficulty
 from nonsuch.networks.bitcoin.messages import Accepted, Code, Refused
 from nonsuch.networks.bitcoin.miner import facts
 
-REFUSED_TOLD = 10
-"""After this number of refused shares in a row, the miner tells its owner. One or two are usual
+REFUSED_REPORTED = 10
+"""After this number of refused shares in a row, the miner warns its owner. One or two are usual
 after a new block."""
 
 REASONS_MAX = 16
@@ -60,7 +60,7 @@ class _Share(msgspec.Struct, frozen=True, gc=False):
     sent_at: float
 
 
-class Tally:
+class ShareCounts:
     """The shares that a miner has sent, by the ids of their requests."""
 
     def __init__(self, core: BaseCore) -> None:
@@ -82,7 +82,7 @@ class Tally:
         """When the oldest share was sent that waits for an answer; infinite without one."""
         return next((share.sent_at for share in self._waiting.values()), math.inf)
 
-    def sent(self, request: bytes, job: str, rank: int) -> None:
+    def add_sent(self, request: bytes, job: str, rank: int) -> None:
         """A share with a hash of this rank was sent."""
         difficulty = share_difficulty(rank)
         self.best = max(self.best, difficulty)
@@ -92,7 +92,7 @@ class Tally:
         """The connection is gone, and no answer will come."""
         self._waiting.clear()
 
-    def count(self, answer: Accepted | Refused) -> bool:
+    def count_answer(self, answer: Accepted | Refused) -> bool:
         """Count and report the answer to a share. Returns whether it was one."""
         share = self._waiting.pop(answer.id, None)
         if share is None:
@@ -102,13 +102,13 @@ class Tally:
             self._refused_in_a_row = 0
             self._core.emit(facts.ShareAccepted(share.job, share.difficulty))
         else:
-            self._count_refused(answer)
+            self._count_refused_share(answer)
             self._core.emit(facts.ShareRefused(share.job, answer.code, answer.reason))
-            if self._refused_in_a_row == REFUSED_TOLD:
-                self._core.emit(facts.SharesRefused(REFUSED_TOLD, answer.reason))
+            if self._refused_in_a_row == REFUSED_REPORTED:
+                self._core.emit(facts.SharesRefused(REFUSED_REPORTED, answer.reason))
         return True
 
-    def _count_refused(self, answer: Refused) -> None:
+    def _count_refused_share(self, answer: Refused) -> None:
         self._refused_in_a_row += 1
         if answer.code == Code.STALE:
             self.stale += 1
@@ -118,7 +118,7 @@ class Tally:
         self.refused[reason] = self.refused.get(reason, 0) + 1
 
 
-class Meter:
+class HashRateMeter:
     """Counts hashes, and measures how many the miner does in a second."""
 
     def __init__(self, core: BaseCore) -> None:
@@ -133,7 +133,7 @@ class Meter:
         if not self._marks or now >= self._marks[-1][0] + MARK_SECONDS:
             self._marks.append((now, self.hashes))
 
-    def rest(self) -> None:
+    def pause(self) -> None:
         """The miner has nothing to search: the pause does not count."""
         self._marks.clear()
 

@@ -25,12 +25,12 @@ LATE_MAX = 10
 """The same for refused shares that seem to be late: not all pools use the code for that."""
 
 
-class _Sent(msgspec.Struct, frozen=True, gc=False):
+class _SentShare(msgspec.Struct, frozen=True, gc=False):
     work: Work
     is_changed: bool
 
 
-class Rolling:
+class VersionRolling:
     """What the pool has agreed and shown. `mask` has the bits that the miner may change.
 
     Refusals count only until the pool accepts a changed version of a job with the same version.
@@ -39,7 +39,7 @@ class Rolling:
     def __init__(self) -> None:
         self.mask = 0
         self._is_agreed = False
-        self._sent: dict[bytes, _Sent] = {}
+        self._sent: dict[bytes, _SentShare] = {}
         self._proven_version: int | None = None
         self._refused = 0
         self._late = 0
@@ -51,25 +51,25 @@ class Rolling:
 
     def forget(self, *, was_answer_due: bool) -> None:
         """The connection has ended. Some pools hang up at a wrong share, so that is a refusal."""
-        self._refused += was_answer_due and any(map(self._is_unproven, self._sent.values()))
+        self._refused += was_answer_due and any(map(self._is_rolling_unproven, self._sent.values()))
         self._sent.clear()
         self.mask, self._is_agreed, self._proven_version = 0, False, None
 
-    def take(self, message: Configured | SetVersionMask) -> None:
+    def set_mask(self, message: Configured | SetVersionMask) -> None:
         """The pool has answered `mining.configure`, or changes the mask that it has given."""
         if isinstance(message, Configured):
             self._is_agreed = message.extensions.get(EXTENSION, False)
         self.mask = (message.version_mask or 0) if self._is_agreed else 0
 
-    def sent(self, request: bytes, work: Work, version: int) -> None:
+    def on_sent(self, request: bytes, work: Work, version: int) -> None:
         """A share of a header with this version was sent."""
         if work.versions:
-            self._sent[request] = _Sent(work, version != work.job.version)
+            self._sent[request] = _SentShare(work, version != work.job.version)
 
-    def answered(self, answer: Accepted | Refused, present: Work | None) -> None:
+    def on_answer(self, answer: Accepted | Refused, present: Work | None) -> None:
         """Count an answer. A share of earlier work may be refused because it came too late."""
         share = self._sent.pop(answer.id, None)
-        if share is None or not self._is_unproven(share):
+        if share is None or not self._is_rolling_unproven(share):
             return
         if isinstance(answer, Accepted):
             if share.is_changed:  # A pool that ignores the bits accepts the other shares too.
@@ -79,5 +79,5 @@ class Rolling:
         else:
             self._late += 1
 
-    def _is_unproven(self, share: _Sent) -> bool:
+    def _is_rolling_unproven(self, share: _SentShare) -> bool:
         return share.work.job.version != self._proven_version

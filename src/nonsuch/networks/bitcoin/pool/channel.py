@@ -17,7 +17,7 @@ from typing import ClassVar
 import msgspec
 
 from nonsuch import core
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.networks.bitcoin import messages
 from nonsuch.networks.bitcoin.pool.jobs import EXTRANONCE1_BYTES, Work
 from nonsuch.networks.bitcoin.pool.payout import Payee
@@ -52,9 +52,9 @@ class Terms(msgspec.Struct, frozen=True):
 class Channel(msgspec.Struct, eq=False):
     """A miner on the connection `peer`. It has a `vardiff` as soon as it gets jobs.
 
-    `job` is the number of its last job, and `told` the last share difficulty that it got. `seen`
-    has the hashes of its shares. Shares of jobs before `clean_from` are stale, as in `Jobs`. Its
-    work counts for `payee`, and its blocks pay `rewarded`: the same, or all miners that share them.
+    `job` is the number of its last job. `seen` has the hashes of its shares. Shares of jobs before
+    `clean_from` are stale, as in `Jobs`. Its work counts for `payee`, and its blocks pay
+    `rewarded`: the same, or all miners that share them.
     """
 
     may_return: ClassVar[bool] = True
@@ -74,7 +74,7 @@ class Channel(msgspec.Struct, eq=False):
     suggested: float | None = None
     difficulty_min: float = 0.0
     vardiff: Vardiff | None = None
-    told: float = 0.0
+    sent_difficulty: float = 0.0
     job: int = 0
     clean_from: int = 0
     terms: list[Terms] = msgspec.field(default_factory=list)
@@ -87,12 +87,12 @@ class Channel(msgspec.Struct, eq=False):
     def terms_of(self, job: int) -> Terms | None:
         """What holds for a job; None if this miner did not get it, or it is too old."""
         if job <= self.job:
-            for each in reversed(self.terms):
-                if each.first <= job:
-                    return each
+            for terms in reversed(self.terms):
+                if terms.first <= job:
+                    return terms
         return None
 
-    def agree(self, terms: Terms) -> None:
+    def add_terms(self, terms: Terms) -> None:
         """From now on these terms hold."""
         self.terms.append(terms)
         del self.terms[:-TERMS_MAX]
@@ -100,9 +100,9 @@ class Channel(msgspec.Struct, eq=False):
     def job_messages(
         self, work: Work, payee: Payee, difficulty: float, *, is_clean: bool
     ) -> list[object]:
-        """What tells the miner of its latest `job`: a new difficulty comes before it."""
+        """The messages for its latest `job`: a new difficulty comes before it."""
         notice = work.notify(self.job, payee.script, self.version_mask, is_clean=is_clean)
-        if difficulty == self.told:
+        if difficulty == self.sent_difficulty:
             return [notice]
         return [messages.SetDifficulty(difficulty), notice]
 
@@ -131,7 +131,7 @@ class Stage(Enum):
     SET_UP = auto()
 
 
-class Session(core.Session, eq=False, kw_only=True):
+class MinerSession(core.Session, eq=False, kw_only=True):
     """A connection, and its channels by their numbers.
 
     The other fields are for Stratum V2: `opened` counts its channels, also those that have ended.
@@ -148,39 +148,38 @@ class Extranonces:
 
     def __init__(self, rng: random.Random) -> None:
         self._taken: set[bytes] = set()
-        self._left: Recent[bytes, Channel] = Recent(LEFT_MAX)
+        self._disconnected: BoundedDict[bytes, Channel] = BoundedDict(LEFT_MAX)
         self._next = rng.randrange(_NUMBERS)
 
     def free(self, channel: Channel) -> None:
         """The connection has ended."""
         self._taken.discard(channel.extranonce1)
         if channel.terms and channel.may_return:
-            self._left[channel.extranonce1] = channel
+            self._disconnected[channel.extranonce1] = channel
 
     def resume(self, channel: Channel) -> None:
         """Let a miner that has returned, and has a job, also send shares of its earlier jobs."""
-        earlier = self._left.pop(channel.extranonce1, None)
+        earlier = self._disconnected.pop(channel.extranonce1, None)
         if earlier is not None and channel.terms:
             channel.terms[:0] = earlier.terms
             channel.seen, channel.clean_from = earlier.seen, earlier.clean_from
 
-    def forget_left(self) -> None:
+    def forget_disconnected(self) -> None:
         """The jobs of lost connections have ended."""
-        self._left.clear()
+        self._disconnected.clear()
 
-    def give(self, channel: Channel, earlier: str) -> bool:
+    def assign(self, channel: Channel, earlier: str) -> bool:
         """Give a channel its extranonce1. Returns whether it is that of an `earlier` session."""
         try:
             wanted = bytes.fromhex(earlier)
         except ValueError:
             wanted = b""  # Another pool has sent it.
         is_back = len(wanted) == EXTRANONCE1_BYTES and wanted not in self._taken
-        channel.extranonce1 = wanted if is_back else self._unused()
+        channel.extranonce1 = wanted if is_back else self._next_free_extranonce()
         self._taken.add(channel.extranonce1)
         return is_back
 
-    def _unused(self) -> bytes:
-        """The next extranonce1 that no channel has."""
+    def _next_free_extranonce(self) -> bytes:
         while True:
             extranonce = self._next.to_bytes(EXTRANONCE1_BYTES, "big")
             self._next = (self._next + 1) % _NUMBERS
@@ -189,6 +188,6 @@ class Extranonces:
 
     def check(self, channels: Iterable[Channel]) -> None:
         """Assert every invariant."""
-        given = [each.extranonce1 for each in channels if each.extranonce1]
-        assert len(given) == len(set(given)), "two miners do the same work"
-        assert set(given) == self._taken
+        assigned = [channel.extranonce1 for channel in channels if channel.extranonce1]
+        assert len(assigned) == len(set(assigned)), "two miners do the same work"
+        assert set(assigned) == self._taken

@@ -5,8 +5,8 @@ from __future__ import annotations
 import msgspec
 
 from nonsuch import reporting
-from nonsuch.networks.bitcoin.difficulty import shown_difficulty
-from nonsuch.networks.bitcoin.template import shown_reward
+from nonsuch.networks.bitcoin.difficulty import format_difficulty
+from nonsuch.networks.bitcoin.template import format_reward
 
 _REGTEST_BELOW = 1e-9
 """Only blocks of regtest have a lower difficulty: every second hash meets it."""
@@ -44,8 +44,8 @@ class NextBlock(reporting.Fact, frozen=True):
     def for_people(self) -> dict[str, object]:
         """See `Fact`."""
         is_regtest = self.difficulty < _REGTEST_BELOW
-        needed = None if is_regtest else shown_difficulty(self.difficulty)
-        return {"difficulty": needed, "reward": shown_reward(self.reward)}
+        needed = None if is_regtest else format_difficulty(self.difficulty)
+        return {"difficulty": needed, "reward": format_reward(self.reward)}
 
 
 class NodeLost(reporting.Fact, frozen=True):
@@ -79,7 +79,7 @@ class NodeChanged(reporting.Fact, frozen=True):
 
 
 class SpareFailed(reporting.Fact, frozen=True):
-    """A Bitcoin node that the pool does not use now could not take the place of the other."""
+    """A Bitcoin node that the pool does not use now could not replace the other."""
 
     sentence = reporting.Sentence(" cannot use its other Bitcoin node: {why}.", "bad")
 
@@ -141,7 +141,7 @@ class BestImproved(reporting.Fact, frozen=True):
     def for_people(self) -> dict[str, object]:
         """See `Fact`."""
         return {
-            "difficulty": shown_difficulty(self.difficulty),
+            "difficulty": format_difficulty(self.difficulty),
             "of_all": None,
             "record_of": "pool" if self.of_all else "worker",
         }
@@ -161,7 +161,7 @@ class WorkerReturned(reporting.Fact, frozen=True):
     seconds: float
 
 
-class _Block(reporting.Fact, frozen=True):
+class _BlockFact(reporting.Fact, frozen=True):
     """A block that a worker of this pool has found."""
 
     block: str
@@ -169,7 +169,7 @@ class _Block(reporting.Fact, frozen=True):
     worker: str
 
 
-class BlockFound(_Block, frozen=True):
+class BlockFound(_BlockFact, frozen=True):
     """The block is on disk and on its way to the node.
 
     If several addresses share it, `parts` has the satoshis of each.
@@ -181,15 +181,15 @@ class BlockFound(_Block, frozen=True):
 
     def for_people(self) -> dict[str, object]:
         """See `Fact`."""
-        parts = {address: shown_reward(part) for address, part in self.parts.items()}
-        return {"reward": shown_reward(self.reward), "parts": parts}
+        parts = {address: format_reward(part) for address, part in self.parts.items()}
+        return {"reward": format_reward(self.reward), "parts": parts}
 
 
-class BlockWon(_Block, frozen=True):
+class BlockWon(_BlockFact, frozen=True):
     """The block is in the best chain."""
 
 
-class BlockLost(_Block, frozen=True):
+class BlockLost(_BlockFact, frozen=True):
     """Another block came first, or a longer branch has replaced this one.
 
     The node has not refused it, but need not check all of a block outside its best chain.
@@ -198,19 +198,19 @@ class BlockLost(_Block, frozen=True):
     why: str
 
 
-class BlockRefused(_Block, frozen=True):
+class BlockRefused(_BlockFact, frozen=True):
     """The node says that the block is invalid. The journal keeps it."""
 
     why: str
 
 
-class BlockUnsent(_Block, frozen=True):
+class BlockUnsent(_BlockFact, frozen=True):
     """The node cannot be reached. The pool sends the block again as soon as it can."""
 
     why: str
 
 
-class BlockMatured(_Block, frozen=True):
+class BlockMatured(_BlockFact, frozen=True):
     """The block has 100 confirmations, so its reward can be spent."""
 
     sentence = reporting.Sentence(" can spend the reward of block {height}.", "good")

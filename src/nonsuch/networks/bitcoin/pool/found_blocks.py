@@ -25,8 +25,8 @@ from collections.abc import Sequence
 import msgspec
 
 from nonsuch.core import BaseCore
-from nonsuch.networks.bitcoin.block import Job
-from nonsuch.networks.bitcoin.coinbase import MATURITY, Outputs, pushed
+from nonsuch.networks.bitcoin.block import MiningJob
+from nonsuch.networks.bitcoin.coinbase import MATURITY, Outputs, push_data
 from nonsuch.networks.bitcoin.node_messages import (
     BlockAsked,
     BlockJudged,
@@ -69,11 +69,11 @@ _VALID = frozenset({"won", "lost"})
 """The verdicts that a reorganisation of the chain can change."""
 
 
-class Find(msgspec.Struct, frozen=True):
+class Candidate(msgspec.Struct, frozen=True):
     """A header that meets the target of its block. `rank` is its hash as a number."""
 
     rank: int
-    job: Job
+    job: MiningJob
     header: bytes
     extranonces: bytes
     worker: str
@@ -98,7 +98,7 @@ class FoundBlocks:
         self._unanswered: set[int] = set()
         """The pool asks about these blocks when the chain grows, and about its newest one."""
 
-        self._best: Find | None = None
+        self._best: Candidate | None = None
         self._sent_after = b""
         self._next_at = float("-inf")
         self.counts: Counter[str] = Counter()
@@ -127,32 +127,33 @@ class FoundBlocks:
             if record.result == "won":
                 self._won_before.add(record.number)
 
-    def wants(self, find: Find) -> bool:
-        """Whether this block must go to the node at once. On regtest none must; see `offer`."""
+    def must_submit(self, candidate: Candidate) -> bool:
+        """Whether this block must go to the node at once. None must on regtest."""
         if self._settings.is_regtest:
             return False
-        if self._settings.chain != "main" and find.job.template.parent == self._sent_after:
+        if self._settings.chain != "main" and candidate.job.template.parent == self._sent_after:
             return False  # On test chains, fast devices find thousands before the node has judged.
-        return all(each.hash != _shown(find.rank) for each in self._blocks.values())
+        return all(block.hash != _format_hash(candidate.rank) for block in self._blocks.values())
 
-    def add(self, find: Find) -> None:
+    def add(self, candidate: Candidate) -> None:
         """Write a block down, and send it to the node."""
-        template = find.job.template
+        template, block_hash = candidate.job.template, _format_hash(candidate.rank)
         self._sent_after = template.parent
-        data = find.job.block(find.header, find.extranonces)
-        block = self._new(_shown(find.rank), template.height, find.worker, data)
-        timestamp = int.from_bytes(find.header[TIMESTAMP], "little")
-        pays, shared = find.payee.address, None
-        if (split := find.job.split) is not None:
-            outputs = find.job.coinbase.paid
-            pays = self._payees(outputs)
+        data = candidate.job.block(candidate.header, candidate.extranonces)
+        block = self._create_record(block_hash, template.height, candidate.worker, data)
+        timestamp = int.from_bytes(candidate.header[TIMESTAMP], "little")
+        pays, shared = candidate.payee.address, None
+        if (split := candidate.job.split) is not None:
+            outputs = candidate.job.coinbase.paid
+            pays = self._describe_payees(outputs)
             works = tuple(split.works.items())
             shared = BlockShared(
                 self._number, outputs, works, split.room, split.parent, split.total
             )
-        self._keep(block, BlockPaid(self._number, timestamp, pays, template.reward), shared)
+        paid = BlockPaid(self._number, timestamp, pays, template.reward)
+        self._save_and_submit(block, paid, shared)
 
-    def _new(
+    def _create_record(
         self, name: str, height: int, worker: str, data: str = "", result: Result | None = None
     ) -> BlockKept:
         """A block with the next number, and with the hash `name`."""
@@ -161,41 +162,39 @@ class FoundBlocks:
         matures_at = 0 if self._settings.is_regtest else height + MATURITY
         return BlockKept(self._number, name, height, worker, data, result, matures_at=matures_at)
 
-    def _payees(self, outputs: Outputs) -> str:
-        """Whom these outputs pay: an address, or the number of several."""
+    def _describe_payees(self, outputs: Outputs) -> str:
         if len(outputs) != 1:
             return f"{len(outputs)} addresses"
-        return self._settings.shown(outputs[0][1])
+        return self._settings.address_of(outputs[0][1])
 
-    def _keep(self, block: BlockKept, paid: BlockPaid, shared: BlockShared | None = None) -> None:
-        """Write a new block down, and send it unless the chain has it."""
+    def _save_and_submit(
+        self, block: BlockKept, paid: BlockPaid, shared: BlockShared | None = None
+    ) -> None:
         self._blocks[block.number], self._paid[block.number] = block, paid
         self.counts["found"] += 1
         self._core.keep(block.subject, block)
         if block.result is None:
-            self._send(block)
+            self._submit_block(block)
         self._core.keep(paid.subject, paid)
         if shared is not None:
             self._shared[block.number] = shared
             self._core.keep(shared.subject, shared)
-        found = block.hash, block.height, block.worker
-        parts = self._parts(block.number)
-        self._core.emit(facts.BlockFound(*found, paid.pays, paid.reward, parts))
+        fields = block.hash, block.height, block.worker
+        parts = self._rewards_by_address(block.number)
+        self._core.emit(facts.BlockFound(*fields, paid.pays, paid.reward, parts))
         if len(self._blocks) > BLOCKS_KEPT_MAX:
-            self._forget_oldest()
+            self._delete_oldest_block()
 
-    def _parts(self, number: int) -> dict[str, int]:
-        """The satoshis of each address, if several share a block."""
+    def _rewards_by_address(self, number: int) -> dict[str, int]:
         shared = self._shared.get(number)
         outputs = () if shared is None else shared.outputs
-        return {self._settings.shown(script): value for value, script in outputs}
+        return {self._settings.address_of(script): value for value, script in outputs}
 
-    def _send(self, block: BlockKept) -> None:
-        found = FoundBlock(block.number, block.hash, block.height, block.data)
-        self._core.send(LOCAL, found, at_once=True)
+    def _submit_block(self, block: BlockKept) -> None:
+        message = FoundBlock(block.number, block.hash, block.height, block.data)
+        self._core.send(LOCAL, message, at_once=True)
 
-    def _forget_oldest(self) -> None:
-        """Remove a block from disk."""
+    def _delete_oldest_block(self) -> None:
         number = min(self._blocks)  # After a restart, the latest verdicts come last.
         if (paid := self._paid.pop(number, None)) is not None:
             self._core.replace(paid.subject, None)
@@ -206,23 +205,22 @@ class FoundBlocks:
 
     # On regtest.
 
-    def offer(self, find: Find) -> None:
+    def offer_on_regtest(self, candidate: Candidate) -> None:
         """A block that is also an accepted share: on regtest it may become the next block."""
-        if not self._settings.is_regtest or find.job.template.parent == self._sent_after:
+        if not self._settings.is_regtest or candidate.job.template.parent == self._sent_after:
             return  # The node already has a block after this one.
-        if self._best is None or find.rank < self._best.rank:
-            self._best = find
+        if self._best is None or candidate.rank < self._best.rank:
+            self._best = candidate
         if self._core.now < self._next_at:
-            self._core.at(self._next_at, self._choose)
+            self._core.at(self._next_at, self._submit_best_share)
         else:
-            self._choose()
+            self._submit_best_share()
 
-    def _choose(self) -> None:
-        """Send the best share as a block."""
-        find, self._best = self._best, None
-        if find is not None:
+    def _submit_best_share(self) -> None:
+        best, self._best = self._best, None
+        if best is not None:
             self._next_at = self._core.now + self._settings.block_seconds
-            self.add(find)
+            self.add(best)
 
     def chain_changed(self, template: Template) -> None:
         """Shares for the last block cannot become the next one.
@@ -234,13 +232,13 @@ class FoundBlocks:
             self._sent_after = b""
         self._height = template.height
         if self._missed_from is None:
-            self._keep_height()
+            self._save_height()
         elif self._missed_from < template.height:
             self._core.send(LOCAL, ChainAsked(self._missed_from))
         open_questions, self._unanswered = self._unanswered, set()
-        self._ask_before(self._number + 1)
+        self._query_previous_block(self._number + 1)
         for number in sorted(open_questions - self._unanswered):
-            self._ask(number)
+            self._query_block(number)
         for block in list(self._blocks.values()):
             if 0 < block.matures_at <= template.height and block.result == "won":
                 block = msgspec.structs.replace(block, matures_at=0)
@@ -250,45 +248,45 @@ class FoundBlocks:
 
     # Blocks that were sent, and are not on disk.
 
-    def _keep_height(self) -> None:
+    def _save_height(self) -> None:
         self._core.replace(MARK_SUBJECT, PoolMarked(self.mark, self._height))
 
     def add_missed(self, blocks: Sequence[MinedBlock]) -> None:
         """Write down those that have the pool's mark."""
         if self._missed_from is None:
             return  # The pool had asked again, because the chain grew before the first answer.
-        known = {each.hash for each in self._blocks.values()}
+        hashes = {block.hash for block in self._blocks.values()}
         for mined in blocks:
-            if mined.hash in known or not mined.script.endswith(pushed(self.mark)):
+            if mined.hash in hashes or not mined.script.endswith(push_data(self.mark)):
                 continue
-            block = self._new(mined.hash, mined.height, UNKNOWN, result="won")
+            block = self._create_record(mined.hash, mined.height, UNKNOWN, result="won")
             reward = sum(value for value, _ in mined.outputs)
-            pays = self._payees(mined.outputs)
-            self._keep(block, BlockPaid(self._number, mined.timestamp, pays, reward))
-            self._unanswered.add(block.number)  # As in `judge`, the chain may have changed.
+            pays = self._describe_payees(mined.outputs)
+            self._save_and_submit(block, BlockPaid(self._number, mined.timestamp, pays, reward))
+            self._unanswered.add(block.number)  # As in `on_verdict`, the chain may have changed.
             self.counts["won"] += 1
             self.in_chain += 1
-            self._core.emit(_outcome(block))
+            self._core.emit(_verdict_fact(block))
         self._missed_from = None
-        self._keep_height()
+        self._save_height()
 
     # What the node says.
 
-    def judge(self, verdict: BlockJudged) -> None:
+    def on_verdict(self, verdict: BlockJudged) -> None:
         """The node has judged a block, or could not be reached."""
         block = self._blocks.get(verdict.number)
         if block is None:
             return
         if block.result is not None:
-            self._judge_again(block, verdict)
+            self._on_later_verdict(block, verdict)
             return
         if verdict.result != "won":
             self._sent_after = b""
         if verdict.result in _VALID:  # The chain may have changed while the answer was on its way.
             self._unanswered.add(block.number)
-        self._note(block, verdict)
+        self._save_verdict(block, verdict)
 
-    def _judge_again(self, block: BlockKept, verdict: BlockJudged) -> None:
+    def _on_later_verdict(self, block: BlockKept, verdict: BlockJudged) -> None:
         """The node has answered `BlockAsked`."""
         self._unanswered.discard(block.number)
         if block.result is None or not {block.result, verdict.result} <= _VALID:
@@ -300,53 +298,51 @@ class FoundBlocks:
                 self._won_before.remove(block.number)
             else:
                 self.in_chain -= block.result == "won"
-            self._note(block, verdict)
+            self._save_verdict(block, verdict)
         elif block.result == "won":
             return
-        self._ask_before(block.number)
+        self._query_previous_block(block.number)
 
-    def _ask_before(self, number: int) -> None:
+    def _query_previous_block(self, number: int) -> None:
         """Ask what has become of the newest valid block before this one."""
-        if older := [each for each in self._valid() if each < number]:
-            self._ask(older[-1])
+        if older := [valid for valid in self._valid_block_numbers() if valid < number]:
+            self._query_block(older[-1])
 
-    def _valid(self) -> list[int]:
-        """The numbers of the valid blocks, in order."""
-        return sorted(each.number for each in self._blocks.values() if each.result in _VALID)
+    def _valid_block_numbers(self) -> list[int]:
+        return sorted(block.number for block in self._blocks.values() if block.result in _VALID)
 
-    def _ask(self, number: int) -> None:
+    def _query_block(self, number: int) -> None:
         self._unanswered.add(number)
         self._core.send(LOCAL, BlockAsked(number, self._blocks[number].hash))
 
-    def _note(self, block: BlockKept, verdict: BlockJudged) -> None:
-        """Write a verdict down, and report it."""
+    def _save_verdict(self, block: BlockKept, verdict: BlockJudged) -> None:
         self.counts[verdict.result] += 1
         self.in_chain += verdict.result == "won"
         data = "" if verdict.result in _VALID else block.data
         block = msgspec.structs.replace(block, data=data, result=verdict.result, why=verdict.why)
         self._blocks[block.number] = block
         self._core.replace(block.subject, block)
-        self._core.emit(_outcome(block))
+        self._core.emit(_verdict_fact(block))
 
     def send_again(self, *, all_open: bool = False) -> None:
         """Send the blocks that did not reach the node.
 
         With `all_open`, after a restart, also send those without a verdict, and ask about others
-        when the node has told of its chain.
+        when the node has sent a template.
         """
         results = (None, "unreached") if all_open else ("unreached",)
         if all_open:
-            self._unanswered.update(self._valid()[-RECHECKED:])
-        for block in [each for each in self._blocks.values() if each.result in results]:
+            self._unanswered.update(self._valid_block_numbers()[-RECHECKED:])
+        for block in [stored for stored in self._blocks.values() if stored.result in results]:
             # It has no verdict now, so it is not sent twice.
             self._blocks[block.number] = msgspec.structs.replace(block, result=None)
-            self._send(block)
+            self._submit_block(block)
 
     def statistics(self) -> tuple[BlockStatistics, ...]:
         """All blocks on disk, the oldest first."""
         return tuple(
-            _described(each, self._paid.get(number), self._parts(number))
-            for number, each in sorted(self._blocks.items())
+            _describe_block(block, self._paid.get(number), self._rewards_by_address(number))
+            for number, block in sorted(self._blocks.items())
         )
 
     def check(self) -> None:
@@ -358,7 +354,9 @@ class FoundBlocks:
         assert all(number <= self._number for number in self._blocks)
 
 
-def _described(block: BlockKept, paid: BlockPaid | None, parts: dict[str, int]) -> BlockStatistics:
+def _describe_block(
+    block: BlockKept, paid: BlockPaid | None, parts: dict[str, int]
+) -> BlockStatistics:
     return BlockStatistics(
         block=block.hash,
         height=block.height,
@@ -372,19 +370,18 @@ def _described(block: BlockKept, paid: BlockPaid | None, parts: dict[str, int]) 
     )
 
 
-def _shown(rank: int) -> str:
-    """A hash as people and nodes write it."""
+def _format_hash(rank: int) -> str:
     return f"{rank:064x}"
 
 
-def _outcome(block: BlockKept) -> Fact:
-    known = block.hash, block.height, block.worker
+def _verdict_fact(block: BlockKept) -> Fact:
+    fields = block.hash, block.height, block.worker
     match block.result:
         case "won":
-            return facts.BlockWon(*known)
+            return facts.BlockWon(*fields)
         case "lost":
-            return facts.BlockLost(*known, block.why)
+            return facts.BlockLost(*fields, block.why)
         case "refused":
-            return facts.BlockRefused(*known, block.why)
+            return facts.BlockRefused(*fields, block.why)
         case _:
-            return facts.BlockUnsent(*known, block.why)
+            return facts.BlockUnsent(*fields, block.why)

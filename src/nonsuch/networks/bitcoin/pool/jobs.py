@@ -7,7 +7,7 @@ number is in the coinbase, before the extranonces:
 
     head · number 4 · extranonce1 4 · extranonce2 8 · tail
 
-The upper bits of a number tell its work. The first number is random, so that a share from before a
+The upper bits of a number name its work. The first number is random, so that a share from before a
 restart of the pool does not fit a new job.
 """
 
@@ -17,10 +17,10 @@ import random
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.core import BaseCore
 from nonsuch.errors import LocalError
-from nonsuch.networks.bitcoin.block import Job, offered_version
+from nonsuch.networks.bitcoin.block import MiningJob, offered_version
 from nonsuch.networks.bitcoin.coinbase import Coinbase, Outputs
 from nonsuch.networks.bitcoin.messages import Notify
 from nonsuch.networks.bitcoin.pool.payout import Payee
@@ -66,7 +66,7 @@ LONGEST_SCRIPT = bytes(42)
 _SHORT_PROGRAM = "nerdminer"
 
 
-def shared_for(program: str) -> Payee:
+def shared_payee_for(program: str) -> Payee:
     """Which of the two shared coinbases a miner gets, by the name of its program."""
     return SHARED_SHORT if _SHORT_PROGRAM in program.lower() else SHARED
 
@@ -86,37 +86,37 @@ class Work(msgspec.Struct, eq=False):
     _works: dict[bytes, float] = {}
     _total: float = 0.0
     serial: int = 0
-    _jobs: dict[bytes, Job] = {}
+    _jobs: dict[bytes, MiningJob] = {}
     _notices: dict[tuple[bytes, int, bool], Notify] = {}
 
-    def job(self, script: bytes) -> Job:
+    def job(self, script: bytes) -> MiningJob:
         """The job whose reward goes to an output script. Raises `LocalError` if it is too long."""
         job = self._jobs.get(script)
         if job is None:
             if len(self._jobs) >= SCRIPTS_MAX:  # Miners may connect again and again as others.
                 self._jobs.clear()
                 self._notices.clear()
-            job = self._jobs[script] = self._made(script)
+            job = self._jobs[script] = self._build_job(script)
         return job
 
-    def _made(self, script: bytes) -> Job:
+    def _build_job(self, script: bytes) -> MiningJob:
         template = self.template
         if script not in COINBASE_BYTES:
-            return Job(template, self._coinbase(script))
-        empty = Job(template, self._coinbase(()))
+            return MiningJob(template, self._build_coinbase(script))
+        empty = MiningJob(template, self._build_coinbase(()))
         room = min(COINBASE_BYTES[script] - empty.coinbase.size, empty.bytes_left)
         split = Split(self._works, room, template.parent, self._total)
-        return Job(template, self._coinbase(split.outputs(template.reward)), split)
+        return MiningJob(template, self._build_coinbase(split.outputs(template.reward)), split)
 
     def check_room(self) -> None:
         """Raise `LocalError` unless the block has room for a coinbase that pays any one address."""
-        if self._made(LONGEST_SCRIPT).bytes_left < 0:
+        if self._build_job(LONGEST_SCRIPT).bytes_left < 0:
             raise LocalError(
                 "the node's template leaves no room for the transaction that pays the reward:"
                 " remove blockreservedweight and blockmaxweight from the node's settings"
             )
 
-    def _coinbase(self, pays: bytes | Outputs) -> Coinbase:
+    def _build_coinbase(self, pays: bytes | Outputs) -> Coinbase:
         return Coinbase.of(
             self.template, pays, tag=self._tag, mark=self._mark, extranonce_bytes=EXTRANONCE_BYTES
         )
@@ -128,19 +128,20 @@ class Work(msgspec.Struct, eq=False):
     def notify(self, number: int, script: bytes, mask: int, *, is_clean: bool) -> Notify:
         """The message with this job. Miners that share it get the same object."""
         if number != self.number:
-            return self._notify(number, script, mask, is_clean=is_clean)
+            return self._build_notify(number, script, mask, is_clean=is_clean)
         key = script, mask, is_clean
         notice = self._notices.get(key)
         if notice is None:
-            notice = self._notices[key] = self._notify(number, script, mask, is_clean=is_clean)
+            notice = self._build_notify(number, script, mask, is_clean=is_clean)
+            self._notices[key] = notice
         return notice
 
-    def _notify(self, number: int, script: bytes, mask: int, *, is_clean: bool) -> Notify:
+    def _build_notify(self, number: int, script: bytes, mask: int, *, is_clean: bool) -> Notify:
         template, coinbase = self.template, self.job(script).coinbase
         return Notify(
             f"{number:x}",
             template.parent,
-            coinbase.head + _salt(number),
+            coinbase.head + _job_number_bytes(number),
             coinbase.tail,
             template.branches,
             offered_version(template.version, mask),
@@ -151,7 +152,7 @@ class Work(msgspec.Struct, eq=False):
 
     def extranonces(self, number: int, extranonce1: bytes, extranonce2: bytes) -> bytes:
         """What stands between the head and the tail of the coinbase."""
-        return _salt(number) + extranonce1 + extranonce2
+        return _job_number_bytes(number) + extranonce1 + extranonce2
 
 
 class Jobs:
@@ -162,8 +163,8 @@ class Jobs:
         self._settings = settings
         self._next = 1 + rng.getrandbits(FIRST_BITS)
         self._template: Template | None = None
-        self._told_at = 0.0
-        self._works: Recent[int, Work] = Recent(WORKS_MAX)
+        self._template_at = 0.0
+        self._works: BoundedDict[int, Work] = BoundedDict(WORKS_MAX)
         self.current: Work | None = None
         self.clean_from = 0
         self.mark = b""
@@ -172,7 +173,7 @@ class Jobs:
         self.window: ShareWindow | None = None
         """The work that each block pays for, if the miners share it."""
 
-    def take(self, template: Template) -> bool:
+    def set_template(self, template: Template) -> bool:
         """Use this template from the next work on.
 
         Returns whether miners need it at once: the chain has a new tip, or another difficulty.
@@ -180,23 +181,23 @@ class Jobs:
         Raises `LocalError` if no coinbase can be made for it; the jobs then stay as they are.
         """
         Work(0, template, 0, self._settings.tag_bytes, self.mark).check_room()
-        self._template, self._told_at = template, self._core.now
+        self._template, self._template_at = template, self._core.now
         return self.current is None or not _is_same_block(self.current.template, template)
 
     def renew(self) -> None:
         """Begin the next work, if there is a template."""
         if (template := self._template) is None:
             return
-        # The node told its time with the template.
-        timestamp = template.timestamp + int(self._core.now - self._told_at)
+        # The node sent its time with the template.
+        timestamp = template.timestamp + int(self._core.now - self._template_at)
         number = self._next << SERIAL_BITS
-        work = self._work(number, template, min(timestamp, template.timestamp_max))
+        work = self._create_work(number, template, min(timestamp, template.timestamp_max))
         if self.current is None or not _is_same_block(self.current.template, template):
             self.clean_from = number
         self.current = self._works[self._next] = work
         self._next += 1
 
-    def _work(self, number: int, template: Template, timestamp: int) -> Work:
+    def _create_work(self, number: int, template: Template, timestamp: int) -> Work:
         """A work that pays for the present window. Before the first share, the owner has all."""
         tag, window = self._settings.tag_bytes, self.window
         if window is None:
@@ -225,9 +226,8 @@ class Jobs:
         assert self.current is None or self.clean_from <= self.current.number
 
 
-def _is_same_block(one: Template, other: Template) -> bool:
-    """Whether both templates are for the same place in the chain, and equally difficult."""
-    return (one.parent, one.bits) == (other.parent, other.bits)
+def _is_same_block(first: Template, second: Template) -> bool:
+    return (first.parent, first.bits) == (second.parent, second.bits)
 
 
 def read_job(text: str) -> int:
@@ -238,5 +238,5 @@ def read_job(text: str) -> int:
         return 0
 
 
-def _salt(number: int) -> bytes:
+def _job_number_bytes(number: int) -> bytes:
     return (number & 0xFFFFFFFF).to_bytes(NUMBER_BYTES, "big")

@@ -13,8 +13,8 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import Recent
-from nonsuch.networks.bitcoin.address import shown_address
+from nonsuch.basics.bounded_dict import BoundedDict
+from nonsuch.networks.bitcoin.address import format_address
 from nonsuch.networks.bitcoin.difficulty import HASHES
 from nonsuch.networks.bitcoin.pool.channel import Channel
 from nonsuch.networks.bitcoin.pool.jobs import SHARED, Work
@@ -100,7 +100,7 @@ class AddressReport(msgspec.Struct, frozen=True, kw_only=True):
     workers: tuple[WorkerReport, ...]
 
 
-class Report(msgspec.Struct, frozen=True, kw_only=True):
+class PoolReport(msgspec.Struct, frozen=True, kw_only=True):
     """The whole pool, and some of its addresses. `node_trouble` is empty if the node answers."""
 
     time: int
@@ -121,7 +121,7 @@ class Reporter:
         self._settings = settings
         self._workers = workers
         self._owner = settings.payee
-        self._payees: Recent[str, Payee] = Recent(PAYEES_MAX)
+        self._payees: BoundedDict[str, Payee] = BoundedDict(PAYEES_MAX)
 
     def report(
         self,
@@ -131,7 +131,7 @@ class Reporter:
         trouble: str,
         blocks: tuple[BlockStatistics, ...],
         address: str = "",
-    ) -> Report:
+    ) -> PoolReport:
         """The workers of all addresses, or of one. Raises `LocalError` if that is invalid."""
         payee = own_payee(address, self._settings.chain) if address else None
         miners: defaultdict[str, list[Channel]] = defaultdict(list)
@@ -140,13 +140,13 @@ class Reporter:
         groups: dict[str, tuple[Payee, list[WorkerReport]]] = {}
         if payee is not None:
             groups[payee.address] = payee, []
-        for worker in self._shown(payee):
-            paid = self._payee(worker.name)
+        for worker in self._latest_workers(payee):
+            paid = self._payee_of_worker(worker.name)
             if payee is None or payee.script == paid.script:
                 key = paid.address if payee is None else payee.address
-                described = _described(worker, miners.get(worker.name, []), unix)
+                described = _worker_report(worker, miners.get(worker.name, []), unix)
                 groups.setdefault(key, (paid, []))[1].append(described)
-        return Report(
+        return PoolReport(
             time=int(unix),
             chain=self._settings.chain,
             node_trouble=trouble,
@@ -154,32 +154,32 @@ class Reporter:
             hash_rate=self._workers.all.rates(unix),
             shares=self._workers.shares,
             best=self._workers.best,
-            addresses=tuple(self._of_address(*group, work, unix) for group in groups.values()),
+            addresses=tuple(self._address_report(*group, work, unix) for group in groups.values()),
             blocks=blocks,
         )
 
-    def _shown(self, payee: Payee | None) -> list[Worker]:
+    def _latest_workers(self, payee: Payee | None) -> list[Worker]:
         """The workers with the latest shares; for an address, those whose name may have it."""
-        some: Iterable[Worker] = self._workers
+        workers: Iterable[Worker] = self._workers
         if payee is not None and payee.script != self._owner.script:
-            some = (each for each in some if payee.address.lower() in each.name.lower())
-        return heapq.nlargest(WORKERS_SHOWN_MAX, some, key=lambda each: each.seen_unix)
+            workers = (worker for worker in workers if payee.address.lower() in worker.name.lower())
+        return heapq.nlargest(WORKERS_SHOWN_MAX, workers, key=lambda worker: worker.seen_unix)
 
     def workers(
         self, count: int, work: Work | None, miners: Mapping[str, int]
     ) -> tuple[WorkerStatistics, ...]:
         """The workers with the most work. `miners` has the connections of each."""
-        shared = self._shared(work)
+        shared = self._rewards_by_script(work)
         whole = 0 if work is None or self._settings.share else work.template.reward
-        known = ((each, self._payee(each.worker)) for each in self._workers.statistics(count))
+        rows = ((row, self._payee_of_worker(row.worker)) for row in self._workers.statistics(count))
         return tuple(
             msgspec.structs.replace(
-                each,
+                row,
                 pays=payee.address,
-                miners=miners.get(each.worker, 0),
+                miners=miners.get(row.worker, 0),
                 next_reward=shared.get(payee.script, whole),
             )
-            for each, payee in known
+            for row, payee in rows
         )
 
     def sharing(self, window: ShareWindow, work: Work | None) -> Sharing:
@@ -187,23 +187,22 @@ class Reporter:
         parts: tuple[SharedPart, ...] = ()
         split = None if work is None else work.job(SHARED.script).split
         if split is not None:
-            works, shared = split.works, self._shared(work)
+            works, shared = split.works, self._rewards_by_script(work)
             total = sum(works.values())
             parts = tuple(
                 SharedPart(
-                    self._settings.shown(script), works[script] / total, shared.get(script, 0)
+                    self._settings.address_of(script), works[script] / total, shared.get(script, 0)
                 )
                 for script in heapq.nlargest(SHARED_SHOWN_MAX, works, key=works.__getitem__)
             )
         return Sharing(self._settings.share_window, window.filled, parts)
 
-    def _shared(self, work: Work | None) -> dict[bytes, int]:
-        """The satoshis of each script that shares the next block."""
+    def _rewards_by_script(self, work: Work | None) -> dict[bytes, int]:
         if work is None or not self._settings.share:
             return {}
         return {script: value for value, script in work.job(SHARED.script).outputs}
 
-    def _payee(self, worker: str) -> Payee:
+    def _payee_of_worker(self, worker: str) -> Payee:
         """Whom the blocks of a worker pay: its name begins with its user name."""
         payee = self._payees.get(worker)
         if payee is None:
@@ -214,67 +213,68 @@ class Reporter:
             self._payees[worker] = payee
         return payee
 
-    def _of_address(
+    def _address_report(
         self, payee: Payee, workers: list[WorkerReport], work: Work | None, unix: float
     ) -> AddressReport:
-        rates = {name: sum(each.hash_rate[name] for each in workers) for name in WINDOWS}
-        block = None if work is None else self._next_block(work, payee, rates[MEASURED], unix)
+        rates = {name: sum(worker.hash_rate[name] for worker in workers) for name in WINDOWS}
+        rate = rates[MEASURED]
+        block = None if work is None else self._next_block_report(work, payee, rate, unix)
         return AddressReport(
             address=payee.address,
-            miners=sum(each.miners for each in workers),
+            miners=sum(worker.miners for worker in workers),
             hash_rate=rates,
-            shares=sum(each.shares for each in workers),
-            best_session=max((each.best_session for each in workers), default=0.0),
-            best=max((each.best for each in workers), default=0.0),
-            seen_at=max((each.seen_at or 0 for each in workers), default=0) or None,
+            shares=sum(worker.shares for worker in workers),
+            best_session=max((worker.best_session for worker in workers), default=0.0),
+            best=max((worker.best for worker in workers), default=0.0),
+            seen_at=max((worker.seen_at or 0 for worker in workers), default=0) or None,
             next_block=block,
             workers=tuple(workers),
         )
 
-    def _next_block(self, work: Work, payee: Payee, rate: float, unix: float) -> NextBlock:
+    def _next_block_report(self, work: Work, payee: Payee, rate: float, unix: float) -> NextBlock:
         template, chain = work.template, self._settings.chain
         script = payee.script
         if self._settings.share:  # The block of any miner pays all of them.
             script, rate = SHARED.script, self._workers.all.rates(unix)[MEASURED]
         difficulty = template.target.difficulty
         outputs = tuple(
-            Output(value, shown_address(script, chain), script.hex())
+            Output(value, format_address(script, chain), script.hex())
             for value, script in work.job(script).outputs
         )
-        known = NextBlock(height=template.height, difficulty=difficulty, outputs=outputs)
+        block = NextBlock(height=template.height, difficulty=difficulty, outputs=outputs)
         if not rate or self._settings.is_regtest:
-            return known
+            return block
         seconds = difficulty * HASHES / rate
         return msgspec.structs.replace(
-            known,
+            block,
             seconds=seconds,
             chance_day=-math.expm1(-DAY_SECONDS / seconds),
             chance_year=-math.expm1(-YEAR_SECONDS / seconds),
         )
 
 
-def _described(worker: Worker, channels: list[Channel], unix: float) -> WorkerReport:
+def _worker_report(worker: Worker, channels: list[Channel], unix: float) -> WorkerReport:
     return WorkerReport(
         worker=worker.name,
         miners=len(channels),
         hash_rate=worker.rates(unix),
         shares=worker.shares,
-        best_session=max((each.best for each in channels), default=0.0),
+        best_session=max((channel.best for channel in channels), default=0.0),
         best=worker.best,
         seen_at=worker.seen_unix or None,
     )
 
 
-def measured(statistics: PoolStatistics, report: Report) -> MeasuredPool:
+def pool_metrics(statistics: PoolStatistics, report: PoolReport) -> MeasuredPool:
     """A pool and the workers of a report, for metrics."""
-    known = msgspec.structs.asdict(statistics)
+    fields = msgspec.structs.asdict(statistics)
     workers = {
-        (group.address, each.worker): each for group in report.addresses for each in group.workers
+        (group.address, row.worker): row for group in report.addresses for row in group.workers
     }
     rates: dict[tuple[str, ...], float] = {
         (*key, window): rate
-        for key, each in workers.items()
-        for window, rate in each.hash_rate.items()
+        for key, row in workers.items()
+        for window, rate in row.hash_rate.items()
     }
     expected: dict[tuple[str, ...], float] = {
         (group.address,): group.next_block.seconds
@@ -282,13 +282,13 @@ def measured(statistics: PoolStatistics, report: Report) -> MeasuredPool:
         if group.next_block is not None and group.next_block.seconds is not None
     }
     return MeasuredPool(
-        **known,
+        **fields,
         worker_hashes_per_second=rates,
-        worker_shares={key: each.shares for key, each in workers.items()},
-        worker_best_session={key: each.best_session for key, each in workers.items()},
-        worker_best={key: each.best for key, each in workers.items()},
+        worker_shares={key: row.shares for key, row in workers.items()},
+        worker_best_session={key: row.best_session for key, row in workers.items()},
+        worker_best={key: row.best for key, row in workers.items()},
         worker_last_share_timestamp_seconds={
-            key: each.seen_at for key, each in workers.items() if each.seen_at
+            key: row.seen_at for key, row in workers.items() if row.seen_at
         },
         next_block_expected_seconds=expected,
     )

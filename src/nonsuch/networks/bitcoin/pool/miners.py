@@ -15,7 +15,7 @@ from nonsuch.networks.bitcoin.difficulty import pdiff_target
 from nonsuch.networks.bitcoin.messages import Authorize
 from nonsuch.networks.bitcoin.pool import facts
 from nonsuch.networks.bitcoin.pool.channel import Channel, Extranonces, Terms
-from nonsuch.networks.bitcoin.pool.jobs import Jobs, shared_for
+from nonsuch.networks.bitcoin.pool.jobs import Jobs, shared_payee_for
 from nonsuch.networks.bitcoin.pool.payout import InvalidAccount, payee_of
 from nonsuch.networks.bitcoin.pool.settings import PoolSettings
 from nonsuch.networks.bitcoin.pool.vardiff import Vardiff
@@ -49,7 +49,7 @@ class Miners:
 
     def subscribe(self, channel: Channel, earlier: str = "") -> None:
         """Give a channel its extranonce1: that of the `earlier` session, if it is free."""
-        if self._extranonces.give(channel, earlier) and self._jobs.current is not None:
+        if self._extranonces.assign(channel, earlier) and self._jobs.current is not None:
             # It may have had the present job already, so its next one has another number.
             channel.job = self._jobs.current.number
 
@@ -81,7 +81,7 @@ class Miners:
         """Send the first job to a channel that has its extranonce1 and its user."""
         payee, settings = channel.payee, self._settings
         assert payee is not None
-        channel.rewarded = shared_for(channel.program) if settings.share else payee
+        channel.rewarded = shared_payee_for(channel.program) if settings.share else payee
         channel.vardiff = Vardiff(
             self.first_difficulty(channel),
             self._core.now,
@@ -106,7 +106,7 @@ class Miners:
             del self._channels[channel]
             self._core.emit(facts.MinerLeft(channel.worker, why, len(self)))
 
-    def refusal(self, address: str, reason: str) -> facts.MinerRefused | None:
+    def refusal_fact(self, address: str, reason: str) -> facts.MinerRefused | None:
         """The report of a refused miner; None if its host has just had the same fault.
 
         A device with a wrong setting connects again every few seconds.
@@ -117,7 +117,7 @@ class Miners:
 
     def report_refusal(self, address: str, reason: str) -> None:
         """Report a refused miner, if that is news."""
-        if (fact := self.refusal(address, reason)) is not None:
+        if (fact := self.refusal_fact(address, reason)) is not None:
             self._core.emit(fact)
 
     # Jobs.
@@ -127,7 +127,7 @@ class Miners:
         self._jobs.renew()
         self._core.at(self._core.now + self._settings.job_seconds, self.send_jobs)
         if is_clean:
-            self._extranonces.forget_left()
+            self._extranonces.forget_disconnected()
         for channel in self._channels:
             if is_clean:
                 channel.seen.clear()
@@ -143,20 +143,20 @@ class Miners:
         last = channel.terms[-1] if channel.terms else None
         difficulty = min(vardiff.difficulty, self.highest)  # Miners send no blocks below theirs.
         if last is None or (last.difficulty, last.version_mask) != (difficulty, mask):
-            channel.agree(Terms(number, difficulty, pdiff_target(difficulty), mask))
+            channel.add_terms(Terms(number, difficulty, pdiff_target(difficulty), mask))
         if last is None:
             vardiff.restart(vardiff.difficulty, self._core.now)
         is_clean = is_clean or last is None
         for message in channel.job_messages(work, payee, difficulty, is_clean=is_clean):
             self._core.send(channel.peer, message, at_once=True)
-        channel.told = difficulty
+        channel.sent_difficulty = difficulty
 
     # Difficulties.
 
-    def look_for_silence(self) -> None:
+    def retarget_silent_miners(self) -> None:
         """Lower the difficulty of miners that send too few shares, now and in each round."""
         now = self._core.now
-        self._core.at(now + ROUND_SECONDS, self.look_for_silence)
+        self._core.at(now + ROUND_SECONDS, self.retarget_silent_miners)
         for channel in self._channels:
             if channel.vardiff is not None and channel.terms:
                 self.set_difficulty(channel, channel.vardiff.after_silence(now))
@@ -176,6 +176,6 @@ class Miners:
         """Assert every invariant. `channels` are those of all connections."""
         channels = list(channels)
         self._extranonces.check(channels)
-        assert set(self._channels) == {each for each in channels if each.vardiff is not None}
+        assert set(self._channels) == {c for c in channels if c.vardiff is not None}
         for channel in channels:
             assert not channel.terms or channel.terms[-1].first <= channel.job

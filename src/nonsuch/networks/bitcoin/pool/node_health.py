@@ -15,7 +15,7 @@ import math
 
 from nonsuch.core import Server
 from nonsuch.networks.bitcoin.pool import facts
-from nonsuch.networks.bitcoin.pool.channel import Session
+from nonsuch.networks.bitcoin.pool.channel import MinerSession
 from nonsuch.node import Listen
 
 NO_NODE = "the pool has no usable Bitcoin node"
@@ -24,14 +24,14 @@ NO_NODE = "the pool has no usable Bitcoin node"
 class NodeHealth:
     """`trouble` is what is wrong with the node. `outage` says why the port is closed, if it is."""
 
-    def __init__(self, core: Server[Session], outage_seconds: float) -> None:
+    def __init__(self, core: Server[MinerSession], outage_seconds: float) -> None:
         self._core = core
         self._outage_seconds = outage_seconds
         self._had_template = False
         self.trouble = ""
         self.outage = ""
 
-    def lost(self, why: str) -> None:
+    def on_node_lost(self, why: str) -> None:
         """The node gives no usable template."""
         core = self._core
         if why != self.trouble:
@@ -40,20 +40,20 @@ class NodeHealth:
         if self.outage:
             self.outage = f"{NO_NODE}: {why}"
         elif not self._had_template:
-            self._close(why)
+            self._close_port(why)
         elif core.planned_at(self) == math.inf:
             when = core.now + self._outage_seconds
-            core.at_silence(when, lambda: self._close(self.trouble or why), key=self)
+            core.at_silence(when, lambda: self._close_port(self.trouble or why), key=self)
 
-    def reached(self) -> None:
+    def on_node_reached(self) -> None:
         """The node answers. Its template may still be unusable."""
         if self.trouble:
             self.trouble = ""
             self._core.emit(facts.NodeReached())
 
-    def served(self) -> None:
+    def on_template(self) -> None:
         """The node has given a usable template."""
-        self.reached()
+        self.on_node_reached()
         self._had_template = True
         self._core.cancel(self)
         if self.outage:
@@ -61,7 +61,7 @@ class NodeHealth:
             self._core.do(Listen(is_open=True))
             self._core.emit(facts.PortOpened())
 
-    def _close(self, why: str) -> None:
+    def _close_port(self, why: str) -> None:
         """Each connection ends after the answers to its shares, which wait for the disk."""
         core = self._core
         self.outage = f"{NO_NODE}: {why}"

@@ -24,8 +24,8 @@ from nonsuch.networks.bitcoin.address import (
     MistypedAddress,
     NotAnAddress,
     PrivateKeyGiven,
+    clean_address,
     output_script,
-    pasted_address,
     read_address,
 )
 
@@ -45,7 +45,7 @@ _PLACEHOLDER = re.compile("address|wallet", re.IGNORECASE)
 
 
 class InvalidAccount(RemoteError):
-    """A miner's user name cannot be paid. The text tells its owner why."""
+    """A miner's user name cannot be paid. The text explains why to its owner."""
 
 
 class Payee(msgspec.Struct, frozen=True):
@@ -58,11 +58,11 @@ class Payee(msgspec.Struct, frozen=True):
 @lru_cache(maxsize=16)
 def own_payee(address: str, chain: str) -> Payee:
     """The pool's owner. Raises `LocalError` if the address is invalid or missing."""
-    if address := pasted_address(address):
+    if address := clean_address(address):
         with contextlib.suppress(LocalError):  # People also copy the user name of a miner.
             account, _, _ = address.partition(".")
-            return Payee(account, _script(account, chain))
-        return Payee(address, _script(address, chain))
+            return Payee(account, _address_script(account, chain))
+        return Payee(address, _address_script(address, chain))
     if chain == "regtest":
         return Payee("anyone", ANYONE)
     raise LocalError("a pool needs an address for the reward; use one that your wallet shows")
@@ -71,14 +71,14 @@ def own_payee(address: str, chain: str) -> Payee:
 def payee_of(user: str, chain: str, owner: Payee) -> Payee:
     """Whom the blocks of a miner with this user name pay. Raises `InvalidAccount`."""
     try:
-        return _named(user, chain) or owner
+        return _payee_in_user_name(user, chain) or owner
     except LocalError as error:
         if chain == "regtest" and not isinstance(error, PrivateKeyGiven):
             return owner
         raise InvalidAccount(str(error)) from None
 
 
-def check_user(user: str) -> None:
+def validate_user(user: str) -> None:
     """Raise `LocalError` for a user name that no pool should get, whatever its chain.
 
     It has a private key, or a mistyped Bitcoin address, which a pool may take for a name.
@@ -96,23 +96,23 @@ def check_user(user: str) -> None:
 
 
 @lru_cache(maxsize=USERS_MAX)
-def _named(user: str, chain: str) -> Payee | None:
+def _payee_in_user_name(user: str, chain: str) -> Payee | None:
     """The address in a user name; None for a short name without one."""
-    account = pasted_address(user.partition(".")[0])
+    account = clean_address(user.partition(".")[0])
     try:
-        return Payee(account, _script(account, chain))
+        return Payee(account, _address_script(account, chain))
     except PrivateKeyGiven:
         raise
     except LocalError:
         pass  # There may be the name of a device beside the address.
     for word in _WORD.findall(user):
         with contextlib.suppress(NotAnAddress):
-            return Payee(word, _script(word, chain))
-    _check_name(user.strip(), account)
+            return Payee(word, _address_script(word, chain))
+    _reject_botched_address(user.strip(), account)
     return None
 
 
-def _check_name(user: str, account: str) -> None:
+def _reject_botched_address(user: str, account: str) -> None:
     """Raise `LocalError` if a user name without an address was probably meant as one."""
     with contextlib.suppress(NotAnAddress):
         read_address(user)  # It knows what else people use to receive money.
@@ -120,9 +120,9 @@ def _check_name(user: str, account: str) -> None:
         raise LocalError(
             "the user name is a shortened address: copy the whole one from your wallet"
         )
-    if found := _PLACEHOLDER.search(account):
+    if match := _PLACEHOLDER.search(account):
         raise LocalError(
-            f"the user name has the word {found[0]!r} in place of your address: type the address"
+            f"the user name has the word {match[0]!r} in place of your address: type the address"
             " that your wallet shows for receiving"
         )
     if sum(map(str.isalnum, account)) > NAME_CHARACTERS_MAX:
@@ -133,5 +133,5 @@ def _check_name(user: str, account: str) -> None:
         )
 
 
-def _script(address: str, chain: str) -> bytes:
+def _address_script(address: str, chain: str) -> bytes:
     return read_address(address).script if chain == "regtest" else output_script(address, chain)

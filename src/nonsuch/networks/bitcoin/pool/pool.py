@@ -33,14 +33,14 @@ from nonsuch.core import Server
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin import messages
 from nonsuch.networks.bitcoin.block import HashShare
-from nonsuch.networks.bitcoin.difficulty import share_difficulty, shown_difficulty
+from nonsuch.networks.bitcoin.difficulty import format_difficulty, share_difficulty
 from nonsuch.networks.bitcoin.messages import Code
 from nonsuch.networks.bitcoin.node_messages import BlockJudged, ChainTold, NewTemplate, NodeTold
 from nonsuch.networks.bitcoin.pool import facts
-from nonsuch.networks.bitcoin.pool.channel import REQUEST_COST, Channel, Session, Stage, Terms
-from nonsuch.networks.bitcoin.pool.found_blocks import Find, FoundBlocks
+from nonsuch.networks.bitcoin.pool.channel import REQUEST_COST, Channel, MinerSession, Stage, Terms
+from nonsuch.networks.bitcoin.pool.found_blocks import Candidate, FoundBlocks
 from nonsuch.networks.bitcoin.pool.jobs import MARK_BYTES, Jobs, read_job
-from nonsuch.networks.bitcoin.pool.json_report import Report, Reporter, measured
+from nonsuch.networks.bitcoin.pool.json_report import PoolReport, Reporter, pool_metrics
 from nonsuch.networks.bitcoin.pool.miners import Miners
 from nonsuch.networks.bitcoin.pool.node_health import NO_NODE, NodeHealth
 from nonsuch.networks.bitcoin.pool.records import (
@@ -58,9 +58,9 @@ from nonsuch.networks.bitcoin.pool.shares import (
     EasyBlock,
     Share,
     ShareRefusal,
-    acceptance,
-    chosen_in,
-    find_of,
+    accept_message,
+    hash_candidate,
+    header_fields,
     ordinary_rank,
 )
 from nonsuch.networks.bitcoin.pool.statistics import MeasuredPool, PoolStatistics, PoolWeek
@@ -82,7 +82,7 @@ NEVER = float("inf")
 _SHARES_OF_CHANNELS = v2.ExtendedShare, v2.StandardShare
 
 
-class Pool(Server[Session]):
+class StratumPool(Server[MinerSession]):
     """The core of a Stratum pool.
 
     `rng` chooses the first extranonce, the first job's number, the mark in the pool's blocks, and
@@ -104,7 +104,7 @@ class Pool(Server[Session]):
         super().__init__(
             settings.connections_max,
             settings.error_budget,
-            dropped=lambda address, reason: self._miners.refusal(address, reason),
+            dropped=lambda address, reason: self._miners.refusal_fact(address, reason),
             hello_seconds=settings.hello_seconds,
             silent_seconds=settings.idle_seconds,
             origin_seconds=origin_seconds,
@@ -128,10 +128,10 @@ class Pool(Server[Session]):
     def on_started(self, event: Started) -> None:
         """Restore the shares and the blocks."""
         self._began = self.now
-        self._miners.look_for_silence()
+        self._miners.retarget_silent_miners()
         for record in event.records:
             if isinstance(record, SharesCounted):
-                self._workers.add(record)
+                self._workers.restore_shares(record)
             elif isinstance(record, WorkerRecent):
                 self._workers.restore(record)
             elif isinstance(record, OfBlocks):
@@ -139,16 +139,15 @@ class Pool(Server[Session]):
             elif isinstance(record, WindowWork) and self._window is not None:
                 self._window.restore(record)
         self._jobs.mark = self._blocks.mark
-        self._workers.begin()
+        self._workers.finish_restore()
         if len(self._workers) or len(self._blocks):
             self._blocks.send_again(all_open=True)
             restored = len(self._workers), self._workers.shares, len(self._blocks)
             self.emit(facts.Restored(*restored))
-        self._keep_key(event.records)
+        self._save_public_key(event.records)
 
-    def _keep_key(self, records: Iterable[object]) -> None:
-        """Remember the public key, and report if the pool had another one before."""
-        before = next((each.key for each in records if isinstance(each, PoolKeyed)), "")
+    def _save_public_key(self, records: Iterable[object]) -> None:
+        before = next((record.key for record in records if isinstance(record, PoolKeyed)), "")
         if self._key and self._key != before:
             self.replace(KEY_SUBJECT, PoolKeyed(self._key))
             if before:
@@ -162,12 +161,12 @@ class Pool(Server[Session]):
             case NewTemplate(template=template):
                 self._on_template(template)
             case NodeTold(why=""):
-                self._health.reached()
+                self._health.on_node_reached()
                 self._blocks.send_again()
             case NodeTold(why=why):
-                self._health.lost(why)
+                self._health.on_node_lost(why)
             case BlockJudged():
-                self._blocks.judge(message)
+                self._blocks.on_verdict(message)
             case ChainTold(blocks=blocks):
                 self._blocks.add_missed(blocks)
             case _:
@@ -176,16 +175,16 @@ class Pool(Server[Session]):
     def _on_template(self, template: Template) -> None:
         """Use a template: at once if the chain has a new tip, otherwise for the next jobs."""
         try:
-            is_new = self._jobs.take(template)
+            is_new = self._jobs.set_template(template)
         except LocalError as error:
-            self._health.lost(str(error))
+            self._health.on_node_lost(str(error))
             return
         difficulty = template.target.difficulty
         if is_new:
             # On regtest every hash of a share is far below the target.
             self._miners.highest = NEVER if self._settings.is_regtest else difficulty
             self._miners.send_jobs(is_clean=True)
-        self._health.served()
+        self._health.on_template()
         self._blocks.send_again()
         if is_new:
             count, reward = template.transaction_count, template.reward
@@ -199,9 +198,9 @@ class Pool(Server[Session]):
         if self._health.outage:  # It has connected just before the port closed.
             self.close(event.peer, NO_NODE)
         else:
-            self.admit(Session(event.peer, event.address, self.now))
+            self.admit(MinerSession(event.peer, event.address, self.now))
 
-    def silence_allowed(self, session: Session) -> float:
+    def silence_allowed(self, session: MinerSession) -> float:
         """Stratum V2 has no ping, so a proxy is silent while its miners are off. That of the
         reference implementation ends if its pool hangs up. TCP notices a machine that is gone."""
         return NEVER if session.stage is Stage.SET_UP else super().silence_allowed(session)
@@ -217,20 +216,20 @@ class Pool(Server[Session]):
             )
         super().on_disconnected(event)
 
-    def left(self, session: Session, why: str) -> None:
+    def left(self, session: MinerSession, why: str) -> None:
         """All its miners have left."""
         for channel in session.channels.values():
             self._miners.leave(channel, why)
 
     # Requests.
 
-    def take(self, session: Session, message: object) -> None:
+    def take(self, session: MinerSession, message: object) -> None:
         """Take a share or another request."""
         if isinstance(message, messages.Submit):
-            if refusal := self._take_share(only_channel(session), read_job(message.job), message):
+            if refusal := self._answer_share(only_channel(session), read_job(message.job), message):
                 raise refusal
         elif isinstance(message, _SHARES_OF_CHANNELS):
-            self._take_in_channel(session, message)
+            self._on_stratum2_share(session, message)
         elif isinstance(message, v2.Message):
             self._channels.answer(session, message)
         else:
@@ -239,32 +238,32 @@ class Pool(Server[Session]):
 
     # Shares.
 
-    def _take_in_channel(
-        self, session: Session, share: v2.StandardShare | v2.ExtendedShare
+    def _on_stratum2_share(
+        self, session: MinerSession, share: v2.StandardShare | v2.ExtendedShare
     ) -> None:
         """Take a share of Stratum V2. Raises a `ShareRefusal` if its channel is not open."""
         channel = session.channels.get(share.channel)
         if not isinstance(channel, NumberedChannel):
             unknown = ShareRefusal(Code.UNAUTHORIZED, f"the channel {share.channel} is not open")
-            self._refuse(session.number, "", share, unknown)
+            self._refuse_share(session.number, "", share, unknown)
             raise unknown
-        if refusal := self._take_share(channel, channel.job_number(share.job), share):
+        if refusal := self._answer_share(channel, channel.job_number(share.job), share):
             self._channels.charge(session, channel, refusal.cost, str(refusal))
 
-    def _take_share(self, channel: Channel, number: int, share: Share) -> ShareRefusal | None:
+    def _answer_share(self, channel: Channel, number: int, share: Share) -> ShareRefusal | None:
         """Answer a share of the job `number`. Returns why it is refused, if it is."""
         try:
-            self._on_share(channel, number, share)
+            self._process_share(channel, number, share)
         except ShareRefusal as refusal:
             if refusal.code is Code.STALE:
                 channel.stale += 1
             else:
                 channel.refused += 1
-            self._refuse(channel.peer, channel.worker, share, refusal)
+            self._refuse_share(channel.peer, channel.worker, share, refusal)
             return refusal
         return None
 
-    def _on_share(self, channel: Channel, number: int, share: Share) -> None:
+    def _process_share(self, channel: Channel, number: int, share: Share) -> None:
         """Accept a share, or raise a `ShareRefusal`."""
         if channel.vardiff is None or channel.rewarded is None:
             raise ShareRefusal(Code.UNAUTHORIZED, "authorize and subscribe first")
@@ -273,56 +272,58 @@ class Pool(Server[Session]):
             why = f"the job {share.job} is unknown or has ended"
             raise ShareRefusal(Code.STALE, why, v2.Error.JOB)
         is_stale = number < self._jobs.clean_from or number < channel.clean_from
-        chosen = chosen_in(share, work, number, terms, channel)
+        chosen = header_fields(share, work, number, terms, channel)
         job, rank = work.job(channel.rewarded.script), None
         if self._hash_share is not None and not is_stale:
             rank = ordinary_rank(job, chosen, terms, channel, self._hash_share)
         if rank is None:
-            find = find_of(job, chosen, channel.worker, channel.rewarded)
-            self._judge(channel, terms, find, is_stale=is_stale)
-            rank = find.rank
-        self._accept(channel, channel.vardiff, terms.difficulty, rank, share)
+            candidate = hash_candidate(job, chosen, channel.worker, channel.rewarded)
+            self._submit_or_validate(channel, terms, candidate, is_stale=is_stale)
+            rank = candidate.rank
+        self._accept_share(channel, channel.vardiff, terms.difficulty, rank, share)
 
-    def _judge(self, channel: Channel, terms: Terms, find: Find, *, is_stale: bool) -> None:
+    def _submit_or_validate(
+        self, channel: Channel, terms: Terms, candidate: Candidate, *, is_stale: bool
+    ) -> None:
         """First see whether a share is a block. Raises a `ShareRefusal` if it is nothing."""
-        is_block = find.job.template.target.admits(find.rank)
-        if is_block and self._blocks.wants(find):
-            self._blocks.add(find)
+        is_block = candidate.job.template.target.admits(candidate.rank)
+        if is_block and self._blocks.must_submit(candidate):
+            self._blocks.add(candidate)
             return
         if is_stale:
             raise ShareRefusal(Code.STALE, "a newer job has replaced this one")
-        if find.rank in channel.seen:
+        if candidate.rank in channel.seen:
             raise ShareRefusal(Code.DUPLICATE, "this share was sent before")
-        if not terms.target.admits(find.rank):
-            reached = share_difficulty(find.rank)
+        if not terms.target.admits(candidate.rank):
+            reached = share_difficulty(candidate.rank)
             kind = EasyBlock if is_block and isinstance(channel, NumberedChannel) else ShareRefusal
             raise kind(
                 Code.LOW_DIFFICULTY,
-                f"difficulty {shown_difficulty(reached)} is below"
-                f" {shown_difficulty(terms.difficulty)}",
+                f"difficulty {format_difficulty(reached)} is below"
+                f" {format_difficulty(terms.difficulty)}",
             )
         if is_block:
-            self._blocks.offer(find)
+            self._blocks.offer_on_regtest(candidate)
 
-    def _accept(
+    def _accept_share(
         self, channel: Channel, vardiff: Vardiff, difficulty: float, rank: int, share: Share
     ) -> None:
         """Count a share, answer it once it is on disk, and adapt the difficulty."""
         reached = share_difficulty(rank)
         best = self._workers.best
-        is_best = self._workers.count(channel.worker, difficulty, reached)
+        is_best = self._workers.count_share(channel.worker, difficulty, reached)
         if self._window is not None and channel.payee is not None:
             self._window.add(channel.payee.script, difficulty)
-        self.send(channel.peer, acceptance(share, difficulty))
+        self.send(channel.peer, accept_message(share, difficulty))
         if is_best:
             self.emit(facts.BestImproved(channel.worker, reached, reached > best))
         self.counts["shares"] += 1
         channel.shares += 1
         channel.best = max(channel.best, reached)
-        self._remember(channel, rank)
+        self._mark_share_seen(channel, rank)
         self._miners.set_difficulty(channel, vardiff.after_share(difficulty, self.now))
 
-    def _remember(self, channel: Channel, rank: int) -> None:
+    def _mark_share_seen(self, channel: Channel, rank: int) -> None:
         """Remember a share, to know it again. If there are too many, end the miner's older jobs."""
         channel.seen.add(rank)
         if len(channel.seen) >= SEEN_MAX:
@@ -330,7 +331,7 @@ class Pool(Server[Session]):
             self._miners.send_job(channel, is_clean=True)
             channel.clean_from = channel.job
 
-    def _refuse(self, peer: int, worker: str, share: Share, refusal: ShareRefusal) -> None:
+    def _refuse_share(self, peer: int, worker: str, share: Share, refusal: ShareRefusal) -> None:
         self._refused[refusal.cause] += 1
         self.send(peer, refusal.answer_to(share))
         self.emit(facts.ShareRefused(worker, refusal.cause, str(refusal)))
@@ -341,9 +342,9 @@ class Pool(Server[Session]):
         """The state of the pool at this moment."""
         work, counts, window = self._jobs.current, self._blocks.counts, self._window
         miners = self._miners
-        connected = Counter(each.worker for each in miners)
+        connected = Counter(miner.worker for miner in miners)
         outcomes = ("won", "lost", "refused", "unreached")
-        rates = (each.vardiff.hashes_per_second(now) for each in miners if each.vardiff is not None)
+        rates = (miner.vardiff.hashes_per_second(now) for miner in miners if miner.vardiff)
         return PoolStatistics(
             chain=self._settings.chain,
             seconds=now - self._began,
@@ -363,13 +364,13 @@ class Pool(Server[Session]):
             blocks_in_chain=self._blocks.in_chain,
             dropped=self.counts["dropped"],
             workers=len(self._workers),
-            miners_described=tuple(each.statistics(now) for each in islice(miners, DESCRIBED_MAX)),
+            miners_described=tuple(m.statistics(now) for m in islice(miners, DESCRIBED_MAX)),
             workers_described=self._reporter.workers(DESCRIBED_MAX, work, connected),
             blocks_described=self._blocks.statistics(),
             sharing=None if window is None else self._reporter.sharing(window, work),
         )
 
-    def report(self, now: float, address: str = "") -> Report:
+    def report(self, now: float, address: str = "") -> PoolReport:
         """What is mined for each address, or for one. Raises `LocalError` if it is invalid."""
         return self._reporter.report(
             self.origin_seconds + now,
@@ -386,7 +387,7 @@ class Pool(Server[Session]):
 
     def measured(self, now: float) -> MeasuredPool:
         """The state of the pool and its workers, for metrics."""
-        return measured(self.statistics(now), self.report(now))
+        return pool_metrics(self.statistics(now), self.report(now))
 
     def check_invariants(self) -> None:
         """Assert every invariant."""
@@ -397,5 +398,5 @@ class Pool(Server[Session]):
         if self._window is not None:
             self._window.check()
         sessions = self.sessions.values()
-        self._miners.check(each for session in sessions for each in session.channels.values())
-        assert all(len(each.seen) < SEEN_MAX for each in self._miners)
+        self._miners.check(channel for session in sessions for channel in session.channels.values())
+        assert all(len(miner.seen) < SEEN_MAX for miner in self._miners)

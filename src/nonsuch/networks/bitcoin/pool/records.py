@@ -23,11 +23,11 @@ MARK_SUBJECT = "mark"
 KEY_SUBJECT = "key"
 
 
-class _Record(msgspec.Struct, frozen=True, array_like=True):
+class _PoolRecord(msgspec.Struct, frozen=True, array_like=True):
     """An array: a tag, then the fields."""
 
 
-class SharesCounted(_Record, frozen=True, tag=0):
+class SharesCounted(_PoolRecord, frozen=True, tag=0):
     """Accepted shares of a worker: their number, the sum of their difficulties, and the best.
 
     `at` is the Unix time of the last one, and `earlier` the part of `work` that is already in the
@@ -42,7 +42,7 @@ class SharesCounted(_Record, frozen=True, tag=0):
     earlier: float = 0.0
 
 
-class BlockKept(_Record, frozen=True, tag=1):
+class BlockKept(_PoolRecord, frozen=True, tag=1):
     """A found block. Until the node has judged it, `result` is None.
 
     `data`, the whole block in hex, is dropped if the node did not refuse it.
@@ -64,7 +64,7 @@ class BlockKept(_Record, frozen=True, tag=1):
         return f"block-{self.number}"
 
 
-class BlockPaid(_Record, frozen=True, tag=2):
+class BlockPaid(_PoolRecord, frozen=True, tag=2):
     """When the block with this number was found, whom it pays, and how many satoshis."""
 
     number: int
@@ -78,7 +78,7 @@ class BlockPaid(_Record, frozen=True, tag=2):
         return f"paid-{self.number}"
 
 
-class PoolMarked(_Record, frozen=True, tag=3):
+class PoolMarked(_PoolRecord, frozen=True, tag=3):
     """What stands in the coinbases of this pool, and the height of the block that it searches.
 
     So after a restart it knows where to look for its own blocks.
@@ -88,10 +88,10 @@ class PoolMarked(_Record, frozen=True, tag=3):
     height: int = 0
 
 
-class WorkerRecent(_Record, frozen=True, tag=4):
+class WorkerRecent(_PoolRecord, frozen=True, tag=4):
     """The last week of a worker whose first share came at the Unix time `since`.
 
-    `slots` and `hours` are the sums of `history.Slots`, and the numbers are those of the newest.
+    `slots` and `hours` are the sums of `work_history.Slots`; the numbers are those of the newest.
     """
 
     worker: str
@@ -112,17 +112,17 @@ def recent_subject(worker: str) -> str:
     return f"recent-{worker}"
 
 
-class WindowWork(_Record, frozen=True, tag=5):
+class WindowWork(_PoolRecord, frozen=True, tag=5):
     """Work of output scripts in a slice of the window that blocks pay for; see `share_window`."""
 
     number: int
     works: tuple[tuple[bytes, float], ...]
 
 
-class BlockShared(_Record, frozen=True, tag=6):
+class BlockShared(_PoolRecord, frozen=True, tag=6):
     """How the addresses that share the block with this number are paid.
 
-    `outputs` are the satoshis and the script of each. The others are the fields of `split.Split`.
+    `outputs` are the satoshis and the script of each. The others are the fields of a `Split`.
     Earlier versions wrote no `total`.
     """
 
@@ -139,7 +139,7 @@ class BlockShared(_Record, frozen=True, tag=6):
         return f"shared-{self.number}"
 
 
-class PoolKeyed(_Record, frozen=True, tag=7):
+class PoolKeyed(_PoolRecord, frozen=True, tag=7):
     """The public key for Stratum V2 that the pool had last, as its devices know it."""
 
     key: str

@@ -50,26 +50,28 @@ class Split(msgspec.Struct, frozen=True):
         """The satoshis and the script of each output, the largest first."""
         count = self.room // (VALUE_BYTES + max(map(len, self.works)))
         draw = int.from_bytes(sha256d(self.parent), "little")
-        return drawn(parts_of(self.works, reward), count, draw)
+        return draw_outputs(earned_satoshis(self.works, reward), count, draw)
 
 
-def parts_of(works: Mapping[bytes, float], reward: int) -> dict[bytes, int]:
+def earned_satoshis(works: Mapping[bytes, float], reward: int) -> dict[bytes, int]:
     """The satoshis that the work of each script has earned; their sum is the reward."""
     whole = {script: max(1, int(work * PRECISION)) for script, work in works.items()}
     total = sum(whole.values())
-    parts = {script: reward * each // total for script, each in whole.items()}
+    parts = {script: reward * units // total for script, units in whole.items()}
     by_fraction = sorted(whole, key=lambda script: (-(reward * whole[script] % total), script))
     for script in by_fraction[: reward - sum(parts.values())]:
         parts[script] += 1
     return parts
 
 
-def drawn(parts: Mapping[bytes, int], count: int, draw: int) -> tuple[tuple[int, bytes], ...]:
+def draw_outputs(
+    parts: Mapping[bytes, int], count: int, draw: int
+) -> tuple[tuple[int, bytes], ...]:
     """At most `count` outputs with the sum of all parts.
 
     The number `draw`, which is below `DRAWS`, decides the lots.
     """
-    small = sorted(((part, script) for script, part in parts.items() if part), key=_order)
+    small = sorted(((part, script) for script, part in parts.items() if part), key=_largest_first)
     if not small:  # A block without a reward still has an output.
         return ((0, min(parts)),)
     rest = sum(part for part, _ in small)
@@ -84,18 +86,18 @@ def drawn(parts: Mapping[bytes, int], count: int, draw: int) -> tuple[tuple[int,
         if rest < OUTPUT_MIN and paid:
             # The largest part fills the common output up, and takes part in the draw with that.
             largest = next(iter(paid))
-            given = OUTPUT_MIN - rest
-            if paid[largest] - given < OUTPUT_MIN:
-                given = paid[largest]
-            paid[largest] -= given
-            small.append((given, largest))
-            rest += given
-        _draw(small, rest, max(1, min(lots, rest // OUTPUT_MIN)), draw * rest // DRAWS, paid)
+            top_up = OUTPUT_MIN - rest
+            if paid[largest] - top_up < OUTPUT_MIN:
+                top_up = paid[largest]
+            paid[largest] -= top_up
+            small.append((top_up, largest))
+            rest += top_up
+        _pay_lottery(small, rest, max(1, min(lots, rest // OUTPUT_MIN)), draw * rest // DRAWS, paid)
     outputs = [(value, script) for script, value in paid.items() if value]
-    return tuple(sorted(outputs, key=_order))
+    return tuple(sorted(outputs, key=_largest_first))
 
 
-def _draw(
+def _pay_lottery(
     small: list[tuple[int, bytes]], rest: int, lots: int, draw: int, paid: dict[bytes, int]
 ) -> None:
     """Pay `lots` outputs of equal size. `small` lies on a line, and equal steps on it win."""
@@ -108,6 +110,5 @@ def _draw(
             lot += 1
 
 
-def _order(output: tuple[int, bytes]) -> tuple[int, bytes]:
-    """The largest first, and equal ones by their scripts."""
+def _largest_first(output: tuple[int, bytes]) -> tuple[int, bytes]:
     return -output[0], output[1]

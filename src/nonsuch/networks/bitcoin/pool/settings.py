@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Annotated
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.bitcoin.address import CHAINS, shown_address
+from nonsuch.networks.bitcoin.address import CHAINS, format_address
 from nonsuch.networks.bitcoin.difficulty import DIFFICULTY_MAX, DIFFICULTY_MIN
 from nonsuch.networks.bitcoin.pool.payout import Payee, own_payee
 from nonsuch.settings import COUNT, SECONDS, Setting, Settings
@@ -61,7 +61,9 @@ class PoolSettings(Settings, frozen=True):
     ] = 10.0
     """Regtest only: the time between two blocks. With 0, the next share becomes one."""
 
-    connections_max: Annotated[int, COUNT.saying("Maximum number of connections")] = CONNECTIONS_MAX
+    connections_max: Annotated[int, COUNT.with_help("Maximum number of connections")] = (
+        CONNECTIONS_MAX
+    )
     """Connections at once; the pool refuses further ones."""
 
     hello_seconds: Annotated[float, SECONDS] = 60.0
@@ -110,7 +112,7 @@ class PoolSettings(Settings, frozen=True):
         """The pool's owner, which gets the reward if a miner names no address."""
         return own_payee(self.address, self.chain)
 
-    def shown(self, script: bytes) -> str:
+    def address_of(self, script: bytes) -> str:
         """The address of an output script. On regtest, that of the owner may be `anyone`."""
         owner = self.payee
-        return owner.address if script == owner.script else shown_address(script, self.chain)
+        return owner.address if script == owner.script else format_address(script, self.chain)

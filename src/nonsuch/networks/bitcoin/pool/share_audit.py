@@ -12,7 +12,7 @@ import msgspec
 
 from nonsuch.networks.bitcoin.pool.found_blocks import UNKNOWN
 from nonsuch.networks.bitcoin.pool.records import BlockKept, BlockShared
-from nonsuch.networks.bitcoin.pool.reward_split import Split, parts_of
+from nonsuch.networks.bitcoin.pool.reward_split import Split, earned_satoshis
 
 ROUNDING = 1e-6
 """Two sums of the same shares differ by less than this part."""
@@ -40,7 +40,7 @@ class SharedBlock(msgspec.Struct, frozen=True):
     def payments(self) -> tuple[Payment, ...]:
         """What each address gets, the one with the most work first."""
         works, paid = dict(self.shared.works), {pays: value for value, pays in self.shared.outputs}
-        total, earned = sum(works.values()), parts_of(works, sum(paid.values()))
+        total, earned = sum(works.values()), earned_satoshis(works, sum(paid.values()))
         return tuple(
             Payment(script, works[script] / total, earned[script], paid.get(script, 0))
             for script in sorted(works, key=lambda script: (-works[script], script))
@@ -53,26 +53,25 @@ class SharedBlock(msgspec.Struct, frozen=True):
 
     def problems(self, parent: bytes, outputs: Iterable[tuple[int, bytes]]) -> tuple[str, ...]:
         """What is wrong, if the chain has this block with this `parent` and these outputs."""
-        shared, found = self.shared, []
-        if _worth(outputs) != _worth(shared.outputs):
-            found.append("the block pays other outputs than the journal says")
+        shared, problems = self.shared, []
+        if _nonzero_outputs(outputs) != _nonzero_outputs(shared.outputs):
+            problems.append("the block pays other outputs than the journal says")
         if parent != shared.parent:
-            found.append("the lots were drawn with another hash than that of the block before")
+            problems.append("the lots were drawn with another hash than that of the block before")
         split = Split(dict(shared.works), shared.room, shared.parent)
         if split.outputs(sum(value for value, _ in shared.outputs)) != shared.outputs:
-            found.append("the outputs in the journal do not follow from the work in it")
+            problems.append("the outputs in the journal do not follow from the work in it")
         listed = sum(split.works.values())
         if shared.total and not math.isclose(listed, shared.total, rel_tol=ROUNDING):
-            found.append(
+            problems.append(
                 f"the parts are wrong: these addresses have {listed / shared.total:.4%} of the work"
                 " in the window, not all of it"
             )
-        return tuple(found)
+        return tuple(problems)
 
 
-def _worth(outputs: Iterable[tuple[int, bytes]]) -> list[tuple[int, bytes]]:
-    """The outputs that have a value, in order."""
-    return sorted(each for each in outputs if each[0])
+def _nonzero_outputs(outputs: Iterable[tuple[int, bytes]]) -> list[tuple[int, bytes]]:
+    return sorted(output for output in outputs if output[0])
 
 
 def shared_blocks(records: Iterable[object]) -> tuple[SharedBlock, ...]:
@@ -91,7 +90,7 @@ def shared_blocks(records: Iterable[object]) -> tuple[SharedBlock, ...]:
 
 def unexplained_blocks(records: Sequence[object]) -> tuple[BlockKept, ...]:
     """Blocks that only the chain had after a kill of the pool: the work behind them is unknown."""
-    shared = {each.number for each in records if isinstance(each, BlockShared)}
-    blocks = (each for each in records if isinstance(each, BlockKept) and each.worker == UNKNOWN)
-    unexplained = (each for each in blocks if each.number not in shared)  # Miners choose any name.
-    return tuple(sorted(unexplained, key=lambda each: each.number))
+    shared = {record.number for record in records if isinstance(record, BlockShared)}
+    blocks = (r for r in records if isinstance(r, BlockKept) and r.worker == UNKNOWN)
+    unexplained = (b for b in blocks if b.number not in shared)  # Miners choose any name.
+    return tuple(sorted(unexplained, key=lambda block: block.number))

@@ -14,14 +14,14 @@ multiples of the network difficulty; friends at home would need thousands of yea
 the length is a fixed number of hashes, which the pool's owner can choose: some days of work.
 
 **Memory and disk.** The window consists of `SLICES` slices with one sum for each address. The
-oldest slice counts less and less as new work replaces it. So the place of a share in its slice
+oldest slice counts less and less as new work replaces it. So the position of a share in its slice
 changes its pay by at most 1 / (2 * SLICES). Each share has a record, and one record replaces those
 of a slice.
 
 **Very many addresses.** Anyone can invent addresses, so their number has a limit. A pool that
 refused further ones could be closed to newcomers with a few easy shares. Instead, the addresses
-with the least work draw lots for their common work, as small parts do in `split`. The sum stays the
-same, and each address keeps on average what it has done.
+with the least work draw lots for their common work, as small parts do in `reward_split`. The sum
+stays the same, and each address keeps on average what it has done.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ import msgspec
 from nonsuch.core import BaseCore
 from nonsuch.networks.bitcoin.difficulty import HASHES
 from nonsuch.networks.bitcoin.pool.records import WindowWork, window_subject
-from nonsuch.networks.bitcoin.pool.reward_split import DRAWS, PRECISION, drawn
+from nonsuch.networks.bitcoin.pool.reward_split import DRAWS, PRECISION, draw_outputs
 
 SLICES = 200
 
@@ -73,15 +73,15 @@ class ShareWindow:
     @property
     def work(self) -> float:
         """All work in the window, added up without a look at the addresses."""
-        return min(self.length, self._total())
+        return min(self.length, self._total_work())
 
     @property
     def filled(self) -> float:
         """Which part of the window has work."""
         return self.work / self.length
 
-    def _total(self) -> float:
-        return math.fsum(each.total for each in self._slices.values())  # The same in every Python.
+    def _total_work(self) -> float:
+        return math.fsum(part.total for part in self._slices.values())  # The same in every Python.
 
     def restore(self, record: WindowWork) -> None:
         """Add work whose record is on disk."""
@@ -99,7 +99,7 @@ class ShareWindow:
         part.records += 1
         is_complete = part.total >= self.length / SLICES
         if is_complete or part.records >= SLICE_RECORDS_MAX or len(part.works) > ADDRESSES_MAX:
-            part.works, part.records = self._limited(part.works), 1
+            part.works, part.records = self._limit_addresses(part.works), 1
             record = WindowWork(number, tuple(part.works.items()))
             self._core.replace(window_subject(number), record)
         else:
@@ -107,11 +107,10 @@ class ShareWindow:
         if is_complete:
             self._newest += 1
             self._slices[self._newest] = _Slice()
-            self._forget_oldest()
+            self._drop_old_slices()
 
-    def _forget_oldest(self) -> None:
-        """Remove the slices that newer work has replaced."""
-        total = self._total()
+    def _drop_old_slices(self) -> None:
+        total = self._total_work()
         for number in sorted(self._slices):
             total -= self._slices[number].total
             if total < self.length and len(self._slices) <= SLICES_MAX:
@@ -131,18 +130,18 @@ class ShareWindow:
             for script, work in part.works.items():
                 works[script] += work * counted
             room -= part.total
-        return self._limited(dict(works))
+        return self._limit_addresses(dict(works))
 
-    def _limited(self, works: dict[bytes, float]) -> dict[bytes, float]:
+    def _limit_addresses(self, works: dict[bytes, float]) -> dict[bytes, float]:
         """The same sum of work for at most `ADDRESSES_MAX` scripts."""
         if len(works) <= ADDRESSES_MAX:
             return works
         whole = {script: int(work * PRECISION) for script, work in works.items()}
-        left = drawn(whole, ADDRESSES_MAX // 2, self._rng.randrange(DRAWS))
+        left = draw_outputs(whole, ADDRESSES_MAX // 2, self._rng.randrange(DRAWS))
         return {script: work / PRECISION for work, script in left}
 
     def check(self) -> None:
         """Assert every invariant."""
         assert self._newest in self._slices
         assert len(self._slices) <= SLICES_MAX + 1
-        assert all(len(each.works) <= ADDRESSES_MAX for each in self._slices.values())
+        assert all(len(part.works) <= ADDRESSES_MAX for part in self._slices.values())

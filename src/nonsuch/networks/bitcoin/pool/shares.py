@@ -14,10 +14,10 @@ from __future__ import annotations
 from typing import ClassVar, TypeAlias
 
 from nonsuch.errors import RemoteError
-from nonsuch.networks.bitcoin.block import VERSION_MASK, HashShare, Job, offered_version
+from nonsuch.networks.bitcoin.block import VERSION_MASK, HashShare, MiningJob, offered_version
 from nonsuch.networks.bitcoin.messages import Accepted, Code, Refused, Submit
 from nonsuch.networks.bitcoin.pool.channel import Channel, Terms
-from nonsuch.networks.bitcoin.pool.found_blocks import Find
+from nonsuch.networks.bitcoin.pool.found_blocks import Candidate
 from nonsuch.networks.bitcoin.pool.jobs import EXTRANONCE2_BYTES, Work
 from nonsuch.networks.bitcoin.pool.payout import Payee
 from nonsuch.networks.bitcoin.stratum2 import messages as v2
@@ -71,18 +71,20 @@ class EasyBlock(ShareRefusal):
     cost: ClassVar[int] = 0
 
 
-def acceptance(share: Share, difficulty: float) -> Accepted | v2.SharesAccepted:
+def accept_message(share: Share, difficulty: float) -> Accepted | v2.SharesAccepted:
     """The message that accepts a share of a job with this difficulty."""
     if isinstance(share, Submit):
         return Accepted(share.id)
     return v2.SharesAccepted(share.channel, share.sequence, 1, min(int(difficulty), 2**64 - 1))
 
 
-Chosen: TypeAlias = tuple[bytes, int, int, int]
+HeaderFields: TypeAlias = tuple[bytes, int, int, int]
 """The extranonces, the timestamp, the nonce and the version of a header."""
 
 
-def chosen_in(share: Share, work: Work, number: int, terms: Terms, channel: Channel) -> Chosen:
+def header_fields(
+    share: Share, work: Work, number: int, terms: Terms, channel: Channel
+) -> HeaderFields:
     """What makes the header of a share for the job `number`.
 
     Raises `ShareRefusal` if no such header was possible.
@@ -91,7 +93,7 @@ def chosen_in(share: Share, work: Work, number: int, terms: Terms, channel: Chan
     if len(extranonce2) != EXTRANONCE2_BYTES:
         why = f"extranonce2 must have {EXTRANONCE2_BYTES} bytes"
         raise ShareRefusal(Code.OTHER, why, Error.EXTRANONCE_SIZE)
-    _check_timestamp(work, share.timestamp)
+    _validate_timestamp(work, share.timestamp)
     if isinstance(share, Submit):
         version = rolled_version(work.template.version, terms.version_mask, share.version_bits or 0)
     elif ((version := share.version) ^ work.template.version) & ~terms.version_mask:
@@ -101,15 +103,15 @@ def chosen_in(share: Share, work: Work, number: int, terms: Terms, channel: Chan
     return extranonces, share.timestamp, share.nonce, version
 
 
-def find_of(job: Job, chosen: Chosen, worker: str, payee: Payee) -> Find:
+def hash_candidate(job: MiningJob, chosen: HeaderFields, worker: str, payee: Payee) -> Candidate:
     """The header that the miner has hashed, and its hash."""
     header = job.header(*chosen)
     rank = int.from_bytes(sha256d(header), "little")
-    return Find(rank, job, header, chosen[0], worker, payee)
+    return Candidate(rank, job, header, chosen[0], worker, payee)
 
 
 def ordinary_rank(
-    job: Job, chosen: Chosen, terms: Terms, channel: Channel, hash_share: HashShare
+    job: MiningJob, chosen: HeaderFields, terms: Terms, channel: Channel, hash_share: HashShare
 ) -> int | None:
     """The share's hash by `hash_share`, if it meets its difficulty, is new, and is not a block."""
     rank = int.from_bytes(job.digest(*chosen, hash_share), "little")
@@ -117,7 +119,7 @@ def ordinary_rank(
     return rank if is_share and not job.template.target.admits(rank) else None
 
 
-def _check_timestamp(work: Work, timestamp: int) -> None:
+def _validate_timestamp(work: Work, timestamp: int) -> None:
     if not 0 <= timestamp - work.timestamp <= TIMESTAMP_AHEAD_MAX:
         raise ShareRefusal(
             Code.OTHER,

@@ -61,9 +61,9 @@ class Vardiff(msgspec.Struct, eq=False):
     def hashes_per_second(self, now: float) -> float:
         """The speed of the miner."""
         seconds = max(now - self.began, MEASURED_SECONDS_MIN)
-        return HASHES * self._recent(now) / -math.expm1(-seconds / WINDOW_SECONDS)
+        return HASHES * self._decayed_rate(now) / -math.expm1(-seconds / WINDOW_SECONDS)
 
-    def _recent(self, now: float) -> float:
+    def _decayed_rate(self, now: float) -> float:
         return self.recent * math.exp((self.last_at - now) / WINDOW_SECONDS)
 
     def restart(self, difficulty: float, now: float) -> None:
@@ -72,7 +72,7 @@ class Vardiff(msgspec.Struct, eq=False):
 
     def after_share(self, difficulty: float, now: float) -> float:
         """Count a share of a job with this difficulty. Returns the difficulty that suits now."""
-        self.recent = self._recent(now) + difficulty / WINDOW_SECONDS
+        self.recent = self._decayed_rate(now) + difficulty / WINDOW_SECONDS
         self.last_at = now
         self.work += difficulty
         shares = self.work / self.difficulty
@@ -83,7 +83,7 @@ class Vardiff(msgspec.Struct, eq=False):
             return self.difficulty
         ratio = shares * self.share_seconds / seconds
         if any(shares >= count and ratio >= least for count, least in RAISES):
-            return rounded(self.difficulty * ratio)
+            return round_difficulty(self.difficulty * ratio)
         if shares >= RAISES[-1][0]:
             self.restart(self.difficulty, now)
         return self.difficulty
@@ -95,13 +95,13 @@ class Vardiff(msgspec.Struct, eq=False):
         due = (now - self.since) / self.share_seconds
         shares = self.work / self.difficulty
         if not shares and due >= (SILENT if self.recent else SILENT_FIRST):
-            return max(self.floor, rounded(self.difficulty / SILENT_FACTOR))
+            return max(self.floor, round_difficulty(self.difficulty / SILENT_FACTOR))
         if shares and due >= LOWERS[0] and shares <= due * LOWERS[1]:
-            return max(self.floor, rounded(self.difficulty * shares / due))
+            return max(self.floor, round_difficulty(self.difficulty * shares / due))
         return self.difficulty
 
 
-def rounded(difficulty: float) -> float:
+def round_difficulty(difficulty: float) -> float:
     """Three digits, and whole numbers from 1 on: some devices cannot read others."""
     short = float(f"{difficulty:.3g}")
     return float(round(short)) if short >= 1 else short

@@ -34,7 +34,7 @@ class Slots:
     def load(self, last: int, data: bytes) -> None:
         """Take the `data` of others. If another version has written them, they are left out."""
         if len(data) == 4 * len(self._sums):
-            self._sums, self.last = _swapped(array("f", data)), last
+            self._sums, self.last = _little_endian(array("f", data)), last
 
     def add(self, slot: int, work: float) -> None:
         """Add work. If the clock was set back or forward further than this, begin anew."""
@@ -52,13 +52,13 @@ class Slots:
         count = len(self._sums)
         return self._sums[slot % count] if self.last - count < slot <= self.last else 0.0
 
-    def before(self, now: float, count: int) -> float:
+    def sum_before(self, now: float, count: int) -> float:
         """The work of `count` slots up to `now`, which is in slots, with a part of the oldest."""
         newest = int(now)
-        whole = self._sum(max(newest - count, self.last - len(self._sums)) + 1, newest)
+        whole = self._sum_of_slots(max(newest - count, self.last - len(self._sums)) + 1, newest)
         return whole + (1 - (now - newest)) * self.at(newest - count)
 
-    def _sum(self, first: int, last: int) -> float:
+    def _sum_of_slots(self, first: int, last: int) -> float:
         """The work of these slots, which are not too old."""
         last = min(last, self.last)
         if first > last:
@@ -77,11 +77,11 @@ class Slots:
                 self.add(slot, work)
 
     def data(self) -> bytes:
-        """The sums for the disk: in the order of their places, little-endian."""
-        return _swapped(self._sums).tobytes()
+        """The sums for the disk: in the order of the array, little-endian."""
+        return _little_endian(self._sums).tobytes()
 
 
-class History:
+class WorkHistory:
     """The work of one worker, or of all."""
 
     __slots__ = ("hours", "slots")
@@ -99,15 +99,15 @@ class History:
         """Hashes a second in each of the `WINDOWS`, or from `since` on if that is later."""
         age = max(RATE_SECONDS_MIN, unix - since)
         return {
-            name: self._work(unix, seconds) * HASHES / min(seconds, age)
+            name: self._work_in_window(unix, seconds) * HASHES / min(seconds, age)
             for name, seconds in WINDOWS.items()
         }
 
-    def _work(self, unix: float, seconds: int) -> float:
+    def _work_in_window(self, unix: float, seconds: int) -> float:
         slots, length = self.slots, SLOT_SECONDS
         if seconds > HOUR_SECONDS:
             slots, length = self.hours, HOUR_SECONDS
-        return slots.before(unix / length, seconds // length)
+        return slots.sum_before(unix / length, seconds // length)
 
     def week(self, unix: float) -> tuple[float, ...]:
         """Hashes a second in each of the last 168 hours, and in the present one at the end."""
@@ -117,13 +117,13 @@ class History:
         now = self.hours.at(int(present)) * HASHES / max(SLOT_SECONDS, elapsed)
         return (*rates, now)
 
-    def merge(self, other: History) -> None:
+    def merge(self, other: WorkHistory) -> None:
         """Add the work of another history."""
         self.slots.merge(other.slots)
         self.hours.merge(other.hours)
 
 
-def _swapped(sums: array[float]) -> array[float]:
+def _little_endian(sums: array[float]) -> array[float]:
     """The same numbers in the other byte order, if this machine is not little-endian."""
     if sys.byteorder == "big":
         sums = sums[:]

@@ -29,7 +29,7 @@ from nonsuch.networks.bitcoin.pool.records import (
     recent_subject,
 )
 from nonsuch.networks.bitcoin.pool.statistics import PoolWeek, WorkerStatistics
-from nonsuch.networks.bitcoin.pool.work_history import HOUR_SECONDS, SLOT_SECONDS, History
+from nonsuch.networks.bitcoin.pool.work_history import HOUR_SECONDS, SLOT_SECONDS, WorkHistory
 
 WORKERS_MAX = 20_000
 """Twice as many as connections by default. With two times this number, the pool forgets half."""
@@ -79,17 +79,17 @@ class Worker(msgspec.Struct, eq=False):
     kept_at: float = 0.0
     kept_work: float = 0.0
     is_silent: bool = False
-    history: History | None = None
+    history: WorkHistory | None = None
 
     @property
     def gap(self) -> float:
         """The average time between two shares."""
         return (self.seen - self.began) / max(1, self.shares - self.shares_before)
 
-    def settled(self) -> History:
+    def flush_history(self) -> WorkHistory:
         """Its history with the work of the present slot."""
         if self.history is None:
-            self.history = History()
+            self.history = WorkHistory()
         if self.fresh:
             self.history.add(self.slot, self.fresh)
             self.fresh = 0.0
@@ -97,7 +97,7 @@ class Worker(msgspec.Struct, eq=False):
 
     def rates(self, unix: float) -> dict[str, float]:
         """Its hashes a second in each of the `WINDOWS` of its history."""
-        return self.settled().rates(unix, self.since)
+        return self.flush_history().rates(unix, self.since)
 
     def record(self) -> SharesCounted:
         """One record in place of those of all its shares."""
@@ -127,10 +127,10 @@ class Workers:
 
     # From the disk.
 
-    def add(self, new: SharesCounted) -> None:
+    def restore_shares(self, new: SharesCounted) -> None:
         """Add shares whose record is on disk."""
         self._records += 1
-        worker = self._named(new.worker)
+        worker = self._get_or_add_worker(new.worker)
         worker.shares += new.shares
         worker.work += new.work
         worker.best = max(worker.best, new.best)
@@ -139,31 +139,31 @@ class Workers:
         if new.at:
             worker.since = worker.since or new.at
             worker.seen_unix = max(worker.seen_unix, new.at)
-            worker.settled().add(new.at // SLOT_SECONDS, max(0.0, new.work - new.earlier))
+            worker.flush_history().add(new.at // SLOT_SECONDS, max(0.0, new.work - new.earlier))
 
     def restore(self, record: WorkerRecent) -> None:
         """Replace what is known of a worker's last week."""
-        worker = self._named(record.worker)
-        worker.history = History()
+        worker = self._get_or_add_worker(record.worker)
+        worker.history = WorkHistory()
         worker.history.slots.load(record.slot, record.slots)
         worker.history.hours.load(record.hour, record.hours)
         worker.since = record.since
         worker.kept_work = worker.work
 
-    def begin(self) -> None:
+    def finish_restore(self) -> None:
         """All records are read: expect the workers that were there when the pool stopped."""
-        now, stopped = self._core.now, max((each.seen_unix for each in self), default=0)
-        common = self.all.settled()
+        now, stopped = self._core.now, max((w.seen_unix for w in self), default=0)
+        common = self.all.flush_history()
         for worker in self:
             worker.began = worker.seen = worker.kept_at = now
             worker.shares_before = worker.shares
             worker.is_silent = worker.seen_unix <= max(0, stopped - SILENT_SECONDS)
             if worker.history is not None:
                 common.merge(worker.history)
-        self.all.since = min((each.since for each in self if each.since), default=0)
-        self._core.at(now + LOOK_SECONDS, self._look_for_silence)
+        self.all.since = min((worker.since for worker in self if worker.since), default=0)
+        self._core.at(now + LOOK_SECONDS, self._report_silent_workers)
 
-    def _named(self, name: str) -> Worker:
+    def _get_or_add_worker(self, name: str) -> Worker:
         worker = self._workers.get(name)
         if worker is None:
             now = self._core.now
@@ -173,19 +173,19 @@ class Workers:
 
     # Shares.
 
-    def count(self, name: str, difficulty: float, reached: float) -> bool:
+    def count_share(self, name: str, difficulty: float, reached: float) -> bool:
         """Count an accepted share, and write it down. Returns whether it is the worker's best."""
         core, common = self._core, self.all
         now = core.now
         unix = int(core.origin_seconds + now)
         slot = unix // SLOT_SECONDS
-        worker = self._named(name)
+        worker = self._get_or_add_worker(name)
         if slot != worker.slot:
-            self._turn(worker, slot, unix)
+            self._start_time_slot(worker, slot, unix)
         if worker.is_silent:
-            self._returned(worker, unix)
+            self._on_worker_returned(worker, unix)
         if slot != common.slot:
-            common.settled()
+            common.flush_history()
             common.slot, common.since = slot, common.since or unix
         common.fresh += difficulty
         worker.seen = now
@@ -200,20 +200,20 @@ class Workers:
         self._records += 1
         count = len(self._workers)
         if self._records >= self._records_max or count > 2 * WORKERS_MAX:
-            self._summarize()
+            self._compact_records()
         else:
             core.keep(WORKERS_SUBJECT, SharesCounted(name, 1, difficulty, reached, unix))
         return is_best
 
-    def _turn(self, worker: Worker, slot: int, unix: int) -> None:
+    def _start_time_slot(self, worker: Worker, slot: int, unix: int) -> None:
         """A worker's first share in five minutes of the clock."""
         if worker.fresh:
-            worker.settled()
+            worker.flush_history()
         worker.slot, worker.since = slot, worker.since or unix
         if self._core.now < worker.kept_at + SLOT_SECONDS:
             return  # The records of its shares are enough.
         worker.kept_at, worker.kept_work = self._core.now, worker.work
-        history = worker.settled()
+        history = worker.flush_history()
         slots, hours = history.slots, history.hours
         sums = slots.last, slots.data(), hours.last, hours.data()
         record = WorkerRecent(worker.name, worker.since, *sums)
@@ -222,62 +222,61 @@ class Workers:
     @property
     def shares(self) -> int:
         """The shares of all workers."""
-        return sum(each.shares for each in self)
+        return sum(worker.shares for worker in self)
 
     def statistics(self, count: int) -> tuple[WorkerStatistics, ...]:
         """The workers with the most work, and what they have done."""
         return tuple(
             WorkerStatistics(
-                worker=each.name,
-                shares=each.shares,
-                hashes=each.work * HASHES,
-                best=each.best,
-                seen_at=each.seen_unix,
+                worker=worker.name,
+                shares=worker.shares,
+                hashes=worker.work * HASHES,
+                best=worker.best,
+                seen_at=worker.seen_unix,
             )
-            for each in self.largest(count)
+            for worker in self.largest(count)
         )
 
     def largest(self, count: int) -> list[Worker]:
         """The workers with the most work."""
-        return heapq.nlargest(count, self, key=lambda each: each.work)
+        return heapq.nlargest(count, self, key=lambda worker: worker.work)
 
     def week(self, unix: float) -> PoolWeek:
         """The last week, which is computed once in five minutes."""
         slot = int(unix) // SLOT_SECONDS
         if self._week is None or slot != self._week_slot:
             at = int(unix) // HOUR_SECONDS * HOUR_SECONDS
-            some = {each.name: each.settled().week(unix) for each in self.largest(COMPARED_MAX)}
-            most = heapq.nlargest(WEEKS_MAX, some, key=lambda name: sum(some[name]))
-            busy = {name: some[name] for name in most if any(some[name])}
-            self._week = PoolWeek(at, self.all.settled().week(unix), busy)
+            weeks = {w.name: w.flush_history().week(unix) for w in self.largest(COMPARED_MAX)}
+            most = heapq.nlargest(WEEKS_MAX, weeks, key=lambda name: sum(weeks[name]))
+            busy = {name: weeks[name] for name in most if any(weeks[name])}
+            self._week = PoolWeek(at, self.all.flush_history().week(unix), busy)
             self._week_slot = slot
         return self._week
 
-    def _summarize(self) -> None:
+    def _compact_records(self) -> None:
         """Write one record for each worker, in place of all earlier ones."""
         if len(self._workers) > WORKERS_MAX:
-            self._forget_smallest()
+            self._drop_smallest_workers()
         self._records = len(self._workers)
         self._records_max = max(RECORDS_MIN, RECORDS_EACH * self._records)
         write = self._core.replace
-        for each in self:
-            write(WORKERS_SUBJECT, each.record())
+        for worker in self:
+            write(WORKERS_SUBJECT, worker.record())
             write = self._core.keep
 
-    def _forget_smallest(self) -> None:
+    def _drop_smallest_workers(self) -> None:
         """Forget the workers with the least work, but not the one with the best share."""
-        kept = [max(self, key=lambda each: each.best), *self.largest(WORKERS_MAX - 1)]
-        before, self._workers = self._workers, {each.name: each for each in kept}
-        for each in before.values():
-            if each.kept_work and each.name not in self._workers:
-                self._core.replace(recent_subject(each.name), None)
+        remaining = [max(self, key=lambda worker: worker.best), *self.largest(WORKERS_MAX - 1)]
+        before, self._workers = self._workers, {worker.name: worker for worker in remaining}
+        for worker in before.values():
+            if worker.kept_work and worker.name not in self._workers:
+                self._core.replace(recent_subject(worker.name), None)
 
     # Silence.
 
-    def _look_for_silence(self) -> None:
-        """Report the workers that have become silent."""
+    def _report_silent_workers(self) -> None:
         now = self._core.now
-        self._core.at_silence(now + LOOK_SECONDS, self._look_for_silence)
+        self._core.at_silence(now + LOOK_SECONDS, self._report_silent_workers)
         for worker in self:
             silent_seconds = now - worker.seen
             if worker.is_silent or silent_seconds < SILENT_SECONDS:
@@ -287,8 +286,7 @@ class Workers:
                 if worker.shares >= SHARES_KNOWN:
                     self._core.emit(facts.WorkerSilent(worker.name, silent_seconds))
 
-    def _returned(self, worker: Worker, unix: int) -> None:
-        """A silent worker has sent a share."""
+    def _on_worker_returned(self, worker: Worker, unix: int) -> None:
         worker.is_silent = False
         worker.began, worker.shares_before = self._core.now, worker.shares
         if worker.shares >= SHARES_KNOWN and worker.seen_unix:

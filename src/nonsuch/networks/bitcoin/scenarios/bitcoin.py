@@ -16,7 +16,7 @@ In some seeds, the pool then soon closes its port. At last all faults end, and t
 * the pool has refused no shares but stale ones;
 * every core's own `check_invariants` held after every event.
 
-During the whole run, miners must get new jobs, and the node must get each block (`_waits`).
+During the whole run, miners must get new jobs, and the node must get each block (`_pending_waits`).
 """
 
 from __future__ import annotations
@@ -30,17 +30,17 @@ from msgspec.structs import replace
 from nonsuch.networks.bitcoin.difficulty import HASHES, REGTEST_BITS
 from nonsuch.networks.bitcoin.miner import facts as miner_facts
 from nonsuch.networks.bitcoin.miner.link import Login
-from nonsuch.networks.bitcoin.miner.miner import Miner
+from nonsuch.networks.bitcoin.miner.miner import StratumMiner
 from nonsuch.networks.bitcoin.plan import PLAN
 from nonsuch.networks.bitcoin.pool import facts as pool_facts
-from nonsuch.networks.bitcoin.pool.pool import Pool
+from nonsuch.networks.bitcoin.pool.pool import StratumPool
 from nonsuch.networks.bitcoin.pool.records import BlockKept, SharesCounted, WindowWork
 from nonsuch.networks.bitcoin.pool.settings import PoolSettings
 from nonsuch.networks.bitcoin.pool.share_audit import shared_blocks, unexplained_blocks
 from nonsuch.networks.bitcoin.scenarios.miners import PLAIN_WIRES, LoggedMiner, WorkLog
 from nonsuch.networks.bitcoin.scenarios.node import Follower, SimulatedNode
 from nonsuch.networks.bitcoin.stratum2.keys import PoolAddress
-from nonsuch.scenarios.base import SYNC_SECONDS, BaseStory, Broken, Scenario, some_clock
+from nonsuch.scenarios.base import SYNC_SECONDS, BaseStory, Broken, Scenario, random_clock
 from nonsuch.sim.connection import Wires
 from nonsuch.sim.world import Ranks, Told
 from nonsuch.work.target import Target
@@ -88,7 +88,7 @@ CHUNK_NONCES = 32
 """Nonces that are hashed together. Most searches end early, because there is a new job."""
 
 ADVANCED_SECONDS = 2.0
-"""How often miners are told how far a search is. Few events make a seed fast."""
+"""How often miners learn how far a search is. Few events make a seed fast."""
 
 OWNER = "bc1p0xlxvlhemja6c4dqv22uapctqupfhlxm9h8z3k2e72q4k9hcz7vqzk5jj0"
 OWNER_SCRIPT = "512079be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798"
@@ -101,7 +101,7 @@ SCRIPTS = {
 from the first block."""
 
 
-class Story(BaseStory, frozen=True):
+class BitcoinStory(BaseStory, frozen=True):
     """The result of a successful run: blocks of the pool, stale shares, and starts from disk.
 
     `shared` are the blocks that pay several addresses.
@@ -113,7 +113,7 @@ class Story(BaseStory, frozen=True):
     restored: int
 
 
-class Play(Scenario[Story]):
+class BitcoinScenario(Scenario[BitcoinStory]):
     """One run of the scenario. `stratum2` are the wires for the miners that speak Stratum V2."""
 
     network = "bitcoin"
@@ -141,7 +141,7 @@ class Play(Scenario[Story]):
             self._settings = replace(self._settings, outage_seconds=OUTAGE_SECONDS)
         bits = REGTEST_BITS if self._settings.is_regtest else Target.from_work(BLOCK_WORK).bits
         self._node = SimulatedNode(world, bits, rng.choice(ANSWER_SECONDS_MAX))
-        self._log = WorkLog(self._on_found)
+        self._log = WorkLog(self._on_block_found)
         self._finders: dict[str, str] = {}
         names = self.member_names(len(HASH_RATES))
         self._users = {name: f"{rng.choice(list(SCRIPTS))}.{name}" for name in names}
@@ -150,8 +150,8 @@ class Play(Scenario[Story]):
 
     def _add_nodes(self, speakers: Sequence[str], stratum2: Wires) -> None:
         """Add the pool and the miners. The `speakers` speak Stratum V2."""
-        world = self.world
-        world.add(POOL, self._pool, listens=True, local=self._tell_node, **some_clock(world.rng))
+        world, clock = self.world, random_clock(self.world.rng)
+        world.add(POOL, self._create_pool, listens=True, local=self._send_to_node, **clock)
         for (name, user), rate in zip(self._users.items(), HASH_RATES, strict=True):
             difficulty = self.rng.choice([None, None, 2 * DIFFICULTY])
             rolls, address, wires = difficulty is not None, None, self.plan.wires
@@ -159,30 +159,31 @@ class Play(Scenario[Story]):
                 difficulty, wires = difficulty or DIFFICULTY, stratum2
                 address = PoolAddress(POOL, 0)
             login = Login(user, difficulty=difficulty, rolls_versions=rolls)
-            miner = partial(self._miner, login, address)
-            world.add(name, miner, hash_rate=rate, dials=POOL, wires=wires, **some_clock(world.rng))
-        self._set_workers(HASH_RATES[-1] / WORKERS)
+            miner, clock = partial(self._create_miner, login, address), random_clock(world.rng)
+            world.add(name, miner, hash_rate=rate, dials=POOL, wires=wires, **clock)
+        self._set_cluster_rate(HASH_RATES[-1] / WORKERS)
 
-    def _pool(self) -> Pool:
-        pool = Pool(self._settings, self.world.new_rng())
+    def _create_pool(self) -> StratumPool:
+        pool = StratumPool(self._settings, self.world.new_rng())
         self._follower = Follower(self._node, POOL, pool)
         return pool
 
-    def _tell_node(self, message: object) -> None:
+    def _send_to_node(self, message: object) -> None:
         self._follower.send(message)
 
-    def _miner(self, login: Login, stratum2: PoolAddress | None) -> LoggedMiner:
-        return LoggedMiner(Miner(login, self.world.new_rng(), stratum2), login.user, self._log)
+    def _create_miner(self, login: Login, stratum2: PoolAddress | None) -> LoggedMiner:
+        miner = StratumMiner(login, self.world.new_rng(), stratum2)
+        return LoggedMiner(miner, login.user, self._log)
 
-    def _set_workers(self, rate: float) -> None:
+    def _set_cluster_rate(self, rate: float) -> None:
         if self._cluster is not None:
             self.world.set_workers(self._cluster, [rate] * WORKERS)
 
-    def play(self) -> Story:
+    def play(self) -> BitcoinStory:
         """See `Scenario`."""
         node = self._node
-        self.bound_waits(self._waits, WAIT_SECONDS_MAX)
-        self.bound_waits(partial(self._waits, jobless=True), MENDED_SECONDS)
+        self.bound_waits(self._pending_waits, WAIT_SECONDS_MAX)
+        self.bound_waits(partial(self._pending_waits, jobless=True), MENDED_SECONDS)
         self.run_faults()
         node.leave(0)
         self.end_faults((POOL, *self._users))
@@ -190,25 +191,25 @@ class Play(Scenario[Story]):
         self.wait_until(
             lambda: len(node.mined) > before, MENDED_SECONDS, "the pool finds no more blocks"
         )
-        self._rest()
+        self._stop_and_drain()
         self.wait_until(
             lambda: not self.progress(), MENDED_SECONDS, "miners do not search the next block"
         )
-        self._judge_shares()
-        self._judge_blocks()
-        return Story(
+        self._check_shares_on_disk()
+        self._check_blocks()
+        return BitcoinStory(
             *self.story_fields(),
             len(node.mined),
-            sum(len(each.outputs) > 1 for each in node.mined.values()),
+            sum(len(block.outputs) > 1 for block in node.mined.values()),
             self.count_facts(pool_facts.ShareRefused),
             self.count_facts(pool_facts.Restored),
         )
 
-    def _rest(self) -> None:
+    def _stop_and_drain(self) -> None:
         """Stop all searches, so that the last shares and blocks arrive."""
         for name in self._users:
             self.world.set_hash_rate(name, 0)
-        self._set_workers(0)
+        self._set_cluster_rate(0)
         self.world.run(self.world.seconds + REST_SECONDS)
 
     # Faults.
@@ -225,7 +226,7 @@ class Play(Scenario[Story]):
             partial(self.crash, victim, seconds, silent=silent),
             partial(self.freeze, victim, seconds),
             partial(self.partition, {victim}, nodes, seconds, silent=silent),
-            self._cut_all,
+            self._disconnect_all_miners,
             partial(self.plan_crash, seconds),
             partial(node.leave, seconds),
             node.reorganise,
@@ -234,25 +235,25 @@ class Play(Scenario[Story]):
         ]
         return rng.choice(acts)
 
-    def _cut_all(self) -> None:
+    def _disconnect_all_miners(self) -> None:
         """Cut all connections, so that all miners come back at once."""
         for name in self._users:
             self.world.cut(name, POOL)
 
-    def hear(self, told: Told) -> None:
+    def hear(self, emitted: Told) -> None:
         """Check each refused share."""
-        fact = told.fact
+        fact = emitted.fact
         if isinstance(fact, pool_facts.ShareRefused) and fact.cause != "stale":
             raise Broken(f"the share of an honest miner was refused: {fact}")
 
-    def _on_found(self, block: str, user: str) -> None:
+    def _on_block_found(self, block: str, user: str) -> None:
         """A miner has found a block: perhaps crash the pool soon."""
         self._finders[block] = user
         self.decided(POOL)
 
     # Checks.
 
-    def _waits(self, *, jobless: bool = False) -> Iterator[str]:
+    def _pending_waits(self, *, jobless: bool = False) -> Iterator[str]:
         """Miners on an old tip, or else the `jobless` ones, and blocks that the node lacks."""
         if not self._node.answers or not self.world.in_touch(POOL):
             return
@@ -269,62 +270,61 @@ class Play(Scenario[Story]):
         parents = {name: self.world.core_of(name, LoggedMiner).parent for name in self._users}
         return [name for name, parent in parents.items() if parent != self._node.tip]
 
-    def _judge_shares(self) -> None:
+    def _check_shares_on_disk(self) -> None:
         """Check that the accepted shares of each miner are on disk, and not more than it sent."""
-        kept: Counter[str] = Counter()
+        on_disk: Counter[str] = Counter()
         for record in self.world.records(POOL):
             if isinstance(record, SharesCounted):
-                kept[record.worker] += record.shares
+                on_disk[record.worker] += record.shares
         accepted = Counter(
             self._users[name] for name, _ in self.facts_of(miner_facts.ShareAccepted)
         )
         for user in self._users.values():
-            if not accepted[user] <= kept[user] <= self._log.sent[user]:
+            if not accepted[user] <= on_disk[user] <= self._log.sent[user]:
                 raise Broken(
                     f"{user} sent {self._log.sent[user]} shares, the pool accepted"
-                    f" {accepted[user]}, and its disk has {kept[user]}"
+                    f" {accepted[user]}, and its disk has {on_disk[user]}"
                 )
 
-    def _judge_blocks(self) -> None:
+    def _check_blocks(self) -> None:
         """Check that the node and the disk have all blocks, and what became of each."""
         mined = self._node.mined
-        found = {fact.block for _, fact in self.facts_of(pool_facts.BlockFound)}
+        hashes = {fact.block for _, fact in self.facts_of(pool_facts.BlockFound)}
         if not self._settings.is_regtest:  # There, only some of many possible blocks are sent.
-            found |= self._log.blocks
-        if lost := sorted(found - set(mined)):
+            hashes |= self._log.blocks
+        if lost := sorted(hashes - set(mined)):
             raise Broken(f"the node never got these blocks: {', '.join(lost)}")
         records = self.world.records(POOL)
-        kept = {each.hash: each for each in records if isinstance(each, BlockKept)}
-        if lost := sorted(block for block in mined if self._node.has(block) and block not in kept):
+        on_disk = {record.hash: record for record in records if isinstance(record, BlockKept)}
+        if lost := sorted(name for name in mined if self._node.has(name) and name not in on_disk):
             raise Broken(f"the chain has these blocks, and the disk has not: {', '.join(lost)}")
-        for record in kept.values():
+        for record in on_disk.values():
             result = "won" if self._node.has(record.hash) else "lost"
             if record.result != result:
                 raise Broken(f"the block {record.hash} is {result}, not {record.result}")
         if self._settings.share:
-            self._judge_window(records)
-            self._judge_shared(records)
+            self._check_share_window(records)
+            self._check_shared_payouts(records)
         else:
-            self._judge_finders()
+            self._check_finders_paid()
 
-    def _judge_finders(self) -> None:
-        """Check that each block pays the miner that has found it."""
+    def _check_finders_paid(self) -> None:
         for block, mined in self._node.mined.items():
             user = self._finders[block]
-            if [script for _, script in mined.outputs] != [_script_of(user)]:
+            if [script for _, script in mined.outputs] != [_payout_script_of(user)]:
                 raise Broken(f"the block {block} of {user} pays {mined.outputs}")
 
-    def _judge_window(self, records: Iterable[object]) -> None:
+    def _check_share_window(self, records: Iterable[object]) -> None:
         """Check that the window has the work of all shares, or the latest if there is more."""
         shares: defaultdict[bytes, float] = defaultdict(float)
         window: defaultdict[bytes, float] = defaultdict(float)
         for record in records:
             if isinstance(record, SharesCounted):
-                shares[_script_of(record.worker)] += record.work * HASHES
+                shares[_payout_script_of(record.worker)] += record.work * HASHES
             elif isinstance(record, WindowWork):
                 for script, work in record.works:
                     window[script] += work * HASHES
-        pool, length = self.world.core_of(POOL, Pool), self._settings.share_window
+        pool, length = self.world.core_of(POOL, StratumPool), self._settings.share_window
         is_full = sum(window.values()) >= length
         sharing = pool.statistics(pool.now).sharing
         filled = min(1.0, sum(window.values()) / length)
@@ -335,10 +335,10 @@ class Play(Scenario[Story]):
             if missing < -1 or (missing > 1 and not is_full):
                 raise Broken(f"the shares on disk have the work {shares}, and the window {window}")
 
-    def _judge_shared(self, records: Sequence[object]) -> None:
+    def _check_shared_payouts(self, records: Sequence[object]) -> None:
         """Check that each block pays all addresses for the work that the journal has."""
-        unknown = {each.hash for each in unexplained_blocks(records)}
-        shared = {each.block.hash: each for each in shared_blocks(records)}
+        unknown = {block.hash for block in unexplained_blocks(records)}
+        shared = {audit.block.hash: audit for audit in shared_blocks(records)}
         for block, mined in self._node.mined.items():
             if block not in shared:
                 if self._node.has(block) and block not in unknown:
@@ -349,10 +349,9 @@ class Play(Scenario[Story]):
             paid = {script: value for value, script in mined.outputs}
             if problems := shared[block].problems(self._node.parent_of(block), mined.outputs):
                 raise Broken(f"the block {block}: {', '.join(problems)}")
-            if any(abs(paid.get(each, 0) - reward * works[each] / total) > 1 for each in works):
+            if any(abs(paid.get(key, 0) - reward * works[key] / total) > 1 for key in works):
                 raise Broken(f"the block {block} pays {paid} for the work {works}")
 
 
-def _script_of(user: str) -> bytes:
-    """The script that the work of this user earns for."""
+def _payout_script_of(user: str) -> bytes:
     return bytes.fromhex(SCRIPTS[user.partition(".")[0]])

@@ -14,12 +14,12 @@ from msgspec.structs import replace
 from nonsuch.networks.bitcoin.difficulty import share_difficulty
 from nonsuch.networks.bitcoin.messages import Submit
 from nonsuch.networks.bitcoin.miner.facts import ShareAccepted
-from nonsuch.networks.bitcoin.miner.miner import Miner
+from nonsuch.networks.bitcoin.miner.miner import StratumMiner
 from nonsuch.networks.bitcoin.stratum2 import codec
 from nonsuch.networks.bitcoin.stratum2 import messages as v2
 from nonsuch.node import Cancel, Effect, Emit, Event, Search, Searched, Send
 from nonsuch.scenarios.base import Broken
-from nonsuch.scenarios.cores import Edited
+from nonsuch.scenarios.cores import TamperingCore
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.target import Target
 
@@ -47,10 +47,10 @@ class WorkLog:
         self._searches[header] = miner, nonce
 
 
-class LoggedMiner(Edited):
+class LoggedMiner(TamperingCore):
     """The core of a miner with this `user`, whose work is logged."""
 
-    def __init__(self, miner: Miner, user: str, log: WorkLog) -> None:
+    def __init__(self, miner: StratumMiner, user: str, log: WorkLog) -> None:
         super().__init__(miner)
         self._miner = miner
         self._user = user
@@ -71,10 +71,10 @@ class LoggedMiner(Edited):
             proofs = map(self._puzzles.pop(event.task).prove, event.nonces)
         effects = super().handle(event, now)
         for effect in effects:
-            self._note(effect, proofs)
+            self._log_effect(effect, proofs)
         return effects
 
-    def _note(self, effect: Effect, proofs: Iterator[Proof]) -> None:
+    def _log_effect(self, effect: Effect, proofs: Iterator[Proof]) -> None:
         """Log an effect. The shares among them are sent in the order of their proofs."""
         match effect:
             case Search(task=task, puzzle=puzzle, nonces=nonces):
@@ -111,9 +111,9 @@ class PlainWire:
 
     def feed(self, data: bytes) -> list[object]:
         """Take received bytes; return the messages that are complete."""
-        found: list[object] = []
+        messages: list[object] = []
         if self._first is not None:
-            found.append(self._first)
+            messages.append(self._first)
             self._first, data = None, data[1:]
         data = self._rest + data
         while len(data) >= codec.HEADER_BYTES:
@@ -121,10 +121,10 @@ class PlainWire:
             stop = codec.HEADER_BYTES + codec.payload_bytes(header)
             if stop > len(data):
                 break
-            found.append(codec.decode(header, data[codec.HEADER_BYTES : stop]))
+            messages.append(codec.decode(header, data[codec.HEADER_BYTES : stop]))
             data = data[stop:]
         self._rest = data
-        return found
+        return messages
 
     def encode(self, message: object) -> bytes:
         """The bytes of a message."""
@@ -138,7 +138,7 @@ PLAIN_WIRES = partial(PlainWire, v2.KeyShown()), partial(PlainWire, v2.Hello())
 """The miner's end and the pool's."""
 
 
-class Cheat(Edited):
+class BitcoinCheat(TamperingCore):
     """The core of a miner whose shares get another nonce before the pool gets them.
 
     The pool builds a header with that nonce, and finds that its hash is not low enough.

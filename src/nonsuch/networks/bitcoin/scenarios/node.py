@@ -60,7 +60,7 @@ SUBMIT_SECONDS = 5.0
 AWAY = "the node does not answer"
 
 
-class Known(NamedTuple):
+class KnownBlock(NamedTuple):
     """A block that the node knows."""
 
     parent: bytes
@@ -81,7 +81,7 @@ class SimulatedNode:
         self.answer_seconds_max = answer_seconds_max
         self.mined: dict[str, MinedBlock] = {}
         self.tip = world.rng.randbytes(32)
-        self._blocks = {self.tip: Known(b"", FIRST_HEIGHT, ORIGIN_SECONDS)}
+        self._blocks = {self.tip: KnownBlock(b"", FIRST_HEIGHT, ORIGIN_SECONDS)}
         self._away_until = 0.0
         self.grow()
 
@@ -89,7 +89,7 @@ class SimulatedNode:
 
     def grow(self) -> None:
         """Another miner has found the next block."""
-        self._add_foreign(self.tip)
+        self._add_foreign_block(self.tip)
 
     def reorganise(self, blocks: int = 1) -> int:
         """Replace the last blocks by one more. Returns how many were replaced."""
@@ -98,22 +98,22 @@ class SimulatedNode:
         for _ in range(replaced):
             last = self._blocks[last].parent
         for _ in range(replaced + 1):
-            last = self._add_foreign(last)
+            last = self._add_foreign_block(last)
         return replaced
 
     def leave(self, seconds: float) -> None:
         """Do not answer for a while."""
         self._away_until = self.world.seconds + seconds
 
-    def _add_foreign(self, parent: bytes) -> bytes:
+    def _add_foreign_block(self, parent: bytes) -> bytes:
         block = self.world.rng.randbytes(32)
-        self._add(block, parent, self._timestamp_after(parent))
+        self._add_block(block, parent, self._timestamp_after(parent))
         return block
 
-    def _add(self, block: bytes, parent: bytes, timestamp: int) -> None:
+    def _add_block(self, block: bytes, parent: bytes, timestamp: int) -> None:
         """Add a block. The longest branch is the chain; of two equal ones, the first."""
         height = self._blocks[parent].height + 1
-        self._blocks[block] = Known(parent, height, timestamp)
+        self._blocks[block] = KnownBlock(parent, height, timestamp)
         if height > self._blocks[self.tip].height:
             self.tip = block
 
@@ -133,38 +133,38 @@ class SimulatedNode:
         rng, last = self.world.rng, self._blocks[self.tip]
         count = rng.randint(0, TRANSACTIONS_MAX)
         transactions = [rng.randbytes(TRANSACTION_BYTES) for _ in range(count)]
-        ids = [sha256d(each) for each in transactions]
+        ids = [sha256d(tx) for tx in transactions]
         return Template(
             version=VERSION,
             parent=self.tip,
             height=last.height + 1,
             bits=self.bits,
             target=Target.from_bits(self.bits),
-            reward=_reward(transactions),
+            reward=_reward_with_fees(transactions),
             timestamp=self._timestamp_after(self.tip),
             timestamp_min=last.timestamp + 1,
             auxiliary=b"",
-            commitment=_commitment(ids),
+            commitment=_witness_commitment(ids),
             transactions=b"".join(transactions),
             transaction_count=count,
             branches=merkle_branches(ids),
         )
 
-    def submit(self, found: FoundBlock) -> BlockJudged:
+    def submit(self, message: FoundBlock) -> BlockJudged:
         """Take a block of a pool, perhaps once more. Raises `Broken` if it is invalid."""
-        data = bytes.fromhex(found.data)
+        data = bytes.fromhex(message.data)
         block = sha256d(data[:80])
         name = block[::-1].hex()
         if name not in self.mined:
             parent = data[4:36]
-            read, timestamp = _read(data), int.from_bytes(data[68:72], "little")
-            _check(read, self._blocks[parent], self.bits)
-            self._add(block, parent, timestamp)
+            read, timestamp = _parse_block(data), int.from_bytes(data[68:72], "little")
+            _validate_block(read, self._blocks[parent], self.bits)
+            self._add_block(block, parent, timestamp)
             height, paid = self._blocks[block].height, tuple(read.outputs[:-1])
             self.mined[name] = MinedBlock(name, height, timestamp, read.script, paid)
         if self.has(name):
-            return BlockJudged(found.number, "won")
-        return BlockJudged(found.number, "lost", "another block came first")
+            return BlockJudged(message.number, "won")
+        return BlockJudged(message.number, "lost", "another block came first")
 
     def has(self, name: str) -> bool:
         """Whether the block with this hash is in the chain."""
@@ -180,18 +180,18 @@ class SimulatedNode:
 
     def blocks_from(self, height: int) -> tuple[MinedBlock, ...]:
         """The blocks from this height on that pools have sent, the oldest first."""
-        found, at = [], self.tip
+        blocks, at = [], self.tip
         while self._blocks[at].height >= max(height, FIRST_HEIGHT + 1):
             mined = self.mined.get(at[::-1].hex())
-            found += [] if mined is None else [mined]
+            blocks += [] if mined is None else [mined]
             at = self._blocks[at].parent
-        return tuple(reversed(found))
+        return tuple(reversed(blocks))
 
 
 # The rules for a block.
 
 
-class _Block(NamedTuple):
+class _DecodedBlock(NamedTuple):
     """The parts of a block. `script` and `outputs` are those of its coinbase."""
 
     header: bytes
@@ -203,7 +203,7 @@ class _Block(NamedTuple):
     transactions: list[bytes]
 
 
-def _read(data: bytes) -> _Block:
+def _parse_block(data: bytes) -> _DecodedBlock:
     stream = BytesIO(data)
     read = stream.read
     header, count = read(80), read(1)[0]
@@ -218,42 +218,40 @@ def _read(data: bytes) -> _Block:
     has_usual_parts = (flag, source, sequence, witness) == COINBASE_PARTS and not read()
     coinbase_id = sha256d(version + data[begin:end] + lock_time)
     height_before = int.from_bytes(lock_time, "little")
-    return _Block(
+    return _DecodedBlock(
         header, coinbase_id, has_usual_parts, height_before, script, outputs, transactions
     )
 
 
-def _check(block: _Block, parent: Known, bits: int) -> None:
-    """Raise `Broken` if a block is invalid."""
+def _validate_block(block: _DecodedBlock, parent: KnownBlock, bits: int) -> None:
     header, height = block.header, parent.height + 1
-    ids = [sha256d(each) for each in block.transactions]
+    ids = [sha256d(tx) for tx in block.transactions]
     holds = {
         "work": Target.from_bits(bits).admits(int.from_bytes(sha256d(header), "little")),
         "target": int.from_bytes(header[72:76], "little") == bits,
         "time": int.from_bytes(header[68:72], "little") > parent.timestamp,
-        "root": header[36:68] == _root([block.coinbase_id, *ids]),
+        "root": header[36:68] == _merkle_root([block.coinbase_id, *ids]),
         "coinbase": block.has_usual_parts,
         "height": block.script.startswith(b"\x03" + height.to_bytes(3, "little")),
-        "reward": sum(value for value, _ in block.outputs) == _reward(block.transactions),
+        "reward": sum(value for value, _ in block.outputs) == _reward_with_fees(block.transactions),
         "lock time": block.lock_time == parent.height,
-        "witnesses": block.outputs[-1] == (0, _commitment(ids)),
+        "witnesses": block.outputs[-1] == (0, _witness_commitment(ids)),
     }
-    for rule, kept in holds.items():
-        if not kept:
+    for rule, is_met in holds.items():
+        if not is_met:
             raise Broken(f"a block of the pool at height {height} breaks a rule: {rule}")
 
 
-def _reward(transactions: Sequence[bytes]) -> int:
-    return SUBSIDY + sum(int.from_bytes(each[:2], "little") for each in transactions)
+def _reward_with_fees(transactions: Sequence[bytes]) -> int:
+    return SUBSIDY + sum(int.from_bytes(tx[:2], "little") for tx in transactions)
 
 
-def _commitment(ids: Sequence[bytes]) -> bytes:
+def _witness_commitment(ids: Sequence[bytes]) -> bytes:
     """BIP 141: the output script that commits to the witnesses. Here they change no id."""
-    return b"\x6a\x24\xaa\x21\xa9\xed" + sha256d(_root([bytes(32), *ids]) + bytes(32))
+    return b"\x6a\x24\xaa\x21\xa9\xed" + sha256d(_merkle_root([bytes(32), *ids]) + bytes(32))
 
 
-def _root(leaves: Sequence[bytes]) -> bytes:
-    """The root of Bitcoin's Merkle tree, computed from all leaves."""
+def _merkle_root(leaves: Sequence[bytes]) -> bytes:
     level = list(leaves)
     while len(level) > 1:
         level += level[-1:] * (len(level) % 2)
@@ -265,68 +263,68 @@ def _root(leaves: Sequence[bytes]) -> bytes:
 
 
 class Follower:
-    """Tells the `core` of a pool what the node says, and brings its blocks there."""
+    """Delivers the node's answers to the `core` of a pool, and brings its blocks there."""
 
     def __init__(self, node: SimulatedNode, pool: str, core: Core) -> None:
         self._node = node
         self._world = node.world
         self._pool = pool
         self._core = core
-        self._told: str | None = None
-        self._later(0, self._ask)
+        self._last_trouble: str | None = None
+        self._schedule(0, self._poll_template)
 
     def send(self, message: object) -> None:
         """The core has a message for the node."""
         if isinstance(message, BlockAsked):
-            self._later(self._delay(), partial(self._look_up, message))
+            self._schedule(self._random_delay(), partial(self._look_up_block, message))
             return
         if isinstance(message, ChainAsked):
-            self._later(self._delay(), partial(self._tell_chain, message.height))
+            self._schedule(self._random_delay(), partial(self._deliver_chain, message.height))
             return
         assert isinstance(message, FoundBlock), "a pool sends nothing else"
         late_at = self._world.seconds + SUBMIT_SECONDS
-        self._later(self._delay(), partial(self._submit, message, late_at))
+        self._schedule(self._random_delay(), partial(self._submit_block, message, late_at))
 
-    def _submit(self, found: FoundBlock, late_at: float) -> None:
+    def _submit_block(self, block: FoundBlock, late_at: float) -> None:
         if self._node.answers:
-            verdict = self._node.submit(found)
+            verdict = self._node.submit(block)
         elif self._world.seconds < late_at:
-            self._later(POLL_SECONDS, partial(self._submit, found, late_at))
+            self._schedule(POLL_SECONDS, partial(self._submit_block, block, late_at))
             return
         else:
-            verdict = BlockJudged(found.number, "unreached", AWAY)
-        self._later(self._delay(), partial(self._deliver, verdict))
+            verdict = BlockJudged(block.number, "unreached", AWAY)
+        self._schedule(self._random_delay(), partial(self._deliver_to_pool, verdict))
 
-    def _look_up(self, asked: BlockAsked) -> None:
+    def _look_up_block(self, query: BlockAsked) -> None:
         if self._node.answers:
-            verdict = BlockJudged(asked.number, "won" if self._node.has(asked.hash) else "lost")
-            self._later(self._delay(), partial(self._deliver, verdict))
+            verdict = BlockJudged(query.number, "won" if self._node.has(query.hash) else "lost")
+            self._schedule(self._random_delay(), partial(self._deliver_to_pool, verdict))
 
-    def _tell_chain(self, height: int) -> None:
+    def _deliver_chain(self, height: int) -> None:
         if self._node.answers:
             blocks = self._node.blocks_from(height)
-            self._later(self._delay(), partial(self._deliver, ChainTold(blocks)))
+            self._schedule(self._random_delay(), partial(self._deliver_to_pool, ChainTold(blocks)))
 
-    def _ask(self) -> None:
+    def _poll_template(self) -> None:
         """Ask for the next block. The chain may change before the answer arrives."""
         template = self._node.template() if self._node.answers else None
-        self._later(self._delay(), partial(self._answered, template))
+        self._schedule(self._random_delay(), partial(self._on_template, template))
 
-    def _answered(self, template: Template | None) -> None:
+    def _on_template(self, template: Template | None) -> None:
         why = AWAY if template is None else ""
-        if why != self._told:
-            self._told = why
-            self._deliver(NodeTold(why))
+        if why != self._last_trouble:
+            self._last_trouble = why
+            self._deliver_to_pool(NodeTold(why))
         if template is not None:
-            self._deliver(NewTemplate(template))
-        self._later(POLL_SECONDS, self._ask)
+            self._deliver_to_pool(NewTemplate(template))
+        self._schedule(POLL_SECONDS, self._poll_template)
 
-    def _deliver(self, message: object) -> None:
+    def _deliver_to_pool(self, message: object) -> None:
         self._world.deliver(self._pool, Received(LOCAL, message))
 
-    def _delay(self) -> float:
+    def _random_delay(self) -> float:
         return self._world.rng.uniform(0, self._node.answer_seconds_max)
 
-    def _later(self, seconds: float, action: Callable[[], None]) -> None:
+    def _schedule(self, seconds: float, action: Callable[[], None]) -> None:
         """Do this after `seconds`, unless the pool's process has ended."""
         self._world.at_process(self._pool, self._core, self._world.seconds + seconds, action)

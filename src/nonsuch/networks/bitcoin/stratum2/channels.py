@@ -23,12 +23,12 @@ from nonsuch.networks.bitcoin.block import VERSION_MASK
 from nonsuch.networks.bitcoin.difficulty import DIFFICULTY_MIN, HASHES, bdiff_target
 from nonsuch.networks.bitcoin.merkle import merkle_root
 from nonsuch.networks.bitcoin.messages import NO_ID, Authorize
-from nonsuch.networks.bitcoin.pool.channel import MINER, REQUEST_COST, Channel, Session, Stage
+from nonsuch.networks.bitcoin.pool.channel import MINER, REQUEST_COST, Channel, MinerSession, Stage
 from nonsuch.networks.bitcoin.pool.jobs import EXTRANONCE2_BYTES, Work
 from nonsuch.networks.bitcoin.pool.miners import Miners
 from nonsuch.networks.bitcoin.pool.payout import InvalidAccount, Payee
 from nonsuch.networks.bitcoin.pool.settings import PoolSettings
-from nonsuch.networks.bitcoin.pool.vardiff import rounded
+from nonsuch.networks.bitcoin.pool.vardiff import round_difficulty
 from nonsuch.networks.bitcoin.stratum2 import messages as v2
 from nonsuch.networks.bitcoin.stratum2.messages import NUMBER_MAX, Error, Needs
 from nonsuch.work.puzzle import sha256d
@@ -72,34 +72,34 @@ class NumberedChannel(Channel, eq=False, kw_only=True):
     def job_messages(
         self, work: Work, payee: Payee, difficulty: float, *, is_clean: bool
     ) -> list[object]:
-        """What tells the miner of its latest `job`. A clean one is a future job that begins."""
+        """The messages for its latest `job`. A clean one is a future job that begins."""
         # Devices that know only BIP 320 set their bits, and never clear one.
         notice = work.notify(self.job, payee.script, VERSION_MASK, is_clean=is_clean)
         names = self.number, self.job & NUMBER_MAX
         head = *names, None if is_clean else notice.timestamp, notice.version
-        told: list[object] = []
-        if difficulty != self.told:
-            told.append(v2.SetTarget(self.number, _target(difficulty)))
+        messages: list[object] = []
+        if difficulty != self.sent_difficulty:
+            messages.append(v2.SetTarget(self.number, _target_bytes(difficulty)))
         if self.is_extended:
             parts = notice.branches, notice.coinbase1, notice.coinbase2
-            told.append(v2.ExtendedJob(*head, True, *parts))
+            messages.append(v2.ExtendedJob(*head, True, *parts))
         else:
             coinbase = notice.coinbase1 + self.extranonce1 + STANDARD_EXTRANONCE2 + notice.coinbase2
-            told.append(v2.StandardJob(*head, merkle_root(sha256d(coinbase), notice.branches)))
+            messages.append(v2.StandardJob(*head, merkle_root(sha256d(coinbase), notice.branches)))
         if is_clean:
-            told.append(v2.SetNewPrevHash(*names, notice.parent, notice.timestamp, notice.bits))
-        return told
+            messages.append(v2.SetNewPrevHash(*names, notice.parent, notice.timestamp, notice.bits))
+        return messages
 
-    def opened(self, request: int) -> v2.Message:
+    def opened_message(self, request: int) -> v2.Message:
         """The answer to the request that has opened this channel."""
-        head = request, self.number, _target(self.told)
+        head = request, self.number, _target_bytes(self.sent_difficulty)
         if self.is_extended:
             return v2.ExtendedOpened(*head, EXTRANONCE2_BYTES, self.extranonce1, GROUP)
         return v2.StandardOpened(*head, self.extranonce1 + STANDARD_EXTRANONCE2, GROUP)
 
 
 @lru_cache(maxsize=64)
-def _target(difficulty: float) -> bytes:
+def _target_bytes(difficulty: float) -> bytes:
     """The target of a difficulty, a little lower than the exact one.
 
     ESP-Miner 2.14 divides in floating point, and rounds down: it would take 29 for 28.
@@ -111,57 +111,57 @@ def _target(difficulty: float) -> bytes:
 class Channels:
     """Answers all messages of Stratum V2 for the pool `core`, except shares."""
 
-    def __init__(self, core: Server[Session], settings: PoolSettings, miners: Miners) -> None:
+    def __init__(self, core: Server[MinerSession], settings: PoolSettings, miners: Miners) -> None:
         self._core = core
         self._settings = settings
         self._miners = miners
 
-    def answer(self, session: Session, message: v2.Message) -> None:
+    def answer(self, session: MinerSession, message: v2.Message) -> None:
         """Answer a message. Raises `Unexpected` if no miner sends it now."""
         match message, session.stage:
             case v2.Hello(), Stage.CONNECTED:
                 session.stage = Stage.KEY_SHOWN
-                self._tell(session, v2.KeyShown())
+                self._send(session, v2.KeyShown())
             case v2.SetupConnection() as setup, Stage.KEY_SHOWN:
-                self._set_up(session, setup)
+                self._on_setup(session, setup)
             case v2.Open() as request, Stage.SET_UP:
-                self._open(session, request)
+                self._open_channel(session, request)
             case v2.UpdateChannel() as update, Stage.SET_UP:
-                self._update(session, update)
+                self._on_update_channel(session, update)
             case v2.CloseChannel() as closing, Stage.SET_UP:
-                self._on_closed(session, closing)
+                self._on_close_channel(session, closing)
             case v2.Unknown(), _:
-                self._charge(session)
+                self._charge_request(session)
             case _, Stage.SET_UP:
                 raise Unexpected(message, "from a miner")
             case _:
                 self._core.drop(session, str(Unexpected(message, "before SetupConnection")))
 
-    def _tell(self, session: Session, message: v2.Message) -> None:
+    def _send(self, session: MinerSession, message: v2.Message) -> None:
         self._core.send(session.number, message, at_once=True)
 
-    def _charge(self, session: Session) -> None:
+    def _charge_request(self, session: MinerSession) -> None:
         self._core.charge(session, REQUEST_COST, "too many requests")
 
-    def _set_up(self, session: Session, setup: v2.SetupConnection) -> None:
+    def _on_setup(self, session: MinerSession, setup: v2.SetupConnection) -> None:
         session.stage = Stage.SET_UP
-        if fault := _setup_fault(setup):
+        if fault := _why_setup_fails(setup):
             refusal, reason = fault
-            self._tell(session, refusal)
+            self._send(session, refusal)
             self._core.drop(session, reason)
             return
         names = "/".join(filter(None, (setup.vendor, setup.hardware, setup.firmware)))
         session.program = f"{names[: v2.TEXT_BYTES_MAX]} (Stratum V2)".strip()
         self._core.greeted(session, MINER)  # A proxy opens no channel before its first miner comes.
-        self._tell(session, v2.SetupAccepted(v2.VERSION, 0))
+        self._send(session, v2.SetupAccepted(v2.VERSION, 0))
 
     # Opening.
 
-    def _open(self, session: Session, request: v2.Open) -> None:
-        if fault := self._open_fault(session, request):
+    def _open_channel(self, session: MinerSession, request: v2.Open) -> None:
+        if fault := self._why_cannot_open(session, request):
             code, reason = fault
             self._miners.report_refusal(session.address, reason)
-            self._refuse(session, v2.OpenRefused(request.request, code))
+            self._refuse_request(session, v2.OpenRefused(request.request, code))
             return
         channel = NumberedChannel(
             session.number,
@@ -175,17 +175,17 @@ class Channels:
         try:
             self._miners.authorize(channel, Authorize(NO_ID, request.user))
         except InvalidAccount:
-            self._refuse(session, v2.OpenRefused(request.request, Error.INVALID_USER))
+            self._refuse_request(session, v2.OpenRefused(request.request, Error.INVALID_USER))
             return
         session.opened += 1
         session.channels[channel.number] = channel
-        self._take_wishes(channel, request)
+        self._save_difficulty_hints(channel, request)
         self._miners.subscribe(channel)
-        channel.told = self._miners.first_difficulty(channel)
-        self._tell(session, channel.opened(request.request))
+        channel.sent_difficulty = self._miners.first_difficulty(channel)
+        self._send(session, channel.opened_message(request.request))
         self._miners.join(channel)
 
-    def _open_fault(self, session: Session, request: v2.Open) -> tuple[Error, str] | None:
+    def _why_cannot_open(self, session: MinerSession, request: v2.Open) -> tuple[Error, str] | None:
         """Why no channel can be opened: for the miner, and for the pool's log."""
         limit = self._settings.connections_max
         if len(session.channels) >= CHANNELS_MAX or GROUP + session.opened == NUMBER_MAX:
@@ -202,37 +202,36 @@ class Channels:
                 f"it needs an extranonce of {size} bytes, and the pool has {EXTRANONCE2_BYTES};"
                 " lower the size in its settings"
             )
-        return _wish_fault(request)
+        return _rate_or_target_fault(request)
 
-    def _take_wishes(self, channel: Channel, request: v2.Open | v2.UpdateChannel) -> None:
+    def _save_difficulty_hints(self, channel: Channel, request: v2.Open | v2.UpdateChannel) -> None:
         """Keep the lowest difficulty that a miner takes, and the one that suits its rate."""
         target = v2.read_target(request.target_max)
         channel.difficulty_min = 0.0 if target is None else target.difficulty
         suiting = request.rate * self._settings.share_seconds / HASHES
-        channel.suggested = max(DIFFICULTY_MIN, rounded(suiting)) if suiting else None
+        channel.suggested = max(DIFFICULTY_MIN, round_difficulty(suiting)) if suiting else None
 
-    def _refuse(self, session: Session, answer: v2.Message) -> None:
-        self._tell(session, answer)
-        self._charge(session)
+    def _refuse_request(self, session: MinerSession, answer: v2.Message) -> None:
+        self._send(session, answer)
+        self._charge_request(session)
 
     # Changes.
 
-    def _update(self, session: Session, update: v2.UpdateChannel) -> None:
+    def _on_update_channel(self, session: MinerSession, update: v2.UpdateChannel) -> None:
         channel = session.channels.get(update.channel)
         if not isinstance(channel, NumberedChannel):
-            self._refuse(session, v2.UpdateRefused(update.channel, Error.CHANNEL))
-        elif fault := _wish_fault(update):
-            self._refuse(session, v2.UpdateRefused(update.channel, fault[0]))
+            self._refuse_request(session, v2.UpdateRefused(update.channel, Error.CHANNEL))
+        elif fault := _rate_or_target_fault(update):
+            self._refuse_request(session, v2.UpdateRefused(update.channel, fault[0]))
         else:
             when = max(self._core.now, channel.updated_at + UPDATE_SECONDS)
-            self._core.at(when, partial(self._follow, channel, update), key=channel)
+            self._core.at(when, partial(self._apply_update, channel, update), key=channel)
 
-    def _follow(self, channel: NumberedChannel, update: v2.UpdateChannel) -> None:
-        """Give a channel the difficulty that its latest update asks for."""
+    def _apply_update(self, channel: NumberedChannel, update: v2.UpdateChannel) -> None:
         vardiff, before = channel.vardiff, channel.suggested
         assert vardiff is not None
         channel.updated_at = self._core.now
-        self._take_wishes(channel, update)
+        self._save_difficulty_hints(channel, update)
         vardiff.floor = self._miners.floor_of(channel)
         difficulty, suggested = vardiff.difficulty, channel.suggested
         is_news = suggested != before and channel.wanted is None
@@ -242,15 +241,17 @@ class Channels:
 
     # Closing.
 
-    def _on_closed(self, session: Session, message: v2.CloseChannel) -> None:
+    def _on_close_channel(self, session: MinerSession, message: v2.CloseChannel) -> None:
         named = list(session.channels) if message.channel == GROUP else [message.channel]
-        closed = [session.channels.pop(each) for each in named if each in session.channels]
+        closed = [session.channels.pop(n) for n in named if n in session.channels]
         for channel in closed:
             self._miners.leave(channel, "it closed its channel")
-        if not any(each.shares for each in closed):
-            self._charge(session)
+        if not any(channel.shares for channel in closed):
+            self._charge_request(session)
 
-    def charge(self, session: Session, channel: NumberedChannel, cost: int, reason: str) -> None:
+    def charge(
+        self, session: MinerSession, channel: NumberedChannel, cost: int, reason: str
+    ) -> None:
         """Charge a channel for a refused share, and close it when its budget is spent."""
         if channel.errors is None:  # Most channels never need one.
             channel.errors = ErrorBudget(self._settings.error_budget)
@@ -259,12 +260,12 @@ class Channels:
         if len(session.channels) == 1:  # A Bitaxe ignores CloseChannel.
             self._core.drop(session, reason)
             return
-        self._tell(session, v2.CloseChannel(channel.number, Error.ERRORS))
+        self._send(session, v2.CloseChannel(channel.number, Error.ERRORS))
         self._miners.leave(session.channels.pop(channel.number), reason)
-        self._charge(session)
+        self._charge_request(session)
 
 
-def _setup_fault(setup: v2.SetupConnection) -> tuple[v2.SetupRefused, str] | None:
+def _why_setup_fails(setup: v2.SetupConnection) -> tuple[v2.SetupRefused, str] | None:
     """Why a connection cannot be set up: for the miner, and for the pool's log."""
     if setup.protocol != v2.MINING_PROTOCOL:
         reason = f"it asks for protocol {setup.protocol} of Stratum V2; only mining (0) is served"
@@ -279,8 +280,7 @@ def _setup_fault(setup: v2.SetupConnection) -> tuple[v2.SetupRefused, str] | Non
     return None
 
 
-def _wish_fault(request: v2.Open | v2.UpdateChannel) -> tuple[Error, str] | None:
-    """Why no difficulty suits a request."""
+def _rate_or_target_fault(request: v2.Open | v2.UpdateChannel) -> tuple[Error, str] | None:
     if not 0 <= request.rate < math.inf:
         return Error.HASH_RATE, f"it expects {request.rate} hashes a second; check its settings"
     if v2.read_target(request.target_max) is None:

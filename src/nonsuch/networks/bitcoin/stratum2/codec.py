@@ -58,45 +58,45 @@ class _Counted:
         stop: int = start + items * self._item_bytes
         if items > self._items_max or stop > len(data):
             raise struct.error
-        values.append(self._value(data[start:stop]))
+        values.append(self._decode_value(data[start:stop]))
         return stop
 
     def write(self, values: Sequence[object]) -> bytes:
-        data = self._data(values[0])
+        data = self._encode_value(values[0])
         return self._length.pack(len(data) // self._item_bytes) + data
 
-    def _value(self, data: bytes) -> object:
+    def _decode_value(self, data: bytes) -> object:
         return data
 
-    def _data(self, value: object) -> bytes:
+    def _encode_value(self, value: object) -> bytes:
         return cast(bytes, value)
 
 
 class _Text(_Counted):
     """UTF-8. A longer text is cut."""
 
-    def _value(self, data: bytes) -> str:
+    def _decode_value(self, data: bytes) -> str:
         return data.decode(errors="replace")
 
-    def _data(self, value: object) -> bytes:
+    def _encode_value(self, value: object) -> bytes:
         return cast(str, value).encode()[: self._items_max]
 
 
 class _Hashes(_Counted):
-    def _value(self, data: bytes) -> tuple[bytes, ...]:
+    def _decode_value(self, data: bytes) -> tuple[bytes, ...]:
         return tuple(data[at : at + HASH_BYTES] for at in range(0, len(data), HASH_BYTES))
 
-    def _data(self, value: object) -> bytes:
+    def _encode_value(self, value: object) -> bytes:
         return b"".join(cast(tuple[bytes, ...], value))
 
 
 class _Option(_Counted):
     """A number, or None."""
 
-    def _value(self, data: bytes) -> int | None:
+    def _decode_value(self, data: bytes) -> int | None:
         return int.from_bytes(data, "little") if data else None
 
-    def _data(self, value: object) -> bytes:
+    def _encode_value(self, value: object) -> bytes:
         return b"" if value is None else cast(int, value).to_bytes(self._item_bytes, "little")
 
 
@@ -153,14 +153,14 @@ class _Layout(NamedTuple):
     parts: tuple[_Numbers | _Counted, ...]
 
 
-def _layout(kind: type[v2.Message], number: int, name: str, fields: str) -> _Layout:
+def _build_layout(kind: type[v2.Message], number: int, name: str, fields: str) -> _Layout:
     extension = CHANNEL_BIT if kind.__struct_fields__[0] == "channel" else 0
-    parts = tuple(_FIELDS.get(each) or _Numbers(each) for each in fields.split())
+    parts = tuple(_FIELDS.get(form) or _Numbers(form) for form in fields.split())
     return _Layout(kind, extension, number, name, parts)
 
 
-_BY_KIND = {kind: _layout(kind, *described) for kind, described in _LAYOUTS.items()}
-_BY_TYPE = {each.type: each for each in _BY_KIND.values()}
+_BY_KIND = {kind: _build_layout(kind, *described) for kind, described in _LAYOUTS.items()}
+_BY_TYPE = {layout.type: layout for layout in _BY_KIND.values()}
 
 
 def encode(message: v2.Message) -> tuple[bytes, bytes]:

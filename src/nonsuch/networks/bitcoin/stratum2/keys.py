@@ -12,13 +12,13 @@ from collections.abc import Callable
 
 import msgspec
 
-from nonsuch.errors import LocalError, extra_advice
+from nonsuch.errors import LocalError, install_advice
 from nonsuch.networks.bitcoin.base58 import from_base58check, to_base58check
-from nonsuch.text.addresses import Place
+from nonsuch.text.addresses import HostPort
 
 SCHEME = "stratum2+tcp"
 
-MISSING = f"with Python 3.13 or older, {extra_advice('stratum2')}"
+MISSING = f"with Python 3.13 or older, {install_advice('stratum2')}"
 """What to do if the packages for the encryption cannot be imported."""
 
 SECRET_BYTES = 32
@@ -38,12 +38,12 @@ class PoolAddress(msgspec.Struct, frozen=True):
     key: bytes = b""
 
     @property
-    def place(self) -> Place:
+    def host_port(self) -> HostPort:
         """Its host and port."""
-        return Place(self.host, self.port)
+        return HostPort(self.host, self.port)
 
     def __str__(self) -> str:
-        return f"{SCHEME}://{self.place}{f'/{key_text(self.key)}' if self.key else ''}"
+        return f"{SCHEME}://{self.host_port}{f'/{key_text(self.key)}' if self.key else ''}"
 
 
 def key_text(key: bytes) -> str:
@@ -53,7 +53,7 @@ def key_text(key: bytes) -> str:
 
 def read_key(text: str) -> bytes:
     """The public key of a text. Raises `LocalError` if it is invalid; it may be a secret."""
-    if key := _public(text):
+    if key := _decode_public_key(text):
         return key
     raise LocalError(
         f"the pool's key {text[:4] + '…'!r} has {len(text)} characters, and one is missing or"
@@ -61,7 +61,7 @@ def read_key(text: str) -> bytes:
     )
 
 
-def _public(text: str) -> bytes:
+def _decode_public_key(text: str) -> bytes:
     content = from_base58check(text, len(_VERSION) + SECRET_BYTES)
     return content[len(_VERSION) :] if content.startswith(_VERSION) else b""
 
@@ -80,6 +80,6 @@ def read_secret(text: str) -> bytes:
     secret = bytes.fromhex(text) if _HEX.fullmatch(text) else from_base58check(text, SECRET_BYTES)
     if 0 < int.from_bytes(secret, "big") < _ORDER:
         return secret
-    if _public(text):
+    if _decode_public_key(text):
         raise LocalError("it has a public key, which is for devices, and not the secret one")
     raise LocalError(f"it does not have a secret key of {2 * SECRET_BYTES} hex digits")

@@ -16,14 +16,14 @@ from datetime import UTC, datetime
 import msgspec
 
 from nonsuch import core
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin import messages as v1
 from nonsuch.networks.bitcoin.block import VERSION_MASK
 from nonsuch.networks.bitcoin.difficulty import HASHES, read_difficulty
 from nonsuch.networks.bitcoin.miner.link import BaseLink, Login
 from nonsuch.networks.bitcoin.miner.version_rolling import EXTENSION
-from nonsuch.networks.bitcoin.stratum import EXTRANONCE_BYTES_MAX, NO_REASON, other_host
+from nonsuch.networks.bitcoin.stratum import EXTRANONCE_BYTES_MAX, NO_REASON, redirect_fault
 from nonsuch.networks.bitcoin.stratum2 import messages as v2
 from nonsuch.networks.bitcoin.stratum2.keys import PoolAddress, key_text
 from nonsuch.networks.bitcoin.stratum2.messages import NUMBER_MAX, Error
@@ -69,14 +69,14 @@ class _Channel(msgspec.Struct):
     size: int = 0
     mask: int = 0
     tip: v2.SetNewPrevHash | None = None
-    futures: Recent[int, tuple[v2.ExtendedJob, bytes]] = msgspec.field(
-        default_factory=lambda: Recent(FUTURE_JOBS_MAX)
+    futures: BoundedDict[int, tuple[v2.ExtendedJob, bytes]] = msgspec.field(
+        default_factory=lambda: BoundedDict(FUTURE_JOBS_MAX)
     )
     sequence: int = 0
     waiting: dict[int, bytes] = msgspec.field(default_factory=dict)
 
 
-class ChannelLink(BaseLink):
+class Stratum2Link(BaseLink):
     """The connection to the pool at `pool`. Raises `LocalError` if the user name is too long."""
 
     silence_seconds = 600.0
@@ -111,44 +111,44 @@ class ChannelLink(BaseLink):
             case v2.Unknown():
                 pass
             case v2.Reconnect():
-                return (self._reconnect(message),)
+                return (self._translate_reconnect(message),)
             case _ if awaited is None:
-                self.hear()
-                return self._take_work(message)
+                self.reset_silence_timer()
+                return self._translate_work(message)
             case v2.SetupRefused(code=code):
-                self._refused(f"the pool refuses the connection: {code or NO_REASON}")
+                self._close_or_give_up(f"the pool refuses the connection: {code or NO_REASON}")
             case v2.OpenRefused(code=code):
-                self._on_no_channel(code)
+                self._on_channel_refused(code)
             case v2.KeyShown() if awaited is v2.KeyShown:
-                self._on_key(message)
+                self._on_certificate(message)
             case v2.SetupAccepted() if awaited is v2.SetupAccepted:
-                self._open(message)
+                self._request_channel(message)
             case v2.ExtendedOpened() if awaited is v2.ExtendedOpened:
-                return self._on_opened(message)
+                return self._on_channel_opened(message)
             case _:
                 raise core.Unexpected(message, "before a channel is open")
         return ()
 
     # The first messages.
 
-    def _on_key(self, shown: v2.KeyShown) -> None:
+    def _on_certificate(self, shown: v2.KeyShown) -> None:
         self._was_answered = True
         if not shown.is_signed:
-            self._refused(
+            self._close_or_give_up(
                 f"the pool does not have the key {key_text(self._pool.key)}; if its owner has lost"
                 " or replaced that key, ask for the new one; if not, another computer poses as"
                 " this pool",
                 is_final=True,
             )
-        elif self._pool.key and (fault := _wrong_dates(shown, self._core.unix)):
-            self._refused(fault)
+        elif self._pool.key and (fault := _certificate_date_fault(shown, self._core.unix)):
+            self._close_or_give_up(fault)
         else:
             vendor, _, firmware = self._login.agent.partition("/")
             versions = v2.MINING_PROTOCOL, v2.VERSION, v2.VERSION
-            self.send(v2.SetupConnection(*versions, 0, *self._pool.place, vendor, "", firmware))
+            self.send(v2.SetupConnection(*versions, 0, *self._pool.host_port, vendor, "", firmware))
             self._channel.awaited = v2.SetupAccepted
 
-    def _open(self, answer: v2.SetupAccepted) -> None:
+    def _request_channel(self, answer: v2.SetupAccepted) -> None:
         self._channel.is_version_fixed = bool(answer.flags & v2.FIXED_VERSION)
         self._channel.awaited = v2.ExtendedOpened
         difficulty = self._login.difficulty
@@ -156,26 +156,26 @@ class ChannelLink(BaseLink):
         easiest = v2.target_bytes(Target(TARGET_MAX))
         self.send(v2.OpenExtended(1, self._login.user, rate, easiest, EXTRANONCE_BYTES_MIN))
 
-    def _on_no_channel(self, code: str) -> None:
+    def _on_channel_refused(self, code: str) -> None:
         if code in (Error.UNKNOWN_USER, Error.INVALID_USER):
             why = f"the pool refuses the user {self._login.user!r} ({code}); check --user"
-            self._refused(why, is_final=True)
+            self._close_or_give_up(why, is_final=True)
         else:
-            self._refused(f"the pool opens no channel: {code or NO_REASON}")
+            self._close_or_give_up(f"the pool opens no channel: {code or NO_REASON}")
 
-    def _on_opened(self, answer: v2.ExtendedOpened) -> Sequence[object]:
-        if answer.extranonce_size > EXTRANONCE_BYTES_MAX:
-            self._refused(f"the pool wants an extranonce of {answer.extranonce_size} bytes")
+    def _on_channel_opened(self, answer: v2.ExtendedOpened) -> Sequence[object]:
+        if (size := answer.extranonce_size) > EXTRANONCE_BYTES_MAX:
+            self._close_or_give_up(f"the pool wants an extranonce of {size} bytes")
             return ()
         channel = self._channel
         channel.awaited, channel.number = None, answer.channel
         channel.prefix, channel.size = answer.extranonce_prefix, answer.extranonce_size
         self._was_known, self._refusal = True, ""
-        self.hear()
+        self.reset_silence_timer()
         self.welcomed()
-        return self._difficulty(answer.target)
+        return self._translate_target(answer.target)
 
-    def _refused(self, why: str, *, is_final: bool = False) -> None:
+    def _close_or_give_up(self, why: str, *, is_final: bool = False) -> None:
         """End the connection. If the reason `is_final` and the pool never served it, the miner too.
 
         Otherwise an attacker on the way could stop a miner for good.
@@ -189,28 +189,28 @@ class ChannelLink(BaseLink):
         self.tell_lost(why)
         self.close(why)
 
-    def _reconnect(self, asked: v2.Reconnect) -> v1.Reconnect | v1.Invalid:
-        if fault := other_host(self._pool.host, asked.host):
+    def _translate_reconnect(self, request: v2.Reconnect) -> v1.Reconnect | v1.Invalid:
+        if fault := redirect_fault(self._pool.host, request.host):
             return v1.Invalid(v1.NO_ID, "Reconnect", fault)
-        return v1.Reconnect(asked.host, asked.port)
+        return v1.Reconnect(request.host, request.port)
 
     # Work.
 
-    def _take_work(self, message: object) -> Sequence[object]:
+    def _translate_work(self, message: object) -> Sequence[object]:
         channel = self._channel
         match message:
             case v2.ExtendedJob(timestamp=None):
                 channel.futures[message.job] = message, channel.prefix
             case v2.ExtendedJob(timestamp=int(timestamp)) if channel.tip is not None:
-                return self._job(message, channel.prefix, channel.tip, timestamp)
+                return self._translate_job(message, channel.prefix, channel.tip, timestamp)
             case v2.SetNewPrevHash():
-                return self._on_tip(message)
+                return self._on_new_prev_hash(message)
             case v2.SetTarget():
-                return self._difficulty(message.target)
+                return self._translate_target(message.target)
             case v2.SetExtranoncePrefix():
                 channel.prefix = message.extranonce_prefix
             case v2.SharesAccepted():
-                return self._accepted(message.sequence)
+                return self._accept_shares_up_to(message.sequence)
             case v2.ShareRefused(sequence=sequence, code=code) if sequence in channel.waiting:
                 number = _CODES.get(code, v1.Code.OTHER)
                 return (v1.Refused(channel.waiting.pop(sequence), number, code or NO_REASON),)
@@ -220,25 +220,25 @@ class ChannelLink(BaseLink):
                 pass
         return ()
 
-    def _difficulty(self, data: bytes) -> Sequence[object]:
+    def _translate_target(self, data: bytes) -> Sequence[object]:
         target = v2.read_target(data)
         # Ten digits hide that the target of 0.001 is a whole number.
         difficulty = None if target is None else read_difficulty(float(f"{target.difficulty:.10g}"))
         if difficulty is None:
-            self._refused("the pool has set a target that no share meets")
+            self._close_or_give_up("the pool has set a target that no share meets")
             return ()
         return (v1.SetDifficulty(difficulty),)
 
-    def _on_tip(self, tip: v2.SetNewPrevHash) -> Sequence[object]:
+    def _on_new_prev_hash(self, tip: v2.SetNewPrevHash) -> Sequence[object]:
         channel = self._channel
-        found, channel.tip = channel.futures.get(tip.job), tip
+        future, channel.tip = channel.futures.get(tip.job), tip
         channel.futures.clear()
-        if found is None:
+        if future is None:
             self.close(f"the pool has begun the job {tip.job}, which it never sent")
             return ()
-        return self._job(*found, tip, tip.timestamp)
+        return self._translate_job(*future, tip, tip.timestamp)
 
-    def _job(
+    def _translate_job(
         self, job: v2.ExtendedJob, prefix: bytes, tip: v2.SetNewPrevHash, timestamp: int
     ) -> Sequence[object]:
         """A job that begins now, after its extranonces and its version mask."""
@@ -263,7 +263,7 @@ class ChannelLink(BaseLink):
         chosen = share.nonce, share.timestamp, version, share.extranonce2
         self.send(v2.ExtendedShare(channel.number, sequence, int(share.job), *chosen))
 
-    def _accepted(self, last: int) -> list[v1.Accepted]:
+    def _accept_shares_up_to(self, last: int) -> list[v1.Accepted]:
         """All shares up to this one: the pool has refused the wrong ones at once (5.3.14)."""
         waiting = self._channel.waiting
         accepted = []
@@ -272,12 +272,12 @@ class ChannelLink(BaseLink):
         return accepted
 
 
-def _wrong_dates(shown: v2.KeyShown, unix: float) -> str:
+def _certificate_date_fault(shown: v2.KeyShown, unix: float) -> str:
     """Why a certificate is not valid at this Unix time; empty if it is."""
     if shown.valid_from - CLOCK_SECONDS <= unix <= shown.valid_until + CLOCK_SECONDS:
         return ""
     first, last = (
-        datetime.fromtimestamp(each, UTC).strftime("%Y-%m-%d %H:%M")
-        for each in (shown.valid_from, shown.valid_until)
+        datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%d %H:%M")
+        for seconds in (shown.valid_from, shown.valid_until)
     )
     return f"the pool's certificate is valid from {first} to {last} UTC; check the clocks"

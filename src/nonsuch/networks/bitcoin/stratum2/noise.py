@@ -64,7 +64,7 @@ def public_key(secret: bytes) -> bytes:
     return PublicKeyXOnly.from_secret(secret).format()
 
 
-def signed(secret: bytes, digest: bytes, randomness: bytes) -> bytes:
+def sign_digest(secret: bytes, digest: bytes, randomness: bytes) -> bytes:
     """The signature of a hash, as in BIP 340."""
     return PrivateKey(secret).sign_schnorr(digest, randomness)
 
@@ -111,7 +111,7 @@ def shared_secret(callers: bytes, answerers: bytes, secret: bytes, *, is_caller:
     return bytes(ffi.buffer(shared))
 
 
-def _certified(dates: bytes, static_key: bytes) -> bytes:
+def _digest_to_sign(dates: bytes, static_key: bytes) -> bytes:
     """The hash that the authority key signs (section 4.5.3)."""
     return hashlib.sha256(dates + decoded_key(static_key)).digest()
 
@@ -148,30 +148,30 @@ class _Transcript:
     def __init__(self, hello: bytes, answerers: bytes) -> None:
         self._hash = self._chain = _NAME
         for data in (b"", hello, b"", answerers):  # The prologue and the first payload are empty.
-            self._mix(data)
+            self._mix_hash(data)
 
-    def _mix(self, data: bytes) -> None:
+    def _mix_hash(self, data: bytes) -> None:
         self._hash = hashlib.sha256(self._hash + data).digest()
 
-    def _derive(self, secret: bytes) -> bytes:
+    def _derive_key(self, secret: bytes) -> bytes:
         """HKDF with two results: the next chaining key, and a key for a cipher."""
         inner = hmac.digest(self._chain, secret, "sha256")
         self._chain = hmac.digest(inner, b"\x01", "sha256")
         return hmac.digest(inner, self._chain + b"\x02", "sha256")
 
     def encrypt(self, secret: bytes, text: bytes) -> bytes:
-        data = Cipher(self._derive(secret)).encrypt(text, self._hash)
-        self._mix(data)
+        data = Cipher(self._derive_key(secret)).encrypt(text, self._hash)
+        self._mix_hash(data)
         return data
 
     def decrypt(self, secret: bytes, data: bytes) -> bytes:
-        text = Cipher(self._derive(secret)).decrypt(data, self._hash)
-        self._mix(data)
+        text = Cipher(self._derive_key(secret)).decrypt(data, self._hash)
+        self._mix_hash(data)
         return text
 
     def ciphers(self) -> tuple[Cipher, Cipher]:
         """The ciphers of the miner's messages and of the pool's."""
-        second = self._derive(b"")
+        second = self._derive_key(b"")
         return Cipher(self._chain), Cipher(second)
 
 
@@ -187,7 +187,9 @@ class Responder:
         self._spare: list[tuple[bytes, bytes]] = []
         self._handshakes = self._seen = 0
         dates = _DATES.pack(0, VALID_FROM, VALID_UNTIL)
-        signature = signed(authority, _certified(dates, self._static), random(SECRET_BYTES))
+        signature = sign_digest(
+            authority, _digest_to_sign(dates, self._static), random(SECRET_BYTES)
+        )
         self._certificate = dates + signature
 
     def prepare(self, count: int) -> bool:
@@ -226,11 +228,11 @@ class Initiator:
         """
         key = answer[:KEY_BYTES]
         state = _Transcript(self.hello, key)
-        static = state.decrypt(self._shared(key), answer[KEY_BYTES:_STATIC_END])
-        certificate = state.decrypt(self._shared(static), answer[_STATIC_END:])
+        static = state.decrypt(self._shared_secret_with(key), answer[KEY_BYTES:_STATIC_END])
+        certificate = state.decrypt(self._shared_secret_with(static), answer[_STATIC_END:])
         dates, signature = certificate[: _DATES.size], certificate[_DATES.size :]
-        is_right = not authority or is_signed(authority, _certified(dates, static), signature)
+        is_right = not authority or is_signed(authority, _digest_to_sign(dates, static), signature)
         return KeyShown(is_right, *_DATES.unpack(dates)[1:]), *state.ciphers()
 
-    def _shared(self, key: bytes) -> bytes:
+    def _shared_secret_with(self, key: bytes) -> bytes:
         return shared_secret(self.hello, key, self._secret, is_caller=True)

@@ -5,8 +5,8 @@ waits for the payload, so it never keeps more than its limit.
 
 **One port for both versions.** The specification has no rule for it. A miner of Stratum V2 sends
 exactly 64 bytes that look random, and waits. All other callers get the wire of Stratum v1, which
-also tells those with a wrong protocol. If a key arrives in parts, one in 10,000 is taken for
-text. Its miner then calls again, with another key.
+also diagnoses a wrong protocol. If a key arrives in parts, one in 10,000 is taken for text.
+Its miner then calls again, with another key.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from __future__ import annotations
 import re
 
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.bitcoin.stratum import KEY_BYTES, REQUEST_BYTES_MAX, PoolWire, is_key
+from nonsuch.networks.bitcoin.stratum import KEY_BYTES, REQUEST_BYTES_MAX, PoolWire, is_stratum2_key
 from nonsuch.networks.bitcoin.stratum2 import codec
 from nonsuch.networks.bitcoin.stratum2.messages import Hello, KeyShown, Message
 from nonsuch.networks.bitcoin.stratum2.noise import (
@@ -67,34 +67,34 @@ class _EncryptedWire:
         Raises `RemoteProtocolError` if the bytes are invalid. The connection must then end.
         """
         data, at = self._rest + data, 0
-        found: list[object] = []
+        messages: list[object] = []
         while at + self._wanted <= len(data):
             piece = data[at : at + self._wanted]
             at += self._wanted
             self._wanted = _HEADER_BYTES
             if self._reading is None:
-                found.append(self._shake_hands(piece))
+                messages.append(self._read_handshake(piece))
             elif self._header:
                 header, self._header = self._header, b""
-                found.append(codec.decode(header, self._reading.decrypt(piece)))
+                messages.append(codec.decode(header, self._reading.decrypt(piece)))
             else:
-                self._take_header(self._reading.decrypt(piece), found)
+                self._on_frame_header(self._reading.decrypt(piece), messages)
         self._rest = data[at:]
-        return found
+        return messages
 
-    def _take_header(self, header: bytes, found: list[object]) -> None:
+    def _on_frame_header(self, header: bytes, messages: list[object]) -> None:
         size = codec.payload_bytes(header)
         if size > self._bytes_max:
             raise RemoteProtocolError(f"a message of more than {self._bytes_max} bytes")
         if size:
             self._header, self._wanted = header, size + TAG_BYTES
         else:  # An empty payload has no tag either.
-            found.append(codec.decode(header, b""))
+            messages.append(codec.decode(header, b""))
 
-    def _shake_hands(self, data: bytes) -> Message:
+    def _read_handshake(self, data: bytes) -> Message:
         raise NotImplementedError
 
-    def _frame(self, message: object) -> bytes:
+    def _encrypt_frame(self, message: object) -> bytes:
         """The bytes of a message; empty before the handshake, and for one of Stratum v1."""
         cipher = self._writing
         if cipher is None or not isinstance(message, Message):
@@ -113,7 +113,7 @@ class EncryptedPoolWire(_EncryptedWire):
         self._responder = responder
         self._answer = b""
 
-    def _shake_hands(self, data: bytes) -> Hello:
+    def _read_handshake(self, data: bytes) -> Hello:
         self._answer, self._reading, self._writing = self._responder.answer(data)
         return Hello()
 
@@ -122,7 +122,7 @@ class EncryptedPoolWire(_EncryptedWire):
         if isinstance(message, KeyShown):
             answer, self._answer = self._answer, b""
             return answer
-        return self._frame(message)
+        return self._encrypt_frame(message)
 
 
 class EncryptedMinerWire(_EncryptedWire):
@@ -135,7 +135,7 @@ class EncryptedMinerWire(_EncryptedWire):
         self._initiator = Initiator(*new_pair(random))
         self._authority = authority
 
-    def _shake_hands(self, data: bytes) -> KeyShown:
+    def _read_handshake(self, data: bytes) -> KeyShown:
         try:
             shown, self._writing, self._reading = self._initiator.finish(data, self._authority)
         except RemoteProtocolError:
@@ -144,7 +144,7 @@ class EncryptedMinerWire(_EncryptedWire):
 
     def encode(self, message: object) -> bytes:
         """The bytes of a message."""
-        return self._initiator.hello if isinstance(message, Hello) else self._frame(message)
+        return self._initiator.hello if isinstance(message, Hello) else self._encrypt_frame(message)
 
 
 class EitherPoolWire:
@@ -173,7 +173,7 @@ class EitherPoolWire:
                 self._first = data
                 return []
             self._first = b""
-            self._wire = EncryptedPoolWire(self._responder) if is_key(data) else PoolWire()
+            self._wire = EncryptedPoolWire(self._responder) if is_stratum2_key(data) else PoolWire()
         return self._wire.feed(data)
 
     def encode(self, message: object) -> bytes:

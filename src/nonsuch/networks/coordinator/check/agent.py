@@ -11,9 +11,9 @@ from dataclasses import replace
 
 from nonsuch.checking import Link, Role, Trial, Wrong, history_step, step
 from nonsuch.checking.trial import WORK_FACTOR_MAX
-from nonsuch.networks.coordinator.check.agent_histories import TIMESTAMP, Kind, Offer, draw
+from nonsuch.networks.coordinator.check.agent_histories import TIMESTAMP, HeaderKind, Offer, draw
 from nonsuch.networks.coordinator.check.headers import Inbox, expect_whole, pieces_of
-from nonsuch.networks.coordinator.header import HEADER_BYTES, STOCK_TARGET, Block, Header
+from nonsuch.networks.coordinator.header import HEADER_BYTES, STOCK_TARGET, Header, HeaderBlock
 from nonsuch.networks.coordinator.wire import HeaderWire
 from nonsuch.work.miner_mistakes import SURE_BITS, Attempt, Mistake, mistake_in_work
 from nonsuch.work.target import Target
@@ -29,7 +29,7 @@ HARDER = 4
 HARDER_NUMBERS = (1, 4, 7, 27)
 """Its headers. With the task's target, their searches are short, and pass an easier solution."""
 
-_KEPT = {
+_FIXED = {
     "version": "version",
     "previous hash": "parent",
     "Merkle root": "root",
@@ -44,11 +44,11 @@ _TIME = Mistake(
 _SILENT = "Your agent does not answer a header."
 
 
-def _changed(answer: Header, header: Header) -> list[str]:
-    return [name for name, key in _KEPT.items() if getattr(answer, key) != getattr(header, key)]
+def _changed_fields(answer: Header, header: Header) -> list[str]:
+    return [name for name, key in _FIXED.items() if getattr(answer, key) != getattr(header, key)]
 
 
-class _Coordinator:
+class _MockCoordinator:
     """Sends headers on all connections: an agent may open several, or a new one for each header.
 
     `answers` has each different answer, with the newest header that it fits.
@@ -64,13 +64,13 @@ class _Coordinator:
         self._answer: Header | None = None
 
     @classmethod
-    async def of(cls, trial: Trial, target: Target | None = None) -> _Coordinator:
+    async def of(cls, trial: Trial, target: Target | None = None) -> _MockCoordinator:
         """Start the agent, and wait until it connects."""
         self = cls(trial, target or trial.target)
-        await trial.called("coordinator", self._accepted)
+        await trial.called("coordinator", self._on_connection)
         return self
 
-    def _accepted(self, link: Link) -> None:
+    def _on_connection(self, link: Link) -> None:
         """An agent that connects before the next answer gets the newest header too."""
         link.reader = inbox = Inbox()
         self._inboxes.append(inbox)
@@ -78,7 +78,7 @@ class _Coordinator:
         if data := self._unanswered[(len(self._unanswered) - 1) // HEADER_BYTES * HEADER_BYTES :]:
             link.send(data, "the newest header, as far as it was sent")
 
-    async def solved(self, offer: Offer, missing: str, pause: float = SHORT_SECONDS) -> Header:
+    async def get_answer(self, offer: Offer, missing: str, pause: float = SHORT_SECONDS) -> Header:
         """Send the headers of an offer, and return the answer to the last one."""
         headers = offer.headers(self._sent[-1] if self._sent else None, self._target)
         data, text = b"".join(h.data for h in headers), "; and ".join(map(str, headers))
@@ -92,8 +92,9 @@ class _Coordinator:
                 if not link.is_closed:
                     link.send(piece, message)
         hashes = self._target.work * (WORK_FACTOR_MAX + 2 * len(headers))
-        answer = await expect_whole(self._trial, self._inboxes, self._came, missing, hashes=hashes)
-        if changed := _changed(answer, headers[-1]):
+        trial, inboxes = self._trial, self._inboxes
+        answer = await expect_whole(trial, inboxes, self._poll_answer, missing, hashes=hashes)
+        if changed := _changed_fields(answer, headers[-1]):
             raise Wrong(
                 f"Your answer differs from the header in these fields: {', '.join(changed)}."
                 " Send the header back with its new nonce, and keep the other fields.",
@@ -103,12 +104,12 @@ class _Coordinator:
         self._unanswered, self._answer = b"", None
         return answer
 
-    def _came(self) -> Header | None:
+    def _poll_answer(self) -> Header | None:
         """An answer to the newest header, or to none. Answers to earlier ones are no mistake."""
         for inbox in self._inboxes:
             while inbox.headers:
                 answer = inbox.headers.pop(0)
-                fitting = [header for header in self._sent if not _changed(answer, header)]
+                fitting = [header for header in self._sent if not _changed_fields(answer, header)]
                 if fitting:
                     self.answers[answer] = fitting[-1]
                 if not fitting or fitting[-1] is self._sent[-1]:
@@ -128,29 +129,30 @@ class AgentRole(Role):
     @step("Each header comes back: 108 bytes with the same fields", weight=2)
     async def answers(self, trial: Trial) -> None:
         """Four headers, each after the answer to the one before."""
-        coordinator = await _Coordinator.of(trial)
+        coordinator = await _MockCoordinator.of(trial)
         missing = _SILENT
         self._answers: dict[Header, Header] = {}
         for number in range(HEADERS):
-            answer = await coordinator.solved(Offer(number), missing)
+            answer = await coordinator.get_answer(Offer(number), missing)
             self._answers[answer] = coordinator.answers[answer]
             missing = "Your agent stops answering. After each answer, read the next header."
 
     @step("The hash of each answer meets the target", answers, weight=3)
     async def work(self, trial: Trial) -> None:
         """Looks at the answers of the first step."""
-        highest = max(self._answers, key=lambda answer: Block(answer).rank)
-        if not trial.target.admits(Block(highest).rank):
-            text = _diagnosis(list(self._answers), trial.target)
-            raise Wrong(text, sent=str(self._answers[highest]), came=_hashed(highest))
+        highest = max(self._answers, key=lambda answer: HeaderBlock(answer).rank)
+        if not trial.target.admits(HeaderBlock(highest).rank):
+            text = _explain_missed_target(list(self._answers), trial.target)
+            raise Wrong(text, sent=str(self._answers[highest]), came=_format_with_hash(highest))
 
     @step("A header that comes in two pieces is solved", answers)
     async def pieces(self, trial: Trial) -> None:
         """A whole header comes first, so the agent already reads when the first piece comes."""
-        coordinator = await _Coordinator.of(trial)
-        await coordinator.solved(Offer(0), _SILENT)
+        coordinator = await _MockCoordinator.of(trial)
+        await coordinator.get_answer(Offer(0), _SILENT)
         try:
-            await coordinator.solved(Offer(1, cuts=(HEADER_BYTES // 2,)), _SILENT, PIECES_SECONDS)
+            halves = Offer(1, cuts=(HEADER_BYTES // 2,))
+            await coordinator.get_answer(halves, _SILENT, PIECES_SECONDS)
         except Wrong:
             raise Wrong(
                 "Your agent does not solve a header that comes in two pieces. TCP may split any"
@@ -160,12 +162,12 @@ class AgentRole(Role):
     @step("Of two headers that come at once, the newer is solved", answers)
     async def newest(self, trial: Trial) -> None:
         """The agent may solve the older one too."""
-        coordinator = await _Coordinator.of(trial)
+        coordinator = await _MockCoordinator.of(trial)
         missing = (
             "If two headers come at once, your agent does not answer the second. One read may"
             f" return both, so keep the bytes after the first {HEADER_BYTES}."
         )
-        await coordinator.solved(Offer(0, (Kind.NEW, Kind.NEW)), missing)
+        await coordinator.get_answer(Offer(0, (HeaderKind.NEW, HeaderKind.NEW)), missing)
 
     @history_step(
         "In a random history, the newest header is solved, and each answer is valid",
@@ -176,23 +178,24 @@ class AgentRole(Role):
     )
     async def histories(self, trial: Trial, history: Sequence[Offer]) -> None:
         """Each offer comes after the answer to the one before."""
-        coordinator = await _Coordinator.of(trial)
+        coordinator = await _MockCoordinator.of(trial)
         for number, offer in enumerate(history, 1):
             missing = f"Your agent does not answer the newest header of event {number}."
-            await coordinator.solved(offer, missing)
+            await coordinator.get_answer(offer, missing)
             for answer, header in coordinator.answers.items():
-                if not trial.target.admits(Block(answer).rank):
+                if not trial.target.admits(HeaderBlock(answer).rank):
                     text = "The hash of your answer is above the target. Send only solved headers."
-                    raise Wrong(text, sent=str(header), came=_hashed(answer))
+                    raise Wrong(text, sent=str(header), came=_format_with_hash(answer))
 
     @step("The target is read from the header", work, advice=True)
     async def target(self, trial: Trial) -> None:
         """The task has only one target."""
         harder = Target(trial.target.value // HARDER)
-        coordinator = await _Coordinator.of(trial, harder)
+        coordinator = await _MockCoordinator.of(trial, harder)
         for number in HARDER_NUMBERS:
             missing = "Your agent does not answer a harder header."
-            if not harder.admits(Block(await coordinator.solved(Offer(number), missing)).rank):
+            answer = await coordinator.get_answer(Offer(number), missing)
+            if not harder.admits(HeaderBlock(answer).rank):
                 raise Wrong(
                     "Your answer does not meet a harder target. Read the target from each header."
                 )
@@ -200,8 +203,8 @@ class AgentRole(Role):
     @step("The search begins at the header's nonce", work, advice=True)
     async def nonce(self, trial: Trial) -> None:
         """The task's coordinator always sends 0. A search from a random nonce is good too."""
-        coordinator = await _Coordinator.of(trial)
-        answer = await coordinator.solved(Offer(0, (Kind.STARTED,)), _SILENT)
+        coordinator = await _MockCoordinator.of(trial)
+        answer = await coordinator.get_answer(Offer(0, (HeaderKind.STARTED,)), _SILENT)
         if answer.nonce < WORK_FACTOR_MAX * trial.target.work:
             raise Wrong(
                 "Your search begins at 0. Count upwards from the nonce in the header, so that a"
@@ -209,22 +212,21 @@ class AgentRole(Role):
             )
 
 
-def _hashed(answer: Header) -> str:
-    return f"{answer}; its hash is {Block(answer).id.hex()}"
+def _format_with_hash(answer: Header) -> str:
+    return f"{answer}; its hash is {HeaderBlock(answer).id.hex()}"
 
 
-def _attempt(answer: Header) -> Attempt:
+def _attempt_to_diagnose(answer: Header) -> Attempt:
     as_sent = answer.with_timestamp(TIMESTAMP).data
     return replace(answer.attempt, others={_TIME: as_sent})
 
 
-def _diagnosis(answers: list[Header], target: Target) -> str:
-    """Why these answers miss the target."""
-    if not any(each.nonce for each in answers):
+def _explain_missed_target(answers: list[Header], target: Target) -> str:
+    if not any(answer.nonce for answer in answers):
         return "Your agent sends each header back with nonce 0. Send the nonce that you have found."
-    if mistake := mistake_in_work(list(map(_attempt, answers)), target):
+    if mistake := mistake_in_work(list(map(_attempt_to_diagnose, answers)), target):
         return f"Your hashes meet the target only {mistake}"
-    zeros = min(256 - Block(each).rank.bit_length() for each in answers)
+    zeros = min(256 - HeaderBlock(answer).rank.bit_length() for answer in answers)
     if zeros * len(answers) >= SURE_BITS:
         return (
             f"Your hashes begin with {zeros} or more zero bits, but one is above the target"

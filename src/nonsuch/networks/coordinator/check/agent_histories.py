@@ -27,7 +27,7 @@ _SPECIAL = b"\n\0 \r\n\xff\t\n"
 """Bytes that are lost if a program treats a header as text."""
 
 
-class Kind(StrEnum):
+class HeaderKind(StrEnum):
     """How a header differs from the one before it."""
 
     NEW = "a header for a new block"
@@ -45,7 +45,7 @@ class Offer:
     """Headers of these `kinds`, in writes that end at the `cuts`. `number` chooses their hashes."""
 
     number: int
-    kinds: tuple[Kind, ...] = (Kind.NEW,)
+    kinds: tuple[HeaderKind, ...] = (HeaderKind.NEW,)
     cuts: tuple[int, ...] = ()
 
     def __str__(self) -> str:
@@ -59,34 +59,33 @@ class Offer:
         """Its headers, after the header `before`."""
         headers = []
         for number, kind in enumerate(self.kinds, self.number):
-            headers.append(before := _header(kind, number, before, target))
+            headers.append(before := _build_header(kind, number, before, target))
         return headers
 
 
-def _header(kind: Kind, number: int, before: Header | None, target: Target) -> Header:
-    number = LONG_NUMBER if kind is Kind.LONG else number
+def _build_header(kind: HeaderKind, number: int, before: Header | None, target: Target) -> Header:
+    number = LONG_NUMBER if kind is HeaderKind.LONG else number
     parent, root = sha256d(b"parent %d" % number), sha256d(b"root %d" % number)
     timestamp, nonce = before.timestamp if before else TIMESTAMP, 0
     match kind:
-        case Kind.GENESIS:
+        case HeaderKind.GENESIS:
             parent, root, timestamp = bytes(ID_BYTES), bytes(ID_BYTES), timestamp + 15
-        case Kind.LATER if before:
+        case HeaderKind.LATER if before:
             parent, root, timestamp = before.parent, before.root, timestamp + 15
-        case Kind.OTHER_ROOT if before:
+        case HeaderKind.OTHER_ROOT if before:
             parent = before.parent
-        case Kind.SPECIAL:
+        case HeaderKind.SPECIAL:
             parent, root = bytes(2) + parent[10:] + _SPECIAL, _SPECIAL + root[12:] + bytes(4)
-        case Kind.LONG:
+        case HeaderKind.LONG:
             timestamp = LONG_TIMESTAMP
-        case Kind.STARTED:
+        case HeaderKind.STARTED:
             nonce = 0x8A0A_0000 + number
-        case Kind.SOLVED if target >= STOCK_TARGET:  # A harder one would take the checker long.
-            return _solved_by_zero(Header.of(VERSION, parent, root, timestamp, target, 0))
+        case HeaderKind.SOLVED if target >= STOCK_TARGET:  # A harder one would take too long.
+            return _grind_root_for_nonce_0(Header.of(VERSION, parent, root, timestamp, target, 0))
     return Header.of(VERSION, parent, root, timestamp, target, nonce)
 
 
-def _solved_by_zero(header: Header) -> Header:
-    """The header with the first Merkle root that makes it a solution."""
+def _grind_root_for_nonce_0(header: Header) -> Header:
     head, _, tail = header.data.partition(header.root)
     target = header.target
     tried = (head + count.to_bytes(ID_BYTES) + tail for count in itertools.count(1))
@@ -102,16 +101,16 @@ def draw(random: Random) -> list[Offer]:
         ((), ()),
         ((), (random.choice((1, nonce, end - 1)),)),
         ((), (1, inner, nonce)),
-        ((Kind.LONG,), (end,)),  # The second header comes during the search.
-        ((Kind.NEW,), (end + inner,)),
-        ((Kind.NEW, Kind.NEW), ()),
+        ((HeaderKind.LONG,), (end,)),  # The second header comes during the search.
+        ((HeaderKind.NEW,), (end + inner,)),
+        ((HeaderKind.NEW, HeaderKind.NEW), ()),
     ]
-    kinds = [kind for kind in Kind if kind is not Kind.LONG]
+    kinds = [kind for kind in HeaderKind if kind is not HeaderKind.LONG]
     offers = [
         Offer(random.randrange(2**16), (*earlier, kind), cuts)
         for kind, (earlier, cuts) in zip(random.sample(kinds, len(kinds)), ways, strict=True)
     ]
     random.shuffle(offers)
     # A header that resembles the one before it is never the first.
-    offers.sort(key=lambda offer: offer.kinds[0] in (Kind.LATER, Kind.OTHER_ROOT))
+    offers.sort(key=lambda offer: offer.kinds[0] in (HeaderKind.LATER, HeaderKind.OTHER_ROOT))
     return offers

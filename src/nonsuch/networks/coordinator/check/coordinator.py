@@ -1,6 +1,6 @@
 """The steps for a coordinator. The checker plays its agents.
 
-The task's coordinator speaks only every 15 s, and only its next header tells what it has accepted.
+The task's coordinator speaks only every 15 s, and only its next header shows what it has accepted.
 With a new process for each step, the check would take minutes. So the first step plays the opening
 of the first history, which has all that the other steps ask for. Only if that fails, it plays their
 plain rounds too, and keeps the findings:
@@ -15,29 +15,32 @@ from random import Random
 
 from nonsuch.checking import Advice, Role, Trial, Wrong, history_step, step
 from nonsuch.checking.results import Finding
-from nonsuch.networks.coordinator.check import coordinator_histories
 from nonsuch.networks.coordinator.check.coordinator_histories import (
+    OPENING_ROUNDS,
+    ROUNDS,
     Event,
     Joins,
     Lie,
     Lies,
     Solves,
+    draw,
+    drop_impossible,
     first_rounds,
 )
-from nonsuch.networks.coordinator.check.history_player import Ignored, Player
+from nonsuch.networks.coordinator.check.history_player import AgentsPlayer, Ignored
 from nonsuch.networks.coordinator.header import VERSION
 from nonsuch.networks.coordinator.wire import HeaderWire
 
 HISTORIES = 3
 
-ROUNDS_BY_PERIOD = {0.65: coordinator_histories.ROUNDS, 1.6: 6}
+ROUNDS_BY_PERIOD = {0.65: ROUNDS, 1.6: 6}
 """The rounds of a history, by the most seconds between headers. No usual period is near these."""
 
 PROMPT_SECONDS = 0.4
 """A coordinator that sends a header this soon after each solution plays all rounds with one."""
 
 
-def _lies(first_agent: int, *lies: Lie) -> list[Event]:
+def _join_and_lie(first_agent: int, *lies: Lie) -> list[Event]:
     """Each lie comes from a new agent, since the coordinator may disconnect it."""
     pairs = ((Joins(agent), Lies(agent, lie)) for agent, lie in enumerate(lies, first_agent))
     return [event for pair in pairs for event in pair]
@@ -50,15 +53,20 @@ class CoordinatorRole(Role):
     together = HISTORIES
     limits_computing = True
 
+    # The first step leaves these for the others.
+    _step_findings: dict[str, Finding]  # Those of the plain rounds, by the step that raises each.
+    _opening_finding: Finding | None  # The first history that is played raises it instead.
+    _skipped_histories: list[tuple[Event, ...]]  # They pass without being played.
+
     @step("All agents get a header: 108 bytes, with nonce 0", weight=2)
     async def header(self, trial: Trial) -> None:
         """Also plays the rounds of the other steps."""
-        self._findings: dict[str, Finding] = {}
-        self._failure: Finding | None = None
-        player = await self._opening(trial) or await self._plain_rounds(trial)
+        self._step_findings = {}
+        self._opening_finding = None
+        player = await self._play_opening(trial) or await self._play_plain_rounds(trial)
         if player.chain.unlinked:
-            self._findings["parent"] = player.chain.unlinked
-        self._plan(trial, player)
+            self._step_findings["parent"] = player.chain.unlinked
+        self._plan_histories(trial, player)
         first = player.firsts[0]
         if all(header.nonce for header in player.firsts):
             text = f"Your first header has the nonce {first.nonce}. The task sets it to 0."
@@ -70,29 +78,29 @@ class CoordinatorRole(Role):
     @step("After a solution, the next header names its hash", header, weight=2)
     async def next_(self, _: Trial) -> None:
         """The first plain round."""
-        self._tell("next")
+        self._raise_saved_finding("next")
 
     @step("A header above the target does not become a block", next_, weight=2)
     async def false(self, _: Trial) -> None:
         """The second plain round."""
-        self._tell("false")
+        self._raise_saved_finding("false")
 
     @history_step(
         "In random histories, each valid answer extends the chain, and no other does",
         false,
-        draw=coordinator_histories.draw,
-        possible=coordinator_histories.possible,
+        draw=draw,
+        possible=drop_impossible,
         count=HISTORIES,
         weight=2,
     )
     async def histories(self, trial: Trial, history: Sequence[Event]) -> None:
         """As many rounds as the coordinator's speed allows."""
-        if history in self._unplayed:
+        if history in self._skipped_histories:
             return
-        if failure := self._failure:
-            self._failure = None  # A replay must be a real one.
+        if failure := self._opening_finding:
+            self._opening_finding = None  # A replay must be a real one.
             raise failure
-        player = Player(trial, is_thorough=True)
+        player = AgentsPlayer(trial, is_thorough=True)
         await player.start()
         rounds = first_rounds(history, self._rounds)
         await player.play(rounds, skips_idle_rounds=self._skips_idle_rounds)
@@ -100,30 +108,28 @@ class CoordinatorRole(Role):
     @step("A solution with an old or unknown parent does not become a block", false, advice=True)
     async def parent(self, _: Trial) -> None:
         """The second plain round too."""
-        self._tell("parent")
+        self._raise_saved_finding("parent")
 
-    def _tell(self, name: str) -> None:
-        if name in self._findings:
-            raise self._findings[name]
+    def _raise_saved_finding(self, name: str) -> None:
+        if name in self._step_findings:
+            raise self._step_findings[name]
 
-    async def _opening(self, trial: Trial) -> Player | None:
+    async def _play_opening(self, trial: Trial) -> AgentsPlayer | None:
         """The player, if the coordinator has passed."""
-        player = Player(trial, is_thorough=True)
+        player = AgentsPlayer(trial, is_thorough=True)
         await player.start()
         try:
-            await player.play(
-                first_rounds(_history(trial.seed), coordinator_histories.OPENING_ROUNDS)
-            )
+            await player.play(first_rounds(_history_for_seed(trial.seed), OPENING_ROUNDS))
         except Finding as finding:
             if not player.has_heard:
                 raise
-            self._failure = finding
+            self._opening_finding = finding
             await player.stop()
             return None
         return player
 
-    async def _plain_rounds(self, trial: Trial) -> Player:
-        player = Player(trial, is_thorough=False)
+    async def _play_plain_rounds(self, trial: Trial) -> AgentsPlayer:
+        player = AgentsPlayer(trial, is_thorough=False)
         await player.start()
         await player.play([Joins(1), Joins(2)])
         playing = "next"
@@ -131,30 +137,28 @@ class CoordinatorRole(Role):
             try:
                 await player.play([Solves(1)])
             except Ignored:  # The coordinator may hash wrongly.
-                await player.play([*_lies(3, Lie.HASHED_ONCE, Lie.REVERSED), Solves(1)])
+                await player.play([*_join_and_lie(3, Lie.HASHED_ONCE, Lie.REVERSED), Solves(1)])
             playing = "false"
             # A coordinator may keep its first answer, or its last.
-            await player.play(_lies(5, Lie.ABOVE, Lie.LATE, Lie.FOREIGN, Lie.ABOVE))
+            await player.play(_join_and_lie(5, Lie.ABOVE, Lie.LATE, Lie.FOREIGN, Lie.ABOVE))
         except Finding as finding:
-            self._findings[playing] = finding
+            self._step_findings[playing] = finding
         return player
 
-    def _plan(self, trial: Trial, player: Player) -> None:
+    def _plan_histories(self, trial: Trial, player: AgentsPlayer) -> None:
         """Choose what the step `histories` plays, so that it takes only some seconds."""
-        has_passed = self._failure is None
+        has_passed = self._opening_finding is None
         quick = [rounds for most, rounds in ROUNDS_BY_PERIOD.items() if player.period <= most]
         self._skips_idle_rounds = has_passed and not quick and player.delay <= PROMPT_SECONDS
-        slow = (
-            coordinator_histories.ROUNDS
-            if self._skips_idle_rounds
-            else coordinator_histories.OPENING_ROUNDS
-        )
+        slow = ROUNDS if self._skips_idle_rounds else OPENING_ROUNDS
         self._rounds = max(quick, default=slow)
-        is_slow = self._rounds == coordinator_histories.OPENING_ROUNDS
-        first, *others = map(_history, range(trial.seed, trial.seed + HISTORIES))
-        self._unplayed = [first] * (is_slow and has_passed)
-        self._unplayed += others * (is_slow or trial.has_fixed_ports)
+        is_slow = self._rounds == OPENING_ROUNDS
+        first, *others = map(_history_for_seed, range(trial.seed, trial.seed + HISTORIES))
+        is_first_played = is_slow and has_passed  # The opening was all that it would play.
+        self._skipped_histories = [first] if is_first_played else []
+        if is_slow or trial.has_fixed_ports:
+            self._skipped_histories += others
 
 
-def _history(seed: int) -> tuple[Event, ...]:
-    return tuple(coordinator_histories.possible(coordinator_histories.draw(Random(seed))))
+def _history_for_seed(seed: int) -> tuple[Event, ...]:
+    return tuple(drop_impossible(draw(Random(seed))))

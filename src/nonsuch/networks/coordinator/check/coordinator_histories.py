@@ -35,7 +35,7 @@ class Lie(StrEnum):
     REPEATED = "an earlier solution once more"
 
 
-class Way(StrEnum):
+class Departure(StrEnum):
     """How an agent leaves."""
 
     CLOSES = "closes its connection"
@@ -58,7 +58,7 @@ class Leaves:
     """An agent disconnects."""
 
     agent: int
-    way: Way
+    way: Departure
 
     def __str__(self) -> str:
         return f"Agent {self.agent} {self.way}."
@@ -114,40 +114,40 @@ Event = Joins | Leaves | Lies | Solves | Waits
 
 def draw(random: Random) -> list[Event]:
     """The opening, and then rounds in which anything may happen."""
-    events = list(_opening(random))
+    events = list(_draw_opening(random))
     for _ in range(ROUNDS - OPENING_ROUNDS):
-        events += _round(random, events)
+        events += _draw_round(random, events)
     return events
 
 
-def _cuts(random: Random) -> tuple[int, ...]:
-    places = (1, 4, 36, 80, HEADER_BYTES - NONCE_BYTES, HEADER_BYTES - 1)
-    return tuple(sorted(random.sample(places, 2)))
+def _draw_cuts(random: Random) -> tuple[int, ...]:
+    offsets = (1, 4, 36, 80, HEADER_BYTES - NONCE_BYTES, HEADER_BYTES - 1)
+    return tuple(sorted(random.sample(offsets, 2)))
 
 
-def _opening(random: Random) -> Iterator[Event]:
+def _draw_opening(random: Random) -> Iterator[Event]:
     """Only one solution counts in a round, so each comes with several difficulties."""
     winner, easier = random.choice((4, 5)), random.sample((Lie.EASIER, Lie.EASIEST), 2)
     yield from map(Joins, range(1, 7))
     yield Waits()
-    yield from (Leaves(1, Way.CRASHES), Leaves(3, Way.MIDWAY), Joins(7), Joins(8))
-    # A coordinator may keep its first answer of a round, or its last: lies come in both places.
+    yield from (Leaves(1, Departure.CRASHES), Leaves(3, Departure.MIDWAY), Joins(7), Joins(8))
+    # A coordinator may keep its first answer of a round, or its last: lies come before and after.
     yield from (Lies(9 - winner, easier[0]), Lies(7, Lie.ABOVE))
-    yield from (Solves(winner, cuts=_cuts(random)), Waits())
+    yield from (Solves(winner, cuts=_draw_cuts(random)), Waits())
     yield from (Joins(9), Joins(10), Lies(7, Lie.ZEROS), Lies(9, Lie.LATE), Lies(10, Lie.FOREIGN))
     yield from (Lies(9, easier[1]), Lies(10, Lie.UNSOLVED), Lies(winner, Lie.ABOVE), Waits())
     last = Solves(winner, after=Lie.LATE, is_narrow=True, start=STARTS[-1])
-    yield from (Leaves(6, Way.CLOSES), last, Lies(7, Lie.ABOVE), Waits())
+    yield from (Leaves(6, Departure.CLOSES), last, Lies(7, Lie.ABOVE), Waits())
 
 
-def _round(random: Random, earlier: Sequence[Event]) -> Iterator[Event]:
+def _draw_round(random: Random, earlier: Sequence[Event]) -> Iterator[Event]:
     joined = [event.agent for event in earlier if isinstance(event, Joins)]
     left = {event.agent for event in earlier if isinstance(event, Leaves)}
     agents = [agent for agent in joined if agent not in left]
     count = random.choice((0, 1, 1, 2, 3, len(agents)))
     for agent in random.sample(agents, min(count, len(agents))):
         agents.remove(agent)
-        yield Leaves(agent, random.choice(list(Way)))
+        yield Leaves(agent, random.choice(list(Departure)))
     for agent in range(len(joined) + 1, len(joined) + random.randint(2, 4)):
         if len(agents) < AGENTS_MAX:
             agents.append(agent)
@@ -161,7 +161,7 @@ def _round(random: Random, earlier: Sequence[Event]) -> Iterator[Event]:
         solves = Solves(
             agent,
             rival=rival if rival != agent and random.random() < 0.3 else None,
-            cuts=random.choice(((), _cuts(random), _cuts(random)[:1])),
+            cuts=random.choice(((), _draw_cuts(random), _draw_cuts(random)[:1])),
             after=random.choice((None, None, None, Lie.LATE, Lie.ABOVE)),
             is_narrow=random.random() < 0.5,
             start=random.choice(STARTS),
@@ -171,9 +171,9 @@ def _round(random: Random, earlier: Sequence[Event]) -> Iterator[Event]:
     yield Waits()
 
 
-def possible(events: Sequence[Event]) -> list[Event]:
+def drop_impossible(events: Sequence[Event]) -> list[Event]:
     """Only connected agents act, a round has one `Solves`, and nothing is late before a block."""
-    kept: list[Event] = []
+    allowed: list[Event] = []
     agents: set[int | None] = {None}
     has_block = is_solved = False
     for event in events:
@@ -194,8 +194,8 @@ def possible(events: Sequence[Event]) -> list[Event]:
                 is_solved = True
             case _:
                 continue
-        kept.append(event)
-    return kept
+        allowed.append(event)
+    return allowed
 
 
 _NEED_A_BLOCK = (Lie.LATE, Lie.REPEATED)

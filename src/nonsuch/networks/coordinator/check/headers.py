@@ -33,7 +33,7 @@ class Inbox:
     def __call__(self, data: bytes) -> list[Header]:
         """The headers that these bytes complete."""
         self.data += data
-        headers = [each for each in self._wire.feed(data) if isinstance(each, Header)]
+        headers = [m for m in self._wire.feed(data) if isinstance(m, Header)]
         self.headers += headers
         return headers
 
@@ -82,19 +82,19 @@ async def expect_whole(
 
     def is_met() -> T | None:
         value = condition()
-        return value if all(each.is_whole for each in inboxes) else None
+        return value if all(inbox.is_whole for inbox in inboxes) else None
 
     try:
         value = await trial.expect(
             is_met, missing, seconds=seconds, searches=bool(hashes), hashes=hashes
         )
     except Wrong:
-        _check(inboxes)
+        _check_inboxes(inboxes)
         raise
-    _check(inboxes)
+    _check_inboxes(inboxes)
     return value
 
 
-def _check(inboxes: Sequence[Inbox]) -> None:
+def _check_inboxes(inboxes: Sequence[Inbox]) -> None:
     for inbox in inboxes:
         inbox.check()

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from nonsuch.checking import CannotTell, Link, Trial, Wrong
 from nonsuch.checking.trial import IDLE_SECONDS
 from nonsuch.networks.coordinator.check.coordinator_histories import (
+    Departure,
     Event,
     Joins,
     Leaves,
@@ -20,11 +21,15 @@ from nonsuch.networks.coordinator.check.coordinator_histories import (
     Lies,
     Solves,
     Waits,
-    Way,
 )
 from nonsuch.networks.coordinator.check.headers import Inbox, expect_whole, pieces_of
-from nonsuch.networks.coordinator.check.model import Answer, Chain, check_fields, misses_a_header
-from nonsuch.networks.coordinator.header import HEADER_BYTES, STOCK_TARGET, Block, Header
+from nonsuch.networks.coordinator.check.model import (
+    ChainModel,
+    SentAnswer,
+    check_fields,
+    misses_a_header,
+)
+from nonsuch.networks.coordinator.header import HEADER_BYTES, STOCK_TARGET, Header, HeaderBlock
 from nonsuch.networks.coordinator.settings import CoordinatorSettings
 from nonsuch.search.shortcuts import first
 from nonsuch.system.clock import monotonic
@@ -72,7 +77,7 @@ class _Agent:
         return self.inbox.headers[-1].parent if self.inbox.headers else None
 
 
-class Player:
+class AgentsPlayer:
     """Plays events against one process. Unless it `is_thorough`, it judges only agent 1's tips.
 
     It also measures the coordinator: `period` is the time between its headers, if that is short,
@@ -82,14 +87,14 @@ class Player:
     def __init__(self, trial: Trial, *, is_thorough: bool) -> None:
         self.period, self.delay = math.inf, 0.0
         self.firsts: list[Header] = []
-        self.chain: Chain
+        self.chain: ChainModel
         self._trial, self._is_thorough = trial, is_thorough
         self._port = 0
         self._agents: dict[int, _Agent] = {}
         self._headers: list[Header] = []  # Those of all agents, in their order.
         self._judged = 0
-        self._blocks: list[Answer] = []
-        self._solving: _Solving | None = None
+        self._blocks: list[SentAnswer] = []
+        self._pending: _PendingSolution | None = None
         self._has_lied = False
 
     @property
@@ -114,25 +119,25 @@ class Player:
         for event in (*events, Waits()):
             match event:
                 case Joins(number):
-                    await self._join(number)
+                    await self._connect_agent(number)
                 case Leaves(number, way):
-                    self._leave(self._agents[number], way)
+                    self._disconnect_agent(self._agents[number], way)
                 case Lies(number, lie):
-                    await self._lie(self._agents[number], lie)
+                    await self._send_lie(self._agents[number], lie)
                 case Solves():
-                    await self._solve(event, self._agents[event.agent])
+                    await self._send_solution(event, self._agents[event.agent])
                 case Waits():
-                    if self._solving or not (skips_idle_rounds and self._has_lied):
+                    if self._pending or not (skips_idle_rounds and self._has_lied):
                         await self._end_round()
 
     # Agents.
 
-    async def _join(self, number: int) -> None:
+    async def _connect_agent(self, number: int) -> None:
         inbox, times = Inbox(), list[float]()
 
         def read(data: bytes) -> list[Header]:
             headers = inbox(data)
-            self._headers += (header for header in headers if self._counts(number, header))
+            self._headers += (new for new in headers if self._is_header_judged(number, new))
             times.extend(monotonic() for _ in headers)
             return headers
 
@@ -140,7 +145,7 @@ class Player:
         link = await self._trial.connect(name, self._port, read)
         self._agents[number] = _Agent(link, inbox, times)
 
-    def _counts(self, number: int, header: Header) -> bool:
+    def _is_header_judged(self, number: int, header: Header) -> bool:
         """Whether the rule judges this header. No round waits for a liar, whose headers may lag."""
         if not self._is_thorough:
             return number == 1
@@ -148,97 +153,96 @@ class Player:
         is_awaited = agent is None or agent.is_honest or not self.firsts
         return is_awaited or not self.chain.is_behind(header)
 
-    def _leave(self, agent: _Agent, way: Way) -> None:
+    def _disconnect_agent(self, agent: _Agent, way: Departure) -> None:
         agent.is_honest = False
-        if way is Way.MIDWAY:
+        if way is Departure.MIDWAY:
             agent.link.send(b"\4" + bytes(HEADER_BYTES // 2), "the first half of an answer")
-        if way is Way.CRASHES:
+        if way is Departure.CRASHES:
             self._trial.log.add(agent.link.name, "", "crashes")
             agent.link.close()
         else:
             agent.link.hang_up()
 
-    async def _honest(self) -> list[_Agent]:
+    async def _honest_agents(self) -> list[_Agent]:
         """The agents that must get headers. If the history has left none, a further one joins."""
         if not any(agent.is_honest for agent in self._agents.values()):
-            await self._join(-len(self._agents))
+            await self._connect_agent(-len(self._agents))
         return [agent for agent in self._agents.values() if agent.is_honest]
 
     # Headers.
 
-    def _newest(self) -> Header:
+    def _newest_header(self) -> Header:
         """The last header of any agent. Raises a finding if one has broken the rule."""
         for header in self._headers[self._judged :]:
             self._judged += 1
             self.chain.check(header)
         return self._headers[-1]
 
-    async def _expect(self, condition: Callable[[], bool], missing: str) -> None:
+    async def _expect_header(self, condition: Callable[[], bool], missing: str) -> None:
         missing += f" The task sends one to all agents every {PERIOD_SECONDS:g} s."
-        await self._trial.expect(lambda: self._holds(condition), missing, idle=SILENT_SECONDS)
+        await self._trial.expect(lambda: self._is_met(condition), missing, idle=SILENT_SECONDS)
 
-    async def _wait(self, condition: Callable[[], bool], seconds: float) -> bool:
-        return bool(await self._trial.wait(lambda: self._holds(condition), seconds))
+    async def _wait_until(self, condition: Callable[[], bool], seconds: float) -> bool:
+        return bool(await self._trial.wait(lambda: self._is_met(condition), seconds))
 
-    def _holds(self, condition: Callable[[], bool]) -> bool:
-        self._newest()
+    def _is_met(self, condition: Callable[[], bool]) -> bool:
+        self._newest_header()
         return condition()
 
-    async def _begin(self) -> None:
-        """Wait for the first header of each agent, unless they have come."""
+    async def _await_first_headers(self) -> None:
         if self.firsts:
             return
-        trial, boxes = self._trial, [agent.inbox for agent in await self._honest()]
+        trial, boxes = self._trial, [agent.inbox for agent in await self._honest_agents()]
         missing = (
             f"Your coordinator sends no header. The task sends one every {PERIOD_SECONDS:g} s."
         )
         await trial.expect(lambda: any(box.data for box in boxes), missing, idle=SILENT_SECONDS)
         # Before the next header comes, the bytes so far show the size of one.
         await expect_whole(trial, boxes, lambda: True, missing)
-        some = "one of two agents gets" if len(boxes) == 2 else "some agents get"
-        missing = f"Only {some} a header. The task sends it to all agents."
+        who = "one of two agents gets" if len(boxes) == 2 else "some agents get"
+        missing = f"Only {who} a header. The task sends it to all agents."
         await trial.expect(lambda: all(box.headers for box in boxes), missing, idle=SILENT_SECONDS)
         check_fields(self._headers[0])
-        self.chain = Chain(self._headers[0])
+        self.chain = ChainModel(self._headers[0])
         self.firsts = [box.headers[0] for box in boxes]
 
     async def _end_round(self) -> None:
-        await self._begin()
-        solving, self._solving = self._solving, None
+        await self._await_first_headers()
+        solving, self._pending = self._pending, None
         if solving:
             await self._await_block(solving)
         elif self._has_lied:
-            await self._await_headers()
+            await self._await_header_after_lies()
         self._has_lied = False
         if self._is_thorough:
-            await self._await_all()
-        self.chain.settle(self._newest().parent)
+            await self._await_tip_at_all_agents()
+        self.chain.settle(self._newest_header().parent)
 
-    async def _await_headers(self) -> None:
+    async def _await_header_after_lies(self) -> None:
         """Wait for a header that was made after the lies were read."""
-        watcher = (await self._honest())[0]
+        watcher = (await self._honest_agents())[0]
         await self._trial.pause(ORDER_SECONDS)
         times, count = watcher.times, len(watcher.times)
-        if await self._wait(lambda: len(times) > count + 1, IDLE_SECONDS):
+        if await self._wait_until(lambda: len(times) > count + 1, IDLE_SECONDS):
             self.period = statistics.median(b - a for a, b in itertools.pairwise(times))
             return
         count = len(times)
         missing = f"After invalid answers, {watcher.link.name} gets no more headers."
-        await self._expect(lambda: len(times) > count, missing)
+        await self._expect_header(lambda: len(times) > count, missing)
 
-    async def _await_all(self) -> None:
+    async def _await_tip_at_all_agents(self) -> None:
         """Each honest agent must get the new tip, and no fewer headers than the others."""
-        agents = await self._honest()
+        agents = await self._honest_agents()
         for agent in agents:
             await self._await_tip(agent)
-        await self._expect(
-            lambda: all(agent.tip == self._newest().parent for agent in agents),
+        await self._expect_header(
+            lambda: all(agent.tip == self._newest_header().parent for agent in agents),
             "Your agents do not get the same header.",
         )
-        for agent, other in itertools.product(agents, self._agents.values()):
-            if other.is_silent and misses_a_header(agent.times, other.times):
+        for agent, witness in itertools.product(agents, self._agents.values()):
+            if witness.is_silent and misses_a_header(agent.times, witness.times):
                 raise Wrong(
-                    f"Your coordinator has sent a header to {other.link.name}, but not to"
+                    f"Your coordinator has sent a header to {witness.link.name}, but not to"
                     f" {agent.link.name}. Do you remove an agent from a list in a loop over it?",
                     sent="",
                     came="",
@@ -247,8 +251,8 @@ class Player:
 
     async def _await_tip(self, agent: _Agent) -> None:
         name, link = agent.link.name, agent.link
-        await self._expect(
-            lambda: agent.tip == self._newest().parent or link.is_closed,
+        await self._expect_header(
+            lambda: agent.tip == self._newest_header().parent or link.is_closed,
             f"Your coordinator does not send its latest header to {name}.",
         )
         if link.is_closed and agent.is_honest:
@@ -259,44 +263,45 @@ class Player:
 
     # Answers.
 
-    async def _lie(self, agent: _Agent, lie: Lie) -> None:
-        await self._begin()
+    async def _send_lie(self, agent: _Agent, lie: Lie) -> None:
+        await self._await_first_headers()
         agent.is_honest = agent.is_silent = False
         self._has_lied = True
-        if self._solving and agent in self._solving.solvers:
-            self._solving.is_blameless = False
-        answer = await self._answer(self._newest(), lie)
+        if self._pending and agent in self._pending.solvers:
+            self._pending.is_blameless = False
+        answer = await self._build_lie(self._newest_header(), lie)
         agent.link.send(answer.header.data, f"{lie}: {answer.header}")
 
-    async def _answer(self, asked: Header, lie: Lie) -> Answer:
-        check_fields(asked)
+    async def _build_lie(self, issued: Header, lie: Lie) -> SentAnswer:
+        check_fields(issued)
         if lie in (Lie.LATE, Lie.REPEATED):
-            asked, old = self._blocks[-1].asked, self._blocks[-1].header
+            issued, old = self._blocks[-1].issued, self._blocks[-1].header
             start = old.nonce + 1
-            header = old if lie is Lie.REPEATED else await _solved(asked, start)
+            header = old if lie is Lie.REPEATED else await _solve_header(issued, start)
         else:
-            header = await _forged(asked, lie)
-        self.chain.add(answer := Answer(header, asked, lie, time.time()))
+            header = await _forge_answer(issued, lie)
+        self.chain.add(answer := SentAnswer(header, issued, lie, time.time()))
         return answer
 
-    async def _solve(self, event: Solves, agent: _Agent, tries: int = 1) -> None:
-        await self._begin()
+    async def _send_solution(self, event: Solves, agent: _Agent, tries: int = 1) -> None:
+        await self._await_first_headers()
         await asyncio.sleep(ORDER_SECONDS)
-        solvers = [await self._ready(agent)]
-        if event.rival and (rival := await self._ready(self._agents[event.rival])) not in solvers:
+        solvers = [await self._agent_with_tip(agent)]
+        rival = await self._agent_with_tip(self._agents[event.rival]) if event.rival else None
+        if rival and rival not in solvers:
             solvers.append(rival)
         before = b""
         if event.after:
-            before = (await self._answer(self._newest(), event.after)).header.data
-        answers: list[Answer] = []
+            before = (await self._build_lie(self._newest_header(), event.after)).header.data
+        answers: list[SentAnswer] = []
         for at, solver in enumerate(solvers):
-            asked = solver.inbox.headers[-1]
-            start = (event.start or asked.nonce) + at * NONCES_APART
-            header = await _solved(asked, start, is_narrow=event.is_narrow)
-            answers.append(Answer(header, asked, None, time.time()))
+            issued = solver.inbox.headers[-1]
+            start = (event.start or issued.nonce) + at * NONCES_APART
+            header = await _solve_header(issued, start, is_narrow=event.is_narrow)
+            answers.append(SentAnswer(header, issued, None, time.time()))
             self.chain.add(answers[-1])
         is_blameless = len(solvers) == 1 and solvers[0].is_honest and not event.after
-        self._solving = solving = _Solving(event, solvers, answers, tries, is_blameless)
+        self._pending = solving = _PendingSolution(event, solvers, answers, tries, is_blameless)
         for solver in solvers:  # It may be late, and a coordinator may disconnect it for that.
             solver.is_honest = solver.is_silent = False
         cuts = [len(before) + cut for cut in event.cuts]
@@ -310,34 +315,35 @@ class Player:
                 solver.link.send(*piece)
         solving.clock = self._trial.program.clock
         await self._trial.pause(ORDER_SECONDS)
-        solving.is_in_time = solvers[0].inbox.headers[-1] == answers[0].asked
+        solving.is_in_time = solvers[0].inbox.headers[-1] == answers[0].issued
         solving.counts = [len(solver.times) for solver in solvers]
 
-    async def _ready(self, agent: _Agent) -> _Agent:
+    async def _agent_with_tip(self, agent: _Agent) -> _Agent:
         """The agent with the latest header. If it has lied and has none, an honest one instead."""
-        if not agent.is_honest and (agent.link.is_closed or agent.tip != self._newest().parent):
-            agent = (await self._honest())[-1]
+        link = agent.link
+        if not agent.is_honest and (link.is_closed or agent.tip != self._newest_header().parent):
+            agent = (await self._honest_agents())[-1]
         await self._await_tip(agent)
         return agent
 
-    async def _await_block(self, solving: _Solving) -> None:
+    async def _await_block(self, solving: _PendingSolution) -> None:
         """Wait for a header with a new tip. Solve again if the coordinator has an excuse."""
 
         def is_over() -> bool:
-            return self._newest().parent != self.chain.tip or solving.is_cut_off
+            return self._newest_header().parent != self.chain.tip or solving.is_cut_off
 
-        watchers = [*solving.solvers, *await self._honest()]
+        watchers = [*solving.solvers, *await self._honest_agents()]
         seconds = 2 * IDLE_SECONDS if solving.is_in_time else 1
-        if not await self._wait(is_over, seconds):
+        if not await self._wait_until(is_over, seconds):
             counts = [len(agent.times) for agent in watchers]  # These may have been made before.
-            await self._expect(
+            await self._expect_header(
                 lambda: is_over() or counts != [len(agent.times) for agent in watchers],
                 "After a solution, your coordinator sends no more headers.",
             )
-        if self._newest().parent != self.chain.tip:
+        if self._newest_header().parent != self.chain.tip:
             self.delay = max(self.delay, self._trial.program.clock - solving.clock)
             self._blocks.append(solving.answers[0])
-            is_winner = self._newest().parent == Block(solving.answers[0].header).id
+            is_winner = self._newest_header().parent == HeaderBlock(solving.answers[0].header).id
             solving.solvers[0].is_honest = solving.is_blameless and is_winner
             return
         await asyncio.sleep(ORDER_SECONDS)
@@ -348,7 +354,7 @@ class Player:
                 f" {solving.solvers[0].link.name} as the previous hash. The task makes the solved"
                 " header its latest block.",
                 sent=str(solving.answers[0]),
-                came=str(self._newest()),
+                came=str(self._newest_header()),
             )
         if solving.tries == TRIES_MAX:
             raise CannotTell(
@@ -357,16 +363,16 @@ class Player:
             )
         event, agent = solving.event, solving.solvers[0]
         if is_dropped:
-            event, agent = replace(event, rival=None, after=None), (await self._honest())[-1]
-        await self._solve(event, agent, solving.tries + 1)
-        again, self._solving = self._solving, None
+            event, agent = replace(event, rival=None, after=None), (await self._honest_agents())[-1]
+        await self._send_solution(event, agent, solving.tries + 1)
+        again, self._pending = self._pending, None
         assert again is not None
         again.is_blameless = False  # Its first solution may have won after all.
         await self._await_block(again)
 
 
 @dataclass
-class _Solving:
+class _PendingSolution:
     """The `answers` of the `solvers`, which had `counts` headers after sending them at `clock`.
 
     A solver `is_blameless` if it had no rival and has never lied. It `is_in_time` unless a new
@@ -375,7 +381,7 @@ class _Solving:
 
     event: Solves
     solvers: list[_Agent]
-    answers: list[Answer]
+    answers: list[SentAnswer]
     tries: int
     is_blameless: bool
     is_in_time: bool = True
@@ -394,7 +400,7 @@ class _Solving:
         return self.counts == [len(solver.times) for solver in self.solvers]
 
 
-async def _found(
+async def _find_nonce(
     header: Header, puzzle: Puzzle, target: Target, start: int, suits: Callable[[int], bool]
 ) -> Header:
     """The header with a nonce that solves this puzzle, and for which its true hash `suits`."""
@@ -402,7 +408,7 @@ async def _found(
     def search(start: int) -> Header:
         while proof := first(puzzle, target, start=start, threads=1):
             answer, start = header.with_nonce(proof.nonce), proof.nonce + 1
-            if suits(Block(answer).rank):
+            if suits(HeaderBlock(answer).rank):
                 return answer
         raise CannotTell("No nonce solves your header.", came=str(header))
 
@@ -410,7 +416,7 @@ async def _found(
     return search(start) if is_brief else await asyncio.to_thread(search, start)
 
 
-def _searchable(header: Header) -> Target:
+def _searchable_target(header: Header) -> Target:
     check_fields(header)
     if header.target.work > SEARCHED_WORK_MAX:
         raise CannotTell(
@@ -420,24 +426,23 @@ def _searchable(header: Header) -> Target:
     return header.target
 
 
-async def _solved(header: Header, start: int, *, is_narrow: bool = False) -> Header:
-    target = _searchable(header)
+async def _solve_header(header: Header, start: int, *, is_narrow: bool = False) -> Header:
+    target = _searchable_target(header)
     half = Target(target.value // 2)
-    return await _found(
+    return await _find_nonce(
         header, header.puzzle, target, start, lambda rank: half.admits(rank) != is_narrow
     )
 
 
-async def _forged(header: Header, lie: Lie) -> Header:
-    """The answer that tells this lie about the header."""
-    target, puzzle = _searchable(header), header.puzzle
+async def _forge_answer(header: Header, lie: Lie) -> Header:
+    target, puzzle = _searchable_target(header), header.puzzle
     # A narrow miss also shows a test of too few zeros.
     bound = Target(min(target.value * 3 // 2, TARGET_MAX))
     match lie:
         case Lie.ZEROS:
             return Header(bytes(HEADER_BYTES))
         case Lie.FOREIGN:
-            return await _solved(_with(header, sha256d(b"foreign"), target), 0)
+            return await _solve_header(_rebuild_header(header, sha256d(b"foreign"), target), 0)
         case Lie.HASHED_ONCE:
             puzzle, bound = replace(puzzle, hash="sha256"), target
         case Lie.REVERSED:
@@ -446,12 +451,12 @@ async def _forged(header: Header, lie: Lie) -> Header:
             bound = Target(TARGET_MAX)
         case Lie.EASIER | Lie.EASIEST:
             bound = bound if lie is Lie.EASIER else Target(TARGET_MAX)
-            header = _with(header, header.parent, bound)
+            header = _rebuild_header(header, header.parent, bound)
             puzzle = header.puzzle
         case _:
             pass
-    return await _found(header, puzzle, bound, header.nonce, lambda rank: not target.admits(rank))
+    return await _find_nonce(header, puzzle, bound, header.nonce, lambda n: not target.admits(n))
 
 
-def _with(header: Header, parent: bytes, target: Target) -> Header:
+def _rebuild_header(header: Header, parent: bytes, target: Target) -> Header:
     return Header.of(header.version, parent, header.root, header.timestamp, target, 0)

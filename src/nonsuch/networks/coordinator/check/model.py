@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 
 from nonsuch.checking import CannotTell, Wrong
 from nonsuch.networks.coordinator.check.coordinator_histories import Lie
-from nonsuch.networks.coordinator.header import ROOT, STOCK_TARGET, VERSION, Block, Header
+from nonsuch.networks.coordinator.header import ROOT, STOCK_TARGET, VERSION, Header, HeaderBlock
 from nonsuch.work.miner_mistakes import Mistake, mistake_in_hash
 
 DAY_SECONDS = 86_400
@@ -31,29 +31,29 @@ _UNSOLVED = Mistake(
 
 
 @dataclass(frozen=True)
-class Answer:
-    """What an agent has sent for the header `asked`, at the Unix time `sent_at`."""
+class SentAnswer:
+    """What an agent has sent for the header `issued`, at the Unix time `sent_at`."""
 
     header: Header
-    asked: Header
+    issued: Header
     lie: Lie | None
     sent_at: float
 
     @property
     def has_work(self) -> bool:
         """Whether its hash meets the coordinator's target."""
-        return self.asked.target.admits(Block(self.header).rank)
+        return self.issued.target.admits(HeaderBlock(self.header).rank)
 
     def mistake_in(self, name: bytes) -> Mistake | None:
         """The usual mistake that gives it this hash."""
-        attempt = replace(self.header.attempt, others={_UNSOLVED: self.asked.data})
+        attempt = replace(self.header.attempt, others={_UNSOLVED: self.issued.data})
         return mistake_in_hash(attempt, name.__eq__)
 
     def __str__(self) -> str:
-        return f"{self.header}; its hash is {Block(self.header).id.hex()}"
+        return f"{self.header}; its hash is {HeaderBlock(self.header).id.hex()}"
 
 
-class Chain:
+class ChainModel:
     """The hashes that a header may name: the `tip`, and the answers with work that wait.
 
     The task does not say which of two answers wins, and its own coordinator ignores their parents.
@@ -65,12 +65,12 @@ class Chain:
         self.tip = first.parent
         self.unlinked: Wrong | None = None
         self._old = {ROOT, self.tip}
-        self._answers: dict[bytes, Answer] = {}
+        self._answers: dict[bytes, SentAnswer] = {}
         self._waiting: set[bytes] = set()
 
-    def add(self, answer: Answer) -> None:
+    def add(self, answer: SentAnswer) -> None:
         """An agent sends this answer."""
-        name = Block(answer.header).id
+        name = HeaderBlock(answer.header).id
         self._answers.setdefault(name, answer)
         if answer.has_work:
             self._waiting.add(name)
@@ -79,7 +79,7 @@ class Chain:
         """Raise a finding unless the header names a hash that it may."""
         name, answer = header.parent, self._answers.get(header.parent)
         if name != self.tip and name not in self._waiting:
-            raise self._finding(header)
+            raise self._explain_wrong_parent(header)
         if answer and answer.lie in (Lie.FOREIGN, Lie.LATE):
             text = f"Your coordinator builds on {answer.lie}."
             text += " Accept only answers that name your latest block."
@@ -112,18 +112,18 @@ class Chain:
             return
         raise Wrong(text, sent="", came=str(header))
 
-    def _finding(self, header: Header) -> Wrong | CannotTell:
+    def _explain_wrong_parent(self, header: Header) -> Wrong | CannotTell:
         name, came = header.parent, str(header)
         if self.is_behind(header):
             text = "Your coordinator goes back to an earlier hash. Keep the latest block."
             return Wrong(text, came=came)
-        for known, answer in reversed(self._answers.items()):
+        for block_id, answer in reversed(self._answers.items()):
             mistake = answer.mistake_in(name)
             if mistake and answer.has_work:
                 text = f"Your next header names the solution's hash only {mistake}"
                 return Wrong(text, sent=str(answer), came=came)
-            if mistake or known == name:
-                return Wrong(_accepted(answer.lie), sent=str(answer), came=came)
+            if mistake or block_id == name:
+                return Wrong(_accepted_lie_text(answer.lie), sent=str(answer), came=came)
         if self.first.target.admits(int.from_bytes(name)):
             text = "Another agent has found the block. Start your coordinator without agents."
             return CannotTell(text, came=came)
@@ -131,7 +131,7 @@ class Chain:
         return Wrong(text, came=came)
 
 
-def _accepted(lie: Lie | None) -> str:
+def _accepted_lie_text(lie: Lie | None) -> str:
     if lie in MISTAKEN:
         return f"Your coordinator accepts a header that is valid only if {MISTAKEN[lie]}"
     if lie in (Lie.EASIER, Lie.EASIEST):

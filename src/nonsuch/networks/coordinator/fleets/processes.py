@@ -7,7 +7,7 @@ from nonsuch.networks.coordinator.plan import PLAN
 from nonsuch.scenarios.plans import Member
 
 
-class Processes(ProcessFleet):
+class CoordinatorProcesses(ProcessFleet):
     """Each node is a process."""
 
     plan = PLAN

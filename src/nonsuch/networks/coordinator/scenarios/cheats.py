@@ -24,12 +24,12 @@ from nonsuch.networks.coordinator.header import (
     HEADER_BYTES,
     ID_BYTES,
     NONCE_COUNT,
-    Block,
     Half,
     Header,
+    HeaderBlock,
 )
 from nonsuch.node import Disconnected, Received
-from nonsuch.scenarios.cores import Repeater
+from nonsuch.scenarios.cores import PeriodicClient
 from nonsuch.work.target import TARGET_MAX, Target
 
 CHEATS = (
@@ -48,15 +48,15 @@ FLOOD_ANSWERS = 10
 HOURS_SECONDS = 3 * 60 * 60
 
 
-def solved(header: Header, start: int | None = None) -> Header:
+def solve_header(header: Header, start: int | None = None) -> Header:
     """The first solution, beginning with the header's own nonce or with `start`."""
     target = header.target
     nonces = range(header.nonce if start is None else start, NONCE_COUNT)
     answers = (header.with_nonce(nonce) for nonce in nonces)
-    return next(each for each in answers if target.admits(Block(each).rank))
+    return next(answer for answer in answers if target.admits(HeaderBlock(answer).rank))
 
 
-class Cheat(Repeater):
+class CoordinatorCheat(PeriodicClient):
     """One of `CHEATS`. It connects again whenever it is disconnected."""
 
     def __init__(self, kind: str, rng: random.Random) -> None:
@@ -81,33 +81,33 @@ class Cheat(Repeater):
     def speak(self) -> None:
         """Send an answer that does harm."""
         if self._header is not None and self._first is not None:
-            for message in self._harm(self._header, self._first):
+            for message in self._harmful_messages(self._header, self._first):
                 self.send(self.peer, message)
 
-    def _harm(self, header: Header, first: Header) -> list[object]:
+    def _harmful_messages(self, header: Header, first: Header) -> list[object]:
         match self._kind:
             case "half":
                 return [Half()]
             case "garbage":
                 return [Header(self._rng.randbytes(HEADER_BYTES))]
             case "lazy":
-                return [self._unsolved(header)]
+                return [self._unsolved_answer(header)]
             case "replay":
-                self._answer = self._answer or solved(header)
+                self._answer = self._answer or solve_header(header)
                 return [self._answer] * FLOOD_ANSWERS
             case "stale":
                 starts = [self._rng.randrange(NONCE_COUNT // 2) for _ in range(FLOOD_ANSWERS)]
-                return [solved(first, start) for start in starts]
+                return [solve_header(first, start) for start in starts]
             case _:
-                return [solved(self._forged(header))]
+                return [solve_header(self._forge_header(header))]
 
-    def _unsolved(self, header: Header) -> Header:
+    def _unsolved_answer(self, header: Header) -> Header:
         while True:
             answer = header.with_nonce(self._rng.randrange(NONCE_COUNT))
-            if not header.target.admits(Block(answer).rank):
+            if not header.target.admits(HeaderBlock(answer).rank):
                 return answer
 
-    def _forged(self, header: Header) -> Header:
+    def _forge_header(self, header: Header) -> Header:
         version, parent, root = header.version, header.parent, header.root
         timestamp, target = header.timestamp, header.target
         match self._kind:

@@ -27,9 +27,9 @@ from nonsuch.networks.coordinator.agent import Agent
 from nonsuch.networks.coordinator.coordinator import Coordinator
 from nonsuch.networks.coordinator.header import HEADER_BYTES, ROOT, VERSION, Header
 from nonsuch.networks.coordinator.plan import PLAN
-from nonsuch.networks.coordinator.scenarios.cheats import CHEATS, HONEST_WORK, Cheat
+from nonsuch.networks.coordinator.scenarios.cheats import CHEATS, HONEST_WORK, CoordinatorCheat
 from nonsuch.networks.coordinator.settings import AgentSettings, CoordinatorSettings, RetargetName
-from nonsuch.scenarios.base import SYNC_SECONDS, BaseStory, Broken, Scenario, some_clock
+from nonsuch.scenarios.base import SYNC_SECONDS, BaseStory, Broken, Scenario, random_clock
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.sim.world import Told
 from nonsuch.work.target import Target
@@ -68,7 +68,7 @@ MEDIAN_BLOCKS = 11
 """Defined here again, since this check must not depend on the code that it checks."""
 
 
-class Story(BaseStory, frozen=True):
+class CoordinatorStory(BaseStory, frozen=True):
     """The result of a successful run."""
 
     height: int
@@ -95,8 +95,8 @@ def check_chain(headers: list[bytes], limit: Target) -> list[str]:
             "target": data[72:104] <= limit.value.to_bytes(32, "big"),
             "time": not middle or timestamp >= middle[len(middle) // 2],
         }
-        for rule, kept in holds.items():
-            if not kept:
+        for rule, is_met in holds.items():
+            if not is_met:
                 raise Broken(f"the block at height {height} breaks a rule: {rule}")
         parent = digest
         ids.append(digest.hex())
@@ -104,7 +104,7 @@ def check_chain(headers: list[bytes], limit: Target) -> list[str]:
     return ids
 
 
-class Play(Scenario[Story]):
+class CoordinatorScenario(Scenario[CoordinatorStory]):
     """One run of the scenario."""
 
     network = "coordinator"
@@ -134,10 +134,10 @@ class Play(Scenario[Story]):
         world.add(COORDINATOR, self._new_coordinator, listens=True, clock_rate=clock_rate)
         for name in self._agents:
             rate = HASH_RATE * world.rng.uniform(0.5, 1.5)
-            links, clock = self.plan.links((COORDINATOR,)), some_clock(world.rng)
+            links, clock = self.plan.links((COORDINATOR,)), random_clock(world.rng)
             world.add(name, self._new_agent, hash_rate=rate, **links, **clock)
         for kind in self.cheats:
-            world.add(kind, partial(self._cheat, kind), dials=COORDINATOR)
+            world.add(kind, partial(self._new_cheat, kind), dials=COORDINATOR)
 
     def _new_coordinator(self) -> Coordinator:
         return Coordinator(self._settings, self.world.new_rng(), ORIGIN_SECONDS)
@@ -145,20 +145,20 @@ class Play(Scenario[Story]):
     def _new_agent(self) -> Agent:
         return Agent(AgentSettings(), self.world.new_rng())
 
-    def _cheat(self, kind: str) -> Cheat:
-        return Cheat(kind, self.world.new_rng())
+    def _new_cheat(self, kind: str) -> CoordinatorCheat:
+        return CoordinatorCheat(kind, self.world.new_rng())
 
-    def play(self) -> Story:
+    def play(self) -> CoordinatorStory:
         """See `Scenario`."""
         world = self.world
-        is_slow = self._conditions == "hostile" or world.sync_seconds_mean == max(SYNC_SECONDS)
+        is_slow = self._conditions_name == "hostile" or world.sync_seconds_mean == max(SYNC_SECONDS)
         seconds = SLOW_WAIT_SECONDS_MAX if is_slow else WAIT_SECONDS_MAX
-        self.bound_waits(partial(self._waits, searching=False), seconds)
-        self.bound_waits(partial(self._waits, searching=True), BLOCK_SECONDS + seconds)
+        self.bound_waits(partial(self._pending_waits, searching=False), seconds)
+        self.bound_waits(partial(self._pending_waits, searching=True), BLOCK_SECONDS + seconds)
         self.run_faults()
         self.end_faults((COORDINATOR, *self._agents))
         # During the faults, a cheat may not have been connected long enough.
-        self.wait_until(self._are_punished, MENDED_SECONDS, "a cheat is never disconnected")
+        self.wait_until(self._are_cheats_dropped, MENDED_SECONDS, "a cheat is never disconnected")
         for kind in self.cheats:
             world.crash(kind)
         self._set_hash_rate(HASH_RATE)
@@ -170,9 +170,9 @@ class Play(Scenario[Story]):
         )
         self._set_hash_rate(0)  # No new blocks, so that the last ones reach the disk.
         world.run(world.seconds + BLOCK_SECONDS)
-        self._judge_chain()
-        self._judge_agents()
-        return Story(
+        self._check_chain_on_disk()
+        self._check_honest_uncharged()
+        return CoordinatorStory(
             *self.story_fields(),
             self._coordinator.ledger.height,
             self.count_facts(facts.AnswerStale),
@@ -201,15 +201,15 @@ class Play(Scenario[Story]):
         ]
         return rng.choice(acts)
 
-    def hear(self, told: Told) -> None:
+    def hear(self, emitted: Told) -> None:
         """After an answer was sent, perhaps crash the coordinator soon, and restart it later."""
-        if isinstance(told.fact, facts.Solved):
+        if isinstance(emitted.fact, facts.Solved):
             self.decided(COORDINATOR)
 
     # Checks.
 
-    def _waits(self, *, searching: bool) -> Iterator[str]:
-        world, joined = self.world, {each.address for each in self._coordinator.sessions.values()}
+    def _pending_waits(self, *, searching: bool) -> Iterator[str]:
+        world, joined = self.world, {s.address for s in self._coordinator.sessions.values()}
         for name in sorted(joined.intersection(self._agents)):
             agent = world.core_of(name, Agent).statistics()
             is_linked = agent.coordinator and world.in_touch(name, COORDINATOR)
@@ -221,22 +221,20 @@ class Play(Scenario[Story]):
         return self.world.core_of(COORDINATOR, Coordinator)
 
     def _has_recovered(self, height: int) -> bool:
-        """Whether the chain has this height and all agents are connected."""
-        return self._coordinator.ledger.height >= height and not self._away()
+        return self._coordinator.ledger.height >= height and not self._disconnected_agents()
 
-    def _away(self) -> list[str]:
-        """The agents without a connection."""
+    def _disconnected_agents(self) -> list[str]:
         agents = {name: self.world.core_of(name, Agent) for name in self._agents}
         return [name for name, agent in agents.items() if not agent.statistics().coordinator]
 
     def progress(self) -> str:
         """See `Scenario`."""
-        return f"height {self._coordinator.ledger.height}, away: {self._away()}"
+        return f"height {self._coordinator.ledger.height}, away: {self._disconnected_agents()}"
 
-    def _judge_chain(self) -> None:
+    def _check_chain_on_disk(self) -> None:
         """Check that the chain on disk is valid, is the core's, and lost no reported block."""
         records = self.world.records(COORDINATOR)
-        headers = [each.data for each in records if isinstance(each, Header)]
+        headers = [record.data for record in records if isinstance(record, Header)]
         ids = check_chain(headers, TARGET)
         in_memory = [entry.block.id.hex() for entry in self._coordinator.ledger.tree]
         if len(ids) != len(records) or ids != in_memory:
@@ -247,12 +245,10 @@ class Play(Scenario[Story]):
             if fact.agent in self.cheats and fact.agent not in HONEST_WORK:
                 raise Broken(f"a block of {fact.agent} was accepted")
 
-    def _are_punished(self) -> bool:
-        """Whether the coordinator has disconnected each cheat."""
+    def _are_cheats_dropped(self) -> bool:
         return {fact.agent for _, fact in self.facts_of(facts.AgentDropped)} >= set(self.cheats)
 
-    def _judge_agents(self) -> None:
-        """Check that only cheats were charged and disconnected."""
+    def _check_honest_uncharged(self) -> None:
         refused = ((fact.agent, fact.reason) for _, fact in self.facts_of(facts.AnswerRefused))
         dropped = ((fact.agent, fact.reason) for _, fact in self.facts_of(facts.AgentDropped))
         for agent, reason in (*refused, *dropped):
