@@ -1,11 +1,11 @@
 """The pool: clients submit jobs, a pool leases them in shards, and miners search these.
 
-Read three files first. `server/job_lifecycle.py` has the life of a job: cut, lease, give back, merge.
-`server/job.py` has its nonces and its answer, and `server/fair_share.py` whose turn it is.
+Read three files first. `server/job_lifecycle.py` has the life of a job: cut, lease, give back,
+merge. `server/job.py` has its nonces and its answer, and `server/fair_share.py` whose turn it is.
+Then `server/shard_size.py` has the size of a shard, and `server/audit_policy.py` the audits.
 
-`pool.py`, `miner.py` and `client.py` are the three cores, and `job_tracker.py` is a client with many
-jobs. `liteminer/` and `relay.py` are adapters: for LiteMiner's programs, and for a pool above this
-one.
+`pool.py`, `miner.py` and `client.py` are the three cores, and `job_tracker.py` is a client with
+many jobs. `liteminer/` adapts the pool to LiteMiner's programs, and `relay.py` to a pool above it.
 """
 
 from nonsuch.registry import Command, Network
@@ -31,18 +31,18 @@ NETWORK = Network(
     },
     section="Pool",
     plan=".plan:PLAN",
-    processes=".fleets.processes:Processes",
-    simulated=".fleets.simulated:Simulated",
+    processes=".fleets.processes:PoolProcesses",
+    simulated=".fleets.simulated:PoolSimulation",
     demo=".fleets.demo:Demo",
     scenarios={
-        "pool": ".scenarios.pool:Play",
-        "relay": ".scenarios.relay:Play",
-        "hashes": ".scenarios.hash_functions:Play",
+        "pool": ".scenarios.pool:PoolScenario",
+        "relay": ".scenarios.relay:RelayScenario",
+        "hashes": ".scenarios.hash_functions:HashesScenario",
     },
     roles={
-        "pool": ".check.pool:Pool",
-        "miner": ".check.miner:Miner",
-        "client": ".check.client:Client",
+        "pool": ".check.pool:PoolRole",
+        "miner": ".check.miner:MinerRole",
+        "client": ".check.client:ClientRole",
     },
     picture=".web.picture:PoolPart",
     solver=".cli.submit:submit_question",

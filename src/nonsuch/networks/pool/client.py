@@ -16,7 +16,7 @@ import msgspec
 
 from nonsuch.core import Caller, Unexpected
 from nonsuch.networks.pool import facts, messages
-from nonsuch.networks.pool.link import Link
+from nonsuch.networks.pool.link import PoolLink
 from nonsuch.networks.pool.liteminer import LITEMINER
 from nonsuch.node import Connected, Disconnected, Search, Searched, Started
 from nonsuch.work.goals import Lowest
@@ -44,16 +44,14 @@ _EARLIER_CAUSES: dict[str, messages.Cause] = {
 }
 """How the reasons of pools begin that send no cause."""
 
-Wish = messages.Request
-
 
 def cause_of(ended: messages.Ended) -> str:
     """The `messages.Cause`, also if the pool is of an earlier release."""
-    causes = (cause for words, cause in _EARLIER_CAUSES.items() if ended.reason.startswith(words))
+    causes = (cause for start, cause in _EARLIER_CAUSES.items() if ended.reason.startswith(start))
     return ended.cause or next(causes, "refused")
 
 
-def objection(answer: messages.Answer, searched: range, count: int, *, has_target: bool) -> str:
+def answer_fault(answer: messages.Answer, searched: range, count: int, *, has_target: bool) -> str:
     """Why the answer is wrong, as far as a client can tell without hashing; else empty."""
     nonces, first, last = answer.nonces, searched.start, searched.stop - 1
     if not nonces:
@@ -69,9 +67,9 @@ def objection(answer: messages.Answer, searched: range, count: int, *, has_targe
 def request_of(question: Question, job: str, count: int = 1, priority: int = 0) -> messages.Submit:
     """The message that asks a pool this question."""
     _, puzzle, target, nonces = question
-    sent = None if target is None else messages.target_bytes(target)
+    target_bytes = None if target is None else messages.target_bytes(target)
     form = messages.PuzzleForm.of(puzzle)
-    return messages.Submit(job, form, nonces.start, nonces.stop - 1, sent, count, priority)
+    return messages.Submit(job, form, nonces.start, nonces.stop - 1, target_bytes, count, priority)
 
 
 class Client(Caller):
@@ -87,12 +85,12 @@ class Client(Caller):
     A later pool sends the job's `description` if a `Watch` asks for it.
     """
 
-    link: Link
+    link: PoolLink
 
     def __init__(
         self,
         hello: messages.Hello,
-        wish: Wish,
+        wish: messages.Request,
         rng: random.Random,
         *,
         stays: bool = True,
@@ -100,7 +98,7 @@ class Client(Caller):
         contact_seconds: float = 0.0,
     ) -> None:
         super().__init__()
-        self.link = Link(self, hello, rng)
+        self.link = PoolLink(self, hello, rng)
         self.request = wish
         self._stays = stays
         self.contact_seconds = math.inf if patient else contact_seconds
@@ -112,8 +110,8 @@ class Client(Caller):
         self.status: messages.Status | None = None
         self.answer: messages.Answer | None = None
         self.heard = False
-        self._unchecked: messages.Answer | None = None
-        self._checked = 0
+        self._unverified: messages.Answer | None = None
+        self._verified = 0
         self.so_far: list[int] = []
         """The first proofs of a job that wants several, as the pool reports them. Not checked."""
 
@@ -132,11 +130,11 @@ class Client(Caller):
         """Send the request."""
         self.heard |= event.wire == LITEMINER  # Such a pool sends no greeting.
         super().on_connected(event)
-        if not self._new_feature:
-            self._ask()
+        if not self._required_feature:
+            self._send_request()
 
     @property
-    def _new_feature(self) -> str:
+    def _required_feature(self) -> str:
         """What an earlier pool could not do. Such a request waits for the pool's welcome."""
         request = self.request
         if isinstance(request, messages.Submit) and request.count > 1 and not self._stays:
@@ -144,24 +142,24 @@ class Client(Caller):
         is_schedule = isinstance(request, messages.Schedule)
         return "pause a job or change its priority" if is_schedule else ""
 
-    def _ask(self) -> None:
+    def _send_request(self) -> None:
         request = self.request
         if isinstance(request, messages.Submit) and self.status is not None:
             request = msgspec.structs.replace(request, again=True)
         self.link.send(request)
-        self.at(self.now + RESEND_SECONDS, self._ask)
+        self.at(self.now + RESEND_SECONDS, self._send_request)
 
     def on_disconnected(self, event: Disconnected) -> None:
         """Connect again, unless no pool was there in time."""
         if not self.link.is_of(event):
             return
-        self.cancel(self._ask)
+        self.cancel(self._send_request)
         self._give_up_at = max(self._give_up_at, self.resumed_at + self.contact_seconds)
         gives_up = not self.heard and self.now >= self._give_up_at
         self.link.told |= gives_up  # The failure is the report.
         self.link.disconnected(event)
         if gives_up:
-            self._fail(event.why, "later")
+            self._fail_request(event.why, "later")
         elif not self.heard:
             self.link.dial_before(self._give_up_at)
 
@@ -169,49 +167,49 @@ class Client(Caller):
 
     def take(self, message: object) -> None:
         """Take an answer."""
-        self.at(self.now + RESEND_SECONDS, self._ask)
-        self.link.hear()
+        self.at(self.now + RESEND_SECONDS, self._send_request)
+        self.link.note_message()
         self.heard = True
-        if self._unchecked is not None:
+        if self._unverified is not None:
             return
         match message:
             case messages.Status() as status:
-                self._take_status(status)
+                self._on_status(status)
             case messages.Answer() as answer:
-                self._take_answer(answer)
+                self._on_answer(answer)
             case messages.Ended() as ended:
-                self._take_end(ended)
+                self._on_ended(ended)
             case messages.Report(statistics=statistics):
                 self.emit(facts.Reported(statistics))
-                self._finish()
+                self._close_and_finish()
             case messages.Refused(reason=reason, final=True):
-                self._fail(reason, "refused")
+                self._fail_request(reason, "refused")
             case messages.Refused(reason=reason):
                 self.emit(facts.PoolRefused(reason, False))
                 self.link.close(reason)
             case messages.Welcome(job_version=version):
-                self._take_welcome(version)
+                self._on_welcome(version)
             case messages.Submit() if self.request == messages.Watch(message.job, describe=True):
                 self.description = message
             case _:
                 raise Unexpected(message, "from the pool")
 
-    def _take_end(self, ended: messages.Ended) -> None:
+    def _on_ended(self, ended: messages.Ended) -> None:
         if isinstance(self.request, messages.Withdraw) and ended.reason == "withdrawn":
-            self._finish()
+            self._close_and_finish()
         else:
-            self._fail(ended.reason, cause_of(ended))
+            self._fail_request(ended.reason, cause_of(ended))
 
-    def _take_welcome(self, job_version: int) -> None:
+    def _on_welcome(self, job_version: int) -> None:
         self.job_version = job_version
-        if not self._new_feature:
+        if not self._required_feature:
             return
         if job_version < messages.JOB_VERSION:
-            self._fail(TOO_OLD.format(self._new_feature), "refused")
+            self._fail_request(TOO_OLD.format(self._required_feature), "refused")
         else:
-            self._ask()
+            self._send_request()
 
-    def _take_status(self, status: messages.Status) -> None:
+    def _on_status(self, status: messages.Status) -> None:
         self.link.settled()
         self.status, request = status, self.request
         if status.proofs_from + len(status.proofs) <= messages.PROOFS_MAX and not status.is_last:
@@ -221,71 +219,71 @@ class Client(Caller):
         self.emit(facts.progress_of(status))
         is_scheduled = isinstance(request, messages.Schedule) and status.is_settled
         if is_scheduled or not (self._stays or isinstance(request, messages.Withdraw)):
-            self._finish()
+            self._close_and_finish()
 
-    def _take_answer(self, answer: messages.Answer) -> None:
-        wish = self.request
-        if isinstance(wish, messages.Ask) or answer.job != wish.job:
-            self._reject("it belongs to another job")
-        elif not isinstance(wish, messages.Submit):
-            self._accept(answer)
-        elif wrong := objection(
-            answer, range(wish.first, wish.last + 1), wish.count, has_target=bool(wish.target)
+    def _on_answer(self, answer: messages.Answer) -> None:
+        sent = self.request
+        if isinstance(sent, messages.Ask) or answer.job != sent.job:
+            self._reject_answer("it belongs to another job")
+        elif not isinstance(sent, messages.Submit):
+            self._accept_answer(answer)
+        elif fault := answer_fault(
+            answer, range(sent.first, sent.last + 1), sent.count, has_target=bool(sent.target)
         ):
-            self._reject(wrong)
+            self._reject_answer(fault)
         else:
-            self._check_hashes(wish, answer)
+            self._verify_hashes(sent, answer)
 
-    def _check_hashes(self, submit: messages.Submit, answer: messages.Answer) -> None:
+    def _verify_hashes(self, submit: messages.Submit, answer: messages.Answer) -> None:
         """Hash the nonces that are not checked yet; those of a slow function one by one."""
         if submit.target is not None:
             puzzle = submit.puzzle.puzzle()
-            for nonce in answer.nonces[self._checked :]:
+            for nonce in answer.nonces[self._verified :]:
                 if puzzle.function.is_slow:
-                    self._unchecked = answer
-                    self.do(Search(self._checked + 1, puzzle, range(nonce, nonce + 1), Lowest()))
+                    self._unverified = answer
+                    self.do(Search(self._verified + 1, puzzle, range(nonce, nonce + 1), Lowest()))
                     return
-                if not self._meets(puzzle.prove(nonce), submit.target):
+                if not self._verify_proof(puzzle.prove(nonce), submit.target):
                     return
-        self._accept(answer)
+        self._accept_answer(answer)
 
     def on_searched(self, event: Searched) -> None:
         """The driver has hashed a nonce of the answer."""
-        wish, answer = self.request, self._unchecked
-        if answer is not None and isinstance(wish, messages.Submit) and wish.target is not None:
-            proof = Proof(wish.puzzle.puzzle(), event.nonces[0], event.digest)
-            if self._meets(proof, wish.target):
-                self._checked += 1
-                self._check_hashes(wish, answer)
+        sent, answer = self.request, self._unverified
+        if answer is not None and isinstance(sent, messages.Submit) and sent.target is not None:
+            proof = Proof(sent.puzzle.puzzle(), event.nonces[0], event.digest)
+            if self._verify_proof(proof, sent.target):
+                self._verified += 1
+                self._verify_hashes(sent, answer)
 
-    def _meets(self, proof: Proof, target: bytes) -> bool:
+    def _verify_proof(self, proof: Proof, target: bytes) -> bool:
         """If the proof misses the target, the client fails."""
         is_met = messages.target_of(target, proof.puzzle.origin).admits(proof.rank)
         if not is_met:
-            self._reject(f"nonce {proof.nonce} does not meet the target")
+            self._reject_answer(f"nonce {proof.nonce} does not meet the target")
         return is_met
 
-    def _accept(self, answer: messages.Answer) -> None:
+    def _accept_answer(self, answer: messages.Answer) -> None:
         self.answer = answer
         if self.status is not None:
             done = min(answer.hashes, self.status.total)
             latest = facts.progress_of(self.status)
             self.emit(msgspec.structs.replace(latest, done=done, nonce=answer.nonce, finished=True))
         self.emit(facts.Answered(answer.job, answer.nonce, answer.hashes, answer.seconds))
-        self._finish()
+        self._close_and_finish()
 
-    def _reject(self, wrong: str) -> None:
-        self._fail(f"the pool's answer is wrong: {wrong}", "wrong")
+    def _reject_answer(self, fault: str) -> None:
+        self._fail_request(f"the pool's answer is wrong: {fault}", "wrong")
 
-    def _finish(self) -> None:
+    def _close_and_finish(self) -> None:
         self.link.close("done")
         self.finish()
 
-    def _fail(self, reason: str, cause: str) -> None:
+    def _fail_request(self, reason: str, cause: str) -> None:
         self.failure, self.cause = reason, cause
         job = "" if isinstance(self.request, messages.Ask) else self.request.job
         self.emit(facts.SubmitRefused(job, reason))
-        self._finish()
+        self._close_and_finish()
 
     def check_invariants(self) -> None:
         """Assert every invariant."""

@@ -47,14 +47,14 @@ DELAY_SECONDS_MAX = 10.0
 """The longest round-trip time to which both ends adapt."""
 
 
-def answers_within(lease_seconds: float) -> float:
+def answer_seconds_for(lease_seconds: float) -> float:
     """How often a pool with leases of this length answers: less often if it wants fewer beats."""
     return max(ANSWER_SECONDS, lease_seconds)
 
 
 def answer_pause_seconds(lease_seconds: float) -> float:
     """How long after its last message the pool answers no beat: the next beat will be in time."""
-    answer_seconds, beat_seconds = answers_within(lease_seconds), lease_seconds / BEATS_A_LEASE
+    answer_seconds, beat_seconds = answer_seconds_for(lease_seconds), lease_seconds / BEATS_A_LEASE
     return min(ANSWER_PAUSE_PART * answer_seconds, answer_seconds - 1.5 * beat_seconds)
 
 

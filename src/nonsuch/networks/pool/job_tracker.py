@@ -28,7 +28,7 @@ from nonsuch.core import Caller, Unexpected
 from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.client import TOO_OLD, cause_of
 from nonsuch.networks.pool.heartbeats import ANSWER_SECONDS
-from nonsuch.networks.pool.link import Link
+from nonsuch.networks.pool.link import PoolLink
 from nonsuch.node import LOCAL, Backoff, Connected, Disconnected, Started
 
 EARLIER_JOBS_MAX = 100
@@ -37,10 +37,10 @@ EARLIER_JOBS_MAX = 100
 RESERVE_PART = 0.1
 """The part of a connection's jobs that is kept for urgent ones."""
 
-WORDS_MAX = messages.WORDS_MAX * 3 // 4
+REQUESTS_MAX = messages.WORDS_MAX * 3 // 4
 """Requests in a second. The margin to the pool's limit is for those that arrive together."""
 
-WORDS_WAIT_SECONDS = 0.05
+RETRY_SECONDS = 0.05
 """How long requests wait when that limit is reached."""
 
 PROOFS_OPEN_MAX = 4 * messages.PROOFS_MAX
@@ -56,7 +56,7 @@ HEARTBEAT_SECONDS = 20.0
 _HEARTBEAT = messages.Ask(after=messages.COUNT_MAX)
 """A request that all pools know, for a report without jobs."""
 
-_GOES_ON = ("done", "forbidden", "later")
+_CAUSES_OF_OPEN_JOB = ("done", "forbidden", "later")
 
 
 class Decided(msgspec.Struct, frozen=True):
@@ -70,7 +70,7 @@ class Decided(msgspec.Struct, frozen=True):
     cause: str = ""
 
 
-class Tracked(msgspec.Struct, eq=False):
+class TrackedJob(msgspec.Struct, eq=False):
     """A job. `opening` makes the pool report on it, and `change` is an open request to change it.
 
     The pool may have the job if it `was_sent`, and has it if it `is_accepted`. A job that
@@ -93,14 +93,14 @@ class Tracked(msgspec.Struct, eq=False):
         return self.opening.count if isinstance(self.opening, messages.Submit) else 0
 
 
-class Tracker(Caller):
+class JobTracker(Caller):
     """The core. Without a pool, its jobs end with the cause "later".
 
     That happens after `contact_seconds` if no pool has ever answered, and after `outage_seconds`
     otherwise. The tracker still tries to connect. It has a `failure` if the pool refuses its hello.
     """
 
-    link: Link
+    link: PoolLink
 
     def __init__(
         self,
@@ -111,7 +111,7 @@ class Tracker(Caller):
         outage_seconds: float = math.inf,
     ) -> None:
         super().__init__()
-        self.link = Link(self, hello, rng)
+        self.link = PoolLink(self, hello, rng)
         self._rng = rng
         self._patience_seconds, self._outage_seconds = contact_seconds, outage_seconds
         self._give_up_at = math.inf
@@ -119,15 +119,15 @@ class Tracker(Caller):
         self.failure: str | None = None
         self.heard = False
         self._welcome: messages.Welcome | None = None
-        self._jobs: dict[str, Tracked] = {}
+        self._jobs: dict[str, TrackedJob] = {}
         self._numbers = count()
         self._unsent: list[tuple[int, int, str]] = []
         """A heap of priority, number and id. An entry is void if the job has another number."""
         self._outbox: deque[messages.Request] = deque()
         self._asks: deque[messages.Ask] = deque()
-        self._words = Budget(WORDS_MAX, WORDS_MAX)
+        self._budget = Budget(REQUESTS_MAX, REQUESTS_MAX)
         self._room = self._room_max = self._jobs_max = 1  # The welcome has the number.
-        self._full = Backoff()
+        self._backoff = Backoff()
         self._sent = self._sent_proofs = 0
         self._is_waiting = True
 
@@ -137,43 +137,42 @@ class Tracker(Caller):
         """Take a request."""
         match message:
             case messages.Submit() | messages.Watch():
-                self._open(message)
+                self._track_job(message)
             case messages.Schedule() | messages.Withdraw():
-                self._change(message)
+                self._request_change(message)
             case messages.Ask():
-                self._ask(message)
+                self._request_report(message)
             case _:
                 raise TypeError(f"a tracker takes requests, not {type(message).__name__}")
         if self._why_lost:
-            self._wait_for_pool()
+            self._schedule_give_up()
 
-    def _open(self, opening: messages.Submit | messages.Watch) -> None:
+    def _track_job(self, opening: messages.Submit | messages.Watch) -> None:
         if opening.job not in self._jobs:
-            job = self._jobs[opening.job] = Tracked(opening, 0)
-            self._line_up(job)
+            job = self._jobs[opening.job] = TrackedJob(opening, 0)
+            self._enqueue_job(job)
 
-    def _line_up(self, job: Tracked) -> None:
+    def _enqueue_job(self, job: TrackedJob) -> None:
         if isinstance(job.opening, messages.Watch):
-            self._send_opening(job)
+            self._send_submit_or_watch(job)
             return
         job.number, job.rank = next(self._numbers), job.opening.priority
-        if not job.is_held and self._is_urgent(job):
-            self._send_opening(job)
+        if not job.is_held and self._may_use_reserve(job):
+            self._send_submit_or_watch(job)
         else:
             heapq.heappush(self._unsent, (-job.opening.priority, job.number, job.opening.job))
 
-    def _is_urgent(self, job: Tracked) -> bool:
+    def _may_use_reserve(self, job: TrackedJob) -> bool:
         """Whether it may use the reserve: it would wait for jobs that should not run before it."""
-        is_refused = self.planned_at(self._offer_one) < math.inf
+        is_refused = self.planned_at(self._offer_next_job) < math.inf
         if is_refused or not self._room_max <= self._sent < self._jobs_max:
             return False
-        if (first := self._first_unsent()) and first.rank >= job.rank:
+        if (first := self._next_unsent_job()) and first.rank >= job.rank:
             return False
-        ranks = [other.rank for other in self._jobs.values() if other.was_sent and other.proofs]
+        ranks = [sent.rank for sent in self._jobs.values() if sent.was_sent and sent.proofs]
         return max(ranks) == -math.inf or any(-math.inf < rank < job.rank for rank in ranks)
 
-    def _first_unsent(self) -> Tracked | None:
-        """The job that is sent next."""
+    def _next_unsent_job(self) -> TrackedJob | None:
         while self._unsent:
             _, number, name = self._unsent[0]
             job = self._jobs.get(name)
@@ -182,31 +181,30 @@ class Tracker(Caller):
             heapq.heappop(self._unsent)
         return None
 
-    def _change(self, change: messages.Schedule | messages.Withdraw) -> None:
+    def _request_change(self, change: messages.Schedule | messages.Withdraw) -> None:
         job = self._jobs.get(change.job)
         if job is None:
             self.send(LOCAL, Decided(change.job))  # It has ended meanwhile.
         elif not isinstance(job.change, messages.Withdraw):
-            job.change, job.is_applied = _merged(job.change, change), False
+            job.change, job.is_applied = _merge_changes(job.change, change), False
             if job.is_accepted:
                 self._outbox.append(job.change)
             elif not job.was_sent:
-                self._change_here(job)
+                self._change_unsent_job(job)
 
-    def _change_here(self, job: Tracked) -> None:
-        """Change a job that the pool does not have."""
+    def _change_unsent_job(self, job: TrackedJob) -> None:
         change, job.change, submit = job.change, None, job.opening
         if isinstance(change, messages.Withdraw):
-            self._end(messages.Ended(change.job, "withdrawn", "cancelled"))
+            self._end_job(messages.Ended(change.job, "withdrawn", "cancelled"))
             return
         if change is not None and isinstance(submit, messages.Submit):
             job.is_held = job.is_held if change.paused is None else change.paused
             if change.priority is not None:
                 job.opening = replace(submit, priority=change.priority)
             self.send(LOCAL, Decided(change.job))
-        self._line_up(job)
+        self._enqueue_job(job)
 
-    def _ask(self, ask: messages.Ask) -> None:
+    def _request_report(self, ask: messages.Ask) -> None:
         self._asks.append(ask)
         self._outbox.append(ask)
 
@@ -217,40 +215,39 @@ class Tracker(Caller):
         if not self.link.peer:
             return
         while self._sent < self._room and self._sent_proofs < PROOFS_OPEN_MAX:
-            if (job := self._first_unsent()) is None:
+            if (job := self._next_unsent_job()) is None:
                 break
-            self._send_opening(job)
-        while self._outbox and self._send_next(self._outbox[0]):
+            self._send_submit_or_watch(job)
+        while self._outbox and self._try_send_request(self._outbox[0]):
             self._outbox.popleft()
         is_waiting = self._welcome is None or bool(self._asks) or self._sent > 0
         if is_waiting != self._is_waiting:
             self._is_waiting = is_waiting
-            self.link.promised(ANSWER_SECONDS if is_waiting else math.inf)
+            self.link.expect_every(ANSWER_SECONDS if is_waiting else math.inf)
 
-    def _send_opening(self, job: Tracked) -> None:
-        self._count_sent(job, 1)
+    def _send_submit_or_watch(self, job: TrackedJob) -> None:
+        self._update_sent_counts(job, 1)
         self._outbox.append(job.opening)
 
-    def _count_sent(self, job: Tracked, sign: int) -> None:
+    def _update_sent_counts(self, job: TrackedJob, sign: int) -> None:
         job.was_sent = sign > 0
         self._sent += sign * bool(job.proofs)
         self._sent_proofs += sign * job.proofs
 
-    def _send_next(self, request: messages.Request) -> bool:
-        """Returns False if the request must wait."""
+    def _try_send_request(self, request: messages.Request) -> bool:
         if not isinstance(request, messages.Ask) and request.job not in self._jobs:
             return True
-        if lacking := _needs_job_version(request):
+        if feature := _required_feature(request):
             if self._welcome is None:
                 return False
             if self._welcome.job_version < messages.JOB_VERSION:
                 assert not isinstance(request, messages.Ask)
                 cause = "forbidden" if isinstance(request, messages.Schedule) else "refused"
-                self._take_ended(messages.Ended(request.job, TOO_OLD.format(lacking), cause))
+                self._on_ended(messages.Ended(request.job, TOO_OLD.format(feature), cause))
                 return True
-        words = messages.ASK_WORDS if isinstance(request, messages.Ask) else 1
-        if not self._words.spend(self.now, words):
-            self.at(self.now + WORDS_WAIT_SECONDS, self.settle)
+        cost = messages.ASK_WORDS if isinstance(request, messages.Ask) else 1
+        if not self._budget.spend(self.now, cost):
+            self.at(self.now + RETRY_SECONDS, self.settle)
             return False
         self.link.send(request)
         return True
@@ -258,7 +255,7 @@ class Tracker(Caller):
     def _send_heartbeat(self) -> None:
         self.at(self.now + HEARTBEAT_SECONDS, self._send_heartbeat)
         if not self._asks:
-            self._ask(_HEARTBEAT)
+            self._request_report(_HEARTBEAT)
 
     # The connection.
 
@@ -270,7 +267,7 @@ class Tracker(Caller):
     def on_connected(self, event: Connected) -> None:
         """Send all open requests."""
         super().on_connected(event)
-        self._words, self._is_waiting = Budget(WORDS_MAX, WORDS_MAX), True
+        self._budget, self._is_waiting = Budget(REQUESTS_MAX, REQUESTS_MAX), True
         self._outbox = deque(self._asks)
         for job in self._jobs.values():
             if job.is_accepted and isinstance(job.opening, messages.Submit):
@@ -286,31 +283,31 @@ class Tracker(Caller):
             return
         self._welcome, self._why_lost = None, event.why
         self.cancel(self._send_heartbeat)
-        self.link.told |= self.now >= self._due_at  # The end of the jobs is the report.
+        self.link.told |= self.now >= self._give_up_deadline  # The end of the jobs is the report.
         self.link.disconnected(event)
-        self._wait_for_pool()
+        self._schedule_give_up()
 
-    def _wait_for_pool(self) -> None:
+    def _schedule_give_up(self) -> None:
         self._give_up_at = min(self._give_up_at, self.now + self._patience_seconds)
-        self.at(self._due_at, self._give_up)
+        self.at(self._give_up_deadline, self._give_up_jobs)
         if self.planned_at(self.link.dial) < math.inf:  # The pool may be back already.
             self.link.dial_before(self.now + max(self._patience_seconds / 2, REDIAL_SECONDS_MIN))
 
     @property
-    def _due_at(self) -> float:
+    def _give_up_deadline(self) -> float:
         """When the client gives its jobs up. After its own pause, the time begins again."""
         return max(self._give_up_at, self.resumed_at + self._patience_seconds)
 
-    def _give_up(self) -> None:
-        if self.now < self._due_at:
-            self.at(self._due_at, self._give_up)
+    def _give_up_jobs(self) -> None:
+        if self.now < self._give_up_deadline:
+            self.at(self._give_up_deadline, self._give_up_jobs)
             return
         self._give_up_at = math.inf
-        self._end_all(self._why_lost, "later")
+        self._end_all_jobs(self._why_lost, "later")
 
-    def _end_all(self, reason: str, cause: str) -> None:
+    def _end_all_jobs(self, reason: str, cause: str) -> None:
         for name in list(self._jobs):
-            self._end(messages.Ended(name, reason, cause))
+            self._end_job(messages.Ended(name, reason, cause))
         self._unsent.clear()
         self._outbox.clear()
         self._asks.clear()
@@ -321,47 +318,47 @@ class Tracker(Caller):
 
     def take(self, message: object) -> None:
         """Take a message."""
-        self.link.hear()
+        self.link.note_message()
         match message:
             case messages.Status():
-                self._take_status(message)
+                self._on_status(message)
             case messages.Answer():
-                self._take_answer(message)
+                self._on_answer(message)
             case messages.Ended():
-                self._take_ended(replace(message, cause=cause_of(message)))
+                self._on_ended(replace(message, cause=cause_of(message)))
             case messages.Submit():
                 self.send(LOCAL, message)
             case messages.Report() if self._asks:
                 if self._asks.popleft() is not _HEARTBEAT:
                     self.send(LOCAL, message)
             case messages.Welcome():
-                self._take_welcome(message)
+                self._on_welcome(message)
             case messages.Refused():
-                self._take_refusal(message)
+                self._on_refused(message)
             case _:
                 raise Unexpected(message, "from the pool")
 
-    def _take_welcome(self, welcome: messages.Welcome) -> None:
+    def _on_welcome(self, welcome: messages.Welcome) -> None:
         self._welcome, self.heard = welcome, True
         self._jobs_max = welcome.jobs_max or EARLIER_JOBS_MAX
         self._room = self._room_max = self._jobs_max - int(RESERVE_PART * self._jobs_max)
         self._patience_seconds, self._give_up_at = self._outage_seconds, math.inf
         self._why_lost = ""
-        self.cancel(self._give_up)
+        self.cancel(self._give_up_jobs)
         self.link.settled()
         self.send(LOCAL, welcome)
 
-    def _take_refusal(self, refused: messages.Refused) -> None:
+    def _on_refused(self, refused: messages.Refused) -> None:
         self.heard = True
         if refused.final:
             self.failure = refused.reason
-            self._end_all(refused.reason, "refused")
+            self._end_all_jobs(refused.reason, "refused")
             self.finish()
         else:
             self.emit(facts.PoolRefused(refused.reason, False))
             self.link.close(refused.reason)
 
-    def _take_status(self, status: messages.Status) -> None:
+    def _on_status(self, status: messages.Status) -> None:
         job = self._jobs.get(status.job)
         if job is None or status.is_last:  # The answer follows the last one.
             return
@@ -369,7 +366,7 @@ class Tracker(Caller):
         job.rank = -math.inf if status.paused else status.priority
         if not job.is_accepted:
             job.is_accepted = True
-            self._widen()
+            self._raise_job_limit()
             if job.change is not None:
                 self._outbox.append(job.change)
         elif isinstance(change := job.change, messages.Schedule):
@@ -379,68 +376,69 @@ class Tracker(Caller):
                 job.change = None
                 self.send(LOCAL, Decided(status.job))
 
-    def _take_answer(self, answer: messages.Answer) -> None:
+    def _on_answer(self, answer: messages.Answer) -> None:
         job = self._jobs.get(answer.job)
         if job is None:
             return
         if job.proofs and self._welcome is not None and self._welcome.job_version > 1:
-            self._words.refund()
-        self._end(answer)
+            self._budget.refund()
+        self._end_job(answer)
 
-    def _take_ended(self, ended: messages.Ended) -> None:
+    def _on_ended(self, ended: messages.Ended) -> None:
         job = self._jobs.get(ended.job)
         if job is None:
             return
-        if ended.cause not in _GOES_ON:
-            self._end(ended)
+        if ended.cause not in _CAUSES_OF_OPEN_JOB:
+            self._end_job(ended)
         elif ended.cause == "forbidden":
             job.change = None
             self.send(LOCAL, Decided(ended.job, ended.reason, ended.cause))
         elif ended.cause == "later":
-            self._postpone(job, is_full=ended.reason.startswith("job limit"))
+            self._retry_job_later(job, is_full=ended.reason.startswith("job limit"))
 
-    def _postpone(self, job: Tracked, *, is_full: bool) -> None:
+    def _retry_job_later(self, job: TrackedJob, *, is_full: bool) -> None:
         if not is_full:
             # The pool has read requests together that were sent apart.
-            self._words.spend(self.now, self._words.left(self.now))
+            self._budget.spend(self.now, self._budget.left(self.now))
             if request := job.change if job.is_accepted else job.opening:
                 self._outbox.append(request)
         elif job.was_sent and not job.is_accepted:
-            self._count_sent(job, -1)
+            self._update_sent_counts(job, -1)
             self._room = min(self._sent, self._room_max)
-            if self.planned_at(self._offer_one) == math.inf:
-                self.at(self.now + self._full.next_seconds(self._rng.random()), self._offer_one)
+            if self.planned_at(self._offer_next_job) == math.inf:
+                seconds = self._backoff.next_seconds(self._rng.random())
+                self.at(self.now + seconds, self._offer_next_job)
                 self.emit(facts.PoolRefused("it has too many jobs", False))
-            self._change_here(job)
+            self._change_unsent_job(job)
 
-    def _offer_one(self) -> None:
+    def _offer_next_job(self) -> None:
         self._room = min(self._room_max, self._sent + 1)
 
-    def _widen(self) -> None:
+    def _raise_job_limit(self) -> None:
         """The pool has accepted a job: offer it one more, unless it has just been full."""
-        if self._room < self._room_max and self.planned_at(self._offer_one) == math.inf:
+        if self._room < self._room_max and self.planned_at(self._offer_next_job) == math.inf:
             self._room += 1
             if self._room == self._room_max:
-                self._full.reset()
+                self._backoff.reset()
 
-    def _end(self, last: messages.Answer | messages.Ended) -> None:
-        job = self._jobs.pop(last.job)
+    def _end_job(self, ending: messages.Answer | messages.Ended) -> None:
+        job = self._jobs.pop(ending.job)
         if job.was_sent:
-            self._count_sent(job, -1)
-        self.send(LOCAL, last)
+            self._update_sent_counts(job, -1)
+        self.send(LOCAL, ending)
 
     def check_invariants(self) -> None:
         """Assert every invariant."""
         sent = [job for job in self._jobs.values() if job.was_sent]
         assert self._sent == sum(bool(job.proofs) for job in sent)
         assert self._sent_proofs == sum(job.proofs for job in sent)
-        lined_up = {(number, name) for _, number, name in self._unsent}
+        queued = {(number, name) for _, number, name in self._unsent}
         for name, job in self._jobs.items():
-            assert job.was_sent or job.is_held or (job.number, name) in lined_up, "a job is lost"
+            assert job.was_sent or job.is_held or (job.number, name) in queued, "a job is lost"
             assert job.was_sent or (job.change is None and not job.is_accepted)
 
 
-def _merged(
+def _merge_changes(
     earlier: messages.Schedule | None, later: messages.Schedule | messages.Withdraw
 ) -> messages.Schedule | messages.Withdraw:
     if earlier is None or isinstance(later, messages.Withdraw):
@@ -450,7 +448,7 @@ def _merged(
     return messages.Schedule(later.job, paused, priority)
 
 
-def _needs_job_version(request: messages.Request) -> str:
+def _required_feature(request: messages.Request) -> str:
     """What a pool of an earlier release cannot do for this request; empty if it can do all."""
     match request:
         case messages.Submit(count=proofs) if proofs > 1:

@@ -1,9 +1,9 @@
 """The connection to a pool, as miners and clients keep it.
 
-**Silence.** A link knows how often its pool should send something (`silence`). If nothing comes, it
-ends the connection and makes a new one. A pool may accept connections and answer none, because it
-is overloaded: each further connection then waits twice as long for the first answer. If that answer
-comes late, the line is slow, and later messages get more time too.
+**Silence.** A link knows how often its pool should send something (`heartbeats.py`). If nothing
+comes, it ends the connection and makes a new one. A pool may accept connections and answer none,
+because it is overloaded: each further connection then waits twice as long for the first answer. If
+that answer comes late, the line is slow, and later messages get more time too.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ DOUBLINGS_MAX = 3
 """How often the time for a first answer doubles: up to about a minute."""
 
 
-class Link(core.Link):
+class PoolLink(core.Link):
     """One node's connection to its pool, which begins with `hello`.
 
     `heard_at` is when the pool last sent something, or when the first attempt began.
@@ -49,7 +49,7 @@ class Link(core.Link):
 
     # Silence.
 
-    def hear(self) -> None:
+    def note_message(self) -> None:
         """The pool has sent something."""
         now, late = self._core.now, self._delay_seconds
         if self._unanswered:
@@ -57,15 +57,14 @@ class Link(core.Link):
         elif late:
             late = max(late, now - self.heard_at - self._expected_seconds)
         self.heard_at, self._unanswered, self._delay_seconds = now, 0, min(late, DELAY_SECONDS_MAX)
-        self._wait()
+        self._restart_timeout()
 
-    def promised(self, seconds: float) -> None:
+    def expect_every(self, seconds: float) -> None:
         """From now on, the pool should send something at least this often; never if infinite."""
         self._expected_seconds = seconds
-        self._wait()
+        self._restart_timeout()
 
-    def _wait(self) -> None:
-        """End the connection if nothing more comes in time."""
+    def _restart_timeout(self) -> None:
         doublings = min(DOUBLINGS_MAX, max(0, self._unanswered - 1))
         seconds = (self._expected_seconds + LATE_SECONDS) * 2.0**doublings + 2 * self._delay_seconds
         silent_seconds = self._core.now - self.heard_at + seconds
@@ -89,7 +88,7 @@ class Link(core.Link):
         self._unreached.reset()
         self.backoff = self._reached_before
         self._unanswered += 1
-        self.promised(math.inf if event.wire == LITEMINER else ANSWER_SECONDS)
+        self.expect_every(math.inf if event.wire == LITEMINER else ANSWER_SECONDS)
         self.send(self.hello)
         self.welcomed()
 

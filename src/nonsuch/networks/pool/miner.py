@@ -5,8 +5,8 @@ processor has work while a result travels. Only of tiny leases it holds more. A 
 slots starts the search of all its leases at once, and the search engine queues what does not fit:
 so no slot of a cluster is idle either.
 
-While the miner holds leases it sends beats that name them. So the pool and the miner agree
-on them even if a message was lost. The pool answers beats: `silence` says how often, and `link`
+While the miner holds leases it sends beats that name them. So the pool and the miner agree on them
+even if a message was lost. The pool answers beats: `heartbeats.py` says how often, and `link.py`
 makes a new connection if it does not. An express lease waits for no other lease.
 
 **A frozen worker** concerns only its miner. The miner goes on sending beats, so the pool sees no
@@ -27,8 +27,9 @@ from collections.abc import Callable
 from itertools import islice
 
 import msgspec
+from msgspec.structs import replace
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.core import Caller, Unexpected
 from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.networks.pool import facts, messages
@@ -37,7 +38,7 @@ from nonsuch.networks.pool.heartbeats import (
     IDLE_BEAT_SECONDS,
     idle_beat_seconds,
 )
-from nonsuch.networks.pool.link import Link
+from nonsuch.networks.pool.link import PoolLink
 from nonsuch.networks.pool.liteminer import LITEMINER
 from nonsuch.networks.pool.settings import HashLimits
 from nonsuch.node import Advanced, Cancel, Capacity, Connected, Finish, Search, Searched
@@ -66,7 +67,7 @@ FUNCTIONS_MAX = 8
 
 GIVE_UP_FACTOR = 4.0
 """A search is given up if it takes this many times as long as the slowest recent one. The pool
-would wait about twice as long (`state.OVERDUE_FACTOR`)."""
+would wait about twice as long (`job_lifecycle.OVERDUE_FACTOR`)."""
 
 GIVE_UP_SECONDS_MIN = 10.0
 """No search is given up earlier: a worker may be busy with something else for a while."""
@@ -89,7 +90,7 @@ class Reconsider(msgspec.Struct, frozen=True):
     """From `LOCAL`: searches that could not be done may be possible now."""
 
 
-class Task(msgspec.Struct, eq=False):
+class HeldLease(msgspec.Struct, eq=False):
     """A lease that this miner holds.
 
     `number` is that of its search, 0 while it waits. Earlier searches get the slots first, so the
@@ -117,19 +118,19 @@ class Task(msgspec.Struct, eq=False):
         """Whether it is searched beside the others, without a slot."""
         return isinstance(self.lease, messages.Express)
 
-    def line_up(self, place: int, slots: int, now: float) -> None:
-        """Put the search at this place, counted from 1, in the queue for `slots` slots."""
+    def set_position(self, position: int, slots: int, now: float) -> None:
+        """Put the search at this position, counted from 1, in the queue for `slots` slots."""
         self.since = now
-        self.rounds = max(1.0, place / max(1, slots))
+        self.rounds = max(1.0, position / max(1, slots))
 
 
 class SlowestSearch:
     """How many seconds a slot took for one nonce in the slowest recent search, by hash function."""
 
     def __init__(self) -> None:
-        self._seconds = Recent[object, float](FUNCTIONS_MAX)
+        self._seconds = BoundedDict[object, float](FUNCTIONS_MAX)
 
-    def add(self, task: Task, nonces: int, slots: int, now: float) -> None:
+    def add(self, task: HeldLease, nonces: int, slots: int, now: float) -> None:
         """A search has ended, or was given up, after `nonces` nonces."""
         if nonces > 0 and not task.is_express:
             seconds = (now - task.since) / (nonces * task.rounds)
@@ -137,7 +138,7 @@ class SlowestSearch:
             remembered = before * SLOWEST_MEMORY ** (1 / max(1, slots))
             self._seconds[task.puzzle.hash] = max(seconds, remembered)
 
-    def shows_stuck(self, task: Task, now: float, resumed_at: float) -> bool:
+    def is_stuck(self, task: HeldLease, now: float, resumed_at: float) -> bool:
         """Whether this search has made no progress for so long that its worker must be stuck."""
         expected = self._seconds.get(task.puzzle.hash, 0.0) * task.lease.count * task.rounds
         bound = max(GIVE_UP_SECONDS_MIN, GIVE_UP_FACTOR * expected)
@@ -155,7 +156,7 @@ class Miner(Caller):
     job above its `limits`.
     """
 
-    link: Link
+    link: PoolLink
 
     def __init__(
         self,
@@ -169,11 +170,9 @@ class Miner(Caller):
     ) -> None:
         super().__init__()
         life, puzzles = rng.getrandbits(LIFE_BITS), messages.PUZZLE_VERSION
-        hello = msgspec.structs.replace(
-            hello, wants_answers=True, life=life, puzzle_version=puzzles, takes_express=True
-        )
-        hello = msgspec.structs.replace(hello, leases_max=messages.LEASES_STACKED_MAX)
-        self.link = Link(self, hello, rng)
+        hello = replace(hello, wants_answers=True, life=life, puzzle_version=puzzles)
+        hello = replace(hello, takes_express=True, leases_max=messages.LEASES_STACKED_MAX)
+        self.link = PoolLink(self, hello, rng)
         self._searches_all = searches_all
         self._can_search = can_search
         self._limits = limits or HashLimits()
@@ -183,17 +182,17 @@ class Miner(Caller):
         self._capacity = messages.Capacity(1, 0, self._lease_seconds)
         self._leases_max = hello.leases_max
         self._in_order = False
-        self._puzzles: Recent[str, Puzzle] = Recent(PUZZLES_MAX)
+        self._puzzles: BoundedDict[str, Puzzle] = BoundedDict(PUZZLES_MAX)
         # All leases by their numbers, those that wait, and the others by their searches' numbers.
-        self._tasks: dict[int, Task] = {}
-        self._waiting: dict[int, Task] = {}
-        self._searches: dict[int, Task] = {}
+        self._tasks: dict[int, HeldLease] = {}
+        self._waiting: dict[int, HeldLease] = {}
+        self._searches: dict[int, HeldLease] = {}
         self._slowest = SlowestSearch()
         self._number = self._express = 0
         self._beat_seconds = BEAT_SECONDS
         self._idle_beat_seconds = IDLE_BEAT_SECONDS
         self.failure: str | None = None
-        self.declined: Recent[str, str] = Recent(PUZZLES_MAX)
+        self.declined: BoundedDict[str, str] = BoundedDict(PUZZLES_MAX)
         """The open jobs that it cannot search, with the cause of each `Decline`."""
         self.known_as = ""
         """How the pool calls this miner, if another one has its name."""
@@ -214,12 +213,11 @@ class Miner(Caller):
 
     def on_connected(self, event: Connected) -> None:
         """Say hello."""
-        self.at(self.now + IDLE_BEAT_SECONDS, self._beat)
+        self.at(self.now + IDLE_BEAT_SECONDS, self._send_beat)
         # LiteMiner results do not name their lease, so they must be sent in order.
         self._in_order = event.wire == LITEMINER
-        self._leases_max = max(
-            self.link.hello.leases_max, messages.leases_max(self._capacity.slots)
-        )
+        for_slots = messages.leases_max(self._capacity.slots)
+        self._leases_max = max(self.link.hello.leases_max, for_slots)
         super().on_connected(event)
         if self._capacity != PLAIN_CAPACITY:
             self.link.send(self._capacity)
@@ -227,65 +225,63 @@ class Miner(Caller):
     def forget(self) -> None:
         """End all searches: the pool gives the leases to other miners."""
         self.do(*map(Cancel, self._searches))
-        for kept in (self._tasks, self._waiting, self._searches, self._puzzles, self.declined):
-            kept.clear()
+        for table in (self._tasks, self._waiting, self._searches, self._puzzles, self.declined):
+            table.clear()
         self.relays, self._reconsidered, self._last_reason, self._express = (), 0, "", 0
         self.is_cut_off = False
-        self.cancel(self._beat)
+        self.cancel(self._send_beat)
 
     # Messages of the pool.
 
     def take(self, message: object) -> None:
         """Take a message."""
-        self.link.hear()
+        self.link.note_message()
         match message:
             case messages.Lease():
-                self._take_lease(message)
+                self._on_lease(message)
             case messages.Revoke(lease=number):
-                self._revoke(number)
+                self._on_revoke(number)
             case messages.Retire(job=job):
                 self._puzzles.pop(job, None)
                 self.declined.pop(job, None)
             case messages.Beat():
-                self._take_beat(message)
+                self._on_beat(message)
             case messages.Welcome():
-                self._take_welcome(message)
+                self._on_welcome(message)
             case messages.Refused(reason=reason, final=final):
-                self._refuse(reason, final=final)
+                self._on_refused(reason, final=final)
             case _:
                 raise Unexpected(message, "from the pool")
 
-    def _take_beat(self, beat: messages.Beat) -> None:
+    def _on_beat(self, beat: messages.Beat) -> None:
         self.relays = beat.relays
         if beat.is_cut_off != self.is_cut_off:
             self.is_cut_off = beat.is_cut_off
             self.emit(facts.RelayCutOff() if beat.is_cut_off else facts.RelayReconnected())
 
-    def _take_welcome(self, welcome: messages.Welcome) -> None:
-        """The pool says how often to send beats, how often it answers, and the miner's name."""
+    def _on_welcome(self, welcome: messages.Welcome) -> None:
         self.relays = welcome.relays
         if welcome.known_as not in ("", self.known_as):
             self.emit(facts.Renamed(welcome.known_as))
         self.known_as = welcome.known_as
-        self.link.hello = msgspec.structs.replace(self.link.hello, known_as=self.known_as)
+        self.link.hello = replace(self.link.hello, known_as=self.known_as)
         self._beat_seconds = max(BEAT_SECONDS_MIN, min(welcome.beat_seconds, IDLE_BEAT_SECONDS))
         promised = welcome.answer_seconds
         # An earlier version promises nothing: its silence means nothing.
         answer_seconds = max(ANSWER_SECONDS_MIN, promised) if promised > 0 else 0.0
-        self.link.promised(answer_seconds or math.inf)
+        self.link.expect_every(answer_seconds or math.inf)
         self._idle_beat_seconds = idle_beat_seconds(answer_seconds)
         if not self._tasks:
-            self.at(self.now + self._idle_beat_seconds, self._beat)
+            self.at(self.now + self._idle_beat_seconds, self._send_beat)
 
-    def _refuse(self, reason: str, *, final: bool) -> None:
-        """The pool refuses this miner. If that is `final`, the miner has failed."""
+    def _on_refused(self, reason: str, *, final: bool) -> None:
         self.emit(facts.PoolRefused(reason, final))
         if final:
             self.failure = reason
             self.do(Finish())
 
-    def _take_lease(self, lease: messages.Lease) -> None:
-        if lease.lease in self._tasks or self._declines(lease):
+    def _on_lease(self, lease: messages.Lease) -> None:
+        if lease.lease in self._tasks or self._decline_if_unable(lease):
             return
         if len(self._tasks) >= self._leases_max:
             raise RemoteProtocolError(f"more than {self._leases_max} leases at once")
@@ -295,7 +291,7 @@ class Miner(Caller):
             if lease.job not in self._puzzles:
                 return  # The message with its puzzle was lost: the next beat omits this lease.
             puzzle = self._puzzles[lease.job]
-            task = Task(lease, puzzle, _goal(lease, puzzle))
+            task = HeldLease(lease, puzzle, _goal_of_lease(lease, puzzle))
         except LocalError as error:
             raise RemoteProtocolError(f"invalid lease: {error}") from None
         stop, count = lease.start + lease.count, task.puzzle.nonce.count
@@ -304,25 +300,23 @@ class Miner(Caller):
             raise RemoteProtocolError(reason)
         self.link.settled()
         if self._can_search is not None and not self._can_search(puzzle, task.nonces, task.goal):
-            self._decline(lease.job, "code", "it has no code for this puzzle")
+            self._decline_job(lease.job, "code", "it has no code for this puzzle")
             return
         if not self._tasks:
-            self.at(self.now + self._beat_seconds, self._beat)
+            self.at(self.now + self._beat_seconds, self._send_beat)
         self._tasks[lease.lease] = task
         if task.is_express:
             self._express += 1
-            self._search(task)
+            self._start_search(task)
         else:
             self._waiting[lease.lease] = task
-            self._search_more()
+            self._start_waiting_searches()
 
-    def _declines(self, lease: messages.Lease) -> bool:
+    def _decline_if_unable(self, lease: messages.Lease) -> bool:
         """Whether the job is declined, or is now because of its hash function."""
         form = lease.puzzle
         if lease.job in self.declined:
-            if (
-                form is not None
-            ):  # The pool has sent the puzzle again, so it has missed the message.
+            if form is not None:  # The pool sends the puzzle again, so it has missed the message.
                 self.link.send(messages.Decline(lease.job, self.declined[lease.job]))
             return True
         if form is None or not form.function:
@@ -333,38 +327,38 @@ class Miner(Caller):
             cause = "limits"
             self._limits.check(Puzzle(form.prefix, suffix=form.suffix, hash=function.name), "miner")
         except LocalError as error:
-            self._decline(lease.job, cause, str(error))
+            self._decline_job(lease.job, cause, str(error))
         return lease.job in self.declined
 
-    def _decline(self, job: str, cause: str, reason: str) -> None:
+    def _decline_job(self, job: str, cause: str, reason: str) -> None:
         self.declined[job] = cause
         self.link.send(messages.Decline(job, cause))
         if reason != self._last_reason:  # Below a relay, each of its leases is another job.
             self.emit(facts.JobDeclined(job, reason))
         self._last_reason = reason
 
-    def _give_back(self, unable: Unable) -> None:
+    def _on_unable(self, unable: Unable) -> None:
         """Decline the job of a search. The pool then revokes its leases."""
         task = self._searches.get(unable.task)
         if task is not None and task.lease.job not in self.declined:
-            self._decline(task.lease.job, unable.cause, "no miner of this relay can search it")
+            self._decline_job(task.lease.job, unable.cause, "no miner of this relay can search it")
 
-    def _reconsider(self) -> None:
+    def _retry_declined_jobs(self) -> None:
         """Also if the declined jobs have ended: a relay above may have declined them in turn."""
         if self._last_reason:
             self._last_reason = ""
             self.declined.clear()
             self._reconsidered += 1
-            self._beat()
+            self._send_beat()
 
-    def _revoke(self, lease: int) -> None:
+    def _on_revoke(self, lease: int) -> None:
         task = self._tasks.get(lease)
         if task is None:
             return
-        self._drop(task)
+        self._remove_lease(task)
         if task.number:
             self.do(Cancel(task.number))
-            self._search_more()
+            self._start_waiting_searches()
             if not self._tasks:
                 # The pool may have revoked it because it thinks that this miner is dead.
                 self.link.send(messages.Beat())
@@ -374,13 +368,13 @@ class Miner(Caller):
     def on_local(self, message: object) -> None:
         """Take news of what searches for this miner."""
         if isinstance(message, Capacity):
-            self._resize(message)
+            self._on_capacity(message)
         elif isinstance(message, Unable):
-            self._give_back(message)
+            self._on_unable(message)
         elif isinstance(message, Reconsider):
-            self._reconsider()
+            self._retry_declined_jobs()
 
-    def _resize(self, message: Capacity) -> None:
+    def _on_capacity(self, message: Capacity) -> None:
         """Take a new number of slots. Leases above it stay: their searches run, or soon will."""
         slots = max(0, min(message.slots, messages.SLOTS_MAX))
         workers = max(0, min(message.workers, messages.WORKERS_MAX))
@@ -389,39 +383,37 @@ class Miner(Caller):
             return
         self._capacity = capacity
         self._leases_max = max(self._leases_max, messages.leases_max(slots))
-        for place, task in enumerate(self._searches.values(), 1):
-            task.line_up(place, slots, self.now)
-        self._search_more()
+        for position, task in enumerate(self._searches.values(), 1):
+            task.set_position(position, slots, self.now)
+        self._start_waiting_searches()
         self.link.send(capacity)
 
     @property
-    def _searches_at_once(self) -> int:
-        """How many searches run at once if there are enough leases."""
+    def _searches_max(self) -> int:
         several = self._searches_all or self._capacity.slots > 1
         return self._leases_max if several and not self._in_order else 1 + self._express
 
-    def _search_more(self) -> None:
-        most = self._searches_at_once
+    def _start_waiting_searches(self) -> None:
+        most = self._searches_max
         while self._waiting and len(self._searches) < most:
-            self._search(self._waiting.pop(next(iter(self._waiting))))
+            self._start_search(self._waiting.pop(next(iter(self._waiting))))
 
-    def _search(self, task: Task) -> None:
+    def _start_search(self, task: HeldLease) -> None:
         self._number += 1
         task.number, task.began, nonces = self._number, self.now, task.nonces
         self._searches[task.number] = task
-        task.line_up(len(self._searches), self._capacity.slots, self.now)
+        task.set_position(len(self._searches), self._capacity.slots, self.now)
         self.do(Search(task.number, task.puzzle, nonces, task.goal, task.is_express))
         self.emit(facts.ShardTaken(task.lease.job, nonces.start, nonces.stop))
 
-    def _drop(self, task: Task) -> None:
-        """Remove this lease."""
+    def _remove_lease(self, task: HeldLease) -> None:
         del self._tasks[task.lease.lease]
         self._express -= task.is_express
         self._waiting.pop(task.lease.lease, None)
         self._searches.pop(task.number, None)
         if not self._tasks:
             # Counted from the pool's last message, because the next one must not be late.
-            self.at(max(self.now, self.link.heard_at + self._idle_beat_seconds), self._beat)
+            self.at(max(self.now, self.link.heard_at + self._idle_beat_seconds), self._send_beat)
 
     def on_advanced(self, event: Advanced) -> None:
         """Note how far a search is."""
@@ -435,39 +427,38 @@ class Miner(Caller):
         task = self._searches.get(event.task)
         if task is None:
             return
-        self._drop(task)
+        self._remove_lease(task)
         lease = task.lease
         self._slowest.add(task, event.stop - lease.start, self._capacity.slots, self.now)
         # Start the next search first: idle processors cost more than a late message.
-        self._search_more()
+        self._start_waiting_searches()
         self.link.send(messages.Result(lease.lease, event.stop, event.nonces))
         self.emit(facts.Worked(lease.job, lease.start, event.stop, self.now - task.began))
 
-    def _beat(self) -> None:
-        """Tell the pool which leases this miner holds."""
+    def _send_beat(self) -> None:
         hashes = sum(task.hashes for task in self._searches.values() if not task.is_express)
         seconds = self._beat_seconds if self._tasks else self._idle_beat_seconds
         if self._capacity.workers:
-            self.at_silence(self.now + seconds, self._give_up_stuck)
-        self.at(self.now + seconds, self._beat)
+            self.at_silence(self.now + seconds, self._cancel_stuck_searches)
+        self.at(self.now + seconds, self._send_beat)
         self.link.send(messages.Beat(tuple(self._tasks), hashes, (), self._reconsidered))
 
-    def _give_up_stuck(self) -> None:
-        """Give up stuck searches. Only workers can get stuck; our own threads cannot."""
+    def _cancel_stuck_searches(self) -> None:
+        """Only workers can get stuck; our own threads cannot."""
         # Later searches have no slot yet: they may only be waiting for a slow one.
-        begun = islice(self._searches.values(), max(1, self._capacity.slots))
+        running = islice(self._searches.values(), max(1, self._capacity.slots))
         stuck = [
-            task for task in begun if self._slowest.shows_stuck(task, self.now, self.resumed_at)
+            task for task in running if self._slowest.is_stuck(task, self.now, self.resumed_at)
         ]
         for task in stuck:
-            self._drop(task)
+            self._remove_lease(task)
             # The search may only be slow, so the next one of its kind gets more time.
             self._slowest.add(task, task.lease.count, self._capacity.slots, self.now)
             self.do(Cancel(task.number))
             job, nonces, seconds = task.lease.job, task.nonces, self.now - task.began
             self.emit(facts.SearchGivenUp(job, nonces.start, nonces.stop, seconds))
-            self.at(self.now, self._beat)  # So the pool gives the lease to another miner now.
-        self._search_more()
+            self.at(self.now, self._send_beat)  # So the pool gives the lease to another miner now.
+        self._start_waiting_searches()
 
     def check_invariants(self) -> None:
         """Assert every invariant."""
@@ -480,12 +471,12 @@ class Miner(Caller):
             assert not task.number
             assert self._tasks[lease] is task
         if self._waiting:
-            assert len(self._searches) >= self._searches_at_once, "a lease waits for no reason"
+            assert len(self._searches) >= self._searches_max, "a lease waits for no reason"
         assert self.link.number or not self._tasks, "leases without a pool"
-        assert self.link.number or self.planned_at(self._beat) == math.inf
+        assert self.link.number or self.planned_at(self._send_beat) == math.inf
 
 
-def _goal(lease: messages.Lease, puzzle: Puzzle) -> Goal:
+def _goal_of_lease(lease: messages.Lease, puzzle: Puzzle) -> Goal:
     """The goal of the search. Raises `RemoteProtocolError` if it gives too many shares."""
     if not lease.share_bits:
         return Lowest()

@@ -14,7 +14,7 @@ TEXT_BYTES_MAX = 1024
 """The pool tries no mistakes on a longer text, because it must hash all of it for each."""
 
 
-def likely_cause(puzzle: Puzzle, lease: range, limit: Target | None, result: Result) -> str:
+def likely_mistake(puzzle: Puzzle, lease: range, limit: Target | None, result: Result) -> str:
     """A clause that names the mistake in a false result; empty if none is sure.
 
     `limit` is that of the shares; None on LiteMiner's wire, whose miners may also search `stop`.
@@ -22,7 +22,7 @@ def likely_cause(puzzle: Puzzle, lease: range, limit: Target | None, result: Res
     if len(puzzle.prefix) + len(puzzle.suffix) > TEXT_BYTES_MAX or puzzle.function.is_slow:
         return ""
     stop = lease.stop + (limit is None)
-    nonces = {each for each in result.nonces[:SHARES_TRIED_MAX] if lease.start <= each < stop}
+    nonces = {nonce for nonce in result.nonces[:SHARES_TRIED_MAX] if lease.start <= nonce < stop}
     if limit is not None:
         mistake = _mistake_in_shares(puzzle, nonces, limit)
         return f"the shares are valid only {mistake}" if mistake else ""
@@ -33,9 +33,9 @@ def likely_cause(puzzle: Puzzle, lease: range, limit: Target | None, result: Res
 
 
 def _mistake_in_shares(puzzle: Puzzle, nonces: set[int], limit: Target) -> Mistake | None:
-    if all(limit.admits(puzzle.prove(each).rank) for each in nonces):
+    if all(limit.admits(puzzle.prove(nonce).rank) for nonce in nonces):
         return None
-    return mistake_in_work([_attempt(puzzle, each) for each in nonces], limit)
+    return mistake_in_work([_attempt_at(puzzle, nonce) for nonce in nonces], limit)
 
 
 def mistake_in_claim(puzzle: Puzzle, nonce: int, claimed: int) -> Mistake | None:
@@ -46,13 +46,13 @@ def mistake_in_claim(puzzle: Puzzle, nonce: int, claimed: int) -> Mistake | None
         "the last 8 bytes of the hash are read": digest[-8:],
         "8 hex digits of the hash are read, which are 4 bytes": digest[:4],
     }
-    for condition, read in readings.items():
-        if int.from_bytes(read) == claimed:
+    for condition, part in readings.items():
+        if int.from_bytes(part) == claimed:
             return Mistake(condition, "The task reads the first 8 bytes, big-endian.")
-    return mistake_in_hash(_attempt(puzzle, nonce), lambda each: puzzle.compared(each) == claimed)
+    return mistake_in_hash(_attempt_at(puzzle, nonce), lambda raw: puzzle.compared(raw) == claimed)
 
 
-def _attempt(puzzle: Puzzle, nonce: int) -> Attempt:
+def _attempt_at(puzzle: Puzzle, nonce: int) -> Attempt:
     text = puzzle.prefix.removesuffix(b" ")
     fields = {"the text": text, "the blank": puzzle.prefix[len(text) :]}
     return Attempt(puzzle, nonce, {name: value for name, value in fields.items() if value})

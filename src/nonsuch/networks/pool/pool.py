@@ -1,12 +1,12 @@
 """The core of a pool: its connections, and which part handles each event.
 
-`server/job_lifecycle.py` has the life of a job; read it first. Here `jobs` gets the requests of clients,
-and `trust` the results of miners. After its message, a miner gets its next leases. `Pool.settle`
-shows what follows at the end of each event.
+`server/job_lifecycle.py` has the life of a job; read it first. Here `ClientJobs` gets the requests
+of clients, and `AuditPolicy` the results of miners. After its message, a miner gets its next
+leases. `Pool.settle` shows what follows at the end of each event.
 
-`silence` says how long each kind of peer may be silent. A miner that is silent for longer loses its
-leases and gets no others, and its rate does not count. It stays connected: it may come back, and
-people can see that it is missing. A peer that is silent for `idle_seconds` is disconnected.
+`heartbeats.py` says how long each kind of peer may be silent. After that, a miner loses its leases
+and gets no others, and its rate does not count. It stays connected: it may come back, and people
+can see that it is missing. A peer that is silent for `idle_seconds` is disconnected.
 """
 
 from __future__ import annotations
@@ -28,19 +28,19 @@ from nonsuch.networks.pool.heartbeats import (
     BEATS_A_LEASE,
     LATE_SECONDS,
     answer_pause_seconds,
-    answers_within,
+    answer_seconds_for,
     idle_beat_seconds,
 )
 from nonsuch.networks.pool.liteminer.adapter import adapt_peer
 from nonsuch.networks.pool.messages import ASK_WORDS, WORDS_MAX
-from nonsuch.networks.pool.server.audit_policy import Trust
-from nonsuch.networks.pool.server.client_jobs import ClientJob, Jobs
-from nonsuch.networks.pool.server.connected_miners import Peer
+from nonsuch.networks.pool.server.audit_policy import AuditPolicy
+from nonsuch.networks.pool.server.client_jobs import ClientJob, ClientJobs
+from nonsuch.networks.pool.server.connected_miners import PoolSession
 from nonsuch.networks.pool.server.job import Job
-from nonsuch.networks.pool.server.job_lifecycle import State
+from nonsuch.networks.pool.server.job_lifecycle import JobLifecycle
 from nonsuch.networks.pool.server.lease_reports import finished_statistics
 from nonsuch.networks.pool.server.miner_record import MinerRecord
-from nonsuch.networks.pool.server.scheduler import Serving
+from nonsuch.networks.pool.server.scheduler import Scheduler
 from nonsuch.networks.pool.server.slow_hashes import OWN
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import JobStatistics, MinerStatistics, PoolStatistics
@@ -56,10 +56,10 @@ TOO_FAST = (
     f" (limit: {WORDS_MAX} a second, or {WORDS_MAX // ASK_WORDS} requests for a report)"
 )
 
-LOOK_AGAIN_SECONDS = 0.001
+RECHECK_SECONDS = 0.001
 """Shortest time until a peer is checked again: if the clock stands still, there must be no loop."""
 
-TELL_SECONDS = 1.0
+SLOTS_REPORT_SECONDS = 1.0
 """Shortest time between two reports of a miner's slots, which may change more often."""
 
 DESCRIBED_MAX = 100
@@ -72,7 +72,7 @@ LIFE_BITS = 40
 """Bits for the lease numbers between two starts of the pool: a million million leases."""
 
 
-class Pool(State):
+class Pool(JobLifecycle):
     """The core of a pool. `rng` decides what is audited; its seed makes a run repeatable.
 
     `rehash` is the function that rehashes shares. All such functions give the same result, some
@@ -83,9 +83,9 @@ class Pool(State):
         self, settings: PoolSettings, rng: random.Random, rehash: Rehash = hashed_extremes
     ) -> None:
         super().__init__(settings, rng)
-        self._serving = Serving(self)
-        self._trust = Trust(self, rehash, self._serving.refill)
-        self.clients = Jobs(self)
+        self._scheduler = Scheduler(self)
+        self._audit_policy = AuditPolicy(self, rehash, self._scheduler.refill)
+        self.clients = ClientJobs(self)
         self._answer_pause_seconds = answer_pause_seconds(settings.lease_seconds)
         self._beat_seconds = settings.lease_seconds / BEATS_A_LEASE
         self._began = 0.0
@@ -103,91 +103,91 @@ class Pool(State):
 
     def on_searched(self, event: Searched) -> None:
         """The pool has hashed a nonce of a result, or has done an audit itself."""
-        self.checks.take(event, self.now)
-        self._trust.take_own(event)
+        self.checks.on_searched(event, self.now)
+        self._audit_policy.on_searched(event)
 
     def settle(self) -> None:
         """What follows at the end of each event."""
         self.give_back_abandoned()
-        self._serving.serve_idle()
-        self.checks.go_on(self.now)
+        self._scheduler.serve_idle()
+        self.checks.hash_next(self.now)
         self.record_and_answer()
 
     def run_round(self) -> None:
         """Twice a second: copy late shards, find short jobs, and report progress."""
-        self._serving.racing.start_round()
-        self.dispatcher.find_short()
+        self._scheduler.stragglers.start_round()
+        self.dispatcher.find_short_jobs()
         self.report_progress()
 
     # Connections.
 
     def on_connected(self, event: Connected) -> None:
         """Wait for a hello."""
-        self.admit(adapt_peer(Peer(event.peer, event.address, self.now, wire=event.wire)))
+        self.admit(adapt_peer(PoolSession(event.peer, event.address, self.now, wire=event.wire)))
 
-    def check_on(self, session: Peer) -> None:
+    def check_on(self, session: PoolSession) -> None:
         """End a connection that is silent for too long, or take its leases away."""
         if not session.role:
             super().check_on(session)
             return
-        again = max(self._look(session), self.now + LOOK_AGAIN_SECONDS)
+        check_at = max(self._act_on_silence(session), self.now + RECHECK_SECONDS)
         if session.number in self.sessions:
-            self.look_at(session, again)
+            self.look_at(session, check_at)
 
-    def left(self, session: Peer, why: str) -> None:
+    def left(self, session: PoolSession, why: str) -> None:
         """A peer is gone, and perhaps its jobs or its leases."""
-        self.clients.left(session)
+        self.clients.on_client_left(session)
         miner = session.miner
         if miner is not None and miner.state != "gone":
             self.remove_miner(miner, "left")
             miners = len(self.roster.miners)
             self.emit(facts.MinerLeft(miner.name, why, len(miner.leases), miners))
 
-    def take(self, session: Peer, message: object) -> None:
+    def take(self, session: PoolSession, message: object) -> None:
         """Take a message."""
         if session.miner is not None:
-            self._from_miner(session, session.miner, message)
+            self._on_miner_message(session, session.miner, message)
         elif session.role:
-            self._from_client(session, message)
+            self._on_client_message(session, message)
         elif isinstance(message, messages.Hello):
-            self._hello(session, message)
+            self._on_hello(session, message)
         elif isinstance(message, Probe):
             self.send(session.number, Plaintext(), at_once=True)
             self.extend_hello(session)
         else:
             raise Unexpected(message, "before a hello")
 
-    def _from_miner(self, peer: Peer, miner: MinerRecord, message: object) -> None:
+    def _on_miner_message(self, peer: PoolSession, miner: MinerRecord, message: object) -> None:
         if miner.state == "silent":
-            self._hear_again(miner)
+            self._on_miner_back(miner)
         match message:
             case messages.Result():
                 # Other programs may send no beat if their result is in time.
-                is_telling = miner.answer_seconds or message.lease not in miner.leases
-                beat_seconds = self._beat_seconds if is_telling else math.inf
-                miner.has_named((message.lease,), self.now, beat_seconds)
-                if not self._trust.take(miner, message):
-                    peer.count_word(self.now)
+                shows_delay = miner.answer_seconds or message.lease not in miner.leases
+                beat_seconds = self._beat_seconds if shows_delay else math.inf
+                miner.note_named((message.lease,), self.now, beat_seconds)
+                if not self._audit_policy.on_result(miner, message):
+                    peer.count_message(self.now)
             case messages.Beat():
-                peer.count_word(self.now)
-                self._beat(miner, message)
+                peer.count_message(self.now)
+                self._on_beat(miner, message)
                 if not miner.has_room:
                     return  # Most beats change nothing.
             case messages.Decline():
                 if not self.take_decline(miner, message):
-                    peer.count_word(self.now)
+                    peer.count_message(self.now)
             case messages.Capacity():
-                peer.count_word(self.now)
+                peer.count_message(self.now)
                 self.roster.resize(miner, message)
-                self._tell_changed(miner)
+                self._emit_changed_slots(miner)
             case _:
                 raise Unexpected(message, "from a miner")
-        self._serving.refill(miner)
+        self._scheduler.refill(miner)
 
-    def _from_client(self, peer: Peer, message: object) -> None:
+    def _on_client_message(self, peer: PoolSession, message: object) -> None:
         if not isinstance(message, messages.Request):
             raise Unexpected(message, "from a client")
-        if not peer.words.spend(self.now, ASK_WORDS if isinstance(message, messages.Ask) else 1):
+        if not peer.budget.spend(self.now, ASK_WORDS if isinstance(message, messages.Ask) else 1):
             raise self.clients.refusal(peer, message, TOO_FAST, "later")
         match message:
             case messages.Submit():
@@ -199,9 +199,9 @@ class Pool(State):
             case messages.Withdraw():
                 self.clients.withdraw(peer, message)
             case messages.Ask():
-                self.send(peer.number, self._report(peer, message))
+                self.send(peer.number, self._statistics_report(peer, message))
 
-    def _hello(self, peer: Peer, hello: messages.Hello) -> None:
+    def _on_hello(self, peer: PoolSession, hello: messages.Hello) -> None:
         expected = (messages.PROTOCOL, messages.VERSION)
         if (hello.protocol, hello.version) != expected:
             ours, theirs = f"{expected[0]} version {expected[1]}", f"version {hello.version}"
@@ -218,9 +218,9 @@ class Pool(State):
         if not is_loopback(host):  # Here, `up` and `LocalPool` choose the names of the miners.
             peer.name = self.roster.people.get(hello.person, hello.name)
         lease_seconds = self.settings.lease_seconds
-        answer_seconds = answers_within(lease_seconds) if hello.wants_answers else 0.0
+        answer_seconds = answer_seconds_for(lease_seconds) if hello.wants_answers else 0.0
         name, relays = self.settings.name, self.relays
-        miner = self._join(peer, hello, answer_seconds) if hello.role == "miner" else None
+        miner = self._register_miner(peer, hello, answer_seconds) if hello.role == "miner" else None
         known_as = "" if miner is None or hello.name in ("", miner.name) else miner.name
         welcome = messages.Welcome(self._beat_seconds, name, answer_seconds, relays, known_as)
         if miner is None:
@@ -233,15 +233,17 @@ class Pool(State):
         self.greeted(peer, hello.role)
         if miner is not None:
             self.give_back_abandoned()  # The leases of its earlier connection come first.
-            self._serving.refill(miner)
+            self._scheduler.refill(miner)
 
     # Miners.
 
-    def _join(self, peer: Peer, hello: messages.Hello, answer_seconds: float) -> MinerRecord:
+    def _register_miner(
+        self, peer: PoolSession, hello: messages.Hello, answer_seconds: float
+    ) -> MinerRecord:
         roster, whose = self.roster, (hello.person, hello.name)
         earlier = roster.lives.get(hello.life)
-        if earlier is None and (other := roster.lives.get(whose)) and other.state == "silent":
-            earlier = other  # The person's machine had no power, for example.
+        if earlier is None and (namesake := roster.lives.get(whose)) and namesake.state == "silent":
+            earlier = namesake  # The person's machine had no power, for example.
         if earlier is not None:
             # Its earlier connection is dead, even if the system has not noticed.
             self.release(self.sessions[earlier.peer], "it has connected again")
@@ -257,43 +259,43 @@ class Pool(State):
             roster.lives[whose] = miner
         return miner
 
-    def _beat(self, miner: MinerRecord, beat: messages.Beat) -> None:
+    def _on_beat(self, miner: MinerRecord, beat: messages.Beat) -> None:
         now = self.now
         if beat.reconsidered > miner.reconsidered:
             miner.reconsidered = beat.reconsidered
             self.roster.reconsider(miner)
-        if now >= miner.looked_at + self._beat_seconds / 2:
-            miner.looked_at = now
-            self._look_through(miner, beat)
+        if now >= miner.reconciled_at + self._beat_seconds / 2:
+            miner.reconciled_at = now
+            self._reconcile_leases(miner, beat)
         if miner.answer_seconds and now >= miner.spoken_at + self._answer_pause_seconds:
             miner.spoken_at = now
             self.send(miner.peer, messages.Beat(relays=self.relays, is_cut_off=self.is_cut_off))
         if not miner.leases:
             # It holds no lease that it could name, so it has read that the last ones were revoked.
-            miner.has_read(self.number)
+            miner.note_read(self.number)
 
-    def _look_through(self, miner: MinerRecord, beat: messages.Beat) -> None:
+    def _reconcile_leases(self, miner: MinerRecord, beat: messages.Beat) -> None:
         """Compare a beat with the leases that the miner should hold: O(n) of its leases."""
-        self._tell_changed(miner)
+        self._emit_changed_slots(miner)
         miner.count_tried(beat.hashes)
         if beat.leases:
-            miner.has_named(beat.leases, self.now, self._beat_seconds)
+            miner.note_named(beat.leases, self.now, self._beat_seconds)
         if miner.evidence and tuple(miner.leases) != beat.leases:
             held, sent_before = set(beat.leases), self.now - self.patience_seconds(miner)
             for lease in list(miner.leases.values()):
-                if lease.number not in held and lease.given_at < sent_before:
+                if lease.number not in held and lease.leased_at < sent_before:
                     self.give_back(lease, "missed")
 
-    def _tell_changed(self, miner: MinerRecord) -> None:
+    def _emit_changed_slots(self, miner: MinerRecord) -> None:
         """Report its slots, but not too often: a later beat reports what changes meanwhile."""
         slots = miner.speed.slots, miner.speed.workers
-        if slots != miner.told and self.now >= miner.told_at + TELL_SECONDS:
-            miner.told, miner.told_at = slots, self.now
+        if slots != miner.emitted_slots and self.now >= miner.emitted_at + SLOTS_REPORT_SECONDS:
+            miner.emitted_slots, miner.emitted_at = slots, self.now
             self.emit(facts.MinerChanged(miner.name, *slots, self.roster.slots))
 
     # Silence.
 
-    def _look(self, peer: Peer) -> float:
+    def _act_on_silence(self, peer: PoolSession) -> float:
         """Act if this peer is silent for too long. Returns when to check again."""
         settings, miner = self.settings, peer.miner
         now, heard_at = self.now, peer.heard_at
@@ -302,7 +304,7 @@ class Pool(State):
             if now < frozen_at:
                 self.take_overdue(miner)
                 return frozen_at
-            self._take_from_silent(miner, now - heard_at)
+            self._revoke_from_silent(miner, now - heard_at)
             return heard_at + settings.idle_seconds
         late_at = (now if self._may_be_silent(peer) else heard_at) + settings.idle_seconds
         if now >= late_at:
@@ -312,10 +314,10 @@ class Pool(State):
             silent_at = heard_at + (idle_beat_seconds(miner.answer_seconds) + late_seconds)
             if now < silent_at:
                 return min(late_at, silent_at)
-            self._call_silent(miner, now - heard_at)
+            self._mark_silent(miner, now - heard_at)
         return late_at
 
-    def _may_be_silent(self, peer: Peer) -> bool:
+    def _may_be_silent(self, peer: PoolSession) -> bool:
         """Whether it waits for an answer, or is an idle miner whose wire has no beats then.
 
         The operating system finds out whether such a peer is still connected.
@@ -324,41 +326,40 @@ class Pool(State):
             return not peer.miner.evidence and not peer.miner.leases
         return any(peer.number in job.watchers for job in self.clients.open.values())
 
-    def _take_from_silent(self, miner: MinerRecord, seconds: float) -> None:
+    def _revoke_from_silent(self, miner: MinerRecord, seconds: float) -> None:
         """Take all leases from a silent miner. One that cannot stop them is disconnected."""
         if miner.can_stop:
             miner.has_timed_out = True
-            self._call_silent(miner, seconds)
+            self._mark_silent(miner, seconds)
         allowed = f"{self.patience_seconds(miner):.3g} s"
         self.take_away(miner, "frozen", f"silent for {allowed} while it held leases")
 
-    def _call_silent(self, miner: MinerRecord, seconds: float) -> None:
+    def _mark_silent(self, miner: MinerRecord, seconds: float) -> None:
         roster = self.roster
         roster.set_silent(miner, silent=True)
         miner.silent_since = self.now - seconds
         self.emit(facts.MinerSilent(miner.name, seconds, roster.silent, len(roster.miners)))
 
-    def _hear_again(self, miner: MinerRecord) -> None:
-        """A silent miner has sent something."""
+    def _on_miner_back(self, miner: MinerRecord) -> None:
         roster, seconds = self.roster, self.now - miner.silent_since
         roster.set_silent(miner, silent=False)
-        miner.has_returned(self.now, self._beat_seconds)
+        miner.note_back(self.now, self._beat_seconds)
         self.emit(facts.MinerBack(miner.name, seconds, roster.silent, len(roster.miners)))
 
     # For users of the pool.
 
-    def _report(self, peer: Peer, ask: messages.Ask) -> messages.Report:
+    def _statistics_report(self, peer: PoolSession, ask: messages.Ask) -> messages.Report:
         """With very long names and texts, it describes fewer jobs, to fit a frame."""
         whole, count = self.statistics(self.now, jobs_max=0), DESCRIBED_MAX
         while True:
-            jobs, more_after = self._jobs_described(self.now, peer, ask, count)
+            jobs, more_after = self._statistics_of_jobs(self.now, peer, ask, count)
             report = msgspec.json.encode(replace(whole, jobs_described=jobs, more_after=more_after))
             if len(report) <= REPORT_BYTES_MAX or not count:
                 return messages.Report(report)
             count //= 2
 
-    def _jobs_described(
-        self, now: float, peer: Peer | None, ask: messages.Ask, count: int
+    def _statistics_of_jobs(
+        self, now: float, peer: PoolSession | None, ask: messages.Ask, count: int
     ) -> tuple[tuple[JobStatistics, ...], int]:
         """At most `count` jobs in the order of their arrival, and the `more_after` of these."""
         user = None if peer is None else peer.person or peer.owner
@@ -367,10 +368,10 @@ class Pool(State):
         jobs = chain(((job.order, job) for job in self.jobs.values()), answers)
         later = (pair for pair in jobs if pair[0] > ask.after)
         first = heapq.nsmallest(count + 1, later, key=itemgetter(0))
-        described = tuple(self._job_described(job, now, user) for _, job in first[:count])
+        described = tuple(self._job_statistics(job, now, user) for _, job in first[:count])
         return described, first[count - 1][0] if len(first) > count > 0 else 0
 
-    def _job_described(
+    def _job_statistics(
         self, job: Job | records.JobClosed, now: float, user: str | None
     ) -> JobStatistics:
         if isinstance(job, records.JobClosed):
@@ -381,7 +382,7 @@ class Pool(State):
     def statistics(self, now: float, jobs_max: int = DESCRIBED_MAX) -> PoolStatistics:
         """The state of the pool at this moment, with its oldest `jobs_max` jobs."""
         roster, counts, rates = self.roster, self.counts, self.roster.rates()
-        jobs, more_after = self._jobs_described(now, None, messages.Ask(), jobs_max)
+        jobs, more_after = self._statistics_of_jobs(now, None, messages.Ask(), jobs_max)
         miners = islice(roster.miners.values(), DESCRIBED_MAX)
         return PoolStatistics(
             name=self.settings.name,
@@ -412,7 +413,7 @@ class Pool(State):
             jobs_described=jobs,
             more_after=more_after,
             miners_described=tuple(
-                _described(miner, now - self.sessions[miner.peer].heard_at) for miner in miners
+                _describe_miner(miner, now - self.sessions[miner.peer].heard_at) for miner in miners
             ),
             miners_silent=roster.silent,
             results_unchecked=len(self.checks.waiting),
@@ -424,16 +425,15 @@ class Pool(State):
         super().check_invariants()
         self.roster.check_invariants()
         self.checks.check_invariants()
-        assert self.checks.waiting.keys() - self.leases.keys() <= (
-            {OWN} if self.desk.own else set()
-        )
+        own = {OWN} if self.desk.own else set()
+        assert self.checks.waiting.keys() - self.leases.keys() <= own
         for number, lease in self.leases.items():
             held = lease.miner.leases if lease.returned_at is None else lease.miner.returned
             assert held[number] is lease, f"its miner does not know lease {number}"
             assert (number in self.checks.waiting) == (lease.returned_at is not None)
             assert self.roster.miners.get(lease.miner.peer) is lease.miner, "its miner has left"
             assert self.jobs.get(lease.job.id) is lease.job, f"lease {number} of a dead job"
-            assert lease.is_audit == (number in self.desk.given), "its audit is not recorded"
+            assert lease.is_audit == (number in self.desk.leased), "its audit is not recorded"
             if not lease.is_audit:
                 assert lease.job.book.open[number] is lease.shard
         audits = Counter(audit.job.id for audit in self.desk)
@@ -455,7 +455,7 @@ class Pool(State):
             assert all(self.leases[number] is lease for number, lease in miner.leases.items())
 
 
-def _described(miner: MinerRecord, heard_seconds: float) -> MinerStatistics:
+def _describe_miner(miner: MinerRecord, heard_seconds: float) -> MinerStatistics:
     shares, expected = miner.standing.shares
     return MinerStatistics(
         name=miner.name,
@@ -463,7 +463,7 @@ def _described(miner: MinerRecord, heard_seconds: float) -> MinerStatistics:
         wire=miner.wire,
         slots=miner.speed.slots,
         workers=miner.speed.workers,
-        rate=0.0 if miner.state == "silent" else miner.speed.shown_rate,
+        rate=0.0 if miner.state == "silent" else miner.speed.measured_rate,
         leases=len(miner.leases),
         results=miner.results,
         shares=shares,

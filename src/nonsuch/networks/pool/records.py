@@ -163,7 +163,7 @@ class OpenJob:
         self.seconds = 0.0
         self.shards: list[tuple[int, int]] = []
 
-    def settle(self) -> None:
+    def merge_shards(self) -> None:
         """Add the shards that were read, in ascending order, which is much the fastest."""
         for start, stop in sorted(self.shards):
             self.done.add(start, stop)
@@ -181,11 +181,11 @@ class Replay:
         self.gone: dict[str, JobGone] = {}
         for record in records:
             self.count += 1
-            self._read(record)
-        for left in self.open.values():
-            left.settle()
+            self._apply_record(record)
+        for job in self.open.values():
+            job.merge_shards()
 
-    def _read(self, record: object) -> None:
+    def _apply_record(self, record: object) -> None:
         match record:
             case ShardDone(job, start, count, nonce, digest, seconds, more) if job in self.open:
                 state = self.open[job]
@@ -194,7 +194,7 @@ class Replay:
                 state.records += 1
                 state.seconds = seconds
             case ShardVoided(job, start, count) if job in self.open:
-                self.open[job].settle()
+                self.open[job].merge_shards()
                 self.open[job].done.remove(start, start + count)
                 self.open[job].records += 1
             case JobScheduled(job) if job in self.open:

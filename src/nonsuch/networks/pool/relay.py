@@ -2,13 +2,13 @@
 
     pool ◀── Hello, Capacity ── relay ◀── Hello ── miner
      │                            │                  ▲
-     └──────── Lease ─────▶ gathering job ── Lease ──┘
+     └──────── Lease ─────▶ `RelayJob` ───── Lease ──┘
      ◀──────── Result ──── all its shares
 
 If one pool has too many miners, relays can share the work. Each relay takes leases that keep all
 its miners busy for many seconds, cuts them into shards, checks the results and sends one result up.
 A relay consists of the core of a `Pool` and the core of a `Miner`. What the miner should search,
-the pool gathers (`Gather`), and the answers go back. The connection that the relay has dialled
+the pool gets as a `RelayJob`, and the answers go back. The connection that the relay has dialled
 belongs to the miner, all others to the pool. A miner of a relay may be a relay itself.
 
 **Between two leases.** The relay works on two leases at once, in their order. Miners that have
@@ -29,7 +29,7 @@ It disconnects a miner that cheats, but cannot take back results that it has alr
 audits of the pool above find those, as they do with any miner.
 
 **No circles.** If relays are above each other in a circle, no job ever comes. So each relay has a
-random number, and tells its miners the numbers of all relays above them. A relay that hears its own
+random number, and sends its miners the numbers of all relays above them. A relay that hears its own
 number ends.
 """
 
@@ -50,10 +50,10 @@ from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.miner import Miner, Reconsider, Unable
 from nonsuch.networks.pool.pool import DESCRIBED_MAX, Pool
 from nonsuch.networks.pool.records import JobOpened
-from nonsuch.networks.pool.server.client_jobs import check_job, prepare
+from nonsuch.networks.pool.server.client_jobs import prepare_job, validate_job
 from nonsuch.networks.pool.server.job import Job
-from nonsuch.networks.pool.server.job_queue import Dispatcher
-from nonsuch.networks.pool.server.lease_reports import described
+from nonsuch.networks.pool.server.job_queue import JobQueue
+from nonsuch.networks.pool.server.lease_reports import text_and_preset
 from nonsuch.networks.pool.server.miner_record import MinerRecord
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import PoolStatistics
@@ -65,14 +65,14 @@ SHARDS_A_LEASE = 10
 """Length of a relay's lease, in shards for each of its miners. The start and the end of a lease,
 when miners may be idle, are then only a tenth of it."""
 
-TELL_SECONDS = 1.0
+CAPACITY_SECONDS = 1.0
 """How often the pool above hears how many miners there are; at once for the first and the last."""
 
 ID_BITS = 63
 """Random bits of a relay's number."""
 
-GATHER_BYTES = 16
-"""Random bytes in the id of a gathering job, so that no other job has the same."""
+JOB_ID_BYTES = 16
+"""Random bytes in the id of a `RelayJob`, so that no other job has the same."""
 
 IN_A_CIRCLE = (
     "the relays are in a circle, so no job can come: each has another one above it. Start one of"
@@ -99,7 +99,7 @@ class Relay(BaseCore):
         super().__init__()
         settings = msgspec.structs.replace(settings, refuses_jobs=REFUSES_JOBS)
         self._lease_seconds = settings.lease_seconds
-        self._pool = GatheringPool(settings, random.Random(rng.getrandbits(64)), rehash)
+        self._pool = RelayPool(settings, random.Random(rng.getrandbits(64)), rehash)
         self._miner = Miner(
             hello,
             random.Random(rng.getrandbits(64)),
@@ -110,9 +110,9 @@ class Relay(BaseCore):
         self._pool.upstream = self._miner
         self._number = rng.getrandbits(ID_BITS)
         self._pool.relays = (self._number,)
-        self._told = node.Capacity(1)
+        self._sent_capacity = node.Capacity(1)
         self._arrivals = 0
-        self._inside: deque[tuple[Miner | Pool, node.Event]] = deque()
+        self._events: deque[tuple[Miner | Pool, node.Event]] = deque()
 
     @property
     def failure(self) -> str | None:
@@ -127,7 +127,7 @@ class Relay(BaseCore):
 
     def on_started(self, event: node.Started | node.Stopping) -> None:
         """Both cores start, or stop."""
-        self._inside += ((self._miner, event), (self._pool, event))
+        self._events += ((self._miner, event), (self._pool, event))
 
     on_stopping = on_started
 
@@ -143,46 +143,46 @@ class Relay(BaseCore):
                 is_from_above = peer == link.number
             case _:
                 is_from_above = False
-        self._inside.append((self._miner if is_from_above else self._pool, event))
+        self._events.append((self._miner if is_from_above else self._pool, event))
 
     on_connected = on_disconnected = on_erred = on_searched = on_advanced = on_received
 
     def settle(self) -> None:
         """Do what follows from the event in both cores, and plan their next ticks."""
-        self._exchange()
-        self._look_for_miners()
-        self._look_for_puzzles()
-        self._exchange()
-        self._look_above()
+        self._pass_events()
+        self._update_capacity()
+        self._update_declined_jobs()
+        self._pass_events()
+        self._update_upstream_state()
         for core in (self._miner, self._pool):
             when = core.deadline()
             when = math.inf if when is None else when
             if when != self.planned_at(core):
-                self.at(when, partial(self._inside.append, (core, node.Tick())), key=core)
+                self.at(when, partial(self._events.append, (core, node.Tick())), key=core)
 
     # Between the two cores.
 
-    def _exchange(self) -> None:
+    def _pass_events(self) -> None:
         """Pass events between the cores until none is left.
 
         Effects keep their order: what a core sends before it asks the other one, leaves first.
         """
-        while self._inside:
-            core, event = self._inside.popleft()
-            for effect in self._done(core, event):
+        while self._events:
+            core, event = self._events.popleft()
+            for effect in self._run_core(core, event):
                 match effect:
                     case node.Search() | node.Cancel() if core is self._miner:
-                        self._inside.append((self._pool, node.Received(node.LOCAL, effect)))
+                        self._events.append((self._pool, node.Received(node.LOCAL, effect)))
                     case node.Send(message=node.Searched() | node.Advanced() as answer):
-                        self._inside.append((self._miner, answer))
+                        self._events.append((self._miner, answer))
                     case node.Send(peer=peer, message=messages.Hello() as hello):
                         # With the rate of all miners, the first lease has the right size.
-                        rate = min(self._pool.roster.crew("").rate, messages.RATE_MAX) or hello.rate
-                        self.send(peer, msgspec.structs.replace(hello, rate=rate))
+                        rate = min(self._pool.roster.rate_of("").rate, messages.RATE_MAX)
+                        self.send(peer, msgspec.structs.replace(hello, rate=rate or hello.rate))
                     case _:
                         self.do(effect)
 
-    def _done(self, core: Miner | Pool, event: node.Event) -> list[node.Effect]:
+    def _run_core(self, core: Miner | Pool, event: node.Event) -> list[node.Effect]:
         if not (isinstance(event, node.Received) and isinstance(event.message, node.Search)):
             return core.handle(event, self.now)
         try:
@@ -194,53 +194,53 @@ class Relay(BaseCore):
 
     # What the pool above hears.
 
-    def _look_for_miners(self) -> None:
-        """Tell the pool above how many miners there are. Without any, give its leases back."""
-        capacity = self._capacity
-        if capacity == self._told:
-            self.cancel(self._tell_capacity)
-        elif capacity.slots != self._told.slots:
-            self._tell_capacity()
-        elif self.planned_at(self._tell_capacity) == math.inf:
-            self.at(self.now + TELL_SECONDS, self._tell_capacity)
-        if capacity.slots or not self._pool.gathers:
-            self.cancel(self._hang_up)
-        elif self.planned_at(self._hang_up) == math.inf:
-            self.at_silence(self.now + self._lease_seconds, self._hang_up)
+    def _update_capacity(self) -> None:
+        """Report the number of miners to the pool above. Without any, give its leases back."""
+        capacity = self._current_capacity
+        if capacity == self._sent_capacity:
+            self.cancel(self._send_capacity)
+        elif capacity.slots != self._sent_capacity.slots:
+            self._send_capacity()
+        elif self.planned_at(self._send_capacity) == math.inf:
+            self.at(self.now + CAPACITY_SECONDS, self._send_capacity)
+        if capacity.slots or not self._pool.relay_jobs:
+            self.cancel(self._disconnect_upstream)
+        elif self.planned_at(self._disconnect_upstream) == math.inf:
+            self.at_silence(self.now + self._lease_seconds, self._disconnect_upstream)
 
-    def _look_for_puzzles(self) -> None:
+    def _update_declined_jobs(self) -> None:
         """Decline the jobs that no miner here can search, and ask for them again if one comes."""
         roster = self._pool.roster
         if roster.arrivals != self._arrivals:
             self._arrivals = roster.arrivals
-            self._tell_miner(Reconsider())
-        for task, job in self._pool.gathers.items():
+            self._send_to_miner(Reconsider())
+        for task, job in self._pool.relay_jobs.items():
             # Only a pool with such jobs is sure to know the message.
             may_decline = job.puzzle_version >= messages.DECLINE_VERSION or job.search.at_once
-            if may_decline and roster.evident and not roster.able_for(job):
-                self._tell_miner(Unable(task, roster.cause_against(job)))
+            if may_decline and roster.with_shares and not roster.able_for(job):
+                self._send_to_miner(Unable(task, roster.why_none_able(job)))
 
-    def _tell_miner(self, message: object) -> None:
-        self._inside.append((self._miner, node.Received(node.LOCAL, message)))
+    def _send_to_miner(self, message: object) -> None:
+        self._events.append((self._miner, node.Received(node.LOCAL, message)))
 
     @property
-    def _capacity(self) -> node.Capacity:
-        miners = self._pool.roster.evident
+    def _current_capacity(self) -> node.Capacity:
+        miners = self._pool.roster.with_shares
         return node.Capacity(min(1, miners), miners)
 
-    def _tell_capacity(self) -> None:
-        self._told = self._capacity
-        self._tell_miner(self._told)
+    def _send_capacity(self) -> None:
+        self._sent_capacity = self._current_capacity
+        self._send_to_miner(self._sent_capacity)
 
-    def _hang_up(self) -> None:
+    def _disconnect_upstream(self) -> None:
         self.close(self._miner.link.number, "no miner here can work")
 
-    def _look_above(self) -> None:
+    def _update_upstream_state(self) -> None:
         """Pass on whether the top pool is reached, and which relays are above.
 
         End if this one is among them.
         """
-        self._pool.is_cut_off = _is_cut_off(self._miner, self.now)
+        self._pool.is_cut_off = _is_top_pool_lost(self._miner, self.now)
         above = self._miner.relays
         if self._number in above and self.failure is None:
             self._miner.failure = IN_A_CIRCLE
@@ -252,16 +252,16 @@ class Relay(BaseCore):
         """Assert every invariant."""
         self._miner.check_invariants()
         self._pool.check_invariants()
-        assert not self._inside, "an event between the cores was not handled"
-        assert self._miner.link.number or not self._pool.gathers, "a search without a pool above"
-        assert self._told.slots == self._capacity.slots, "wrong capacity reported"
+        assert not self._events, "an event between the cores was not handled"
+        assert self._miner.link.number or not self._pool.relay_jobs, "a search without a pool above"
+        assert self._sent_capacity.slots == self._current_capacity.slots, "wrong capacity reported"
 
 
-def _is_cut_off(upstream: Miner, now: float) -> bool:
+def _is_top_pool_lost(upstream: Miner, now: float) -> bool:
     return upstream.is_cut_off or not upstream.hears_the_pool(now)
 
 
-class GatheringPool(Pool):
+class RelayPool(Pool):
     """The pool of a relay, which the miner `upstream` uses as one large processor.
 
     It gets `Search` and `Cancel` from `LOCAL`, and sends back `Advanced` and `Searched`.
@@ -269,22 +269,22 @@ class GatheringPool(Pool):
 
     def __init__(self, settings: PoolSettings, rng: random.Random, rehash: Rehash) -> None:
         super().__init__(settings, rng, rehash)
-        self.gathers: dict[int, Gather] = {}
+        self.relay_jobs: dict[int, RelayJob] = {}
         self.upstream: Miner | None = None
 
-    def _new_dispatcher(self) -> Dispatcher:
-        return InOrder(self.settings, self.roster)
+    def _create_job_queue(self) -> JobQueue:
+        return RelayJobQueue(self.settings, self.roster, self.shard_size)
 
     def on_local(self, message: object) -> None:
         """Begin or end a search. Raises `LocalError` if no pool could do it."""
         if isinstance(message, node.Search):
-            job = self.gathers[message.task] = Gather(self, message)
-            first, last, text = job.opened.first, job.opened.last, described(job.puzzle)[0]
+            job = self.relay_jobs[message.task] = RelayJob(self, message)
+            first, last, text = job.opened.first, job.opened.last, text_and_preset(job.puzzle)[0]
             self.reports.emit(facts.RelayLeased(job.id, first, last, text, job.function))
             self.open_job(job)
             self.wake()
-        elif isinstance(message, node.Cancel) and message.task in self.gathers:
-            self.end_job(self.gathers[message.task], "cancelled")
+        elif isinstance(message, node.Cancel) and message.task in self.relay_jobs:
+            self.end_job(self.relay_jobs[message.task], "cancelled")
 
     def statistics(self, now: float, jobs_max: int = DESCRIBED_MAX) -> PoolStatistics:
         """They also say whether the pool above answers."""
@@ -294,32 +294,33 @@ class GatheringPool(Pool):
             is_relay=True,
             upstream_reached=above is not None and above.hears_the_pool(now),
             upstream_silent_seconds=0.0 if above is None else above.silent_seconds(now),
-            is_cut_off=above is None or _is_cut_off(above, now),
+            is_cut_off=above is None or _is_top_pool_lost(above, now),
         )
 
     def check_invariants(self) -> None:
         """Assert every invariant."""
         super().check_invariants()
-        own = {job for job in self.jobs.values() if isinstance(job, Gather)}
-        assert {*self.gathers.values()} == own, "a search and its job do not match"
+        own = {job for job in self.jobs.values() if isinstance(job, RelayJob)}
+        assert {*self.relay_jobs.values()} == own, "a search and its job do not match"
 
 
-class InOrder(Dispatcher):
+class RelayJobQueue(JobQueue):
     """Serves a relay's jobs one after the other: the next one fills the end of the current one."""
 
     def next_job(self, miner: MinerRecord) -> Job | None:
         """The oldest job, but first that of an express lease."""
-        return min(filter(miner.can_search, self.queue), key=self._seconds_left, default=None)
+        return min(filter(miner.can_search, self.queue), key=self._seconds_to_finish, default=None)
 
-    def _seconds_left(self, job: Job) -> float:
+    def _seconds_to_finish(self, job: Job) -> float:
         """Only the pool above knows whether a job is short."""
-        return 0.0 if isinstance(job, Gather) and job.search.at_once else math.inf
+        return 0.0 if isinstance(job, RelayJob) and job.search.at_once else math.inf
 
-    def _free(self, job: Job) -> int:
-        return sum(other.book.free for other in self.queue)
+    def nonces_left(self, job: Job) -> int:
+        """Miners go on in the next job, so all jobs count."""
+        return sum(queued.book.free for queued in self.queue)
 
 
-class Gather(Job):
+class RelayJob(Job):
     """A lease of the pool above, as a job. Clients do not see it, and it is not written to disk.
 
     It is larger than its shards, so its `share_limit` is stricter than theirs: the shares that it
@@ -327,20 +328,20 @@ class Gather(Job):
     is caught cheating later, its shares stay valid, and its shards are searched again.
     """
 
-    def __init__(self, pool: GatheringPool, search: node.Search) -> None:
+    def __init__(self, pool: RelayPool, search: node.Search) -> None:
         goal, nonces = search.goal, search.nonces
         target = goal.target if isinstance(goal, First) else None
         if isinstance(goal, Shares):
             self.share_limit, target = goal.limit, goal.until
-        name = pool.rng.getrandbits(8 * GATHER_BYTES).to_bytes(GATHER_BYTES).hex()
+        name = pool.rng.getrandbits(8 * JOB_ID_BYTES).to_bytes(JOB_ID_BYTES).hex()
         form = messages.PuzzleForm.of(search.puzzle)
         data = None if target is None else messages.target_bytes(target)
         opened = JobOpened(name, form, nonces.start, nonces.stop - 1, data, stays=False)
-        check_job(opened, pool.settings)
+        validate_job(opened, pool.settings)
         super().__init__(opened, pool.now)
         self._pool, self.search = pool, search
         self._shares: set[int] = set()
-        prepare(self, {})
+        prepare_job(self, {})
 
     def merge(self, shares: Sequence[int], best: Merit | None) -> list[int]:
         """Also keep the shares that the pool above wants."""
@@ -357,12 +358,12 @@ class Gather(Job):
 
     def report_end(self) -> None:
         """See `Job`."""
-        del self._pool.gathers[self.search.task]
+        del self._pool.relay_jobs[self.search.task]
         if not self.ended:
-            self._pool.send(node.LOCAL, self._searched())
+            self._pool.send(node.LOCAL, self._search_result())
         self._pool.reports.emit(facts.RelayReturned(self.id, self.ended))
 
-    def _searched(self) -> node.Searched:
+    def _search_result(self) -> node.Searched:
         """With a target, the search has ended at the first nonce that meets it."""
         stop = self.proofs[0] + 1 if self.proofs else self.search.nonces.stop
         named = {nonce for nonce in self._shares if nonce < stop}

@@ -12,7 +12,7 @@ from nonsuch.work.puzzle import Puzzle
 Mebibytes = Annotated[
     int, Setting("Maximum memory for one thread's hashes, in MiB", "MIB", least=1)
 ]
-Seconds = Annotated[float, SECONDS.saying("Maximum expected seconds for one hash")]
+Seconds = Annotated[float, SECONDS.with_help("Maximum expected seconds for one hash")]
 
 
 def hash_seconds(puzzle: Puzzle) -> float:
@@ -59,7 +59,7 @@ class PoolSettings(Settings, frozen=True):
     """The token that a peer must send in its hello; if it is empty, every peer may join."""
 
     shard_seconds: Annotated[
-        float, SECONDS.saying("Seconds that a miner should need for a shard")
+        float, SECONDS.with_help("Seconds that a miner should need for a shard")
     ] = 2.0
     """How long a miner should search one shard. Long enough to need few messages, short enough to
     lose little when a miner disappears."""
@@ -70,7 +70,7 @@ class PoolSettings(Settings, frozen=True):
     """A fixed shard size, for lessons and measurements; None follows each miner's rate."""
 
     lease_seconds: Annotated[
-        float, SECONDS.saying("Seconds of silence after which a miner loses its shards")
+        float, SECONDS.with_help("Seconds of silence after which a miner loses its shards")
     ] = 3.0
     """A miner that is silent for this long loses its leases. LiteMiner's value."""
 
@@ -82,19 +82,19 @@ class PoolSettings(Settings, frozen=True):
     an earlier version."""
 
     audit_fraction: Annotated[
-        float, PART.saying("Fraction of shards that are audited (searched again)")
+        float, PART.with_help("Fraction of shards that are audited (searched again)")
     ] = 0.01
     """The fraction of all shards that is audited (searched again)."""
 
     blind_audit_fraction: Annotated[
-        float, PART.saying("The same fraction for LiteMiner miners")
+        float, PART.with_help("The same fraction for LiteMiner miners")
     ] = 0.05
     """The same for miners whose protocol cannot carry shares."""
 
-    connections_max: Annotated[int, COUNT.saying("Maximum number of connections")] = 20_000
+    connections_max: Annotated[int, COUNT.with_help("Maximum number of connections")] = 20_000
     """Connections at once; the pool refuses further ones."""
 
-    jobs_max: Annotated[int, COUNT.saying("Maximum number of unfinished jobs")] = 1000
+    jobs_max: Annotated[int, COUNT.with_help("Maximum number of unfinished jobs")] = 1000
     """Jobs that run or wait at once; the pool refuses further ones."""
 
     jobs_per_client_max: Annotated[int, COUNT] = 250

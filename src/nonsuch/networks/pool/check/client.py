@@ -10,15 +10,15 @@ from nonsuch.networks.pool.check import client_histories
 from nonsuch.networks.pool.check.client_histories import (
     ERROR_TEXT,
     Event,
-    Job,
-    Reply,
+    PoolReply,
+    TypedJob,
     Wording,
-    printed,
+    number_pattern,
 )
-from nonsuch.networks.pool.check.connection import LAST, TEXT, WINNER, Talk, hash_of
-from nonsuch.networks.pool.liteminer.gob import Kind, Message
+from nonsuch.networks.pool.check.connection import LAST, TEXT, WINNER, GobLink, hash_of
+from nonsuch.networks.pool.liteminer.gob import GobMessage, MessageType
 
-USUAL_JOB = Job(TEXT, LAST, WINNER)
+USUAL_JOB = TypedJob(TEXT, LAST, WINNER)
 
 PRINT_SECONDS = 0.05
 """Time for the further lines of a client that has begun to print, or has got a refusal."""
@@ -33,7 +33,7 @@ ANSWER_SECONDS = 10.0
 """A client that computes this long after the pool's answer searches itself, or never ends."""
 
 
-class Client(Role):
+class ClientRole(Role):
     """A client of LiteMiner. Its job is typed as `mine TEXT N`, and fills {text} and {upto}."""
 
     arguments = ("-c", "{address}")
@@ -48,14 +48,14 @@ class Client(Role):
     @step("The client sends ClientHello, and then its Transaction")
     async def submits(self, trial: Trial) -> None:
         """The transaction has the user's text and N."""
-        player = Player(trial)
+        player = MockPool(trial)
         await player.start(USUAL_JOB)
         player.check_transaction()
 
     @step("It prints the nonce of the pool's answer", submits)
     async def receives(self, trial: Trial) -> None:
         """The words around the number are free."""
-        player = Player(trial)
+        player = MockPool(trial)
         await player.start(USUAL_JOB)
         await player.answer()
         self._wording, self._buffers = Wording(trial.program.output, USUAL_JOB), player.buffers
@@ -64,26 +64,26 @@ class Client(Role):
         "For any job, it prints what the pool has said",
         receives,
         draw=client_histories.DRAWS,
-        possible=client_histories.possible,
+        possible=client_histories.drop_impossible,
         count=len(client_histories.DRAWS),
         weight=0.5,
     )
     async def histories(self, trial: Trial, events: Sequence[Event]) -> None:
         """A history ends early if the client takes no further job, or does not try again."""
-        player = Player(trial, buffers=self._buffers)
+        player = MockPool(trial, buffers=self._buffers)
         for event in events:
-            if isinstance(event, Job):
+            if isinstance(event, TypedJob):
                 await (player.type(event) if trial.programs else player.start(event))
             elif not player.has_transaction:
                 return
             elif event.is_answer:
-                await player.answer(is_split=event is Reply.SPLIT)
+                await player.answer(is_split=event is PoolReply.SPLIT)
             else:
                 await player.refuse(event, self._wording)
             player.check_transaction()
 
 
-class Player:
+class MockPool:
     """The user and the pool of a client, which may open a connection for each Transaction.
 
     If the client `buffers`, it prints only when its input ends.
@@ -92,39 +92,39 @@ class Player:
     def __init__(self, trial: Trial, *, buffers: bool = False) -> None:
         self.buffers = buffers
         self._trial = trial
-        self._talks: list[Talk] = []
-        self._last_types: dict[Talk, int] = {}
-        self._jobs: list[Job] = []
-        self._open: tuple[Talk, Message] | None = None
+        self._connections: list[GobLink] = []
+        self._last_types: dict[GobLink, int] = {}
+        self._jobs: list[TypedJob] = []
+        self._open: tuple[GobLink, GobMessage] | None = None
 
     @property
     def has_transaction(self) -> bool:
         """Whether the client waits for a reply."""
         return self._open is not None
 
-    async def start(self, job: Job) -> None:
+    async def start(self, job: TypedJob) -> None:
         """Start the client with its first job."""
         self._jobs.append(job)
         trial = self._trial
-        await trial.called("pool", self._accept, job.line, text=job.text, upto=job.last)
+        await trial.called("pool", self._on_connection, job.line, text=job.text, upto=job.last)
         await trial.expect(
-            lambda: any(talk.link.messages for talk in self._talks),
+            lambda: any(end.link.messages for end in self._connections),
             "Your program connects, but sends no complete message. It must begin with its hello.",
         )
         self._open = await trial.expect(
-            self._transaction,
+            self._next_transaction,
             f"Your client sends no Transaction after `{job.line}` is typed. If it takes its job as"
             " arguments, write {address}, {text} and {upto} in the command.",
         )
 
-    async def type(self, job: Job) -> None:
+    async def type(self, job: TypedJob) -> None:
         """Type a further job. Transactions that have come before it belong to an earlier one."""
-        while self._transaction():
+        while self._next_transaction():
             pass
         if self._trial.program.is_alive and not self.buffers:
             self._jobs.append(job)
             self._trial.type(job.line)
-            self._open = await self._trial.wait(self._transaction, FURTHER_JOB_SECONDS)
+            self._open = await self._trial.wait(self._next_transaction, FURTHER_JOB_SECONDS)
 
     def check_transaction(self) -> None:
         """The Transaction that waits for a reply must have the last job."""
@@ -142,11 +142,11 @@ class Player:
         """Send the job's nonce, which the client must print."""
         trial, job, program = self._trial, self._jobs[-1], self._trial.program
         before, value = program.output, hash_of(job.text, job.nonce)
-        proof = Message(int(Kind.PROOF_OF_WORK), job.text, hash=value, nonce=job.nonce)
-        await self._reply_to().send(trial, proof, is_split=is_split)
+        proof = GobMessage(int(MessageType.PROOF_OF_WORK), job.text, hash=value, nonce=job.nonce)
+        await self._pop_waiting_client().send(trial, proof, is_split=is_split)
 
         def is_printed() -> bool:
-            return bool(re.search(printed(job.nonce), program.output.removeprefix(before)))
+            return bool(re.search(number_pattern(job.nonce), program.output.removeprefix(before)))
 
         missing = f"Your client does not print the nonce of the pool's ProofOfWork, {job.nonce}."
         if self.buffers:
@@ -161,18 +161,18 @@ class Player:
                 raise
         await trial.pause(PRINT_SECONDS)
 
-    async def refuse(self, reply: Reply, wording: Wording) -> None:
+    async def refuse(self, reply: PoolReply, wording: Wording) -> None:
         """The client may end, wait or try again, but it has no nonce to print."""
-        trial, pool = self._trial, self._reply_to()
-        if reply is Reply.BUSY:
-            pool.say(Kind.BUSY_POOL)
+        trial, pool = self._trial, self._pop_waiting_client()
+        if reply is PoolReply.BUSY:
+            pool.send_one(MessageType.BUSY_POOL)
         else:
-            if reply is Reply.ERROR:
-                pool.say(Kind.ERROR, ERROR_TEXT)
+            if reply is PoolReply.ERROR:
+                pool.send_one(MessageType.ERROR, ERROR_TEXT)
             pool.link.hang_up()
         await trial.pause(PRINT_SECONDS)
         trial.program.end_input()  # A client that waits at its prompt ends, which saves time.
-        self._open = await trial.wait(self._transaction, RETRY_SECONDS)
+        self._open = await trial.wait(self._next_transaction, RETRY_SECONDS)
         if wording.count(trial.program.output, [job.text for job in self._jobs]) >= len(self._jobs):
             raise Wrong(
                 "Your client prints a nonce, although the pool has sent no ProofOfWork for this"
@@ -180,25 +180,25 @@ class Player:
                 came="",
             )
 
-    def _accept(self, link: Link) -> None:
-        self._talks.append(Talk(link))
+    def _on_connection(self, link: Link) -> None:
+        self._connections.append(GobLink(link))
 
-    def _reply_to(self) -> Talk:
+    def _pop_waiting_client(self) -> GobLink:
         assert self._open is not None
         (pool, _), self._open = self._open, None
         return pool
 
-    def _transaction(self) -> tuple[Talk, Message] | None:
+    def _next_transaction(self) -> tuple[GobLink, GobMessage] | None:
         """The next one. Each connection begins with ClientHello, and each further job may."""
-        for talk in self._talks:
-            while message := talk.next():
-                last, self._last_types[talk] = self._last_types.get(talk), message.type
-                if last is None and message.type != Kind.CLIENT_HELLO:
+        for connection in self._connections:
+            while message := connection.next():
+                last, self._last_types[connection] = self._last_types.get(connection), message.type
+                if last is None and message.type != MessageType.CLIENT_HELLO:
                     text = "Your first message is not ClientHello, which has Type 0."
                     raise Wrong(text, came=str(message))
-                if message.type == Kind.TRANSACTION:
-                    return talk, message
-                if message.type != Kind.CLIENT_HELLO or last == Kind.CLIENT_HELLO:
+                if message.type == MessageType.TRANSACTION:
+                    return connection, message
+                if message.type != MessageType.CLIENT_HELLO or last == MessageType.CLIENT_HELLO:
                     text = "Your second message is not a Transaction, which has Type 6."
                     raise Wrong(text, came=str(message))
         return None

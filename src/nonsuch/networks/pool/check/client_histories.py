@@ -24,7 +24,7 @@ ERROR_TEXT = "No miners connected"
 
 
 @dataclass(frozen=True)
-class Job:
+class TypedJob:
     """The user's text and N, and the `nonce` that the pool finds."""
 
     text: str
@@ -40,7 +40,7 @@ class Job:
         return f"mine {self.text} {self.last}"
 
 
-class Reply(Enum):
+class PoolReply(Enum):
     """What the pool does with a Transaction."""
 
     ANSWER = "The pool answers with a ProofOfWork."
@@ -55,53 +55,55 @@ class Reply(Enum):
     @property
     def is_answer(self) -> bool:
         """Whether the client gets a nonce."""
-        return self in (Reply.ANSWER, Reply.SPLIT)
+        return self in (PoolReply.ANSWER, PoolReply.SPLIT)
 
 
-Event = Job | Reply
+Event = TypedJob | PoolReply
 
 
-def _history(lasts: Sequence[int], reply: Reply, random: Random) -> Sequence[Event]:
+def _draw_history(lasts: Sequence[int], reply: PoolReply, random: Random) -> Sequence[Event]:
     """The first job has one of these `lasts`, and gets this `reply`."""
-    events: list[Event] = [_job(random.choice(lasts), random), reply]
+    events: list[Event] = [_draw_job(random.choice(lasts), random), reply]
     if not reply.is_answer:
-        return [*events, random.choice((Reply.SPLIT, Reply.BUSY)), Reply.ANSWER]
+        return [*events, random.choice((PoolReply.SPLIT, PoolReply.BUSY)), PoolReply.ANSWER]
     for last in random.sample((0, random.choice(SMALL_LASTS), random.choice(LASTS)), 3):
-        events += [_job(last, random), Reply.SPLIT if last in SMALL_LASTS else Reply.ANSWER]
-    return [*events, _job(random.choice(LASTS), random), random.choice((Reply.BUSY, Reply.ERROR))]
+        reply = PoolReply.SPLIT if last in SMALL_LASTS else PoolReply.ANSWER
+        events += [_draw_job(last, random), reply]
+    refused = _draw_job(random.choice(LASTS), random)
+    return [*events, refused, random.choice((PoolReply.BUSY, PoolReply.ERROR))]
 
 
 DRAWS = [
-    partial(_history, [0], Reply.ANSWER),
-    partial(_history, LASTS[-1:], Reply.SPLIT),
-    partial(_history, LASTS, Reply.BUSY),
-    partial(_history, SMALL_LASTS, Reply.ERROR),
-    partial(_history, LASTS, Reply.CLOSE),
+    partial(_draw_history, [0], PoolReply.ANSWER),
+    partial(_draw_history, LASTS[-1:], PoolReply.SPLIT),
+    partial(_draw_history, LASTS, PoolReply.BUSY),
+    partial(_draw_history, SMALL_LASTS, PoolReply.ERROR),
+    partial(_draw_history, LASTS, PoolReply.CLOSE),
 ]
 """The kinds of histories. Many clients end at the first reply, so each has another one."""
 
 
-def _job(last: int, random: Random) -> Job:
+def _draw_job(last: int, random: Random) -> TypedJob:
     """The nonce is better than 0 and N, which a careful client may hash itself."""
     text = "-".join(random.sample(WORDS, random.choice((1, 2, 4, 8))))
     nonces = [*range(min(last, SMALL_LASTS[-1]) + 1)]
     if last > SMALL_LASTS[-1]:
         last += random.randrange(1, 2**20 - 1, 2)
         nonces = [0, last, *(random.randrange(last // 2, last) for _ in nonces)]
-    return Job(text, last, min(nonces, key=partial(hash_of, text)))
+    return TypedJob(text, last, min(nonces, key=partial(hash_of, text)))
 
 
-def possible(events: Sequence[Event]) -> Sequence[Event]:
+def drop_impossible(events: Sequence[Event]) -> Sequence[Event]:
     """The user types a job if none is open, and the pool replies only to an open job."""
-    kept: list[Event] = []
+    valid: list[Event] = []
     for event in events:
-        is_open = bool(kept) and not (isinstance(kept[-1], Reply) and kept[-1].is_answer)
-        if is_open == isinstance(event, Reply):
-            kept.append(event)
-    return kept
+        is_open = bool(valid) and not (isinstance(valid[-1], PoolReply) and valid[-1].is_answer)
+        if is_open == isinstance(event, PoolReply):
+            valid.append(event)
+    return valid
 
 
-def printed(number: int) -> str:
+def number_pattern(number: int) -> str:
     """A pattern for the number, perhaps with a separator after its thousands."""
     return r"(?<!\d)" + f"{number:,}".replace(",", r"\D?") + r"(?!\d)"
 
@@ -112,11 +114,12 @@ class Wording:
     The words are free, so only the client's own words show that it takes a refusal for an answer.
     """
 
-    def __init__(self, output: str, job: Job) -> None:
+    def __init__(self, output: str, job: TypedJob) -> None:
         value = hash_of(job.text, job.nonce)
-        numbers = "|".join((*map(printed, (job.nonce, job.last, value)), f"0*{value:x}"))
+        numbers = "|".join((*map(number_pattern, (job.nonce, job.last, value)), f"0*{value:x}"))
         self._parts = re.compile(f"({job.text})|{numbers}|\\d+(?:[.:]\\d+)+", re.IGNORECASE)
-        self._lines = [line for line in _lines(output) if re.search(printed(job.nonce), line)]
+        nonce = number_pattern(job.nonce)
+        self._lines = [line for line in _strip_prompts(output) if re.search(nonce, line)]
         self._output, self._text = output, job.text
 
     def count(self, output: str, texts: Sequence[str]) -> int:
@@ -129,16 +132,17 @@ class Wording:
                 (f"(?:{either})" if text else r"\d[\da-fA-F,._':]*") + re.escape(words)
                 for text, words in zip(rest[::2], rest[1::2], strict=True)
             )
-            counts.append(_matches(pattern, output) // max(_matches(pattern, self._output), 1))
+            per_answer = max(_count_matches(pattern, self._output), 1)
+            counts.append(_count_matches(pattern, output) // per_answer)
         return min(counts, default=0)
 
 
-def _lines(output: str) -> list[str]:
+def _strip_prompts(output: str) -> list[str]:
     """Without prompts such as `>`, whose number in a line varies."""
     return [line.strip().lstrip(">$# ") for line in output.splitlines()]
 
 
-def _matches(pattern: str, output: str) -> int:
+def _count_matches(pattern: str, output: str) -> int:
     """A line without a text may lack the space beside it."""
     whole = re.compile(pattern.replace(r"\ ", " ?"))
-    return sum(bool(whole.fullmatch(line)) for line in _lines(output))
+    return sum(bool(whole.fullmatch(line)) for line in _strip_prompts(output))

@@ -6,7 +6,7 @@ import functools
 import itertools
 
 from nonsuch.checking import Link, Trial
-from nonsuch.networks.pool.liteminer.gob import Decoder, Encoder, Kind, Message
+from nonsuch.networks.pool.liteminer.gob import Decoder, Encoder, GobMessage, MessageType
 from nonsuch.work.presets import liteminer
 
 TEXT, WINNER, LAST = "grape", 8044, 20_000
@@ -19,7 +19,7 @@ PIECE_SECONDS = 0.02
 """Time in which a waiting program reads a piece of a message."""
 
 
-class Talk:
+class GobLink:
     """One end of a connection. Make it before the first bytes come."""
 
     def __init__(self, link: Link) -> None:
@@ -27,12 +27,12 @@ class Talk:
         self._encoder = Encoder()
         link.reader = link.reader or Decoder().feed
 
-    def say(self, kind: Kind, data: str = "", **numbers: int) -> None:
+    def send_one(self, kind: MessageType, data: str = "", **numbers: int) -> None:
         """Send a message."""
-        message = Message(int(kind), data, **numbers)
+        message = GobMessage(int(kind), data, **numbers)
         self.link.send(self._encoder.encode(message), message)
 
-    async def send(self, trial: Trial, *messages: Message, is_split: bool = False) -> None:
+    async def send(self, trial: Trial, *messages: GobMessage, is_split: bool = False) -> None:
         """Send messages at once; or in pieces, which end in the length, the middle and a number."""
         data = b"".join(map(self._encoder.encode, messages))
         cuts = (1, len(data) // 2, len(data) - 2) if is_split else ()
@@ -41,25 +41,25 @@ class Talk:
             await trial.pause(PIECE_SECONDS)
         self.link.send(data[max(cuts, default=0) :], " and ".join(map(str, messages)))
 
-    def next(self, *kinds: Kind) -> Message | None:
+    def next(self, *kinds: MessageType) -> GobMessage | None:
         """Take the next message that has come; with `kinds`, skip those of other kinds."""
         while self.link.messages:
             message = self.link.messages.popleft()
-            if isinstance(message, Message) and (not kinds or message.type in kinds):
+            if isinstance(message, GobMessage) and (not kinds or message.type in kinds):
                 return message
         return None
 
 
-async def called(trial: Trial, typed: str = "", **values: object) -> Talk:
+async def launch(trial: Trial, typed: str = "", **values: object) -> GobLink:
     """Start the program, type a line if there is one, and wait for a message to its pool.
 
     A program may first connect only to see whether the pool is there.
     """
-    talks: list[Talk] = []
-    await trial.called("pool", lambda link: talks.append(Talk(link)), typed, **values)
+    ends: list[GobLink] = []
+    await trial.called("pool", lambda link: ends.append(GobLink(link)), typed, **values)
     missing = "Your program connects, but sends no complete message. It must begin with its hello."
     return await trial.expect(
-        lambda: next((each for each in talks if each.link.messages), None), missing
+        lambda: next((end for end in ends if end.link.messages), None), missing
     )
 
 

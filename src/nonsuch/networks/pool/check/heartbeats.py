@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 from nonsuch.checking import Advice, CannotTell, Trial, Wrong
 from nonsuch.checking.trial import COMPUTING_SECONDS
-from nonsuch.networks.pool.check.connection import SILENCE_SECONDS, TEXT, Talk
-from nonsuch.networks.pool.liteminer.gob import Kind, Message
+from nonsuch.networks.pool.check.connection import SILENCE_SECONDS, TEXT, GobLink
+from nonsuch.networks.pool.liteminer.gob import GobMessage, MessageType
 from nonsuch.system.clock import monotonic
 
 ENDLESS = range(2**40, 2**40 + 2**50)
@@ -44,15 +44,15 @@ class Beat(NamedTuple):
 
 
 async def next_result(
-    trial: Trial, pool: Talk, size: int, missing: str, *, needs_beats: bool = False
-) -> tuple[Message, list[int]]:
+    trial: Trial, pool: GobLink, size: int, missing: str, *, needs_beats: bool = False
+) -> tuple[GobMessage, list[int]]:
     """The ProofOfWork for `size` nonces, and the counts of the heartbeats before it.
 
     If the step `needs_beats`, a silent miner has only the task's three seconds.
     """
 
-    def sent() -> Message | None:
-        return pool.next(Kind.PROOF_OF_WORK, Kind.STATUS_UPDATE)
+    def sent() -> GobMessage | None:
+        return pool.next(MessageType.PROOF_OF_WORK, MessageType.STATUS_UPDATE)
 
     counts: list[int] = []
     end = trial.program.clock + COMPUTING_SECONDS * trial.patience
@@ -63,14 +63,13 @@ async def next_result(
             raise Wrong(text, came="nothing")
         silent = f"{missing} It sends no {'further ' * bool(counts)}StatusUpdate either."
         message = message or await trial.expect(sent, silent, searches=True, hashes=0)
-        if message.type == Kind.PROOF_OF_WORK:
+        if message.type == MessageType.PROOF_OF_WORK:
             return message, counts
         counts.append(message.processed)
-    raise _verdict_on(counts, size, missing)
+    raise _error_without_result(counts, size, missing)
 
 
-def _verdict_on(counts: list[int], size: int, missing: str) -> Wrong | CannotTell:
-    """The finding for a miner that sends heartbeats with these counts, and no result."""
+def _error_without_result(counts: list[int], size: int, missing: str) -> Wrong | CannotTell:
     later = counts[len(counts) // 2 :]
     if len(later) >= BEATS_MIN and len(set(later)) == 1:
         return Wrong(f"{missing} Its NumProcessed stays at {later[0]}. Look for an endless loop.")
@@ -83,12 +82,12 @@ def _verdict_on(counts: list[int], size: int, missing: str) -> Wrong | CannotTel
     return CannotTell(f"{missing} It still sends heartbeats, so it may only be slow.")
 
 
-async def check_rest(trial: Trial, pool: Talk, seconds: float = REST_SECONDS) -> None:
+async def check_rest(trial: Trial, pool: GobLink, seconds: float = REST_SECONDS) -> None:
     """Watch a miner without work. One heartbeat may come at any time."""
 
     def count() -> int:
-        sent = (each for each in pool.link.messages if isinstance(each, Message))
-        return sum(each.type == Kind.STATUS_UPDATE for each in sent)
+        sent = (item for item in pool.link.messages if isinstance(item, GobMessage))
+        return sum(message.type == MessageType.STATUS_UPDATE for message in sent)
 
     await trial.wait(lambda: None, STALE_SECONDS)
     allowed = max(count(), 1)
@@ -104,7 +103,7 @@ def check_beats(beats: list[Beat]) -> None:
     """Judge the pauses and the counts of one search."""
     seconds = min(later.at - earlier.at for earlier, later in itertools.pairwise(beats))
     if seconds > LATE_SECONDS and all(beat.is_late for beat in beats[1:]):
-        raise _too_rare(seconds)
+        raise _rare_beats_error(seconds)
     counts = [beat.processed for beat in beats]
     rule = "Send the number of nonces of this interval that your miner has hashed so far."
     if len(set(counts)) == 1:
@@ -115,7 +114,7 @@ def check_beats(beats: list[Beat]) -> None:
 
 
 async def beats_of_search(
-    trial: Trial, pool: Talk, seconds: float = 1, earlier: int = 0
+    trial: Trial, pool: GobLink, seconds: float = 1, earlier: int = 0
 ) -> list[Beat]:
     """Give a miner an endless interval. Raises `Wrong` if it is silent, or sends too often.
 
@@ -123,10 +122,10 @@ async def beats_of_search(
     """
     began, clock = monotonic(), trial.program.clock
     pool.link.messages.clear()
-    pool.say(Kind.MINE_REQUEST, TEXT, lower=ENDLESS.start, upper=ENDLESS.stop)
+    pool.send_one(MessageType.MINE_REQUEST, TEXT, lower=ENDLESS.start, upper=ENDLESS.stop)
     beats: list[Beat] = []
-    while not _are_enough(beats, seconds):
-        beats.append(await _next_beat(trial, pool, len(beats)))
+    while not _has_enough_beats(beats, seconds):
+        beats.append(await _wait_for_beat(trial, pool, len(beats)))
         # The real time counts here, since the miner's timers also run on a busy machine.
         if len(beats) > earlier + BEATS_MIN + BEATS_SECOND_MAX * (monotonic() - began):
             raise Wrong(
@@ -138,28 +137,28 @@ async def beats_of_search(
     while len({beat.processed for beat in beats}) == 1 and trial.program.clock < end:
         if len(beats) >= BEATS_MAX:
             raise CannotTell("This machine is too busy to see whether NumProcessed changes.")
-        beats.append(await _next_beat(trial, pool, len(beats)))
+        beats.append(await _wait_for_beat(trial, pool, len(beats)))
     pause = (beats[-1].at - beats[0].at) / (len(beats) - 1)
     is_unclear = pause > LATE_SECONDS and not all(beat.is_late for beat in beats[1:])
-    if is_unclear and await _waits_on_purpose(trial, pool, pause):
-        raise _too_rare(pause)
+    if is_unclear and await _is_timer_slow(trial, pool, pause):
+        raise _rare_beats_error(pause)
     return beats
 
 
-def _too_rare(seconds: float) -> Wrong:
+def _rare_beats_error(seconds: float) -> Wrong:
     return Wrong(
         f"Your miner sends a StatusUpdate only every {seconds:.0f} s. The task asks for one"
         " every second."
     )
 
 
-def _are_enough(beats: list[Beat], seconds: float) -> bool:
+def _has_enough_beats(beats: list[Beat], seconds: float) -> bool:
     has_counted = len({beat.processed for beat in beats}) > 1
     needed = BEATS_MIN if has_counted else EQUAL_COUNTS_MAX
     return len(beats) >= needed and beats[-1].at - beats[0].at >= seconds
 
 
-async def _waits_on_purpose(trial: Trial, pool: Talk, seconds: float) -> bool:
+async def _is_timer_slow(trial: Trial, pool: GobLink, seconds: float) -> bool:
     """Whether the miner's timer makes its pauses of `seconds`, and not a busy machine.
 
     The miner is stopped for one pause. If it then sends at once, it reads its clock often.
@@ -168,16 +167,16 @@ async def _waits_on_purpose(trial: Trial, pool: Talk, seconds: float) -> bool:
         await asyncio.sleep(seconds)
         pool.link.messages.clear()
     resumed = monotonic()
-    first = await _next_beat(trial, pool, BEATS_MIN)
+    first = await _wait_for_beat(trial, pool, BEATS_MIN)
     if first.at - resumed > PROMPT_SECONDS:
         return False
-    second = await _next_beat(trial, pool, BEATS_MIN)
+    second = await _wait_for_beat(trial, pool, BEATS_MIN)
     return second.at - resumed > LATE_SECONDS
 
 
-async def _next_beat(trial: Trial, pool: Talk, earlier: int) -> Beat:
-    def sent() -> Message | None:
-        return pool.next(Kind.STATUS_UPDATE, Kind.PROOF_OF_WORK)
+async def _wait_for_beat(trial: Trial, pool: GobLink, earlier: int) -> Beat:
+    def sent() -> GobMessage | None:
+        return pool.next(MessageType.STATUS_UPDATE, MessageType.PROOF_OF_WORK)
 
     punctual = await trial.wait(sent, SILENCE_SECONDS / 2)
     beat = punctual or await trial.wait(sent, SILENCE_SECONDS / 2)
@@ -188,7 +187,7 @@ async def _next_beat(trial: Trial, pool: Talk, earlier: int) -> Beat:
             " a pool disconnects it. The task asks for one every second.",
             came=None if earlier else "nothing",
         )
-    if beat is None or beat.type == Kind.PROOF_OF_WORK:
+    if beat is None or beat.type == MessageType.PROOF_OF_WORK:
         raise Wrong(
             "Your miner does not keep mining an interval of 2**50 nonces. Hash one nonce"
             " after the other, and keep only the best."

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from nonsuch.checking import Advice, CannotTell, Role, Trial, Wrong, history_step, step
 from nonsuch.networks.pool.check import heartbeats
-from nonsuch.networks.pool.check.connection import TEXT, WINNER, Talk, called, hash_of, hashes
+from nonsuch.networks.pool.check.connection import TEXT, WINNER, GobLink, hash_of, hashes, launch
 from nonsuch.networks.pool.check.miner_histories import (
     DRAWS,
     LONG_TEXT,
@@ -18,7 +18,7 @@ from nonsuch.networks.pool.check.miner_histories import (
     Rest,
     Together,
 )
-from nonsuch.networks.pool.liteminer.gob import Kind, Message
+from nonsuch.networks.pool.liteminer.gob import GobMessage, MessageType
 from nonsuch.networks.pool.miner_mistakes import mistake_in_claim
 from nonsuch.system.clock import monotonic
 from nonsuch.work.presets import liteminer
@@ -74,7 +74,7 @@ SECOND_ANSWER = (
 OTHER_DATA = "The Data of your ProofOfWork is not that of the MineRequest. Send it back."
 
 
-class Miner(Role):
+class MinerRole(Role):
     """A miner of LiteMiner."""
 
     arguments = ("-c", "{address}")
@@ -82,33 +82,33 @@ class Miner(Role):
     limits_computing = True
 
     def __init__(self) -> None:
-        self._results: list[Message] = []
+        self._results: list[GobMessage] = []
         self._repeats = False
 
     @step("The miner connects and sends MinerHello")
     async def hello(self, trial: Trial) -> None:
         """The pool knows a miner by its first message."""
-        await _started(trial)
+        await _start_miner(trial)
 
     @step("Each MineRequest gets one ProofOfWork with its text", hello, weight=2)
     async def answers(self, trial: Trial) -> None:
         """Several requests on one connection. A false result counts, but an invented one not."""
-        pool = await _started(trial)
-        replies = [await _all_results(trial, pool, *INTERVALS[0])]
+        pool = await _start_miner(trial)
+        replies = [await _request_results(trial, pool, *INTERVALS[0])]
         later = "Your miner answers the first MineRequest, but not each later one."
-        replies += [await _all_results(trial, pool, *each, later) for each in INTERVALS[1:]]
-        self._results = [each[-1] for each in replies]
-        self._repeats = any(len(each) > 1 for each in replies)
+        replies += [await _request_results(trial, pool, *case, later) for case in INTERVALS[1:]]
+        self._results = [results[-1] for results in replies]
+        self._repeats = any(len(results) > 1 for results in replies)
         if self._repeats:
             # An answer that comes after the next request would mislead the later steps.
-            texts = [{result.data for result in each} for each in replies]
+            texts = [{result.data for result in results} for results in replies]
             is_in_step = texts == [{text} for text, _ in INTERVALS]
             raise Wrong(
                 SECOND_ANSWER,
                 came="\n".join(map(str, max(replies, key=len)[:2])),
-                goes_on=is_in_step and _show_hashing(self._results),
+                goes_on=is_in_step and _are_real_hashes(self._results),
             )
-        if not _show_hashing(self._results):
+        if not _are_real_hashes(self._results):
             raise Wrong(
                 "The Nonce and Hash of your ProofOfWork are not the result of a search. Hash each"
                 " nonce of the interval, and send the one with the lowest hash."
@@ -123,7 +123,7 @@ class Miner(Role):
         """Judge the results of `answers`. `edges` judges the first and last nonce."""
         for (text, nonces), result in zip(INTERVALS, self._results, strict=True):
             request, inner = Request(text, nonces), hashes(text, nonces[1:-1])
-            fault = request.fault(result, _best(text, nonces[1:-1]))
+            fault = request.fault(result, _best_nonce(text, nonces[1:-1]))
             if result.hash == hash_of(text, result.nonce) >= max(inner.values()):
                 fault = (
                     "Your nonce has the highest hash of the interval. The task asks for the lowest."
@@ -134,18 +134,19 @@ class Miner(Role):
     @step("Every nonce from Lower to Upper - 1 counts", lowest, weight=2)
     async def edges(self, trial: Trial) -> None:
         """The same winner at each edge and just outside, and then the edges of the numbers."""
-        pool = await _started(trial)
+        pool = await _start_miner(trial)
         for text, nonces, mistake in EDGES:
-            result = await self._answer(trial, pool, text, nonces)
-            best, with_upper = _best(text, nonces), _best(text, range(nonces[0], nonces.stop + 1))
+            result = await self._ask_for_result(trial, pool, text, nonces)
+            best = _best_nonce(text, nonces)
+            with_upper = _best_nonce(text, range(nonces[0], nonces.stop + 1))
             if result.nonce not in (best, with_upper):
                 raise Wrong(f"Your miner {mistake}. Here {best} has the lowest hash.")
             if result.hash != (right := hash_of(text, result.nonce)):
                 raise Wrong(f"Here your nonce is right, but its Hash must be {right}.")
-        before_winner = await self._answer(trial, pool, TEXT, range(WINNER - COUNT, WINNER))
+        before_winner = await self._ask_for_result(trial, pool, TEXT, range(WINNER - COUNT, WINNER))
         text, nonces, best = LONG
         with contextlib.suppress(CannotTell):  # A slow miner keeps its points.
-            if (await self._answer(trial, pool, text, nonces)).nonce != best:
+            if (await self._ask_for_result(trial, pool, text, nonces)).nonce != best:
                 raise Wrong(f"Your miner fails in a long search. Here {best} has the lowest hash.")
         if before_winner.nonce == WINNER:
             raise Advice("Your miner also hashes Upper, which belongs to the next interval.")
@@ -153,21 +154,17 @@ class Miner(Role):
     @step("While it mines, it sends a StatusUpdate every second", answers, weight=2)
     async def heartbeat(self, trial: Trial) -> None:
         """A short search, a rest, and a search that no miner finishes."""
-        pool = await _started(trial)
-        await self._answer(trial, pool, *INTERVALS[0])
+        pool = await _start_miner(trial)
+        await self._ask_for_result(trial, pool, *INTERVALS[0])
         await heartbeats.check_rest(trial, pool)
         heartbeats.check_beats(await heartbeats.beats_of_search(trial, pool))
 
     @history_step(
-        "All rules hold in random series of requests",
-        hello,
-        draw=DRAWS,
-        count=len(DRAWS),
-        weight=2,
+        "All rules hold in random series of requests", hello, draw=DRAWS, count=len(DRAWS), weight=2
     )
     async def histories(self, trial: Trial, events: Sequence[Event]) -> None:
         """Other texts, numbers and sizes, after other requests, rests and long searches."""
-        player = Player(trial, await _started(trial))
+        player = HistoryPlayer(trial, await _start_miner(trial))
         for event in events:
             await player.play(event)
         if events and not isinstance(events[-1], Endless):
@@ -177,26 +174,28 @@ class Miner(Role):
     @step("Without a pool, it does not busy-wait", hello, advice=True)
     async def pool_gone(self, trial: Trial) -> None:
         """The miner may end, wait, or connect again."""
-        (await _started(trial)).link.hang_up()
+        (await _start_miner(trial)).link.hang_up()
         if not await trial.calms(4):
             raise Wrong(
                 "Your miner keeps a processor busy after the pool has closed the connection."
                 " A loop probably runs without waiting, or keeps reading the closed socket."
             )
 
-    async def _answer(self, trial: Trial, pool: Talk, text: str, nonces: range) -> Message:
+    async def _ask_for_result(
+        self, trial: Trial, pool: GobLink, text: str, nonces: range
+    ) -> GobMessage:
         """The result of a request; the last one if `answers` has seen several."""
         if self._repeats:
-            return (await _all_results(trial, pool, text, nonces))[-1]
-        return await _result(trial, pool, text, nonces)
+            return (await _request_results(trial, pool, text, nonces))[-1]
+        return await _request_result(trial, pool, text, nonces)
 
 
-class Player:
+class HistoryPlayer:
     """The pool of a history. It judges each result when it comes."""
 
-    def __init__(self, trial: Trial, pool: Talk) -> None:
+    def __init__(self, trial: Trial, pool: GobLink) -> None:
         self._trial, self._pool = trial, pool
-        self._results: list[Message] = []
+        self._results: list[GobMessage] = []
         self._counts: list[int] = []
 
     async def play(self, event: Event) -> None:
@@ -205,11 +204,11 @@ class Player:
         self.check_no_result()
         match event:
             case Request():
-                await self._ask(event)
+                await self._request_and_check(event)
             case Together(first, second):
-                await self._ask(first, second)
+                await self._request_and_check(first, second)
             case Growing():
-                await self._grow(event)
+                await self._request_growing_ranges(event)
             case Rest(seconds):
                 await heartbeats.check_rest(trial, pool, seconds)
             case Endless(seconds):
@@ -219,10 +218,10 @@ class Player:
 
     def check_no_result(self) -> None:
         """No request is open."""
-        if result := self._pool.next(Kind.PROOF_OF_WORK):
+        if result := self._pool.next(MessageType.PROOF_OF_WORK):
             raise Wrong(SECOND_ANSWER, came=str(result))
 
-    async def _ask(self, *requests: Request) -> None:
+    async def _request_and_check(self, *requests: Request) -> None:
         messages, waiting = [request.message for request in requests], [*requests]
         await self._pool.send(self._trial, *messages, is_split=requests[0].is_split)
         size = sum(len(request.nonces) for request in requests)
@@ -239,53 +238,55 @@ class Player:
             waiting.remove(request)
             self._results.append(result)
 
-    async def _grow(self, growing: Growing) -> None:
+    async def _request_growing_ranges(self, growing: Growing) -> None:
         """The real time counts here, since the miner's timers also run on a busy machine."""
         size = FIRST_SIZE
         for _ in range(SIZES_MAX):
             began = monotonic()
-            await self._ask(growing.request(size))
+            await self._request_and_check(growing.request(size))
             if (seconds := monotonic() - began) > LONG_SECONDS and self._counts:
                 return
             size = round(size * min(max(AIMED_SECONDS / max(seconds, 0.001), 1), GROWTH_MAX))
 
 
-async def _started(trial: Trial) -> Talk:
-    pool = await called(trial)
-    if (first := pool.next()) and first.type != Kind.MINER_HELLO:
+async def _start_miner(trial: Trial) -> GobLink:
+    pool = await launch(trial)
+    if (first := pool.next()) and first.type != MessageType.MINER_HELLO:
         raise Wrong("Your first message is not MinerHello, which has Type 1.", came=str(first))
     return pool
 
 
-async def _result(trial: Trial, pool: Talk, text: str, nonces: range, missing: str = "") -> Message:
+async def _request_result(
+    trial: Trial, pool: GobLink, text: str, nonces: range, missing: str = ""
+) -> GobMessage:
     await pool.send(trial, Request(text, nonces).message)
     result, _ = await heartbeats.next_result(trial, pool, len(nonces), missing or NO_ANSWER)
     return result
 
 
-async def _all_results(
-    trial: Trial, pool: Talk, text: str, nonces: range, missing: str = ""
-) -> list[Message]:
-    first = await _result(trial, pool, text, nonces, missing)
+async def _request_results(
+    trial: Trial, pool: GobLink, text: str, nonces: range, missing: str = ""
+) -> list[GobMessage]:
+    first = await _request_result(trial, pool, text, nonces, missing)
     await trial.pause(REPEAT_SECONDS)
-    return [first, *iter(lambda: pool.next(Kind.PROOF_OF_WORK), None)]
+    return [first, *iter(lambda: pool.next(MessageType.PROOF_OF_WORK), None)]
 
 
-def _best(text: str, nonces: range) -> int:
+def _best_nonce(text: str, nonces: range) -> int:
     return Request(text, nonces).best
 
 
-def _show_hashing(results: list[Message]) -> bool:
+def _are_real_hashes(results: list[GobMessage]) -> bool:
     """Whether the results for `INTERVALS` come from hashes, even from false ones."""
-    places = set()
+    offsets = set()
     for (text, nonces), result in zip(INTERVALS, results, strict=True):
         if (
-            result.nonce == _best(text, nonces)
+            result.nonce == _best_nonce(text, nonces)
             or result.hash in hashes(text, nonces).values()
             or mistake_in_claim(liteminer(text), result.nonce, result.hash)
         ):
             return True
         if result.nonce in nonces:
-            places.add(result.nonce - nonces.start)
-    # An unknown hash function has its winners at different places, and finds them again.
-    return len(places) > 1 and results[0].nonce == results[-1].nonce
+            offsets.add(result.nonce - nonces.start)
+    # An unknown hash function has its winners at different offsets, and finds them again.
+    return len(offsets) > 1 and results[0].nonce == results[-1].nonce

@@ -8,7 +8,7 @@ from functools import partial
 from random import Random
 
 from nonsuch.networks.pool.check.connection import hash_of, hashes
-from nonsuch.networks.pool.liteminer.gob import Kind, Message
+from nonsuch.networks.pool.liteminer.gob import GobMessage, MessageType
 from nonsuch.networks.pool.miner_mistakes import mistake_in_claim
 from nonsuch.work.presets import liteminer
 
@@ -64,20 +64,21 @@ class Request:
         return f"the nonces {self.nonces[0]} to {self.nonces[-1]} of {text}"
 
     @property
-    def message(self) -> Message:
+    def message(self) -> GobMessage:
         """What the pool sends."""
-        return Message(int(Kind.MINE_REQUEST), self.text, self.nonces.start, self.nonces.stop)
+        lower, upper = self.nonces.start, self.nonces.stop
+        return GobMessage(int(MessageType.MINE_REQUEST), self.text, lower, upper)
 
     @property
     def best(self) -> int:
         """The nonce with the lowest hash."""
         if self.text == LONG_TEXT:
-            for known, winner in KNOWN_WINNERS.items():
-                if winner in self.nonces and self.nonces[0] in known and self.nonces[-1] in known:
+            for span, winner in KNOWN_WINNERS.items():
+                if winner in self.nonces and self.nonces[0] in span and self.nonces[-1] in span:
                     return winner
         return min(self.nonces, key=hashes(self.text, self.nonces).__getitem__)
 
-    def fault(self, result: Message, rival: int | None = None) -> str:
+    def fault(self, result: GobMessage, rival: int | None = None) -> str:
         """What is wrong with the nonce and hash of a result; empty if nothing is.
 
         It must be as good as `rival`, usually the best nonce. A miner may also hash Upper.
@@ -161,33 +162,33 @@ SLOW_EVENTS: Sequence[Sequence[Event]] = (
 """One list for each kind of history. None takes longer than the step `heartbeat`."""
 
 
-def _history(kind: int, random: Random) -> Sequence[Event]:
+def _draw_history(kind: int, random: Random) -> Sequence[Event]:
     """Each kind has a part of the texts, round nonces and batch ends, so a check has them all."""
     kinds = len(SLOW_EVENTS)
-    series: list[list[Event]] = [[Together(_any(random), _any(random))]]
-    series += [[_around(nonce, random)] for nonce in ROUND_NONCES[kind::kinds]]
-    series += [[_best_at(offset, random)] for offset in BATCH_ENDS[kind::kinds]]
-    series += [[_before_winner(size)] for size in ODD_SIZES[kind::kinds]]
+    series: list[list[Event]] = [[Together(_draw_request(random), _draw_request(random))]]
+    series += [[_request_around(nonce, random)] for nonce in ROUND_NONCES[kind::kinds]]
+    series += [[_request_with_best_at(offset, random)] for offset in BATCH_ENDS[kind::kinds]]
+    series += [[_request_before_winner(size)] for size in ODD_SIZES[kind::kinds]]
     for number, text in enumerate(TEXTS[kind::kinds]):
-        first = replace(_any(random), text=text, is_split=number == kind % 2)
-        second = _after(first, random)
-        series.append([first, second, _after(second, random)])
+        first = replace(_draw_request(random), text=text, is_split=number == kind % 2)
+        second = _draw_follow_up(first, random)
+        series.append([first, second, _draw_follow_up(second, random)])
     random.shuffle(series)
-    events = [event for some in series for event in some]
+    events = [event for group in series for event in group]
     index = random.randrange(len(events))
     events[index:index] = SLOW_EVENTS[kind]
     return sorted(events, key=lambda event: isinstance(event, Endless))
 
 
-DRAWS = [partial(_history, kind) for kind in range(len(SLOW_EVENTS))]
+DRAWS = [partial(_draw_history, kind) for kind in range(len(SLOW_EVENTS))]
 
 
-def _any(random: Random) -> Request:
+def _draw_request(random: Random) -> Request:
     lower = random.getrandbits(random.choice((7, 20, 40, 62))) + random.choice((0, 0, 2**63))
     return Request(random.choice(TEXTS), range(lower, lower + random.choice(SIZES)))
 
 
-def _around(nonce: int, random: Random) -> Request:
+def _request_around(nonce: int, random: Random) -> Request:
     """A few nonces, of which this one is usually the best."""
 
     def near() -> Request:
@@ -198,7 +199,7 @@ def _around(nonce: int, random: Random) -> Request:
     return next((request for request in requests if request.best == nonce), None) or near()
 
 
-def _after(last: Request, random: Random) -> Request:
+def _draw_follow_up(last: Request, random: Random) -> Request:
     """A request for which a miner may reuse something. gob leaves out an empty text, and a 0."""
     text, lower, upper = last.text, last.nonces.start, last.nonces.stop
     size = random.choice(SIZES)
@@ -216,11 +217,11 @@ def _after(last: Request, random: Random) -> Request:
     )
 
 
-def _before_winner(size: int) -> Request:
+def _request_before_winner(size: int) -> Request:
     return Request(LONG_TEXT, range(LONG_WINNER - 1 - size, LONG_WINNER - 1))
 
 
-def _best_at(offset: int, random: Random) -> Request:
+def _request_with_best_at(offset: int, random: Random) -> Request:
     """The best nonce is Lower + `offset`. It may be the last, or in the middle for two threads."""
     after = random.choice((1, random.randint(2, 999), min(offset, 10_000)))
     return Request(LONG_TEXT, range(LONG_WINNER - offset, LONG_WINNER + after))

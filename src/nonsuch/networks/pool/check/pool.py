@@ -6,27 +6,27 @@ from collections.abc import Sequence
 
 from nonsuch.checking import Advice, Role, Trial, Wrong, history_step, step
 from nonsuch.networks.pool.check.connection import LAST, SILENCE_SECONDS, TEXT, WINNER
-from nonsuch.networks.pool.check.mock_nodes import PAUSE_SECONDS, Crew
+from nonsuch.networks.pool.check.mock_nodes import PAUSE_SECONDS, MockNodes
 from nonsuch.networks.pool.check.pool_histories import (
     DRAWS,
-    End,
     Event,
     Fail,
+    Failure,
     Idle,
     Join,
     Slow,
     Submit,
 )
-from nonsuch.networks.pool.check.shard_coverage import Job, Rule, fault_in_fields
-from nonsuch.networks.pool.liteminer.gob import Message
+from nonsuch.networks.pool.check.shard_coverage import CheckedJob, PoolRule, fault_in_fields
+from nonsuch.networks.pool.liteminer.gob import GobMessage
 
-JOB = Job(TEXT, LAST)
+JOB = CheckedJob(TEXT, LAST)
 
-WIDE = Job(TEXT, 10**7)
+WIDE = CheckedJob(TEXT, 10**7)
 """Twice the jobs of the task's own competition, so every pool divides it."""
 
 
-class Pool(Role):
+class PoolRole(Role):
     """A pool of LiteMiner."""
 
     arguments = ("-p", "{port}")
@@ -39,8 +39,8 @@ class Pool(Role):
     @step("The client gets the lowest hash of all results", weight=3)
     async def answer(self, trial: Trial) -> None:
         """The miner with the lowest hash is the last one to report."""
-        rule = Rule("With two miners")
-        await Crew(trial, rule).play(Join(2), Submit(JOB), Slow(WINNER, PAUSE_SECONDS))
+        rule = PoolRule("With two miners")
+        await MockNodes(trial, rule).play(Join(2), Submit(JOB), Slow(WINNER, PAUSE_SECONDS))
         self._has_fields = not (fault := fault_in_fields(JOB, answer := rule.answers[-1]))
         if fault:
             raise Wrong(f"Your {fault}", sent=str(JOB), came=str(answer), goes_on=True)
@@ -49,30 +49,31 @@ class Pool(Role):
     async def shares(self, trial: Trial) -> None:
         """A pool may count its miners when the job comes, so a second try gives it more time."""
         try:
-            one, other = await _first_requests(trial, PAUSE_SECONDS)
+            first, second = await _collect_first_requests(trial, PAUSE_SECONDS)
         except Wrong:
-            one, other = await _first_requests(trial, 2.0)
+            first, second = await _collect_first_requests(trial, 2.0)
         # A pool may give a small interval to two miners, to compare their results.
-        if min(one.upper, other.upper) - max(one.lower, other.lower) > WIDE.last // 4:
+        if min(first.upper, second.upper) - max(first.lower, second.lower) > WIDE.last // 4:
             raise Wrong(
                 "Both miners get the same nonces. The task divides the job among them.",
                 sent=str(WIDE),
-                came=f"{one}\n{other}",
+                came=f"{first}\n{second}",
             )
 
     @step("The nonces end with N, which counts too", answer)
     async def last_nonce(self, trial: Trial) -> None:
         """First N + 1 has the lowest hash, and then N."""
-        rule = Rule(f"With N = {WINNER - 1}", beyond=1)
-        await Crew(trial, rule).play(Join(2), Submit(Job(TEXT, WINNER - 1)))
-        job, rule = Job(TEXT, WINNER), Rule("If N has the lowest hash")
+        rule = PoolRule(f"With N = {WINNER - 1}", beyond=1)
+        await MockNodes(trial, rule).play(Join(2), Submit(CheckedJob(TEXT, WINNER - 1)))
+        job, rule = CheckedJob(TEXT, WINNER), PoolRule("If N has the lowest hash")
         try:
-            await Crew(trial, rule).play(Join(2), Submit(job))
+            await MockNodes(trial, rule).play(Join(2), Submit(job))
         except Wrong:
             requests = (request for shards in rule.shards.values() for request in shards.requests)
             if not (ends := [request for request in requests if request.upper == WINNER]):
                 raise
-            await Crew(trial, Rule(rule.when, hashes_upper=True)).play(Join(2), Submit(job))
+            lenient = PoolRule(rule.when, hashes_upper=True)
+            await MockNodes(trial, lenient).play(Join(2), Submit(job))
             raise Advice(
                 "Your last interval has Upper = N, so N counts only if a miner also hashes Upper."
                 " The course's miners stop before it: send Upper = N + 1.",
@@ -83,36 +84,37 @@ class Pool(Role):
     @step("A job with N = 0 has the answer 0", last_nonce)
     async def zero(self, trial: Trial) -> None:
         """The only hash is above 2**63."""
-        job, rule = Job("cherry", 0), Rule("With N = 0")
-        await Crew(trial, rule).play(Join(2), Submit(job))
-        self._check_fields(rule, job)
+        job, rule = CheckedJob("cherry", 0), PoolRule("With N = 0")
+        await MockNodes(trial, rule).play(Join(2), Submit(job))
+        self._check_answer_fields(rule, job)
 
     @step("A second job gets its own answer", answer)
     async def second_job(self, trial: Trial) -> None:
         """The first job has the lower hash."""
-        job, crew = Job("pear", LAST), Crew(trial, rule := Rule("With two miners"))
-        await crew.play(Join(2), Submit(JOB))
+        job, rule = CheckedJob("pear", LAST), PoolRule("With two miners")
+        nodes = MockNodes(trial, rule)
+        await nodes.play(Join(2), Submit(JOB))
         rule.when = "In a second job"
-        await crew.play(Idle(PAUSE_SECONDS), Submit(job))
-        self._check_fields(rule, job)
+        await nodes.play(Idle(PAUSE_SECONDS), Submit(job))
+        self._check_answer_fields(rule, job)
 
     @step("The work of a miner that disconnects is reassigned", answer, weight=2)
     async def crash(self, trial: Trial) -> None:
         """The miner with the lowest hash closes its connection."""
         when = "After a miner has left with its interval"
-        await _survived(trial, when, Join(2), Submit(JOB), Fail(WINNER, End.CLOSES))
+        await _must_recover(trial, when, Join(2), Submit(JOB), Fail(WINNER, Failure.CLOSES))
 
     @step("The work of a miner that is silent for 3 s is reassigned", crash, weight=2)
     async def hang(self, trial: Trial) -> None:
         """Its connection stays open."""
         when = f"After a miner with an interval was silent for {SILENCE_SECONDS:g} s"
-        await _survived(trial, when, Join(2), Submit(JOB), Fail(WINNER, End.FALLS_SILENT))
+        await _must_recover(trial, when, Join(2), Submit(JOB), Fail(WINNER, Failure.FALLS_SILENT))
 
     @step("A miner that joins during a job gets work", crash)
     async def newcomer(self, trial: Trial) -> None:
         """No other miner is left to do the work."""
         when = "After the only miner has left and a new one has joined"
-        await _survived(trial, when, Join(), Submit(JOB), Fail(WINNER, End.CLOSES), Join())
+        await _must_recover(trial, when, Join(), Submit(JOB), Fail(WINNER, Failure.CLOSES), Join())
 
     @history_step(
         "In random histories, each job is finished and no honest miner is dropped",
@@ -122,34 +124,34 @@ class Pool(Role):
     )
     async def histories(self, trial: Trial, history: Sequence[Event]) -> None:
         """They take longest, so they begin at once."""
-        await Crew(trial, Rule(is_strict=True, beyond=1)).play(*history)
+        await MockNodes(trial, PoolRule(is_strict=True, beyond=1)).play(*history)
 
     @step("A miner's invalid hash does not reach the client", crash, advice=True)
     async def liar(self, trial: Trial) -> None:
         """The task trusts its miners."""
-        rule = Rule("After a miner has sent an invalid hash")
-        await Crew(trial, rule).play(Join(2), Submit(JOB), Fail(WINNER, End.LIES))
+        rule = PoolRule("After a miner has sent an invalid hash")
+        await MockNodes(trial, rule).play(Join(2), Submit(JOB), Fail(WINNER, Failure.LIES))
 
-    def _check_fields(self, rule: Rule, job: Job) -> None:
+    def _check_answer_fields(self, rule: PoolRule, job: CheckedJob) -> None:
         """Judge the other fields of the answer, unless `answer` has found fault with them."""
         if self._has_fields and (fault := fault_in_fields(job, answer := rule.answers[-1])):
             raise Wrong(rule.sentence(fault), sent=str(job), came=str(answer))
 
 
-async def _first_requests(trial: Trial, pause_seconds: float) -> list[Message]:
-    crew = Crew(trial, Rule())
-    crew.pause_seconds = pause_seconds
-    await crew.play(Join(2))
+async def _collect_first_requests(trial: Trial, pause_seconds: float) -> list[GobMessage]:
+    nodes = MockNodes(trial, PoolRule())
+    nodes.pause_seconds = pause_seconds
+    await nodes.play(Join(2))
     missing = "Your pool gives no work to one of two idle miners, while the other one mines."
-    return await crew.first_requests(WIDE, missing)
+    return await nodes.first_requests(WIDE, missing)
 
 
-async def _survived(trial: Trial, when: str, *history: Event) -> None:
+async def _must_recover(trial: Trial, when: str, *history: Event) -> None:
     """A pool that drops idle miners fails here too, but only `histories` takes points for that."""
     try:
-        await Crew(trial, Rule(when)).play(*history)
+        await MockNodes(trial, PoolRule(when)).play(*history)
     except Wrong:
-        await Crew(trial, Rule(when), always_beat=True).play(*history)
+        await MockNodes(trial, PoolRule(when), always_beat=True).play(*history)
         raise Advice(
             f"{when}, your pool finishes the job only if idle miners send StatusUpdate too. The"
             " course's miners send it only while they mine."

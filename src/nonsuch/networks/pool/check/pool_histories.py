@@ -13,7 +13,7 @@ from enum import StrEnum
 from random import Random
 
 from nonsuch.networks.pool.check.connection import LAST, SILENCE_SECONDS, TEXT, WINNER
-from nonsuch.networks.pool.check.shard_coverage import LARGE_WINNERS, Job
+from nonsuch.networks.pool.check.shard_coverage import LARGE_WINNERS, CheckedJob
 
 BEAT_SECONDS = 1.0
 LATE_BEAT_SECONDS = 1.7
@@ -26,13 +26,13 @@ SLOWEST_SECONDS = 2 * SILENCE_SECONDS + 0.2
 MOMENT_SECONDS = 0.2
 
 EDGE_JOBS = (
-    Job("fig 913", 1_000),
-    Job("lime 10867", 4_096),
-    Job("plum 7789", 9_999),
-    Job("kiwi 10073", 10_000),
-    Job("date 20953", 12_000),
-    Job(TEXT, WINNER - 1),
-    Job(TEXT, WINNER + 1),
+    CheckedJob("fig 913", 1_000),
+    CheckedJob("lime 10867", 4_096),
+    CheckedJob("plum 7789", 9_999),
+    CheckedJob("kiwi 10073", 10_000),
+    CheckedJob("date 20953", 12_000),
+    CheckedJob(TEXT, WINNER - 1),
+    CheckedJob(TEXT, WINNER + 1),
 )
 """N has the lowest hash, and is at the edge of usual shards. In the last two, its neighbours do."""
 
@@ -47,7 +47,7 @@ class Sender(StrEnum):
     RIVAL = "Before the answer comes, a second client"
 
 
-class End(StrEnum):
+class Failure(StrEnum):
     """How a miner fails."""
 
     CLOSES = "closes its connection"
@@ -73,7 +73,7 @@ class Join:
 class Submit:
     """A client sends a job, and sends it again while the pool refuses it."""
 
-    job: Job
+    job: CheckedJob
     sender: Sender = Sender.SAME
     in_pieces: bool = False
 
@@ -88,7 +88,7 @@ class Fail:
     """The miner with this nonce of the latest job fails, after some heartbeats."""
 
     nonce: int
-    end: End
+    end: Failure
     beats: int = 0
 
     def __str__(self) -> str:
@@ -150,53 +150,54 @@ class Leave:
     """The client of the latest job leaves when a miner has this nonce."""
 
     nonce: int
-    end: End = End.CLOSES
+    end: Failure = Failure.CLOSES
 
     def __str__(self) -> str:
         return f"When a miner has nonce {self.nonce}, the client {self.end}."
 
 
 Event = Join | Submit | Fail | Outage | Slow | Idle | Quit | Wake | Leave
-Scene = Callable[["_Author"], Iterator[Event]]
+Scene = Callable[["_Scenes"], Iterator[Event]]
 
-QUICK_ENDS = End.CLOSES, End.RESETS, End.BREAKS_OFF
+QUICK_ENDS = Failure.CLOSES, Failure.RESETS, Failure.BREAKS_OFF
 
 
-def _draw(first: Scene, others: Sequence[Scene], random: Random) -> list[Event]:
-    author = _Author(random)
-    scenes = first, *random.sample(others, len(others)), _Author.large
+def _draw_history(first: Scene, others: Sequence[Scene], random: Random) -> list[Event]:
+    author = _Scenes(random)
+    scenes = first, *random.sample(others, len(others)), _Scenes.large
     return [event for scene in scenes for event in scene(author)]
 
 
-class _Author:
+class _Scenes:
     """Writes scenes: one or two jobs, and what happens during them."""
 
     def __init__(self, random: Random) -> None:
         self._random = random
         self._miners = 0
-        self._job = Job("", 0)
+        self._job = CheckedJob("", 0)
 
-    def _join(self, least: int, more: int = 2) -> Iterator[Event]:
+    def _join_miners(self, least: int, more: int = 2) -> Iterator[Event]:
         if self._miners < least:
             count = least - self._miners + self._random.randint(0, more)
             self._miners += count
             yield Join(count, in_pieces=count <= 2 and self._random.random() < 0.5)
 
-    def _submit(self, job: Job | None = None, sender: Sender | None = None) -> Submit:
+    def _submit_event(self, job: CheckedJob | None = None, sender: Sender | None = None) -> Submit:
         random = self._random
-        self._job = job or self._fresh(random.choice((random.randint(1_000, 6_000), LAST // 2 + 7)))
+        job = job or self._draw_job(random.choice((random.randint(1_000, 6_000), LAST // 2 + 7)))
+        self._job = job
         sender = sender or random.choice((Sender.SAME, Sender.SAME, Sender.NEW))
         return Submit(self._job, sender, in_pieces=random.random() < 0.15)
 
-    def _fresh(self, last: int) -> Job:
-        return Job(self._random.choice(TEXTS).format(self._random.randrange(10**6)), last)
+    def _draw_job(self, last: int) -> CheckedJob:
+        return CheckedJob(self._random.choice(TEXTS).format(self._random.randrange(10**6)), last)
 
-    def _nonce(self) -> int:
+    def _draw_nonce(self) -> int:
         """A pool may hash N itself."""
         job = self._job
         return min(self._random.choice((0, job.winner, job.winner, job.last)), job.last - 1)
 
-    def _fail(self, nonce: int, *ends: End) -> Fail:
+    def _fail_event(self, nonce: int, *ends: Failure) -> Fail:
         self._miners -= 1
         return Fail(nonce, self._random.choice(ends), self._random.choice((0, 1, 2)))
 
@@ -204,133 +205,133 @@ class _Author:
 
     def alone(self) -> Iterator[Event]:
         """No other miner can hide that the pool has given up the slow one."""
-        yield from self._join(1, more=0)
-        yield self._submit()
-        yield Slow(self._nonce(), SLOWEST_SECONDS)
+        yield from self._join_miners(1, more=0)
+        yield self._submit_event()
+        yield Slow(self._draw_nonce(), SLOWEST_SECONDS)
 
     def silent_twice(self) -> Iterator[Event]:
-        yield from self._join(3)
-        yield self._submit()
-        yield self._fail(nonce := self._nonce(), End.FALLS_SILENT)
-        yield self._fail(nonce, End.FALLS_SILENT)
+        yield from self._join_miners(3)
+        yield self._submit_event()
+        yield self._fail_event(nonce := self._draw_nonce(), Failure.FALLS_SILENT)
+        yield self._fail_event(nonce, Failure.FALLS_SILENT)
 
     def idle(self) -> Iterator[Event]:
         """The timeout must begin with the request, not with the miner's last message."""
-        yield from self._join(2)
+        yield from self._join_miners(2)
         yield Idle(SLOW_SECONDS)
-        yield self._submit()
+        yield self._submit_event()
         yield Slow(None, LATE_BEAT_SECONDS + MOMENT_SECONDS, LATE_BEAT_SECONDS)
 
     def late_result(self) -> Iterator[Event]:
         """The result of a dropped miner must not count for the shards of the others."""
-        yield from self._join(4, more=1)
-        yield self._submit(self._fresh(LAST))
-        yield self._fail(0, *QUICK_ENDS)
+        yield from self._join_miners(4, more=1)
+        yield self._submit_event(self._draw_job(LAST))
+        yield self._fail_event(0, *QUICK_ENDS)
         self._miners -= 1
-        yield Fail(0, End.FALLS_SILENT, beats=2)
+        yield Fail(0, Failure.FALLS_SILENT, beats=2)
         yield Slow(None, SLOW_SECONDS)
         yield Wake()
         yield Slow(self._job.winner, MOMENT_SECONDS)
 
     def two_silent(self) -> Iterator[Event]:
         """One look of the pool finds both, and their results come during the next job."""
-        yield from self._join(4, more=1)
-        yield self._submit(self._fresh(LAST))
-        yield self._fail(0, End.FALLS_SILENT)
-        yield self._fail(LAST - 1, End.FALLS_SILENT)
-        yield self._fail(0, *QUICK_ENDS)
-        yield self._submit(self._fresh(self._random.randint(50, 200)))
+        yield from self._join_miners(4, more=1)
+        yield self._submit_event(self._draw_job(LAST))
+        yield self._fail_event(0, Failure.FALLS_SILENT)
+        yield self._fail_event(LAST - 1, Failure.FALLS_SILENT)
+        yield self._fail_event(0, *QUICK_ENDS)
+        yield self._submit_event(self._draw_job(self._random.randint(50, 200)))
         yield Wake()
-        yield Slow(self._nonce(), MOMENT_SECONDS)
+        yield Slow(self._draw_nonce(), MOMENT_SECONDS)
 
     # Quick scenes.
 
     def job_before_miners(self) -> Iterator[Event]:
-        yield self._submit()
-        yield from self._join(1)
+        yield self._submit_event()
+        yield from self._join_miners(1)
 
     def sizes(self) -> Iterator[Event]:
         """Some jobs have fewer nonces than the pool has miners. 128 needs two bytes in gob."""
-        yield from self._join(self._random.choice((2, 6)))
+        yield from self._join_miners(self._random.choice((2, 6)))
         for last in (1, self._random.randint(2, 9), 127, 128, self._random.randint(10, 999)):
-            yield self._submit(self._fresh(last))
+            yield self._submit_event(self._draw_job(last))
 
     def edges(self) -> Iterator[Event]:
-        yield from self._join(1)
+        yield from self._join_miners(1)
         for job in self._random.sample(EDGE_JOBS, len(EDGE_JOBS)):
-            yield self._submit(job)
+            yield self._submit_event(job)
 
     def same_text(self) -> Iterator[Event]:
-        yield from self._join(1)
-        yield self._submit()
+        yield from self._join_miners(1)
+        yield self._submit_event()
         text, last, winner = self._job.text, self._job.last, self._job.winner
-        yield self._submit(Job(text, max(winner - 1, 0)))
-        yield self._submit(Job(text, last))
+        yield self._submit_event(CheckedJob(text, max(winner - 1, 0)))
+        yield self._submit_event(CheckedJob(text, last))
 
     def lost_twice(self) -> Iterator[Event]:
-        yield from self._join(self._random.choice((1, 3)), more=0)
-        yield self._submit()
-        nonce = self._nonce()
+        yield from self._join_miners(self._random.choice((1, 3)), more=0)
+        yield self._submit_event()
+        nonce = self._draw_nonce()
         for _ in range(2):
-            yield self._fail(nonce, *QUICK_ENDS)
-            yield from self._join(1, more=0)
+            yield self._fail_event(nonce, *QUICK_ENDS)
+            yield from self._join_miners(1, more=0)
 
     def outage(self) -> Iterator[Event]:
-        yield from self._join(3)
-        yield self._submit(self._fresh(LAST))
+        yield from self._join_miners(3)
+        yield self._submit_event(self._draw_job(LAST))
         yield Outage()
         self._miners = 0
-        yield from self._join(1, more=0)
+        yield from self._join_miners(1, more=0)
 
     def miners_change(self) -> Iterator[Event]:
-        yield from self._join(2)
+        yield from self._join_miners(2)
         yield Idle(MOMENT_SECONDS)
         yield Quit()
         self._miners -= 1
-        yield self._submit()
+        yield self._submit_event()
         yield Slow(0, MOMENT_SECONDS)
-        yield from self._join(self._miners + 1, more=0)
+        yield from self._join_miners(self._miners + 1, more=0)
 
     def client_leaves(self) -> Iterator[Event]:
         """The results of its job come during the next job, and have lower hashes."""
-        yield from self._join(2)
-        yield self._submit()
-        yield Leave(self._nonce(), self._random.choice((End.CLOSES, End.RESETS)))
-        yield self._submit(self._fresh(self._random.randint(20, 99)), Sender.NEW)
+        yield from self._join_miners(2)
+        yield self._submit_event()
+        yield Leave(self._draw_nonce(), self._random.choice((Failure.CLOSES, Failure.RESETS)))
+        yield self._submit_event(self._draw_job(self._random.randint(20, 99)), Sender.NEW)
 
     def answer_without_client(self) -> Iterator[Event]:
-        yield from self._join(1)
-        yield self._submit()
-        yield Leave(self._nonce(), self._random.choice((End.CLOSES, End.RESETS)))
+        yield from self._join_miners(1)
+        yield self._submit_event()
+        yield Leave(self._draw_nonce(), self._random.choice((Failure.CLOSES, Failure.RESETS)))
         yield Idle(MOMENT_SECONDS)
 
     def rival(self) -> Iterator[Event]:
-        yield from self._join(2)
-        yield self._submit()
-        yield self._submit(sender=Sender.RIVAL)
+        yield from self._join_miners(2)
+        yield self._submit_event()
+        yield self._submit_event(sender=Sender.RIVAL)
 
     def large(self) -> Iterator[Event]:
         """Also a pool with long shards must combine results, and keep a lost shard."""
-        yield from self._join(3, more=1)
-        *jobs, longest = (Job(*key) for key in LARGE_WINNERS)
-        yield self._submit(self._random.choice(jobs))
-        yield self._fail(nonce := self._nonce(), *QUICK_ENDS)
+        yield from self._join_miners(3, more=1)
+        *jobs, longest = (CheckedJob(*key) for key in LARGE_WINNERS)
+        yield self._submit_event(self._random.choice(jobs))
+        yield self._fail_event(nonce := self._draw_nonce(), *QUICK_ENDS)
         yield (
-            self._fail(nonce, *QUICK_ENDS)
+            self._fail_event(nonce, *QUICK_ENDS)
             if self._random.random() < 0.5
             else Slow(nonce, MOMENT_SECONDS)
         )
-        yield self._submit(longest)  # Its best result comes neither first nor last.
+        yield self._submit_event(longest)  # Its best result comes neither first nor last.
 
 
 DRAWS = tuple(
-    functools.partial(_draw, first, others)
+    functools.partial(_draw_history, first, others)
     for first, *others in (
-        (_Author.alone,),
-        (_Author.answer_without_client, _Author.silent_twice),
-        (_Author.idle, _Author.client_leaves, _Author.sizes),
-        (_Author.lost_twice, _Author.late_result, _Author.rival, _Author.same_text, _Author.outage),
-        (_Author.job_before_miners, _Author.two_silent, _Author.miners_change, _Author.edges),
+        (_Scenes.alone,),
+        (_Scenes.answer_without_client, _Scenes.silent_twice),
+        (_Scenes.idle, _Scenes.client_leaves, _Scenes.sizes),
+        (_Scenes.lost_twice, _Scenes.late_result, _Scenes.rival, _Scenes.same_text, _Scenes.outage),
+        (_Scenes.job_before_miners, _Scenes.two_silent, _Scenes.miners_change, _Scenes.edges),
     )
 )
 """The kinds of histories: a first scene, further ones in any order, and large jobs. Each has one

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from nonsuch.checking import Wrong
 from nonsuch.networks.pool.check.connection import LAST, hash_of, hashes
-from nonsuch.networks.pool.liteminer.gob import Kind, Message
+from nonsuch.networks.pool.liteminer.gob import GobMessage, MessageType
 
 LARGE_WINNERS = {
     ("melon 259196", 120_000): 120_000,
@@ -32,20 +32,20 @@ ALL_NONCES = range(2**64)
 
 
 @functools.lru_cache(maxsize=64)
-def _hashes(text: str, last: int) -> list[int]:
+def _hashes_up_to(text: str, last: int) -> list[int]:
     """Up to the nonce after `last`. A class needs the same ones for each program."""
     return list(hashes(text, range(last + 2)).values())
 
 
 @dataclass(frozen=True)
-class Job:
+class CheckedJob:
     """The nonces from 0 to `last` for a text."""
 
     text: str
     last: int
 
     def __str__(self) -> str:
-        return str(Message(Kind.TRANSACTION, self.text, upper=self.last))
+        return str(GobMessage(MessageType.TRANSACTION, self.text, upper=self.last))
 
     @property
     def is_large(self) -> bool:
@@ -62,7 +62,7 @@ class Job:
     def best(self, nonces: range) -> int:
         """The result of a miner for these nonces."""
         if not self.is_large:
-            return min(nonces, key=_hashes(self.text, self.last).__getitem__)
+            return min(nonces, key=_hashes_up_to(self.text, self.last).__getitem__)
         if self.winner in nonces:
             return self.winner
         return min(nonces[:SAMPLE_NONCES], key=functools.partial(hash_of, self.text))
@@ -75,14 +75,14 @@ class Shards:
     """
 
     def __init__(self, beyond: int, *, hashes_upper: bool) -> None:
-        self.jobs: list[Job] = []
-        self.requests: list[Message] = []
+        self.jobs: list[CheckedJob] = []
+        self.requests: list[GobMessage] = []
         self.gaps = [ALL_NONCES]
         self._beyond, self._hashes_upper = beyond, hashes_upper
         self._work = 0
 
     @property
-    def largest(self) -> Job:
+    def largest(self) -> CheckedJob:
         """The job that has the nonces of all the others."""
         return max(self.jobs, key=lambda job: job.last)
 
@@ -97,12 +97,12 @@ class Shards:
         last = self.largest.last
         return any(request.lower < last < request.upper for request in self.requests)
 
-    def nonces(self, request: Message) -> range:
+    def nonces(self, request: GobMessage) -> range:
         """What a miner searches for a request."""
         stop = self.largest.last + 1 + self._beyond
         return range(request.lower, min(request.upper + self._hashes_upper, stop))
 
-    def add(self, request: Message) -> None:
+    def add(self, request: GobMessage) -> None:
         """Note a request of the pool."""
         self.requests.append(request)
         self._work += len(self.nonces(request))
@@ -110,25 +110,25 @@ class Shards:
         if len(self.requests) > REQUESTS_MAX * len(self.jobs) or self._work > work_max:
             raise Wrong("Your pool hands out the same nonces again and again, and never answers.")
 
-    def finish(self, request: Message) -> int:
+    def finish(self, request: GobMessage) -> int:
         """The nonce that a miner reports. The course's miners report one for an empty shard too."""
         nonce = min(request.lower, self.jobs[-1].last)
         nonces = self.nonces(request) or range(nonce, nonce + 1)
-        self.gaps = _without(self.gaps, nonces)
+        self.gaps = _subtract_range(self.gaps, nonces)
         return self.largest.best(nonces)
 
-    def is_last(self, request: Message) -> bool:
+    def is_last(self, request: GobMessage) -> bool:
         """Whether only this shard is missing below the nonce N of the latest job."""
-        gaps = _without(self.gaps, self.nonces(request))
+        gaps = _subtract_range(self.gaps, self.nonces(request))
         return self.gaps[0].start < self.jobs[-1].last <= gaps[0].start
 
-    def unfinished(self, job: Job, *, with_uppers: bool) -> range | None:
+    def unfinished(self, job: CheckedJob, *, with_uppers: bool) -> range | None:
         """The first nonces that the pool still needs; `with_uppers` if miners hashed Upper too.
 
         A pool may hash the end of a job itself. If it does not, its answer shows that.
         """
         stop = min(max(self.uppers, default=0), job.last + 1)
-        gaps = _without(self.gaps, ALL_NONCES[stop:])
+        gaps = _subtract_range(self.gaps, ALL_NONCES[stop:])
         if with_uppers:
             uppers = self.uppers
             gaps = [gap[gap.start in uppers :] for gap in gaps]
@@ -139,7 +139,7 @@ class Shards:
         return not any(nonce in gap for gap in self.gaps)
 
 
-class Rule:
+class PoolRule:
     """Judges the `answers` of a pool. A finding begins with `when`, such as "With two miners".
 
     An answer must have the right nonce. If the rule `is_strict`, it also needs the right fields,
@@ -156,32 +156,33 @@ class Rule:
     ) -> None:
         self.when, self.is_strict = when, is_strict
         self.shards: dict[str, Shards] = {}
-        self.answers: list[Message] = []
+        self.answers: list[GobMessage] = []
         self._beyond, self._hashes_upper = beyond, hashes_upper
         self._without_uppers: Wrong | None = None
         self._hashes_last = False
 
-    def open(self, job: Job) -> Shards:
+    def open(self, job: CheckedJob) -> Shards:
         """Note a job. A pool may use the results of earlier jobs with its text."""
         new = Shards(self._beyond, hashes_upper=self._hashes_upper)
         (shards := self.shards.setdefault(job.text, new)).jobs.append(job)
         return shards
 
-    def judge(self, job: Job, answer: Message, held: Sequence[Message]) -> None:
+    def judge(self, job: CheckedJob, answer: GobMessage, held: Sequence[GobMessage]) -> None:
         """Raise `Wrong` unless the answer is right. `held` are the requests that miners work on."""
         shards = self.shards[job.text]
         if job.is_large and shards.gaps == [ALL_NONCES]:
             raise Wrong("Your pool answers a large job before any miner has reported a result.")
         gap, fault, needs_upper = shards.unfinished(job, with_uppers=False), "", False
         if answer.nonce != job.winner:
-            cause = self._cause(job, answer) or _loss(shards, job.winner, held, "the lowest hash")
+            cause = self._explain_nonce(job, answer)
+            cause = cause or _explain_gap(shards, job.winner, held, "the lowest hash")
             fault = f"pool answers {answer.nonce}, not {job.winner}. {cause}"
             needs_upper = not shards.is_reported(job.winner) and job.winner in shards.uppers
         elif self.is_strict and gap:
             needs_upper = True
             first = f"nonce {gap[0]}"
             nonces = f"nonces {gap[0]} to {gap[-1]}" if gap[1:] else first
-            cause = _loss(shards, gap[0], held, first)
+            cause = _explain_gap(shards, gap[0], held, first)
             fault = f"pool answers, although no miner has finished the {nonces}. {cause}"
         elif self.is_strict:
             fault = fault_in_fields(job, answer)
@@ -207,7 +208,7 @@ class Rule:
         """A finding. `rest` follows the word "your"."""
         return f"{self.when}, your {rest}" if self.when else f"Your {rest}"
 
-    def _cause(self, job: Job, answer: Message) -> str:
+    def _explain_nonce(self, job: CheckedJob, answer: GobMessage) -> str:
         if answer.hash == FALSE_HASH:
             return "It trusts the miner's Hash: hash each reported nonce again."
         first = next(iter(self.shards.values())).jobs[0]
@@ -226,8 +227,7 @@ class Rule:
         return ""
 
 
-def _loss(shards: Shards, nonce: int, held: Sequence[Message], name: str) -> str:
-    """Why no miner has finished this nonce."""
+def _explain_gap(shards: Shards, nonce: int, held: Sequence[GobMessage], name: str) -> str:
     if any(request in shards.requests and nonce in shards.nonces(request) for request in held):
         return "It answers while a miner still mines: wait for the result of every interval."
     if any(nonce in shards.nonces(request) for request in shards.requests):
@@ -238,7 +238,7 @@ def _loss(shards: Shards, nonce: int, held: Sequence[Message], name: str) -> str
     )
 
 
-def _without(gaps: Sequence[range], nonces: range) -> list[range]:
+def _subtract_range(gaps: Sequence[range], nonces: range) -> list[range]:
     parts = (
         range(start, stop)
         for gap in gaps
@@ -250,7 +250,7 @@ def _without(gaps: Sequence[range], nonces: range) -> list[range]:
     return [part for part in parts if part] if nonces else list(gaps)
 
 
-def fault_in_fields(job: Job, answer: Message) -> str:
+def fault_in_fields(job: CheckedJob, answer: GobMessage) -> str:
     """What is wrong in an answer with the right nonce, as the rest of a sentence; or nothing."""
     if answer.data != job.text:
         return f"answer has the right nonce, but its Data is not the job's text, {job.text!r:.80}."

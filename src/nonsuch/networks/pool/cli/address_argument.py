@@ -17,7 +17,7 @@ from nonsuch.cli.access import parse_address, without_key
 from nonsuch.cli.inputs import MessageMissing
 from nonsuch.cli.terminal import note
 from nonsuch.errors import LocalError, PoolUnavailable, check_text
-from nonsuch.live.sockets.interfaces import resolved
+from nonsuch.live.sockets.interfaces import host_ips
 from nonsuch.networks.pool.cli.options import LOCAL_POOL
 from nonsuch.networks.pool.client import SHORT_JOB_BYTES
 from nonsuch.networks.pool.messages import JobId
@@ -48,14 +48,14 @@ _ADDRESS = re.compile(
 )
 
 
-def _is_address(word: str) -> bool:
+def _has_address_form(word: str) -> bool:
     """Whether a word has the form of an address, even with a mistake, and is not a bare name."""
     return bool(_ADDRESS.fullmatch(word.strip()))
 
 
-def _is_name(word: str) -> bool:
+def _may_be_host_name(word: str) -> bool:
     """Whether a word can be the name of a host as well as a message or a job's id."""
-    return not _is_address(word) and bool(_host_in(word))
+    return not _has_address_form(word) and bool(_host_in(word))
 
 
 def _host_in(word: str) -> str:
@@ -68,37 +68,37 @@ def _host_in(word: str) -> str:
 
 def split_jobs(words: Sequence[str], *, needs_job: bool) -> tuple[str, list[str]]:
     """The address and the ids in `[POOL] JOB…`. Raises `LocalError` for an invalid id."""
-    if words and _is_pool(words[0], is_job_missing=needs_job and len(words) == 1):
+    if words and _is_pool_argument(words[0], is_job_missing=needs_job and len(words) == 1):
         pool, *jobs = words
     else:
         pool, jobs = LOCAL_POOL, [*words]
     for job in jobs:
-        _check_job(job)
-    if jobs and len(jobs) == len(words) and not _is_generated(jobs[0]):
-        note(f"{_quoted(jobs[0])} is taken for a job of the pool at {pool}")
+        _validate_job_id(job)
+    if jobs and len(jobs) == len(words) and not _is_generated_job_id(jobs[0]):
+        note(f"{_quote(jobs[0])} is taken for a job of the pool at {pool}")
     return pool, jobs
 
 
-def _is_pool(word: str, *, is_job_missing: bool) -> bool:
-    if _is_address(word):
+def _is_pool_argument(word: str, *, is_job_missing: bool) -> bool:
+    if _has_address_form(word):
         return True
-    if is_job_missing or not _is_name(word) or _JOB.fullmatch(word):
+    if is_job_missing or not _may_be_host_name(word) or _JOB.fullmatch(word):
         return False
     # A dashboard's id looks like the names that some sites give their machines: ad123456.
-    return not _SHORT_JOB.fullmatch(word) or bool(resolved(word))
+    return not _SHORT_JOB.fullmatch(word) or bool(host_ips(word))
 
 
-def _is_generated(job: str) -> bool:
+def _is_generated_job_id(job: str) -> bool:
     return bool(_JOB.fullmatch(job) or _SHORT_JOB.fullmatch(job))
 
 
-def _check_job(job: str) -> None:
+def _validate_job_id(job: str) -> None:
     """The pool would close the connection after an invalid id."""
     check_text(job, "JOB")
     try:
         msgspec.convert(job, JobId)
     except msgspec.ValidationError:
-        fault = f"{_quoted(job)}, with {len(job)} characters, is too long" if job else "it is empty"
+        fault = f"{_quote(job)}, with {len(job)} characters, is too long" if job else "it is empty"
         raise LocalError(f"JOB must be an id that `submit` printed; {fault}") from None
 
 
@@ -108,14 +108,14 @@ def unknown_host_explained(pool: str, what: str) -> Iterator[None]:
     try:
         yield
     except PoolUnavailable as error:
-        if not _is_name(pool) or resolved(_host_in(pool)):
+        if not _may_be_host_name(pool) or host_ips(_host_in(pool)):
             raise
         raise PoolUnavailable(f"{error}; {how_to_type(pool, what)}") from None
 
 
 def how_to_type(word: str, what: str) -> str:
     """Advice for a word that was taken for the address, but may be `what`."""
-    taken = f"{_quoted(word)} is taken for the pool's address"
+    taken = f"{_quote(word)} is taken for the pool's address"
     return f"{taken}; if it is {what}, type an address such as {LOCAL_POOL} before it"
 
 
@@ -130,38 +130,38 @@ def split_submit(
         return LOCAL_POOL, read(None)
     if second is not None or has_source:
         return first, read(second)
-    return _split_word(first, read)
+    return _split_single_argument(first, read)
 
 
-def _split_word(word: str, read: _Read) -> tuple[str, Subject]:
+def _split_single_argument(word: str, read: _Read) -> tuple[str, Subject]:
     if word == "-":
         return LOCAL_POOL, read(word)
-    if _is_address(word) or _is_name(word):
+    if _has_address_form(word) or _may_be_host_name(word):
         try:
-            return word, _read_input(word, read)
+            return word, _read_standard_input(word, read)
         except MessageMissing as error:
-            if _is_address(word):
+            if _has_address_form(word):
                 raise LocalError(f"{error}; {how_to_type(word, 'the message')}") from None
     subject = read(word)
-    if _is_name(word) or len(word.split()) == 1:  # Other texts are not even mistyped addresses.
-        note(f"{_quoted(word)} is taken for the message, and {LOCAL_POOL} for the pool")
+    if _may_be_host_name(word) or len(word.split()) == 1:  # Others are no mistyped addresses.
+        note(f"{_quote(word)} is taken for the message, and {LOCAL_POOL} for the pool")
     return LOCAL_POOL, subject
 
 
-def _read_input(pool: str, read: _Read) -> Subject:
-    if not _is_name(pool):
+def _read_standard_input(pool: str, read: _Read) -> Subject:
+    if not _may_be_host_name(pool):
         return read(None)
     command = f"{program()} {quoting.join(['submit', LOCAL_POOL, pool])}"
-    waiting = f"waiting for a message on standard input; if {_quoted(pool)} is the message, type"
+    waiting = f"waiting for a message on standard input; if {_quote(pool)} is the message, type"
     timer = threading.Timer(INPUT_SECONDS, note, [f"{waiting}: {command} …"])
     timer.start()
     try:
         subject = read(None)
     finally:
         timer.cancel()
-    note(f"{_quoted(pool)} is taken for the pool's address, and standard input for the message")
+    note(f"{_quote(pool)} is taken for the pool's address, and standard input for the message")
     return subject
 
 
-def _quoted(word: str) -> str:
+def _quote(word: str) -> str:
     return repr(word[:WORD_CHARACTERS_SHOWN])

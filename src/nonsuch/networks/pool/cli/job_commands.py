@@ -22,7 +22,7 @@ from nonsuch.networks.pool.cli.report_pages import fetch_report
 from nonsuch.networks.pool.cli.requests import ask_many
 from nonsuch.networks.pool.client import TOO_OLD, Client
 from nonsuch.networks.pool.messages import Schedule, Withdraw
-from nonsuch.networks.pool.submitting.requests import check_answered
+from nonsuch.networks.pool.submitting.requests import raise_if_failed
 from nonsuch.text.formatting import plural
 
 Jobs = Annotated[list[str] | None, argument("JOB…", "Job ids that `submit` printed", usual=False)]
@@ -48,7 +48,7 @@ def cancel(
     Example: nonsuch cancel 0123456789abcdef
     """
     access = partial(Access.found, token_file=token_file, key=key, tls=tls, authority=tls_ca)
-    return _Change("cancel", "withdrew", "withdrawn", Withdraw, all_own).run(pool, job, access)
+    return _JobCommand("cancel", "withdrew", "withdrawn", Withdraw, all_own).run(pool, job, access)
 
 
 def pause(
@@ -69,7 +69,7 @@ def pause(
     """
     access = partial(Access.found, token_file=token_file, key=key, tls=tls, authority=tls_ca)
     request = partial(Schedule, paused=True)
-    return _Change("pause", "paused", "paused", request, all_own).run(pool, job, access)
+    return _JobCommand("pause", "paused", "paused", request, all_own).run(pool, job, access)
 
 
 def resume(
@@ -91,11 +91,11 @@ def resume(
     """
     access = partial(Access.found, token_file=token_file, key=key, tls=tls, authority=tls_ca)
     request = partial(Schedule, paused=False, priority=priority)
-    return _Change("resume", "resumed", "resumed", request, all_own).run(pool, job, access)
+    return _JobCommand("resume", "resumed", "resumed", request, all_own).run(pool, job, access)
 
 
 @dataclass
-class _Change:
+class _JobCommand:
     """One `request` for several jobs, with the three forms of its verb."""
 
     verb: str
@@ -110,12 +110,12 @@ class _Change:
 
     def run(self, pool: str | None, jobs: list[str] | None, find: Callable[[str], Access]) -> int:
         """Change the jobs that the arguments name. Returns the exit code."""
-        pool, jobs = self._split([] if pool is None else [pool, *(jobs or ())])
+        pool, jobs = self._split_pool_and_jobs([] if pool is None else [pool, *(jobs or ())])
         access = find(pool)
         with unknown_host_explained(pool, "a job"):
-            return self._change(jobs or self._own_jobs(access), access)
+            return self._change_jobs(jobs or self._fetch_own_job_ids(access), access)
 
-    def _split(self, words: Sequence[str]) -> tuple[str, list[str]]:
+    def _split_pool_and_jobs(self, words: Sequence[str]) -> tuple[str, list[str]]:
         pool, jobs = split_jobs(words, needs_job=not self.all_own)
         if jobs and self.all_own:
             raise LocalError("give JOB or --all, not both")
@@ -126,7 +126,7 @@ class _Change:
             )
         return pool, jobs
 
-    def _own_jobs(self, access: Access) -> list[str]:
+    def _fetch_own_job_ids(self, access: Access) -> list[str]:
         report = fetch_report(access, answers=False)
         if report.is_earlier:
             raise LocalError(f"{TOO_OLD.format('say which jobs are yours')}, or give their ids")
@@ -135,21 +135,21 @@ class _Change:
             note(f"you have no open jobs in the pool at {access.place}")
         return jobs
 
-    def _change(self, jobs: Sequence[str], access: Access) -> int:
+    def _change_jobs(self, jobs: Sequence[str], access: Access) -> int:
         """All jobs are paused before the first is waited for: their shards end at the same time."""
         self._unanswered = dict.fromkeys(jobs)
-        take = partial(self._take, access)
+        take = partial(self._print_reply, access)
         signal = ask_many([*map(self.request, self._unanswered)], access, take, stays=False)
         if self._busy and not signal:
             signal = ask_many([*map(Schedule, self._busy)], access, take, stays=True)
         if signal:
-            errors.print(f"nonsuch: {printable(self._left_behind(access))}")
+            errors.print(f"nonsuch: {printable(self._stop_message(access))}")
         return EXIT_SIGNAL + signal if signal else self._code
 
-    def _take(self, access: Access, job: str, core: Client) -> None:
+    def _print_reply(self, access: Access, job: str, core: Client) -> None:
         """Print the pool's answer. Raises `PoolError` if all other requests would fail too."""
         if not core.heard or core.cause == "refused":
-            check_answered(core, access.place)
+            raise_if_failed(core, access.place)
         self._unanswered.pop(job, None)
         was_busy = job in self._busy
         self._busy.pop(job, None)
@@ -168,12 +168,12 @@ class _Change:
             shown = f", priority {priority}" if priority else ""
             output.print(f"{self.participle} {printable(job)}{shown}")
 
-    def _left_behind(self, access: Access) -> str:
+    def _stop_message(self, access: Access) -> str:
         if self._unanswered:
-            jobs = _named([*self._unanswered])
+            jobs = _format_jobs([*self._unanswered])
             return f"stopped; the pool at {access.place} has not said that it {self.past} {jobs}"
-        return f"stopped; miners still finish their shards of {_named([*self._busy])}"
+        return f"stopped; miners still finish their shards of {_format_jobs([*self._busy])}"
 
 
-def _named(jobs: Sequence[str]) -> str:
+def _format_jobs(jobs: Sequence[str]) -> str:
     return jobs[0] if len(jobs) == 1 else plural(len(jobs), "job")

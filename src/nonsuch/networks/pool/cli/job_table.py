@@ -9,7 +9,7 @@ from nonsuch.cli.terminal import printable
 from nonsuch.networks.pool.cli.progress import expected_of, has_end
 from nonsuch.networks.pool.statistics import JobStatistics
 from nonsuch.text.formatting import format_age, format_characters, format_count, format_part, plural
-from nonsuch.text.tables import aligned, shortened, width_of
+from nonsuch.text.tables import align_columns, shorten_to_width, width_of
 
 JOB_WIDTH_MAX = 16
 """That of the ids of `submit`. People copy ids, so a longer one is never shortened: if the table is
@@ -30,7 +30,7 @@ def waiting_lines(jobs: Sequence[JobStatistics]) -> Iterator[str]:
     """One line for each reason why jobs wait."""
     waiting = defaultdict[str, list[str]](list)
     for job in jobs:
-        if _state(job) == "waits":
+        if _format_state(job) == "waits":
             waiting[job.why].append(job.job)
     for why, ids in waiting.items():
         yield printable(f"waits    {ids[0] if len(ids) == 1 else plural(len(ids), 'job')}: {why}")
@@ -38,9 +38,9 @@ def waiting_lines(jobs: Sequence[JobStatistics]) -> Iterator[str]:
 
 def table_lines(jobs: Sequence[JobStatistics], width: int) -> Iterator[str]:
     """The table and its notes, for a terminal of this `width`."""
-    columns = _fitted(jobs, width)
+    columns = _columns_that_fit(jobs, width)
     cells = [[*columns], *zip(*columns.values(), strict=True)]
-    titles, *lines = aligned(cells, left=["job", "owner", "text"]).split("\n")
+    titles, *lines = align_columns(cells, left=["job", "owner", "text"]).split("\n")
     yield titles
     for job, cell, line in zip(jobs, columns["job"], lines, strict=True):
         yield from [line] if cell else [printable(job.job), line]
@@ -48,61 +48,61 @@ def table_lines(jobs: Sequence[JobStatistics], width: int) -> Iterator[str]:
         yield f"{_EXPECTED} of the expected work; a job with a target may need more than 100%"
 
 
-def _fitted(jobs: Sequence[JobStatistics], width: int) -> Columns:
+def _columns_that_fit(jobs: Sequence[JobStatistics], width: int) -> Columns:
     columns, texts = _main_columns(jobs), [printable(job.text) for job in jobs]
-    if _width(columns) + _GAP_WIDTH + TEXT_WIDTH_MIN > width:
+    if _table_width(columns) + _GAP_WIDTH + TEXT_WIDTH_MIN > width:
         columns["job"] = [job if width_of(job) <= JOB_WIDTH_MAX else "" for job in columns["job"]]
     text_width = _GAP_WIDTH + min(TEXT_WIDTH_WANTED, max(map(width_of, texts)))
-    for title, cells in _further_columns(jobs).items():
-        if _width(columns | {title: cells}) + text_width <= width:
+    for title, cells in _optional_columns(jobs).items():
+        if _table_width(columns | {title: cells}) + text_width <= width:
             columns[title] = cells
-    room = max(TEXT_WIDTH_MIN, width - _width(columns) - _GAP_WIDTH)
-    return columns | _used({"text": [shortened(text, room) for text in texts]})
+    room = max(TEXT_WIDTH_MIN, width - _table_width(columns) - _GAP_WIDTH)
+    return columns | _nonempty_columns({"text": [shorten_to_width(text, room) for text in texts]})
 
 
 def _main_columns(jobs: Sequence[JobStatistics]) -> Columns:
     owners = ["you" if job.mine else printable(job.owner) for job in jobs]
     has_priorities = any(job.priority for job in jobs)
-    return _used(
+    return _nonempty_columns(
         {
             "job": [printable(job.job) for job in jobs],
-            "state": [*map(_state, jobs)],
-            "done": [*map(_done, jobs)],
+            "state": [*map(_format_state, jobs)],
+            "done": [*map(_format_progress, jobs)],
             # The seconds of a finished job say how long it took, not how old it is.
             "age": ["" if job.finished else format_age(job.seconds) for job in jobs],
             "priority": [str(job.priority) for job in jobs if has_priorities],
-            "owner": [shortened(owner, OWNER_WIDTH_MAX) for owner in owners],
+            "owner": [shorten_to_width(owner, OWNER_WIDTH_MAX) for owner in owners],
         }
     )
 
 
-def _further_columns(jobs: Sequence[JobStatistics]) -> Columns:
+def _optional_columns(jobs: Sequence[JobStatistics]) -> Columns:
     has_functions = any(job.function != "sha256" for job in jobs)
-    return _used(
+    return _nonempty_columns(
         {
             "hash": [printable(job.function) for job in jobs if has_functions],
-            "best nonce": [*map(_best, jobs)],
+            "best nonce": [*map(_format_best_nonce, jobs)],
             "nonces": [format_count(job.total) if has_end(job) else "" for job in jobs],
         }
     )
 
 
-def _used(columns: Columns) -> Columns:
+def _nonempty_columns(columns: Columns) -> Columns:
     return {title: cells for title, cells in columns.items() if any(cells)}
 
 
-def _width(columns: Columns) -> int:
+def _table_width(columns: Columns) -> int:
     widths = (max(map(width_of, [title, *cells])) for title, cells in columns.items())
     return sum(widths) + _GAP_WIDTH * (len(columns) - 1)
 
 
-def _state(job: JobStatistics) -> str:
+def _format_state(job: JobStatistics) -> str:
     if job.finished:
         return "finished"
     return "paused" if job.paused else "waits" if job.why else "runs"
 
 
-def _done(job: JobStatistics) -> str:
+def _format_progress(job: JobStatistics) -> str:
     if job.finished:
         return ""
     if expected := expected_of(job):
@@ -110,5 +110,5 @@ def _done(job: JobStatistics) -> str:
     return format_part(job.done, job.total) if has_end(job) else ""
 
 
-def _best(job: JobStatistics) -> str:
+def _format_best_nonce(job: JobStatistics) -> str:
     return "" if job.nonce is None else format_characters(job.characters) or str(job.nonce)

@@ -7,7 +7,7 @@ from contextlib import ExitStack
 from functools import partial
 from typing import Annotated
 
-import msgspec
+from msgspec.structs import replace
 
 from nonsuch import KernelUnavailable
 from nonsuch.cli import options
@@ -18,15 +18,15 @@ from nonsuch.cli.serving import (
     NAME_CHARACTERS_MAX,
     Searching,
     Service,
+    display_job,
     new_rng,
     opened_engine,
-    show,
-    tell_capacity,
+    send_capacity,
 )
 from nonsuch.cli.terminal import live_line
 from nonsuch.errors import check_text
 from nonsuch.live.sockets.service_calls import OtherService
-from nonsuch.live.user_identity import own_name, own_person
+from nonsuch.live.user_identity import own_name, own_user_secret
 from nonsuch.networks.contest.cli.player import play_contest
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.cli.options import LOCAL_POOL, LiteMiner, PoolAddress, Verbose
@@ -76,7 +76,7 @@ def miner(
     Example: nonsuch miner 192.0.2.7 --threads 4
     """
     access = Access.found(pool, token_file, key=key, tls=tls, authority=tls_ca)
-    hello = Hello("miner", token=access.token, name=_name(name), person=own_person())
+    hello = Hello("miner", token=access.token, name=_miner_name(name), person=own_user_secret())
     limits = HashLimits(mebibytes_possible(hash_memory), hash_seconds)
     log = fact_logger(json=json, verbose=verbose)
     wire = LiteMinerMinerWire if liteminer else lambda: PoolWire(accepts_puzzles=True)
@@ -87,10 +87,10 @@ def miner(
                 opened_engine(engine, threads, insecure=insecure, device=device)
             )
             update("measuring this machine")
-            core = Miner(_with_rate(hello, opened.slots()), new_rng(), limits=limits)
-        display = _Display(log, f"connecting to {access.place}")
-        capacity = partial(tell_capacity, engine=opened, tell=display)
-        line = show(lambda now: display.line(core.silent_seconds(now)), live_line)
+            core = Miner(_hello_with_rate(hello, opened.slots()), new_rng(), limits=limits)
+        display = _StatusLine(log, f"connecting to {access.place}")
+        capacity = partial(send_capacity, engine=opened, emit=display)
+        line = display_job(lambda now: display.line(core.silent_seconds(now)), live_line)
         service = Service(core, display, capacity, line, dial=access.address(wire), engine=opened)
         try:
             return service.run(refused=f"the pool at {access.place} refused this miner")
@@ -100,12 +100,12 @@ def miner(
         return play_contest(access.place, hello.name, log, opened)
 
 
-def _with_rate(hello: Hello, slots: int) -> Hello:
+def _hello_with_rate(hello: Hello, slots: int) -> Hello:
     """Add the slots and the expected rate, so that the first shards have the right size."""
-    return msgspec.structs.replace(hello, threads=min(slots, WORKERS_MAX), rate=_rate(slots))
+    return replace(hello, threads=min(slots, WORKERS_MAX), rate=_expected_rate(slots))
 
 
-def _rate(threads: int) -> float:
+def _expected_rate(threads: int) -> float:
     """The expected hashes per second of this machine; 0 if unknown."""
     try:
         measured = calibration(False)
@@ -114,20 +114,19 @@ def _rate(threads: int) -> float:
     return measured.rates[measured.best] * threads
 
 
-def _name(given: str | None) -> str:
-    name = given or own_name()
+def _miner_name(typed: str | None) -> str:
+    name = typed or own_name()
     check_text(name, "--name")
     return name[:NAME_CHARACTERS_MAX]
 
 
-def _slots(fact: Searching) -> str:
-    """The beginning of the displayed line: the size of the engine, if it has workers."""
+def _format_slots(fact: Searching) -> str:
     if not fact.workers:
         return "" if fact.slots else "no workers · "
     return f"{format_count(fact.slots)} slots on {format_count(fact.workers)} workers · "
 
 
-class _Display:
+class _StatusLine:
     """Logs facts, and says in one line what the miner does."""
 
     def __init__(self, log: Logger, beginning: str) -> None:
@@ -142,12 +141,12 @@ class _Display:
         if isinstance(fact, facts.Worked):
             self._shards += 1
             self._latest.append(fact)
-            nonces = sum(each.stop - each.start for each in self._latest)
-            seconds = sum(each.seconds for each in self._latest)
+            nonces = sum(shard.stop - shard.start for shard in self._latest)
+            seconds = sum(shard.seconds for shard in self._latest)
             rate = format_rate(nonces / seconds) if seconds > 0 else "…"
             self._text = f"{self._slots}{format_count(self._shards)} shards searched · {rate}"
         elif isinstance(fact, Searching):
-            self._slots = _slots(fact)
+            self._slots = _format_slots(fact)
         elif isinstance(fact, facts.PoolReached):
             self._text = f"waiting for work from {fact.address}"
         elif isinstance(fact, facts.ConnectionLost):

@@ -22,19 +22,19 @@ from nonsuch.cli.access import (
     read_token,
     server_tls,
 )
-from nonsuch.cli.join_instructions import WITH_TOKEN, Way, joined
+from nonsuch.cli.join_instructions import WITH_TOKEN, JoinMethod, joinable
 from nonsuch.cli.logs import fact_logger
-from nonsuch.cli.node_dashboard import Page, Watching, check_dashboard
+from nonsuch.cli.node_dashboard import NodeDashboard, Page, check_dashboard
 from nonsuch.cli.options import flag, option
 from nonsuch.cli.serving import (
     NAME_CHARACTERS_MAX,
     Service,
     connections_possible,
+    display_job,
     journal_path,
     new_rng,
     open_journal,
     serve_metrics,
-    show,
 )
 from nonsuch.cli.terminal import live_line
 from nonsuch.live.tcp import Address, Listener
@@ -52,7 +52,7 @@ from nonsuch.networks.pool.web.actions import Change, JobActions
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.search.machine import mebibytes_possible, thread_memory_limited
 from nonsuch.search.rehash import best_rehash
-from nonsuch.text.addresses import Place, is_loopback
+from nonsuch.text.addresses import HostPort, is_loopback
 from nonsuch.text.formatting import format_rate, plural
 from nonsuch.web.rows import About
 
@@ -66,12 +66,12 @@ SESSION_BYTES = 8
 SETTINGS = options.options_of(PoolSettings())
 
 
-_MINERS = Way(
+_MINERS = JoinMethod(
     "miners", WITH_TOKEN, "{program} miner {place} --name NAME", POOL_PORT, is_secret=True
 )
 
 
-@joined(_MINERS)
+@joinable(_MINERS)
 def pool(
     host: options.Host = "127.0.0.1",
     port: Annotated[int, options.port("Port for miners and clients")] = POOL_PORT,
@@ -128,7 +128,7 @@ def pool(
     check_dashboard(dashboard, control=control)
     token = read_token(token_file)
     check_exposure(host, token, insecure=insecure)
-    _check_liteminer(host, liteminer, insecure=insecure)
+    _validate_liteminer_host(host, liteminer, insecure=insecure)
     # The leases of a relay take many seconds each.
     log = fact_logger(json=json, verbose=verbose, rare=(facts.ShardTaken, facts.Worked))
     settings = PoolSettings(
@@ -152,49 +152,48 @@ def pool(
         listeners.append(
             Listener(host, liteminer, lambda: LiteMinerPoolWire(token_hex(SESSION_BYTES)))
         )
-    above = _upstream(upstream, upstream_token_file, tls=upstream_tls, authority=upstream_tls_ca)
+    above = _find_upstream(upstream, upstream_token_file, upstream_tls_ca, tls=upstream_tls)
     rng, rehash = new_rng(), best_rehash()
     core: Pool | Relay
-    refused, dial, kept = "", None, None
+    refused, dial, opened = "", None, None
     if above is None:
         log(facts.PoolStarting(str(journal_path(journal, "pool", port) or "off")))
-        kept = open_journal(journal, records, "pool", "pool", port)
+        opened = open_journal(journal, records, "pool", "pool", port)
         core = Pool(settings, rng, rehash)
     else:
-        _check_relay(journal, liteminer, control=control)
+        _validate_relay_options(journal, liteminer, control=control)
         name = f"relay {socket.gethostname()}:{port}"[:NAME_CHARACTERS_MAX]
         core = Relay(settings, Hello("miner", token=above.token, name=name), rng, rehash)
         refused = f"the pool at {above.place} refused this relay"
         dial = above.address(lambda: PoolWire(accepts_puzzles=True))
         log(facts.RelayStarting(str(above.place)))
     title = f"{'Pool' if above is None else 'Relay'} on {socket.gethostname()}"
-    watching = Watching(
+    watching = NodeDashboard(
         dashboard,
         Page("pool", settings.name, "pool", title, host, token, control=control, json=json),
         log,
         look=lambda now: [core.statistics(now)],
-        fleet=lambda about, place: _Jobs(about, _own_address(place, tls_cert), token),
-        mining=lambda place: _mining(_own_address(place, tls_cert), token),
+        fleet=lambda about, address: _DashboardJobs(about, _own_address(address, tls_cert), token),
+        mining=lambda address: _browser_mining(_own_address(address, tls_cert), token),
     )
     service = Service(
         core,
         log,
         serve_metrics(metrics, core.statistics, log),
-        show(lambda now: _line(core.statistics(now)), live_line),
+        display_job(lambda now: _format_status_line(core.statistics(now)), live_line),
         watching=watching,
         listeners=listeners,
         dial=dial,
-        journal=kept,
+        journal=opened,
         threads=AUDIT_THREADS,
     )
     with thread_memory_limited(settings.hash_mebibytes_max):
         return service.run(crowd=True, refused=refused)
 
 
-def _upstream(
-    address: str | None, token_file: Path | None, *, tls: bool, authority: Path | None
+def _find_upstream(
+    address: str | None, token_file: Path | None, authority: Path | None, *, tls: bool
 ) -> Access | None:
-    """The access to the pool above a relay; None without --upstream."""
     if address is not None:
         variable = UPSTREAM_TOKEN_VARIABLE
         return Access.found(
@@ -207,7 +206,7 @@ def _upstream(
     return None
 
 
-def _check_relay(journal: str | None, liteminer: int | None, *, control: bool) -> None:
+def _validate_relay_options(journal: str | None, liteminer: int | None, *, control: bool) -> None:
     if control:
         raise LocalError(
             "a relay accepts no jobs, because they come from the pool above it: leave --control or"
@@ -222,7 +221,7 @@ def _check_relay(journal: str | None, liteminer: int | None, *, control: bool) -
         )
 
 
-def _check_liteminer(host: str, liteminer: int | None, *, insecure: bool) -> None:
+def _validate_liteminer_host(host: str, liteminer: int | None, *, insecure: bool) -> None:
     if liteminer is not None and not insecure and not is_loopback(host):
         raise LocalError(
             f"LiteMiner has no tokens, so listening on {host} lets other machines in without one:"
@@ -230,7 +229,7 @@ def _check_liteminer(host: str, liteminer: int | None, *, insecure: bool) -> Non
         )
 
 
-class _Jobs(JobActions):
+class _DashboardJobs(JobActions):
     """A pool whose dashboard submits and changes jobs."""
 
     def __init__(self, about: About, pool: Address, token: str) -> None:
@@ -239,40 +238,40 @@ class _Jobs(JobActions):
         self._token = token
 
     @property
-    def _job_rng(self) -> random.Random:
+    def _job_id_rng(self) -> random.Random:
         return random.Random()
 
-    async def _submit(self, job: Submit) -> None:
-        if (failure := (await self._send(job)).failure) is not None:
+    async def _submit_job(self, job: Submit) -> None:
+        if (failure := (await self._send_request(job)).failure) is not None:
             raise LocalError(failure)
 
-    async def _send(self, change: Submit | Change) -> Client:
+    async def _send_request(self, change: Submit | Change) -> Client:
         from nonsuch.networks.pool.submitting.requests import send_request
 
         return await send_request(change, self._pool, self._token)
 
 
-def _mining(pool: Address, token: str) -> Mining:
+def _browser_mining(pool: Address, token: str) -> Mining:
     """What lets browsers mine for the pool. Their facts come from the pool itself."""
     from nonsuch.networks.pool.web.browser_miners import PoolMining
 
     return PoolMining(pool, token)
 
 
-def _own_address(place: Place, certificate: Path | None) -> Address:
+def _own_address(address: HostPort, certificate: Path | None) -> Address:
     """The address at which this process reaches its own pool, whatever name the certificate has."""
     tls = None
     if certificate is not None:
         tls = ssl.create_default_context(cafile=certificate)
         tls.check_hostname = False
         tls.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-    return Address(*place, lambda: PoolWire(accepts_puzzles=True), tls)
+    return Address(*address, lambda: PoolWire(accepts_puzzles=True), tls)
 
 
-def _line(now: PoolStatistics) -> str:
-    parts = ["waiting for the pool above"] if now.is_cut_off else []
-    parts.append(format_miners(now.miners, now.miners_silent))
-    parts.append(plural(now.jobs, "job"))
-    if now.leases:
-        parts.append(f"{plural(now.leases, 'lease')} · {format_rate(now.rate)}")
-    return " · ".join([*parts, *describe_running(now.jobs_described)])
+def _format_status_line(statistics: PoolStatistics) -> str:
+    parts = ["waiting for the pool above"] if statistics.is_cut_off else []
+    parts.append(format_miners(statistics.miners, statistics.miners_silent))
+    parts.append(plural(statistics.jobs, "job"))
+    if statistics.leases:
+        parts.append(f"{plural(statistics.leases, 'lease')} · {format_rate(statistics.rate)}")
+    return " · ".join([*parts, *describe_running(statistics.jobs_described)])

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from nonsuch.cli.terminal import printable
 from nonsuch.networks.pool.facts import Progressed
 from nonsuch.networks.pool.statistics import JobStatistics
-from nonsuch.search.progress import how_far
+from nonsuch.search.progress import bar_state
 from nonsuch.text.formatting import (
     format_characters,
     format_duration,
@@ -17,7 +17,9 @@ from nonsuch.text.formatting import (
     format_rate,
     plural,
 )
-from nonsuch.text.progress_bars import Bar, State, command_bar
+from nonsuch.text.progress_bars import Bar, BarState, command_bar
+
+ShowProgress = Callable[[Progressed | None, float], None]
 
 ENDLESS_NONCES_MIN = 10**19
 """A job with this many nonces was submitted without --upto, and has nearly all 2**64."""
@@ -63,42 +65,42 @@ def describe_running(jobs: Sequence[JobStatistics]) -> list[str]:
 
 
 @contextmanager
-def job_progress(expected: int | None) -> Iterator[Callable[[Progressed | None, float], None]]:
+def job_progress(expected: int | None) -> Iterator[ShowProgress]:
     """A callback that shows the bar of a job; `expected` is for a pool that does not report it.
 
     The callback takes the pool's last report, if there is one, and for how many seconds the pool
     has not answered; 0.0 if it answers.
     """
-    bar: Bar[State] = command_bar(lambda state: state, "connecting")
+    bar: Bar[BarState] = command_bar(lambda state: state, "connecting")
     with bar as show:
 
-        def tell(now: Progressed | None, silent_seconds: float) -> None:
-            state = State(None, "connecting") if now is None else _describe_job(now, expected)
-            show(State(state.part, format_silence(silent_seconds)) if silent_seconds else state)
+        def update(now: Progressed | None, silent_seconds: float) -> None:
+            state = BarState(None, "connecting") if now is None else _job_bar_state(now, expected)
+            show(BarState(state.part, format_silence(silent_seconds)) if silent_seconds else state)
 
-        yield tell
+        yield update
 
 
-def _describe_job(progress: Progressed, expected: int | None) -> State:
+def _job_bar_state(progress: Progressed, expected: int | None) -> BarState:
     miners = format_miners(progress.miners, progress.silent, progress.unable)
     details = [printable(progress.why) or miners, format_hashes(progress.done)]
     if progress.nonce is not None:
         details.append(f"best nonce {format_characters(progress.characters) or progress.nonce}")
     if progress.count > 1:
         details.insert(0, f"{progress.found:,} of {progress.count:,} proofs")
-    state = _how_far(progress, expected, details)
+    state = _bar_state_with_eta(progress, expected, details)
     if why := progress.why_waiting:
-        return State(state.part, f"{printable(why)}; the job waits for one")
+        return BarState(state.part, f"{printable(why)}; the job waits for one")
     return state
 
 
-def _how_far(progress: Progressed, expected: int | None, details: list[str]) -> State:
+def _bar_state_with_eta(progress: Progressed, expected: int | None, details: list[str]) -> BarState:
     expected = expected_of(progress) if progress.expected else expected
     if expected is None and not has_end(progress):
-        return State(None, " · ".join([format_rate(progress.rate), *details]))
+        return BarState(None, " · ".join([format_rate(progress.rate), *details]))
     if expected is not None and progress.count > 1 and progress.rate > 0:
         # Each proof that is found shortens the wait, which the hashes alone do not.
         seconds = expected * (1 - progress.found / progress.count) / progress.rate
         words = [f"about {format_duration(seconds)} left on average", format_done(progress)]
-        return State(progress.found / progress.count, " · ".join([*words, *details]))
-    return how_far(progress.done, progress.total, progress.rate, expected, details)
+        return BarState(progress.found / progress.count, " · ".join([*words, *details]))
+    return bar_state(progress.done, progress.total, progress.rate, expected, details)

@@ -14,13 +14,13 @@ from nonsuch.cli.logs import add_nonce_text
 from nonsuch.networks.pool.cli.requests import ask_pool
 from nonsuch.networks.pool.messages import JOB_VERSION, Ask
 from nonsuch.networks.pool.statistics import JobStatistics, PoolStatistics
-from nonsuch.text.addresses import Place
+from nonsuch.text.addresses import HostPort
 
 PAGES_MAX = 2_000
 """Pages of 100 jobs: ten times the jobs and answers that a pool keeps by default."""
 
 
-class Report(NamedTuple):
+class PagedReport(NamedTuple):
     """The statistics of the first page, the `jobs` of all pages, and the `pages` as JSON.
 
     A pool that `is_earlier` sends one page, and no owners.
@@ -49,25 +49,26 @@ class Report(NamedTuple):
         return dumps(pages[0] | lists, separators=(",", ":"))
 
 
-def fetch_report(access: Access, *, answers: bool) -> Report:
+def fetch_report(access: Access, *, answers: bool) -> PagedReport:
     """Ask for all pages; with `answers` also for the user's answers that no client has fetched."""
-    pages, read, after = list[bytes](), list[PoolStatistics](), 0
+    pages, decoded, after = list[bytes](), list[PoolStatistics](), 0
     for _ in range(PAGES_MAX):
-        asked = ask_pool(Ask(after, answers), access, stays=False)
-        if asked.signal or not asked.report:
-            raise typer.Exit(asked.left(f"stopped; the pool at {access.place} has not answered"))
-        pages.append(asked.report)
-        read.append(read_page(asked.report, access.place))
-        if not (after := read[-1].more_after):
-            jobs = [job for page in read for job in page.jobs_described]
-            return Report(read[0], jobs, pages, asked.core.job_version < JOB_VERSION)
+        sent = ask_pool(Ask(after, answers), access, stays=False)
+        if sent.signal or not sent.report:
+            code = sent.report_stop(f"stopped; the pool at {access.place} has not answered")
+            raise typer.Exit(code)
+        pages.append(sent.report)
+        decoded.append(parse_page(sent.report, access.place))
+        if not (after := decoded[-1].more_after):
+            jobs = [job for page in decoded for job in page.jobs_described]
+            return PagedReport(decoded[0], jobs, pages, sent.core.job_version < JOB_VERSION)
     raise LocalError(f"the report of the pool at {access.place} has more than {PAGES_MAX} pages")
 
 
-def read_page(page: bytes, place: Place) -> PoolStatistics:
+def parse_page(page: bytes, address: HostPort) -> PoolStatistics:
     """Read the statistics of a pool. Raises `LocalError` if they are invalid."""
     try:
         page.decode()  # msgspec does not check the text of unknown fields.
         return msgspec.json.decode(page, type=PoolStatistics)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise LocalError(f"cannot read the report of the pool at {place}: {error}") from None
+        raise LocalError(f"cannot read the report of the pool at {address}: {error}") from None

@@ -14,151 +14,149 @@ from nonsuch.cli.terminal import errors, note, warn
 from nonsuch.live.driver import Node
 from nonsuch.live.run import run, run_until_signal
 from nonsuch.live.tcp import Address
-from nonsuch.live.user_identity import own_account, own_person
-from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.cli.progress import job_progress
-from nonsuch.networks.pool.client import Client, Wish
+from nonsuch.live.user_identity import own_account, own_user_secret
+from nonsuch.networks.pool import facts, messages
+from nonsuch.networks.pool.cli.progress import ShowProgress, job_progress
+from nonsuch.networks.pool.client import Client
 from nonsuch.networks.pool.liteminer import LiteMinerClientWire
-from nonsuch.networks.pool.messages import JOB_VERSION, Hello, Schedule, Submit, Withdraw, target_of
-from nonsuch.networks.pool.submitting.requests import check_answered
+from nonsuch.networks.pool.messages import JOB_VERSION, Hello, Request, Submit, target_of
+from nonsuch.networks.pool.submitting.requests import raise_if_failed
 from nonsuch.networks.pool.wire import PoolWire
-from nonsuch.system.signals import endings_noted
-from nonsuch.text.addresses import Place
+from nonsuch.system.signals import catch_end_signals
+from nonsuch.text.addresses import HostPort
 from nonsuch.work.questions import expected_work
 
-LOOK_SECONDS = 0.1
+POLL_SECONDS = 0.1
 """How often to check for a signal, and whether the pool still answers."""
 
 CONNECTIONS_MAX = 8
 """Requests that are under way at once. Each has a connection of its own, so a job that the pool
 refuses cannot end the connection of another."""
 
+_OnReply = Callable[[str, Client], None]
 _SILENT = "the pool at {} does not answer; waiting"
 
 
-class Asked:
+class SentRequest:
     """A request to a pool: the client after its end, and what the pool has answered."""
 
-    def __init__(
-        self, core: Client, place: Place, show: Callable[[facts.Progressed | None, float], None]
-    ) -> None:
+    def __init__(self, core: Client, address: HostPort, show: ShowProgress) -> None:
         self.core = core
         self.signal = 0
         self.report = b""
         self.progress: facts.Progressed | None = None
         self.reached = False
-        self._place = place
+        self._address = address
         self._show = show
-        self._is_told = False
+        self._has_warned = False
 
     def __call__(self, fact: object) -> None:
         """Take a fact of the client."""
         if isinstance(fact, facts.Progressed) and self.progress is None:
-            self._check_priority()
+            self._warn_if_no_priorities()
         match fact:
             case facts.PoolReached():
                 self.reached = True
             case facts.Progressed(finished=True):
                 self.progress = fact
             case facts.Progressed():
-                self.progress, self._is_told = fact, False
+                self.progress, self._has_warned = fact, False
                 self._show(fact, 0.0)
             case facts.Reported(statistics=statistics):
                 self.report = statistics
             case facts.ConnectionLost(why=why, then=then):
                 lost = f"the connection to the pool is lost: {why}; {then}"
-                self._tell_once(lost if self.core.heard else self._missing)
+                self._print_once(lost if self.core.heard else self._no_pool_text)
             case facts.PoolRefused(reason=why):
                 note(f"{why}; trying again")
             case _:
                 pass
 
-    def _check_priority(self) -> None:
+    def _warn_if_no_priorities(self) -> None:
         request = self.core.request
         if isinstance(request, Submit) and request.priority and self.core.job_version < JOB_VERSION:
-            warn(f"the pool at {self._place} is of an earlier release, and ignores --priority")
+            warn(f"the pool at {self._address} is of an earlier release, and ignores --priority")
 
-    def left(self, text: str) -> int:
+    def report_stop(self, text: str) -> int:
         """Print why there is no answer after a signal. Returns the exit code."""
         errors.print(f"nonsuch: {text}")
         return EXIT_SIGNAL + self.signal
 
     @property
-    def _missing(self) -> str:
+    def _no_pool_text(self) -> str:
         seconds = self.core.contact_seconds
-        return f"no pool at {self._place} yet; trying for {seconds:g} s"
+        return f"no pool at {self._address} yet; trying for {seconds:g} s"
 
-    async def tell_silence(self, signals: Sequence[int] = ()) -> None:
+    async def show_silence(self, signals: Sequence[int] = ()) -> None:
         """Until there is a signal, show how long the pool has not answered, if that is unusual."""
         clock = asyncio.get_running_loop().time
         while not signals:
-            await asyncio.sleep(LOOK_SECONDS)
+            await asyncio.sleep(POLL_SECONDS)
             silent_seconds = self.core.silent_seconds(clock())
             if silent_seconds:
-                self._tell_once(_SILENT.format(self._place))
+                self._print_once(_SILENT.format(self._address))
                 self._show(self.progress, silent_seconds)
 
-    def _tell_once(self, text: str) -> None:
+    def _print_once(self, text: str) -> None:
         """Print why there is no news, unless that was done since the last news."""
-        if not self._is_told:
-            self._is_told = True
+        if not self._has_warned:
+            self._has_warned = True
             note(text)
 
 
 def ask_pool(
-    wish: Wish,
+    request: Request,
     access: Access,
     *,
     stays: bool,
     liteminer: bool = False,
     contact_seconds: float = 0.0,
     signals: list[int] | None = None,
-) -> Asked:
+) -> SentRequest:
     """Send one request to a pool, and show the progress. Raises `LocalError` if the pool refuses.
 
     The first connection is tried for `contact_seconds`. A caller that handles signals itself gives
-    the list of `endings_noted`.
+    the list of `catch_end_signals`.
     """
-    core = Client(
-        _hello(access), wish, random.Random(), stays=stays, contact_seconds=contact_seconds
-    )
+    hello = _client_hello(access)
+    core = Client(hello, request, random.Random(), stays=stays, contact_seconds=contact_seconds)
     wire = LiteMinerClientWire if liteminer else lambda: PoolWire(accepts_puzzles=True)
     address = access.address(wire)
-    noting = endings_noted() if signals is None else nullcontext(signals)
-    with noting as received, job_progress(_expected_work(wish)) as show:
-        asked = Asked(core, access.place, show)
-        watch = partial(asked.tell_silence, received)
-        run(lambda: Node(core, dial=address, observe=asked), watch, takes_signals=False)
-    asked.signal = received[0] if received else 0
-    check_answered(core, access.place)
-    return asked
+    noting = catch_end_signals() if signals is None else nullcontext(signals)
+    with noting as received, job_progress(_expected_work(request)) as show:
+        sent = SentRequest(core, access.place, show)
+        watch = partial(sent.show_silence, received)
+        run(lambda: Node(core, dial=address, observe=sent), watch, takes_signals=False)
+    sent.signal = received[0] if received else 0
+    raise_if_failed(core, access.place)
+    return sent
 
 
 def ask_many(
-    requests: Sequence[Withdraw | Schedule],
+    requests: Sequence[messages.Withdraw | messages.Schedule],
     access: Access,
-    take: Callable[[str, Client], None],
+    on_reply: _OnReply,
     *,
     stays: bool,
 ) -> int:
-    """Send requests, and `take` each job with its client, in order. Returns a signal, or 0."""
-    hello, address = _hello(access), access.address(lambda: PoolWire(accepts_puzzles=True))
+    """Send requests, and pass each job and its client to `on_reply`. Returns a signal, or 0."""
+    hello, address = _client_hello(access), access.address(lambda: PoolWire(accepts_puzzles=True))
 
     async def ask_all() -> None:
         for start in range(0, len(requests), CONNECTIONS_MAX):
-            batch = requests[start : start + CONNECTIONS_MAX]
-            cores = {wish.job: Client(hello, wish, random.Random(), stays=stays) for wish in batch}
-            await _run_together(cores, address, access.place, take)
+            batch, rng = requests[start : start + CONNECTIONS_MAX], random.Random()
+            cores = {change.job: Client(hello, change, rng, stays=stays) for change in batch}
+            await _run_clients(cores, address, access.place, on_reply)
 
     return run_until_signal(ask_all)
 
 
-async def _run_together(
-    cores: Mapping[str, Client], address: Address, pool: Place, take: Callable[[str, Client], None]
+async def _run_clients(
+    cores: Mapping[str, Client], address: Address, pool: HostPort, on_reply: _OnReply
 ) -> None:
     """If this is cancelled, it still takes the clients that have ended."""
     tasks = [asyncio.create_task(Node(core, dial=address).run()) for core in cores.values()]
-    watch = asyncio.create_task(_note_silence(cores.values(), pool))
+    watch = asyncio.create_task(_warn_if_silent(cores.values(), pool))
     try:
         await asyncio.wait(tasks)
     finally:
@@ -168,24 +166,23 @@ async def _run_together(
         await asyncio.wait([*tasks, watch])
         for job, task in ended:
             task.result()
-            take(job, cores[job])
+            on_reply(job, cores[job])
 
 
-async def _note_silence(cores: Collection[Client], pool: Place) -> None:
+async def _warn_if_silent(cores: Collection[Client], pool: HostPort) -> None:
     clock, is_silent = asyncio.get_running_loop().time, False
     while not is_silent:
-        await asyncio.sleep(LOOK_SECONDS)
+        await asyncio.sleep(POLL_SECONDS)
         is_silent = any(core.silent_seconds(clock()) for core in cores)
     note(_SILENT.format(pool))
 
 
-def _hello(access: Access) -> Hello:
-    return Hello("client", token=access.token, name=own_account(), person=own_person())
+def _client_hello(access: Access) -> Hello:
+    return Hello("client", token=access.token, name=own_account(), person=own_user_secret())
 
 
-def _expected_work(wish: Wish) -> int | None:
-    """The average number of hashes until the target is met; None without a target."""
-    if not isinstance(wish, Submit) or wish.target is None:
+def _expected_work(request: Request) -> int | None:
+    if not isinstance(request, Submit) or request.target is None:
         return None
-    puzzle = wish.puzzle.puzzle()
-    return expected_work(puzzle, target_of(wish.target, puzzle.origin))
+    puzzle = request.puzzle.puzzle()
+    return expected_work(puzzle, target_of(request.target, puzzle.origin))

@@ -26,7 +26,7 @@ from nonsuch.networks.pool.client import Client
 from nonsuch.networks.pool.messages import Watch
 from nonsuch.networks.pool.statistics import JobStatistics, PoolStatistics
 from nonsuch.node import FIRST_CONTACT_SECONDS
-from nonsuch.text.addresses import Place
+from nonsuch.text.addresses import HostPort
 from nonsuch.text.formatting import (
     format_characters,
     format_count,
@@ -34,7 +34,7 @@ from nonsuch.text.formatting import (
     format_hashes,
     format_rate,
 )
-from nonsuch.text.tables import aligned
+from nonsuch.text.tables import align_columns
 from nonsuch.work.templates import characters_of
 
 
@@ -62,7 +62,7 @@ def status(
         raise LocalError("--wait needs a JOB to wait for")
     access = Access.found(pool, token_file, key=key, tls=tls, authority=tls_ca)
     if jobs:
-        return _job_status(access, jobs[0], wait=wait, json=json)
+        return _show_job_status(access, jobs[0], wait=wait, json=json)
     with unknown_host_explained(pool, "a job"):
         report = fetch_report(access, answers=True)
     if json:
@@ -73,22 +73,23 @@ def status(
 
 
 def _print_pool(
-    place: Place,
+    address: HostPort,
     now: PoolStatistics,
     jobs: Sequence[JobStatistics] = (),
     *,
     is_earlier: bool = False,
 ) -> None:
-    output.print(f"pool     {place}, up {format_duration(now.seconds)}")
+    output.print(f"pool     {address}, up {format_duration(now.seconds)}")
     if now.is_relay:
-        output.print(f"relay    the pool above {_upstream(now)}")
+        output.print(f"relay    the pool above {_format_upstream(now)}")
     silent = f"{now.miners_silent} silent, " if now.miners_silent else ""
     past = " when they last searched" if now.rate and now.miners and not now.leases else ""
-    output.print(f"miners   {now.miners}, {silent}{now.miners_idle} idle, {_rates(now)}{past}")
+    rates = _format_rates(now)
+    output.print(f"miners   {now.miners}, {silent}{now.miners_idle} idle, {rates}{past}")
     # A miner with one worker, such as a phone, is shown without it.
-    workers = now.workers - sum(each.workers == 1 for each in now.miners_described)
+    workers = now.workers - sum(miner.workers == 1 for miner in now.miners_described)
     if workers > 0 or now.slots not in (0, now.miners - now.miners_silent):
-        output.print(f"slots    {_slots(now.slots, workers)}")
+        output.print(f"slots    {_format_slots(now.slots, workers)}")
     lost = ", ".join(f"{count} {cause}" for cause, count in sorted(now.requeues.items()))
     lines = {name: line.format_map(asdict(now)) for name, line in now.lines.items()}
     output.print(f"jobs     {lines['jobs']}")
@@ -111,15 +112,15 @@ def _print_pool(
         output.print(f"{len(now.miners_described)} of {now.miners:,} miners are listed")
 
 
-def _rates(now: PoolStatistics) -> str:
+def _format_rates(now: PoolStatistics) -> str:
     """Rates of different hash functions cannot be added."""
     if now.rates.keys() <= {"sha256"}:
         return f"{format_rate(now.rate)} together"
-    each = (f"{format_rate(rate)} of {printable(name)}" for name, rate in now.rates.items())
-    return " and ".join(each)
+    rates = (f"{format_rate(rate)} of {printable(name)}" for name, rate in now.rates.items())
+    return " and ".join(rates)
 
 
-def _upstream(now: PoolStatistics) -> str:
+def _format_upstream(now: PoolStatistics) -> str:
     if now.upstream_reached:
         return "is reached" + (", but does not reach the top pool" if now.is_cut_off else "")
     silent = now.upstream_silent_seconds
@@ -127,20 +128,20 @@ def _upstream(now: PoolStatistics) -> str:
 
 
 def _miners_table(now: PoolStatistics) -> str:
-    many = any(each.slots != 1 or each.workers > 1 for each in now.miners_described)
-    named = any(each.function != "sha256" for each in now.miners_described)
+    many = any(miner.slots != 1 or miner.workers > 1 for miner in now.miners_described)
+    named = any(miner.function != "sha256" for miner in now.miners_described)
     columns = ["rate", "leases", "shards", "shares", "expected", *(["hash"] if named else [])]
     lines = [["miner", *(["slots"] if many else []), *columns]]
-    for each in now.miners_described:
-        slots = [_slots(each.slots, each.workers)] if many else []
-        row = (each.leases, each.results, each.shares, f"{each.expected:.0f}")
-        silent = f"silent for {format_duration(each.heard_seconds)}"
-        rate = silent if each.silent else format_rate(each.rate) if each.rate else "not measured"
-        lines.append([each.name, *slots, rate, *map(str, row), *([each.function] if named else [])])
-    return aligned(lines, left=["miner"])
+    for miner in now.miners_described:
+        slots = [_format_slots(miner.slots, miner.workers)] if many else []
+        row = (miner.leases, miner.results, miner.shares, f"{miner.expected:.0f}")
+        silent = f"silent for {format_duration(miner.heard_seconds)}"
+        rate = silent if miner.silent else format_rate(miner.rate) if miner.rate else "not measured"
+        lines.append([miner.name, *slots, rate, *map(str, row), *[miner.function] * named])
+    return align_columns(lines, left=["miner"])
 
 
-def _slots(slots: int, workers: int) -> str:
+def _format_slots(slots: int, workers: int) -> str:
     return f"{slots} on {workers} workers" if workers > 1 else f"{slots}"
 
 
@@ -155,21 +156,21 @@ class _Proof(NamedTuple):
     characters: str = ""
 
 
-def _job_status(access: Access, job: str, *, wait: bool, json: bool) -> int:
+def _show_job_status(access: Access, job: str, *, wait: bool, json: bool) -> int:
     contact_seconds = FIRST_CONTACT_SECONDS if wait else 0.0
-    asked = ask_pool(Watch(job, describe=True), access, stays=wait, contact_seconds=contact_seconds)
-    latest = asked.progress
+    sent = ask_pool(Watch(job, describe=True), access, stays=wait, contact_seconds=contact_seconds)
+    latest = sent.progress
     if latest is None:
-        return asked.left(f"stopped; the pool at {access.place} has not answered")
-    if wait and asked.core.answer is None:
-        return asked.left(f"job {job} goes on")
-    proofs = _proofs(asked.core) if latest.count > 1 else []
-    print_result(_as_values(latest, proofs), partial(_print_job, latest, proofs), json=json)
+        return sent.report_stop(f"stopped; the pool at {access.place} has not answered")
+    if wait and sent.core.answer is None:
+        return sent.report_stop(f"job {job} goes on")
+    proofs = _proofs_with_text(sent.core) if latest.count > 1 else []
+    print_result(_job_as_json(latest, proofs), partial(_print_job, latest, proofs), json=json)
     has_too_few = latest.nonce is None or 0 < len(proofs) < latest.count
     return EXIT_NO if latest.finished and has_too_few else 0
 
 
-def _proofs(core: Client) -> list[_Proof]:
+def _proofs_with_text(core: Client) -> list[_Proof]:
     nonces = core.so_far if core.answer is None else core.answer.nonces
     if core.description is not None:
         with suppress(LocalError):  # A later release may have other encodings.
@@ -178,19 +179,18 @@ def _proofs(core: Client) -> list[_Proof]:
     return [*map(_Proof, nonces)]
 
 
-def _as_values(latest: facts.Progressed, proofs: Sequence[_Proof] = ()) -> dict[str, object]:
-    """The output of `--json` for a job."""
+def _job_as_json(latest: facts.Progressed, proofs: Sequence[_Proof] = ()) -> dict[str, object]:
     values = {_JSON_NAMES.get(name, name): value for name, value in asdict(latest).items()}
     first: dict[str, object] = {name: values[name] for name in ("job", "finished", "nonce")}
     first["nonce_text"] = None if latest.nonce is None else str(latest.nonce)
     if not latest.characters:
         del values["characters"]
     if latest.count > 1:
-        values["proofs"] = [*map(_proof_values, proofs)]
+        values["proofs"] = [*map(_proof_as_json, proofs)]
     return first | values
 
 
-def _proof_values(proof: _Proof) -> dict[str, object]:
+def _proof_as_json(proof: _Proof) -> dict[str, object]:
     values = {"nonce": proof.nonce, "nonce_text": str(proof.nonce)}
     return values | ({"characters": proof.characters} if proof.characters else {})
 
@@ -202,7 +202,7 @@ def _print_job(latest: facts.Progressed, proofs: Sequence[_Proof] = ()) -> None:
     output.print("\n".join(_nonce_lines(latest, proofs)))
     if latest.count > 1:
         output.print(f"found    {latest.found:,} of {latest.count:,} proofs")
-    output.print(f"done     {_done(latest)}")
+    output.print(f"done     {_format_progress(latest)}")
     if state == "running":
         miners = format_miners(latest.miners, latest.silent, latest.unable)
         output.print(f"rate     {format_rate(latest.rate)}, {miners}")
@@ -221,7 +221,7 @@ def _nonce_lines(latest: facts.Progressed, proofs: Sequence[_Proof]) -> Iterator
             yield f"written  {format_characters(characters)}"
 
 
-def _done(latest: facts.Progressed) -> str:
+def _format_progress(latest: facts.Progressed) -> str:
     if not latest.finished and expected_of(latest):
         return f"{format_hashes(latest.done)}, {format_done(latest)}"
     if not has_end(latest):

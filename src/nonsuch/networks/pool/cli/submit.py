@@ -12,22 +12,22 @@ import msgspec
 from nonsuch import LocalError, Proof
 from nonsuch.cli import EXIT_SIGNAL, options
 from nonsuch.cli.access import Access
-from nonsuch.cli.answer_output import Answer, Source
+from nonsuch.cli.answer_output import AnswerPrinter, Source
 from nonsuch.cli.options import flag
-from nonsuch.cli.puzzle_options import Task, Wanted, read_subject
+from nonsuch.cli.puzzle_options import PuzzleTask, TargetOptions, read_subject
 from nonsuch.cli.terminal import errors, output
 from nonsuch.networks.pool import messages
 from nonsuch.networks.pool.cli.address_argument import split_submit
 from nonsuch.networks.pool.cli.options import LiteMiner, OptionalPool, priority_option
-from nonsuch.networks.pool.cli.requests import Asked, ask_pool
+from nonsuch.networks.pool.cli.requests import SentRequest, ask_pool
 from nonsuch.networks.pool.client import Client, request_of
 from nonsuch.networks.pool.messages import JOB_VERSION, PROOFS_MAX, Submit
 from nonsuch.networks.pool.submitting.requests import new_job_id
-from nonsuch.networks.pool.submitting.verification import Verdict, judge, proofs_of
+from nonsuch.networks.pool.submitting.verification import AnswerVerdict, proofs_of, verify_answer
 from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.search.proof_series import Series
 from nonsuch.system import quoting
-from nonsuch.system.signals import endings_noted
+from nonsuch.system.signals import catch_end_signals
 from nonsuch.text.formatting import plural
 from nonsuch.text.program_name import program
 from nonsuch.work.presets import liteminer as liteminer_puzzle
@@ -89,11 +89,11 @@ def submit(
 
     has_source = template is not None or file is not None
     pool, subject = split_submit(pool, message, read, has_source=has_source)
-    wanted = Wanted(zeros, zero_bits, bits, target, difficulty, begins, least, equals, ends)
-    task = Task.to_search(subject, wanted, start, upto, count)
+    wanted = TargetOptions(zeros, zero_bits, bits, target, difficulty, begins, least, equals, ends)
+    task = PuzzleTask.to_search(subject, wanted, start, upto, count)
     access = Access.found(pool, token_file, key=key, tls=tls, authority=tls_ca)
     if liteminer:
-        _check_liteminer(task.question, detach=detach, priority=priority)
+        _validate_for_liteminer(task.question, detach=detach, priority=priority)
     if detach and (count or 1) > PROOFS_MAX:
         raise LocalError(
             f"one job finds at most {PROOFS_MAX:,} proofs, not {count:,}: lower --count, or"
@@ -105,7 +105,7 @@ def submit(
 
 
 def submit_question(
-    task: Task,
+    task: PuzzleTask,
     access: Access,
     *,
     json: bool = False,
@@ -115,20 +115,20 @@ def submit_question(
 ) -> int:
     """Submit the job, wait for its answer, and print it. Returns the exit code."""
     series = Series(task.question, task.proofs or 1)
-    jobs, code = _Jobs(task, access, json, detach, liteminer, priority, PROOFS_MAX), 0
+    jobs, code = _JobSeries(task, access, json, detach, liteminer, priority, PROOFS_MAX), 0
     proofs = jobs.proofs(series)
-    with endings_noted() as jobs.signals:  # Also between two jobs, when no event loop runs.
+    with catch_end_signals() as jobs.signals:  # Also between two jobs, when no event loop runs.
         first = [*islice(proofs, 1)]
         if first or not series.stopped:
-            code = Answer(task, series, chain(first, proofs), jobs.source).print(json=json)
+            code = AnswerPrinter(task, series, chain(first, proofs), jobs.source).print(json=json)
     return EXIT_SIGNAL + jobs.signals[0] if series.stopped and jobs.signals else code
 
 
 @dataclass
-class _Jobs:
+class _JobSeries:
     """Has a pool find the proofs of a series: in one job, unless they are more than `count_max`."""
 
-    task: Task
+    task: PuzzleTask
     access: Access
     json: bool
     detach: bool
@@ -138,52 +138,55 @@ class _Jobs:
     signals: list[int] = field(default_factory=list)
     answered: int = 0
     job: str = ""
-    verdict: Verdict = field(default_factory=Verdict)
+    verdict: AnswerVerdict = field(default_factory=AnswerVerdict)
 
     def proofs(self, series: Series) -> Iterator[Proof]:
         """A job that goes on without the client stops the series."""
         while series.missing and series.rest.nonces and not series.stopped:
             count = min(series.missing, self.count_max)
-            wish = request_of(series.rest, new_job_id(), count, self.priority)
-            core = None if self.signals else self._asked(wish)
+            submit = request_of(series.rest, new_job_id(), count, self.priority)
+            core = None if self.signals else self._submit_job(submit)
             if core is not None and core.answer is not None:
-                yield from self._judged(series, core.answer, min(count, self.count_max))
+                yield from self._verify_proofs(series, core.answer, min(count, self.count_max))
                 continue
             if core is not None and core.so_far and core.status and self.signals:
                 first, *more = core.so_far
                 work = core.status.done, core.status.seconds
-                answer = messages.Answer(wish.job, first, *work, tuple(more))
-                yield from self._judged(series, answer, len(answer.nonces))
+                answer = messages.Answer(submit.job, first, *work, tuple(more))
+                yield from self._verify_proofs(series, answer, len(answer.nonces))
             series.stopped = True
 
-    def _judged(self, series: Series, answer: messages.Answer, count: int) -> Iterator[Proof]:
+    def _verify_proofs(
+        self, series: Series, answer: messages.Answer, count: int
+    ) -> Iterator[Proof]:
         question, pool = series.rest, self.access.place
         proofs = proofs_of(question, answer, count, pool)
         # Once one job is trusted, the list of proofs is, and more searches would only take time.
-        verdict = judge(question, proofs, pool, count=count, may_search=not self.verdict.trusted)
+        may_search = not self.verdict.trusted
+        verdict = verify_answer(question, proofs, pool, count=count, may_search=may_search)
         self.verdict = self.verdict.joined(verdict) if self.answered else verdict
         self.job, self.answered = answer.job, self.answered + 1
-        return series.of_job(proofs, count, answer.hashes, answer.seconds)
+        return series.proofs_of_job(proofs, count, answer.hashes, answer.seconds)
 
-    def _asked(self, wish: Submit) -> Client:
-        asked = ask_pool(
-            wish,
+    def _submit_job(self, submit: Submit) -> Client:
+        sent = ask_pool(
+            submit,
             self.access,
             stays=not self.detach,
             liteminer=self.liteminer,
             contact_seconds=FIRST_CONTACT_SECONDS,
             signals=self.signals,
         )
-        if asked.core.answer is not None:
-            if asked.core.job_version < JOB_VERSION:  # That pool ignores both.
+        if sent.core.answer is not None:
+            if sent.core.job_version < JOB_VERSION:  # That pool ignores both.
                 self.count_max, self.priority = 1, 0
-        elif not asked.signal:
-            _print_job(wish, self.access, self.task, json=self.json)
-        elif asked.reached or not self.answered:
-            asked.left(_left_behind(asked, wish, self.access, liteminer=self.liteminer))
-            if asked.reached:
-                _print_prefix(self.task)
-        return asked.core
+        elif not sent.signal:
+            _print_job_id(submit, self.access, self.task, json=self.json)
+        elif sent.reached or not self.answered:
+            sent.report_stop(_stop_message(sent, submit, self.access, liteminer=self.liteminer))
+            if sent.reached:
+                _print_stamp_prefix(self.task)
+        return sent.core
 
     def source(self) -> Source:
         """What has searched so far."""
@@ -191,25 +194,24 @@ class _Jobs:
         return Source("pool", words, job=self.job, **self.verdict._asdict())
 
 
-def _left_behind(asked: Asked, wish: Submit, access: Access, *, liteminer: bool) -> str:
-    """What happens to the job after Ctrl-C."""
-    if not asked.reached:
+def _stop_message(sent: SentRequest, submit: Submit, access: Access, *, liteminer: bool) -> str:
+    if not sent.reached:
         return f"stopped; no pool was reached at {access.place}, so the job was not submitted"
     if liteminer:
         return "stopped; a LiteMiner pool forgets the job"
-    command = _status_command(wish, access)
-    if asked.progress is None:
+    command = _status_command(submit, access)
+    if sent.progress is None:
         silent = f"stopped; the pool at {access.place} has not answered"
         return f"{silent}, but may have the job; to find out: {command}"
-    return f"job {wish.job} goes on; to get the answer: {command} --wait"
+    return f"job {submit.job} goes on; to get the answer: {command} --wait"
 
 
-def _status_command(wish: Submit, access: Access) -> str:
+def _status_command(submit: Submit, access: Access) -> str:
     """The command that shows the job again, with all options that it needs."""
-    return f"{program()} {quoting.join(['status', str(access.place), wish.job, *access.options])}"
+    return f"{program()} {quoting.join(['status', str(access.place), submit.job, *access.options])}"
 
 
-def _check_liteminer(question: Question, *, detach: bool, priority: int) -> None:
+def _validate_for_liteminer(question: Question, *, detach: bool, priority: int) -> None:
     _, puzzle, target, nonces = question
     if puzzle != liteminer_puzzle(puzzle.prefix[:-1]) or target is not None:
         raise LocalError(
@@ -228,17 +230,17 @@ def _check_liteminer(question: Question, *, detach: bool, priority: int) -> None
         raise LocalError("a LiteMiner pool has no priorities: remove --priority")
 
 
-def _print_job(wish: Submit, access: Access, task: Task, *, json: bool) -> None:
+def _print_job_id(submit: Submit, access: Access, task: PuzzleTask, *, json: bool) -> None:
     if json:
         stamp = {"prefix": task.puzzle.prefix.decode()} if task.question.subject.is_stamp else {}
-        output.print(msgspec.json.encode({"job": wish.job, **stamp}).decode())
+        output.print(msgspec.json.encode({"job": submit.job, **stamp}).decode())
         return
-    output.print(wish.job)
-    errors.print(f"nonsuch: to get the answer: {_status_command(wish, access)} --wait")
-    _print_prefix(task)
+    output.print(submit.job)
+    errors.print(f"nonsuch: to get the answer: {_status_command(submit, access)} --wait")
+    _print_stamp_prefix(task)
 
 
-def _print_prefix(task: Task) -> None:
+def _print_stamp_prefix(task: PuzzleTask) -> None:
     """`status` shows only the nonce, and no other command knows the random field of a stamp."""
     if task.question.subject.is_stamp:
         prefix = task.puzzle.prefix.decode()

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import random
 
-from nonsuch.fleets.base import Controlled
+from nonsuch.fleets.base import ControlledFleet
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.plan import PLAN
-from nonsuch.networks.pool.scenarios.cheats import Cheat, Cooldown
+from nonsuch.networks.pool.scenarios.cheats import Cooldown, PoolCheat
 from nonsuch.networks.pool.web.actions import JobActions
 from nonsuch.node import Core
 
@@ -15,12 +15,12 @@ AUDIT_FRACTION = 0.05
 """Part of all shards that is audited: more than the default, so that people see some audits."""
 
 
-def sleeping(honest: Miner, rng: random.Random) -> Core:
+def lazy_liar(honest: Miner, rng: random.Random) -> Core:
     """A miner that searches nothing, and waits after a refusal so that people can see why."""
-    return Cooldown(Cheat(honest, "sleeps", rng))
+    return Cooldown(PoolCheat(honest, "sleeps", rng))
 
 
-class PoolFleet(JobActions, Controlled):
+class PoolFleet(JobActions, ControlledFleet):
     """A fleet that takes jobs."""
 
     plan = PLAN

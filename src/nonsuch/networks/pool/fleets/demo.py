@@ -14,7 +14,7 @@ import msgspec
 from nonsuch.errors import LocalError
 from nonsuch.fleets.processes import Arguments, Demonstrated, Ports
 from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.fleets.processes import Processes
+from nonsuch.networks.pool.fleets.processes import PoolProcesses
 from nonsuch.scenarios.plans import Member
 from nonsuch.text.formatting import format_duration
 from nonsuch.web.fleet import ProcessEnded
@@ -36,90 +36,89 @@ SHARDS_BEFORE_KILL = 10
 F = TypeVar("F")
 
 
-class Demo(Processes):
+class Demo(PoolProcesses):
     """A fleet that reports each of its steps as `Demonstrated`, and ends with the job's answer."""
 
     @property
-    def _nonces(self) -> int:
+    def _job_size(self) -> int:
         return NONCES_IF_SLOW if self.total_rate < SLOW_RATE else NONCES
 
     @cached_property
-    def _unread(self) -> asyncio.Queue[Observation]:
+    def _unread_facts(self) -> asyncio.Queue[Observation]:
         return asyncio.Queue()
 
     @cached_property
-    def _absent(self) -> set[object]:
+    def _absent_miners(self) -> set[object]:
         """The miners that have left or are silent: the pool has taken their shards back."""
         return set()
 
     def arguments(self, member: Member, ports: Ports) -> Arguments:
         """See `ProcessFleet`. Shards by rate would give a fast miner much of the job at once."""
-        shards = ("--shard-nonces", str(self._nonces // SHARDS)) if member.role == "pool" else ()
+        shards = ("--shard-nonces", str(self._job_size // SHARDS)) if member.role == "pool" else ()
         return *super().arguments(member, ports), *shards
 
     def observe(self, observation: Observation) -> None:
-        """See `Controlled`."""
+        """See `ControlledFleet`."""
         super().observe(observation)
-        if _is_one_of(observation, facts.MinerLeft, facts.MinerSilent):
-            self._absent.add(observation.values["miner"])
-        elif _is_one_of(observation, facts.MinerJoined, facts.MinerBack):
-            self._absent.discard(observation.values["miner"])
-        self._unread.put_nowait(observation)
+        if _is_fact_of_kind(observation, facts.MinerLeft, facts.MinerSilent):
+            self._absent_miners.add(observation.values["miner"])
+        elif _is_fact_of_kind(observation, facts.MinerJoined, facts.MinerBack):
+            self._absent_miners.discard(observation.values["miner"])
+        self._unread_facts.put_nowait(observation)
 
     async def run(self) -> None:
         """Do the job. Raises `LocalError` if a process ends by itself."""
         for _ in range(self._nodes):
             await self._next_fact(facts.MinerJoined)
-        self._say("start", "a pool, miner-1 and miner-2, each in its own process")
-        await self.submit(MESSAGE, self._nonces - 1)
-        self._say("job", f'the lowest hash of "{MESSAGE}" and a nonce, in {SHARDS} shards')
-        await self._change_miners()
-        self._say_answer(await self._next_fact(facts.Answered))
+        self._emit_step("start", "a pool, miner-1 and miner-2, each in its own process")
+        await self.submit(MESSAGE, self._job_size - 1)
+        self._emit_step("job", f'the lowest hash of "{MESSAGE}" and a nonce, in {SHARDS} shards')
+        await self._freeze_kill_and_add()
+        self._emit_answer(await self._next_fact(facts.Answered))
 
-    async def _change_miners(self) -> None:
+    async def _freeze_kill_and_add(self) -> None:
         for _ in range(SHARDS_BEFORE_KILL):
             await self._next_fact(facts.Worked)
         # Otherwise a fast miner-2 would finish the job while miner-3 starts.
         await self.freeze("miner-2")
-        self._say("freeze", "miner-2 stops answering")
+        self._emit_step("freeze", "miner-2 stops answering")
         await self.kill("miner-1")
         # Its connection may stay open, as under Wine 8. Then the pool only finds it silent.
-        while "miner-1" not in self._absent:
-            self._check_running(await self._unread.get())
-        self._say("kill", "miner-1 is killed, and the pool takes its shards back")
+        while "miner-1" not in self._absent_miners:
+            self._raise_if_ended(await self._unread_facts.get())
+        self._emit_step("kill", "miner-1 is killed, and the pool takes its shards back")
         await self.add("miner")
         await self._next_fact(facts.Worked, "miner-3")
         await self.thaw("miner-2")
-        self._say("join", "miner-3 joins the search, and miner-2 continues")
+        self._emit_step("join", "miner-3 joins the search, and miner-2 continues")
 
     async def _next_fact(self, kind: type[F], node: str = "") -> F:
         """The next fact of this kind, from this node or any. Raises `LocalError` if none comes."""
         while True:
-            seen = await self._unread.get()
-            if _is_one_of(seen, kind) and node in ("", seen.node):
-                return msgspec.convert(seen.values, kind)
-            self._check_running(seen)
+            observation = await self._unread_facts.get()
+            if _is_fact_of_kind(observation, kind) and node in ("", observation.node):
+                return msgspec.convert(observation.values, kind)
+            self._raise_if_ended(observation)
 
-    def _check_running(self, seen: Observation) -> None:
-        """Raise `LocalError` if this is the end of a process or of the job."""
-        if _is_one_of(seen, ProcessEnded):
-            ended = msgspec.convert(seen.values, ProcessEnded)
+    def _raise_if_ended(self, observation: Observation) -> None:
+        if _is_fact_of_kind(observation, ProcessEnded):
+            ended = msgspec.convert(observation.values, ProcessEnded)
             raise LocalError(f"{ended.name} exited unexpectedly: {ended.why}")
-        if _is_one_of(seen, facts.Answered, facts.SubmitRefused):
+        if _is_fact_of_kind(observation, facts.Answered, facts.SubmitRefused):
             raise LocalError(
                 "the job has ended too early: stop other miners and clients that connect to"
                 f" {self._members['pool'].address}, and run this command again"
             )
 
-    def _say_answer(self, answer: facts.Answered) -> None:
+    def _emit_answer(self, answer: facts.Answered) -> None:
         assert answer.nonce is not None, "every range has a lowest hash"
-        self._say("nonce", str(answer.nonce))
-        self._say("hash", plain(MESSAGE.encode()).prove(answer.nonce).hexdigest)
-        self._say("work", f"{answer.hashes:,} nonces in {format_duration(answer.seconds)}")
+        self._emit_step("nonce", str(answer.nonce))
+        self._emit_step("hash", plain(MESSAGE.encode()).prove(answer.nonce).hexdigest)
+        self._emit_step("work", f"{answer.hashes:,} nonces in {format_duration(answer.seconds)}")
 
-    def _say(self, label: str, text: str) -> None:
+    def _emit_step(self, label: str, text: str) -> None:
         self.tell(Demonstrated(f"{label:9}{text}"))
 
 
-def _is_one_of(seen: Observation, *kinds: type) -> bool:
-    return seen.fact in map(event_name, kinds)
+def _is_fact_of_kind(observation: Observation, *kinds: type) -> bool:
+    return observation.fact in map(event_name, kinds)

@@ -1,7 +1,7 @@
 """`LocalPool`: a pool and its miners on this machine, which a Python program starts and uses.
 
-`local_processes.py` controls the processes, in an event loop of its own. They run `node_process.py`, and never
-import the user's script, so that script needs no `__main__` guard.
+`local_processes.py` controls the processes, in an event loop of its own. They run
+`node_process.py`, and never import the user's script, so that script needs no `__main__` guard.
 """
 
 from __future__ import annotations
@@ -18,16 +18,16 @@ from pathlib import Path
 from typing import Literal, Protocol, TypeVar
 
 from nonsuch.errors import LocalError, check_text, whole_number, whole_number_within
-from nonsuch.fleets.base import Life
+from nonsuch.fleets.base import NodeStatus
 from nonsuch.fleets.localhost import LocalHost
 from nonsuch.fleets.processes import NODES_MAX, at
 from nonsuch.live.data_folders import kept_folder, temporary_folder
-from nonsuch.networks.pool.fleets.local_processes import POOL, START_SECONDS, Supervised
+from nonsuch.networks.pool.fleets.local_processes import POOL, START_SECONDS, LocalProcesses
 from nonsuch.networks.pool.fleets.node_process import Search
 from nonsuch.networks.pool.submitting.client import Client
-from nonsuch.networks.pool.submitting.session import name_of
+from nonsuch.networks.pool.submitting.session import validate_name
 from nonsuch.node import FIRST_CONTACT_SECONDS
-from nonsuch.search.engines.background_loop import Loop
+from nonsuch.search.engines.background_loop import BackgroundLoop
 from nonsuch.search.machine import default_threads
 from nonsuch.system.interruptible_waits import result_of
 from nonsuch.text.addresses import PORT_MAX
@@ -35,7 +35,7 @@ from nonsuch.text.formatting import plural
 
 T = TypeVar("T")
 
-State = Literal["running", "frozen", "dead"]
+ProcessState = Literal["running", "frozen", "dead"]
 
 MINERS_USUAL_MAX = 8
 """With more processors, each miner gets several threads: a process takes time and memory."""
@@ -43,7 +43,7 @@ MINERS_USUAL_MAX = 8
 ACTION_SECONDS = 2 * START_SECONDS
 """How long a caller waits for the fleet, whose own limits are shorter."""
 
-_STATES: dict[Life, State] = {"up": "running", "frozen": "frozen", "dead": "dead"}
+_STATES: dict[NodeStatus, ProcessState] = {"up": "running", "frozen": "frozen", "dead": "dead"}
 
 _LOCAL_ENGINES = (None, "threads", "processes", "dask")
 """Engines that use the processors of this machine. All others have their own workers."""
@@ -104,25 +104,28 @@ class LocalPool(Client):
         timeout: float | None = FIRST_CONTACT_SECONDS,
     ) -> None:
         threads = None if threads is None else whole_number(threads, "threads")
-        usual = _usual_miners(threads) if engine is None and device is None else 1
+        usual = _default_miner_count(threads) if engine is None and device is None else 1
         count = usual if miners is None else whole_number_within(miners, "miners", 0, NODES_MAX)
         share = math.ceil(default_threads() / (count or usual))
-        search = _search(engine, threads, device, insecure=insecure, share=share)
-        port, kept, token = _dashboard_port(dashboard), _path(data), name_of(token, "a token")
+        search = _search_options(engine, threads, device, insecure=insecure, share=share)
+        port, path = _dashboard_port(dashboard), _data_folder_path(data)
+        token = validate_name(token, "a token")
         self._owner = os.getpid()
         self._ending = threading.Lock()
         with contextlib.ExitStack() as stack:
-            folder = stack.enter_context(temporary_folder() if kept is None else kept_folder(kept))
-            self._fleet_loop = stack.enter_context(contextlib.closing(Loop("nonsuch-fleet")))
+            folder = stack.enter_context(temporary_folder() if path is None else kept_folder(path))
+            self._fleet_loop = stack.enter_context(
+                contextlib.closing(BackgroundLoop("nonsuch-fleet"))
+            )
             control, rng = port is not None, random.Random()
             host = LocalHost(
                 folder, 0, threads=threads or share, control=control, rng=rng, token=token
             )
             # Recordings from the dashboard never go to the temporary folder.
-            recordings = Path() if kept is None else folder
-            self._fleet = Supervised(count, host, search, dashboard=port, recordings=recordings)
-            stack.callback(lambda: self._wait_for(self._fleet.close()))
-            self._act(self._fleet.start_all())
+            recordings = Path() if path is None else folder
+            self._fleet = LocalProcesses(count, host, search, dashboard=port, recordings=recordings)
+            stack.callback(lambda: self._run_in_fleet_loop(self._fleet.close()))
+            self._run_if_open(self._fleet.start_all())
             super().__init__(at(host.port(POOL)), token=token, timeout=timeout)
             self._resources = stack.pop_all()
 
@@ -147,10 +150,9 @@ class LocalPool(Client):
 
         Raises `LocalError` if it cannot start, or if 64 miners are running.
         """
-        return LocalMiner(self._act(self._fleet.add_miner()), self)
+        return LocalMiner(self._run_if_open(self._fleet.add_miner()), self)
 
-    def _act(self, action: Coroutine[object, object, T]) -> T:
-        """Let the fleet do something, unless the pool is closed."""
+    def _run_if_open(self, action: Coroutine[object, object, T]) -> T:
         if os.getpid() != self._owner:
             action.close()
             raise LocalError("only the process that made a LocalPool can control its miners")
@@ -158,10 +160,10 @@ class LocalPool(Client):
             action.close()
         else:
             with contextlib.suppress(CancelledError):
-                return self._wait_for(action)
+                return self._run_in_fleet_loop(action)
         raise LocalError("this LocalPool is closed: make a new one")
 
-    def _wait_for(self, action: Coroutine[object, object, T]) -> T:
+    def _run_in_fleet_loop(self, action: Coroutine[object, object, T]) -> T:
         """Ctrl-C ends only the wait: half of an action would leave a node in an unknown state."""
         try:
             return result_of(self._fleet_loop.start(action), ACTION_SECONDS)
@@ -181,9 +183,9 @@ class LocalPool(Client):
     def __repr__(self) -> str:
         """Its address, and how many miners run."""
         dashboard = f", dashboard at {self.dashboard}" if self.dashboard else ""
-        return f"<{type(self).__name__} {self.address}, {self._summary()}{dashboard}>"
+        return f"<{type(self).__name__} {self.address}, {self._miner_summary()}{dashboard}>"
 
-    def _summary(self) -> str:
+    def _miner_summary(self) -> str:
         if self._ending.locked():
             return "closed"
         states = [miner.state for miner in self.miners]
@@ -191,16 +193,17 @@ class LocalPool(Client):
 
     def _repr_html_(self) -> str:
         """A table of its processes, for a notebook. It asks none of them, so it never waits."""
-        from nonsuch.text.tables import Table, markup, table_html
+        from nonsuch.text.tables import Table, escape_markup, table_html
 
         nodes = [(POOL, self.pid, _STATES[self._fleet.life(POOL)])]
         nodes += [(miner.name, miner.pid, miner.state) for miner in self.miners]
-        lines = [(name, str(pid or ""), state) for name, pid, state in nodes]
+        lines = [("name", "pid", "state")]
+        lines += [(name, str(pid or ""), state) for name, pid, state in nodes]
         title = f"{type(self).__name__} at {self.address}"
-        table = table_html(Table([title, self._summary()], [("name", "pid", "state"), *lines]))
+        table = table_html(Table([title, self._miner_summary()], lines))
         if self.dashboard is None:
             return table
-        url = markup(self.dashboard)
+        url = escape_markup(self.dashboard)
         return f'{table}\n<div>Dashboard: <a href="{url}" target="_blank">{url}</a></div>'
 
 
@@ -217,25 +220,25 @@ class LocalMiner:
         return self._pool._fleet.number(self.name)
 
     @property
-    def state(self) -> State:
+    def state(self) -> ProcessState:
         """One of "running", "frozen" and "dead"."""
         return _STATES[self._pool._fleet.life(self.name)]
 
     def kill(self) -> None:
         """Kill its process, as `kill -9` does. The pool gives its shards to other miners."""
-        self._pool._act(self._pool._fleet.kill(self.name))
+        self._pool._run_if_open(self._pool._fleet.kill(self.name))
 
     def freeze(self) -> None:
         """Pause its process. The pool takes its shards back after some seconds of silence."""
-        self._pool._act(self._pool._fleet.freeze(self.name))
+        self._pool._run_if_open(self._pool._fleet.freeze(self.name))
 
     def thaw(self) -> None:
         """Let a frozen miner continue."""
-        self._pool._act(self._pool._fleet.thaw(self.name))
+        self._pool._run_if_open(self._pool._fleet.thaw(self.name))
 
     def restart(self) -> None:
         """Give it a new process, whatever its state, and wait until it has joined the pool."""
-        self._pool._act(self._pool._fleet.restart_miner(self.name))
+        self._pool._run_if_open(self._pool._fleet.restart_miner(self.name))
 
     def __repr__(self) -> str:
         """Its name, its state and its process."""
@@ -246,7 +249,7 @@ class LocalMiner:
 # The caller's arguments.
 
 
-def _usual_miners(threads: int | None) -> int:
+def _default_miner_count(threads: int | None) -> int:
     return min(math.ceil(default_threads() / max(1, threads or 1)), MINERS_USUAL_MAX)
 
 
@@ -260,7 +263,7 @@ def _dashboard_port(dashboard: object) -> int | None:
     return whole_number_within(dashboard, "the port of the dashboard", 0, PORT_MAX)
 
 
-def _path(data: object) -> Path | None:
+def _data_folder_path(data: object) -> Path | None:
     if data is None:
         return None
     if not isinstance(data, str | os.PathLike) or not os.fspath(data):
@@ -268,12 +271,12 @@ def _path(data: object) -> Path | None:
     return Path(data)
 
 
-def _search(
+def _search_options(
     engine: object, threads: int | None, device: object, *, insecure: bool, share: int
 ) -> Search:
     """What each miner searches with, if it has this `share` of the processors. It checks that."""
     if engine is not None and not isinstance(engine, str):
-        engine = _scheduler_of(engine)
+        engine = _dask_engine_name(engine)
         insecure = engine.startswith("dask://")  # The caller uses it without encryption already.
     if threads is None and engine in _LOCAL_ENGINES:
         threads = share
@@ -283,8 +286,7 @@ def _search(
     return Search(engine, threads, gpu, bool(insecure))
 
 
-def _scheduler_of(engine: object) -> str:
-    """The name of the engine for a client or a cluster of Dask."""
+def _dask_engine_name(engine: object) -> str:
     address = getattr(engine, "scheduler_address", None)
     address = address or getattr(getattr(engine, "scheduler", None), "address", None)
     if not isinstance(address, str):

@@ -17,23 +17,23 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from nonsuch.errors import LocalError, as_arguments
-from nonsuch.fleets.base import Life, Meanwhile
+from nonsuch.errors import LocalError, options_to_arguments
+from nonsuch.fleets.base import Meanwhile, NodeStatus
 from nonsuch.fleets.localhost import HOST, LocalHost
 from nonsuch.fleets.processes import Ports
 from nonsuch.live.child_processes import Child
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.fleets.node_process import MinerOrder, PoolOrder, Search
-from nonsuch.networks.pool.fleets.processes import Processes
+from nonsuch.networks.pool.fleets.processes import PoolProcesses
 from nonsuch.scenarios.plans import Member
 from nonsuch.subprocesses.interpreters import command_of
 from nonsuch.system.clock import monotonic
-from nonsuch.system.processes import ending_of
+from nonsuch.system.processes import describe_exit
 from nonsuch.system.timers import timeout
 from nonsuch.web.observations import Observation, event_name
 
 if TYPE_CHECKING:
-    from nonsuch.web.server import Serving
+    from nonsuch.web.server import RunningDashboard
 
 POOL = "pool"
 MINER = "miner"
@@ -55,7 +55,7 @@ _GIVEN_UP = "the pool's process keeps failing: close this LocalPool, and make a 
 _log = logging.getLogger("nonsuch")
 
 
-class Supervised(Processes):
+class LocalProcesses(PoolProcesses):
     """A pool and `miners` miners, each with this `search`. Call `start_all`, then `close`.
 
     With a `dashboard`, which is a port, it also serves one. Other threads may call `life`, `number`
@@ -73,14 +73,14 @@ class Supervised(Processes):
     ) -> None:
         shown = dashboard is not None
         super().__init__(miners, host, recordings=recordings, traffic=False, shown=shown)
-        self.served: Serving | None = None
+        self.served: RunningDashboard | None = None
         self._search = search
         self._dashboard = dashboard
         self._starts: dict[str, asyncio.Future[str]] = {}
         """The latest start of each node. Its result says why it has failed, or is empty."""
         self._restarts: deque[float] = deque(maxlen=RESTARTS_MAX)
         self._is_given_up = False
-        self._chores: set[asyncio.Task[None]] = set()
+        self._background: set[asyncio.Task[None]] = set()
 
     # For any thread.
 
@@ -88,9 +88,9 @@ class Supervised(Processes):
         """The names of the miners, including dead ones."""
         return [member.name for member in self.members if member.role == MINER]
 
-    def life(self, name: str) -> Life:
+    def life(self, name: str) -> NodeStatus:
         """The state of a node."""
-        return "dead" if self._over else self._lives.get(name, "dead")
+        return "dead" if self._over else self._node_states.get(name, "dead")
 
     def number(self, name: str) -> int | None:
         """The process number of a node; None if it is dead."""
@@ -98,7 +98,7 @@ class Supervised(Processes):
 
     # Starting.
 
-    def _child(self, member: Member, ports: Ports) -> Child:
+    def _honest_process(self, member: Member, ports: Ports) -> Child:
         """Without a dashboard, the nodes log only that they have started, and nothing for a job."""
         order: PoolOrder | MinerOrder
         if member.role == MINER:
@@ -111,10 +111,10 @@ class Supervised(Processes):
 
     async def _start(self, meanwhile: Meanwhile) -> None:
         """Start all nodes at once: the miners need the pool only after their imports."""
-        for member in (*self.plan.first, *(self._coming.next() for _ in range(self._nodes))):
+        for member in (*self.plan.first, *(self._member_source.next() for _ in range(self._nodes))):
             await self.begin(await self._prepare(member))
         if self._dashboard is not None:
-            await self._serve(self._dashboard)
+            await self._serve_dashboard(self._dashboard)
         await meanwhile()
 
     async def start_all(self) -> None:
@@ -123,7 +123,7 @@ class Supervised(Processes):
         for name in list(self._members):
             await self._wait_until_working(name)
 
-    async def _serve(self, port: int) -> None:
+    async def _serve_dashboard(self, port: int) -> None:
         from nonsuch.web.access_settings import Access  # These import a web server.
         from nonsuch.web.api import Dashboard
         from nonsuch.web.listener import listen
@@ -133,50 +133,49 @@ class Supervised(Processes):
         access = Access(HOST, token=token, control=True)
         app = Dashboard(self.feed, self, access, mining=self.mining(token))
         self.served = await serve_on(app, listen(HOST, port))
-        self._do_beside(self._report_passed())
+        self._start_task(self._emit_message_counts())
 
     async def add_miner(self) -> str:
         """Start a miner, wait until it has joined, and return its name."""
-        self._check_pool()
-        name = await self._add(MINER)
+        self._raise_if_given_up()
+        name = await self._add_node(MINER)
         await self._wait_until_working(name)
         return name
 
     async def restart_miner(self, name: str) -> None:
         """Start a miner again, and wait until it has joined."""
-        self._check_pool()
+        self._raise_if_given_up()
         await self.restart(name)
         await self._wait_until_working(name)
 
-    def _check_pool(self) -> None:
+    def _raise_if_given_up(self) -> None:
         if self._is_given_up:
             raise LocalError(_GIVEN_UP)
 
-    def _next(self, role: str) -> Member:
+    def _next_member(self, role: str) -> Member:
         """At the limit, a new miner replaces the oldest dead one."""
-        dead = [name for name in self.names() if self._lives[name] == "dead"]
-        if dead and role == MINER and self._count(role) >= self.nodes_max:
-            self._forget(dead[0])
+        dead = [name for name in self.names() if self._node_states[name] == "dead"]
+        if dead and role == MINER and self._member_count(role) >= self.nodes_max:
+            self._forget_member(dead[0])
             del self._starts[dead[0]]
-        return super()._next(role)
+        return super()._next_member(role)
 
     async def _do_begin(self, name: str, *, lies: bool) -> None:
-        self._end_start(name, "it was started again")
+        self._complete_start(name, "it was started again")
         if name in self._children.running:
             await self._children.stop(name)  # First, or its last lines would count for the new one.
         self._starts[name] = asyncio.get_running_loop().create_future()
         await super()._do_begin(name, lies=lies)
         if name != POOL:
-            self._do_beside(self._let_call(name))
+            self._start_task(self._let_miner_connect(name))
 
-    async def _let_call(self, name: str) -> None:
-        """Let a miner call the pool, as soon as that listens."""
+    async def _let_miner_connect(self, name: str) -> None:
         await self.wait_for([POOL])
         if name in self._children.running:
             self._children.write(name, "")
 
     async def _do_kill(self, name: str) -> None:
-        self._end_start(name, "it was killed")
+        self._complete_start(name, "it was killed")
         await super()._do_kill(name)
 
     async def _wait_until_working(self, name: str) -> None:
@@ -187,12 +186,12 @@ class Supervised(Processes):
                 await asyncio.wait([start])
         if not start.done():
             late = "does not listen" if name == POOL else "has not joined the pool"
-            self._end_start(name, f"it {late} after {START_SECONDS:g} s, and was killed")
+            self._complete_start(name, f"it {late} after {START_SECONDS:g} s, and was killed")
             await self.kill(name)
         if why := start.result():
-            raise LocalError(f"{name} cannot start: {as_arguments(why)}")
+            raise LocalError(f"{name} cannot start: {options_to_arguments(why)}")
 
-    def _end_start(self, name: str, why: str = "") -> bool:
+    def _complete_start(self, name: str, why: str = "") -> bool:
         """Note that a start has succeeded, or why it has failed. False if none was under way."""
         start = self._starts.get(name)
         if start is None or start.done():
@@ -200,26 +199,26 @@ class Supervised(Processes):
         start.set_result(why)
         return True
 
-    def _hear_fact(self, name: str, observation: Observation) -> None:
-        super()._hear_fact(name, observation)
+    def _on_node_fact(self, name: str, observation: Observation) -> None:
+        super()._on_node_fact(name, observation)
         if observation.fact == _JOINED:
-            self._end_start(str(observation.values.get("miner")))
+            self._complete_start(str(observation.values.get("miner")))
         elif observation.fact in (*self.listening, _RENAMED):  # The pool may know it by a new name.
-            self._end_start(name)
+            self._complete_start(name)
 
     # Nodes that die.
 
-    def _died(self, name: str, status: int) -> None:
-        was_alive = self._lives[name] != "dead"
+    def _on_process_exit(self, name: str, status: int) -> None:
+        was_alive = self._node_states[name] != "dead"
         words = self._last_lines.get(name, "")
-        super()._died(name, status)
-        if self._end_start(name, words or ending_of(status)) or not was_alive:
+        super()._on_process_exit(name, status)
+        if self._complete_start(name, words or describe_exit(status)) or not was_alive:
             return
         _log.warning(
-            "%s exited unexpectedly: %s%s", name, ending_of(status), words and f" ({words})"
+            "%s exited unexpectedly: %s%s", name, describe_exit(status), words and f" ({words})"
         )
         if name == POOL:
-            self._do_beside(self._restart_pool())
+            self._start_task(self._restart_pool())
 
     async def _restart_pool(self) -> None:
         """If this fails, the clients give their jobs up after their timeout."""
@@ -239,22 +238,22 @@ class Supervised(Processes):
         _log.warning(_GIVEN_UP)
         self._is_given_up = True
         for name in self._starts:
-            self._end_start(name, _GIVEN_UP)
+            self._complete_start(name, _GIVEN_UP)
 
-    def _do_beside(self, work: Coroutine[None, None, None]) -> None:
+    def _start_task(self, work: Coroutine[None, None, None]) -> None:
         task = asyncio.ensure_future(work)
-        self._chores.add(task)
-        task.add_done_callback(self._chores.discard)
+        self._background.add(task)
+        task.add_done_callback(self._background.discard)
 
     async def close(self) -> None:
         """End all processes and the dashboard."""
         self._over = True
         for name in self._starts:
-            self._end_start(name, "the pool was closed")
-        for task in self._chores:
+            self._complete_start(name, "the pool was closed")
+        for task in self._background:
             task.cancel()
         async with contextlib.AsyncExitStack() as stack:
             stack.push_async_callback(super().close)
-            await asyncio.gather(*self._chores, return_exceptions=True)
+            await asyncio.gather(*self._background, return_exceptions=True)
             if self.served is not None:
                 await self.served.close()

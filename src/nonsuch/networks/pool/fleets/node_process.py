@@ -35,9 +35,10 @@ from nonsuch.networks.pool.settings import HashLimits, PoolSettings
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.protocols.tokens import TOKEN_VARIABLE
 from nonsuch.reporting import Fact
-from nonsuch.search.machine import mebibytes_possible; from nonsuch.subprocesses.refused_threads import refusals_explained, start_if_allowed
+from nonsuch.search.machine import mebibytes_possible
+from nonsuch.subprocesses.refused_threads import refusals_explained, start_if_allowed
 from nonsuch.system.fork_server import arguments_of_fork
-from nonsuch.system.signals import handle
+from nonsuch.system.signals import install_handler
 from nonsuch.text.addresses import THIS_MACHINE, HostPort
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.shares import Extremes, Rehash, hashed_extremes
@@ -91,12 +92,13 @@ STARTS = (Listening, facts.MinerJoined, facts.Renamed)
 def main() -> None:
     """Run the node of the order until a signal comes, or its parent ends."""
     gc.disable()  # Imports make many objects and hardly any garbage.
-    order = _order(arguments_of_fork(_import_for))
-    handle(signal.SIGTERM, _exit)  # An engine that is opening must still close its workers.
+    order = _parse_order(arguments_of_fork(_preload_modules))
+    # An engine that is opening must still close its workers.
+    install_handler(signal.SIGTERM, _exit_on_signal)
     try:
         with refusals_explained():
             end_with_parent()
-            log = write_fact if order.verbose else _write_start
+            log = write_fact if order.verbose else _write_if_start_fact
             token = os.environ.get(TOKEN_VARIABLE, "")
             if isinstance(order, PoolOrder):
                 _run_pool(order, token, log)
@@ -108,34 +110,34 @@ def main() -> None:
         gc.freeze()  # Or Python would search all objects for cycles while the parent waits.
 
 
-def _order(arguments: list[str]) -> PoolOrder | MinerOrder:
+def _parse_order(arguments: list[str]) -> PoolOrder | MinerOrder:
     order: PoolOrder | MinerOrder = msgspec.json.decode(arguments[0], type=PoolOrder | MinerOrder)
     return order
 
 
-def _import_for(arguments: list[str]) -> None:
+def _preload_modules(arguments: list[str]) -> None:
     """All miners share the search. The pool imports its own parts meanwhile, in its fork."""
-    if isinstance(_order(arguments), MinerOrder):
+    if isinstance(_parse_order(arguments), MinerOrder):
         import_module("nonsuch.live.search_effects")
         import_module("nonsuch.live.user_identity")
 
 
-def _end_imports() -> None:
+def _enable_gc() -> None:
     """Collect garbage again, but not among the objects of the imports."""
     gc.freeze()
     gc.enable()
 
 
-def _exit(number: int) -> NoReturn:
+def _exit_on_signal(number: int) -> NoReturn:
     sys.exit(128 + number)
 
 
-def _write_start(fact: object) -> None:
+def _write_if_start_fact(fact: object) -> None:
     if isinstance(fact, STARTS):
         write_fact(fact)
 
 
-def _limits() -> HashLimits:
+def _hash_limits() -> HashLimits:
     return HashLimits(mebibytes_possible(HashLimits().mebibytes_max))
 
 
@@ -146,18 +148,18 @@ def _run_pool(order: PoolOrder, token: str, log: Log) -> None:
     from nonsuch.live.journal import Journal
     from nonsuch.networks.pool import records
     from nonsuch.networks.pool.pool import Pool
-    from nonsuch.networks.pool.server.connected_miners import Peer
+    from nonsuch.networks.pool.server.connected_miners import PoolSession
 
     class OpenPool(Pool):
         """It ignores tokens: commands send the NONSUCH_TOKEN that is meant for another pool."""
 
-        def _hello(self, peer: Peer, hello: Hello) -> None:
-            super()._hello(peer, msgspec.structs.replace(hello, token=""))
+        def _on_hello(self, peer: PoolSession, hello: Hello) -> None:
+            super()._on_hello(peer, msgspec.structs.replace(hello, token=""))
 
     settings = PoolSettings(
         token=token,
         connections_max=CONNECTIONS_MAX,
-        hash_mebibytes_max=_limits().mebibytes_max,
+        hash_mebibytes_max=_hash_limits().mebibytes_max,
     )
     core = (Pool if token else OpenPool)(settings, random.Random(), DeferredRehash())
     path = Path(os.fsdecode(order.journal))
@@ -170,7 +172,7 @@ def _run_pool(order: PoolOrder, token: str, log: Log) -> None:
     def make() -> Node:
         return Node(core, listeners=listeners, journal=journal, threads=1, observe=log, ready=ready)
 
-    _end_imports()
+    _enable_gc()
     run(make, crowd=True)
 
 
@@ -191,11 +193,11 @@ class DeferredRehash:
             self._repeats += 1
             if self._repeats == CODE_WORTH_RESULTS:
                 # Not a daemon: an interpreter that exits under a running compiler would crash.
-                start_if_allowed(threading.Thread(target=self._load, name="nonsuch-load"))
+                start_if_allowed(threading.Thread(target=self._load_rehash, name="nonsuch-load"))
         self._last = puzzle
         return self.rehash(puzzle, nonces)
 
-    def _load(self) -> None:
+    def _load_rehash(self) -> None:
         from nonsuch.search.rehash import best_rehash
 
         with contextlib.suppress(LocalError):  # Invalid processor features: the miners report them.
@@ -206,12 +208,12 @@ class DeferredRehash:
 
 
 def _run_miner(order: MinerOrder, token: str, log: Log) -> None:
-    from nonsuch.live.search_effects import tell_capacity
-    from nonsuch.live.user_identity import own_person
+    from nonsuch.live.search_effects import send_capacity
+    from nonsuch.live.user_identity import own_user_secret
     from nonsuch.networks.pool.miner import Miner
     from nonsuch.search.scanner_choice import threads_or_default
 
-    _end_imports()
+    _enable_gc()
     name, threads, device, insecure = msgspec.structs.astuple(order.search)
     with contextlib.ExitStack() as stack:
         engine = None  # Even that of threads would load generated code at once.
@@ -221,8 +223,9 @@ def _run_miner(order: MinerOrder, token: str, log: Log) -> None:
             engine = open_engine(name, threads, insecure=insecure, device=device)
             stack.callback(engine.close)
         slots = min(threads_or_default(threads) if engine is None else engine.slots(), WORKERS_MAX)
-        hello = Hello("miner", token=token, name=order.name, person=own_person(), threads=slots)
-        core = Miner(hello, random.Random(), limits=_limits())
+        person = own_user_secret()
+        hello = Hello("miner", token=token, name=order.name, person=person, threads=slots)
+        core = Miner(hello, random.Random(), limits=_hash_limits())
         dial = Address(THIS_MACHINE, order.port, lambda: PoolWire(accepts_puzzles=True))
         running: asyncio.Queue[Node] = asyncio.Queue(1)
 
@@ -232,7 +235,7 @@ def _run_miner(order: MinerOrder, token: str, log: Log) -> None:
 
         async def report_capacity() -> None:
             assert engine is not None
-            await tell_capacity(await running.get(), engine, log)
+            await send_capacity(await running.get(), engine, log)
 
         sys.stdin.readline()  # A refused call would cost a pause of 0.1 s, and on Windows of 0.5 s.
         run(make, None if engine is None else report_capacity)

@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING
 from nonsuch.errors import LocalError
 from nonsuch.fleets.base import CLIENT
 from nonsuch.fleets.localhost import HOST
-from nonsuch.fleets.processes import Arguments, Order, Ports, ProcessFleet, Tell, at
+from nonsuch.fleets.processes import Arguments, EmitFact, LiarOrder, Ports, ProcessFleet, at
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address
 from nonsuch.networks.pool.client import Client
-from nonsuch.networks.pool.fleets import AUDIT_FRACTION, PoolFleet, sleeping
+from nonsuch.networks.pool.fleets import AUDIT_FRACTION, PoolFleet, lazy_liar
 from nonsuch.networks.pool.messages import Hello, Submit, Withdraw
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.submitting.requests import send_request, wait_for_answer
@@ -35,23 +35,23 @@ TASKS_MAX = 100
 """Jobs to wait for at the same time; a pool takes no more from one client."""
 
 
-def _address(port: int) -> Address:
+def _pool_address(port: int) -> Address:
     return Address(HOST, port, lambda: PoolWire(accepts_puzzles=True))
 
 
-def _liar(order: Order, tell: Tell) -> Node:
+def _create_lying_miner(order: LiarOrder, emit: EmitFact) -> Node:
     rng, token = random.Random(), os.environ.get(order.token_variable, "")
     hello = Hello("miner", token=token, name=order.name, threads=order.threads, rate=order.rate)
-    core = sleeping(Miner(hello, rng), rng)
-    return Node(core, dial=_address(order.ports[0]), threads=order.threads, observe=tell)
+    core = lazy_liar(Miner(hello, rng), rng)
+    return Node(core, dial=_pool_address(order.ports[0]), threads=order.threads, observe=emit)
 
 
-class Processes(PoolFleet, ProcessFleet):
+class PoolProcesses(PoolFleet, ProcessFleet):
     """Each node is a process."""
 
     members_listen = False
     uses = ("device", "token_file")
-    liar = _liar
+    liar = _create_lying_miner
 
     def arguments(self, member: Member, ports: Ports) -> Arguments:
         """See `ProcessFleet`."""
@@ -71,46 +71,46 @@ class Processes(PoolFleet, ProcessFleet):
         return f"a first job was submitted, which takes an estimated {seconds:.0f} s"
 
     def mining(self, token: str) -> Mining:
-        """See `Controlled`."""
+        """See `ControlledFleet`."""
         from nonsuch.networks.pool.web.browser_miners import PoolMining
 
-        return PoolMining(_address(self.host.port("pool")), token, self.observe)
+        return PoolMining(_pool_address(self.host.port("pool")), token, self.observe)
 
     @property
-    def _job_rng(self) -> random.Random:
+    def _job_id_rng(self) -> random.Random:
         return self.host.rng
 
     @cached_property
-    def _tasks(self) -> dict[str, asyncio.Future[None]]:
+    def _waiters(self) -> dict[str, asyncio.Future[None]]:
         """The clients that wait for the fleet's own jobs, by the ids of the jobs."""
         return {}
 
-    async def _submit(self, job: Submit) -> None:
+    async def _submit_job(self, job: Submit) -> None:
         if "pool" not in self.running:
             raise LocalError("the pool is not running: restart it, then submit the job again")
-        if len(self._tasks) >= TASKS_MAX:
+        if len(self._waiters) >= TASKS_MAX:
             raise LocalError(f"{TASKS_MAX} jobs are open: cancel one, or wait until one ends")
 
         def observe(fact: object) -> None:
             self.observe(observed_fact(fact, CLIENT, time.time()))
 
         answer = wait_for_answer(job, HOST, self.host.port("pool"), self.host.token, observe)
-        task = self._tasks[job.job] = asyncio.ensure_future(answer)
-        task.add_done_callback(lambda _: self._tasks.pop(job.job))
+        task = self._waiters[job.job] = asyncio.ensure_future(answer)
+        task.add_done_callback(lambda _: self._waiters.pop(job.job))
 
-    async def _send(self, change: Change) -> Client:
+    async def _send_request(self, change: Change) -> Client:
         self._check_awake("pool")
         await self.wait_for(["pool"])
-        client = await send_request(change, _address(self.host.port("pool")), self.host.token)
-        if isinstance(change, Withdraw) and client.failure is None and change.job in self._tasks:
+        client = await send_request(change, _pool_address(self.host.port("pool")), self.host.token)
+        if isinstance(change, Withdraw) and client.failure is None and change.job in self._waiters:
             # If that client is between two connections, it would submit the job again.
-            self._tasks[change.job].cancel()
+            self._waiters[change.job].cancel()
         return client
 
     async def close(self) -> None:
         """Wait for no more answers, then end all processes."""
         self._over = True
-        for task in self._tasks.values():
+        for task in self._waiters.values():
             task.cancel()
-        await asyncio.gather(*self._tasks.values(), return_exceptions=True)
+        await asyncio.gather(*self._waiters.values(), return_exceptions=True)
         await super().close()

@@ -11,7 +11,7 @@ from nonsuch.fleets.base import CLIENT
 from nonsuch.fleets.random_payments import payment
 from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.networks.pool.client import Client
-from nonsuch.networks.pool.fleets import AUDIT_FRACTION, PoolFleet, sleeping
+from nonsuch.networks.pool.fleets import AUDIT_FRACTION, PoolFleet, lazy_liar
 from nonsuch.networks.pool.messages import Hello, Submit, Withdraw
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
@@ -35,7 +35,7 @@ REPLY_STEP_SECONDS = 0.01
 """Virtual time in which the pool must reply to such a request, and the time between two checks."""
 
 
-class Simulated(PoolFleet, SimulatedFleet):
+class PoolSimulation(PoolFleet, SimulatedFleet):
     """Each node is a simulated machine."""
 
     delay_seconds_max = 4.0  # With more, the pool falls behind the fleet's own jobs.
@@ -45,7 +45,7 @@ class Simulated(PoolFleet, SimulatedFleet):
         rng = self.world.new_rng()
         if member.role == "miner":
             honest = Miner(Hello("miner", name=member.name, rate=member.rate or 0.0), rng)
-            return sleeping(honest, self.world.new_rng()) if member.name in self.liars else honest
+            return lazy_liar(honest, self.world.new_rng()) if member.name in self.liars else honest
         settings = PoolSettings(
             shard_seconds=self.less_often(2.0),
             lease_seconds=self._timeout(self.less_often(3.0)),
@@ -58,33 +58,32 @@ class Simulated(PoolFleet, SimulatedFleet):
     def give_work(self, seconds: float) -> float:
         """Submit a job that takes at most `seconds`."""
         upto = int(self.hashes * seconds * self.world.rng.uniform(0.5, 1.0))
-        self._start_job(job_for(payment(self._job_rng).text, upto, self._job_rng))
+        self._submit_from_client(job_for(payment(self._job_id_rng).text, upto, self._job_id_rng))
         return seconds * JOB_PAUSE
 
     @cached_property
-    def _job_rng(self) -> random.Random:
+    def _job_id_rng(self) -> random.Random:
         return random.Random(self.world.seed)
 
     @cached_property
-    def _jobs(self) -> dict[str, str]:
-        """The id of the latest job of each client's machine."""
+    def _job_of_client(self) -> dict[str, str]:
         return {}
 
-    async def _submit(self, job: Submit) -> None:
-        self._start_job(job)
+    async def _submit_job(self, job: Submit) -> None:
+        self._submit_from_client(job)
 
-    def _start_job(self, job: Submit) -> None:
+    def _submit_from_client(self, job: Submit) -> None:
         """Submit a job from a client's machine. It is used again when the job is over."""
         name = self._free_client(CLIENT, CLIENTS_MAX)
         if name is None:
             raise LocalError(f"{CLIENTS_MAX} jobs are open: cancel one, or wait until one ends")
-        self._jobs[name] = job.job
+        self._job_of_client[name] = job.job
         client = partial(Client, Hello("client"), job, patient=True)
         self.start_client(name, "pool", lambda: client(self.world.new_rng()))
 
-    async def _send(self, change: Change) -> Client:
+    async def _send_request(self, change: Change) -> Client:
         self._check_awake("pool")
-        owner = next((name for name, job in self._jobs.items() if job == change.job), None)
+        owner = next((name for name, job in self._job_of_client.items() if job == change.job), None)
         if owner is not None:
             # The request must not overtake a job that was submitted a moment ago.
             waiting = self.world.core_of(owner, Client)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from nonsuch.networks.pool.liteminer.wire import LITEMINER
-from nonsuch.networks.pool.server.connected_miners import Peer
+from nonsuch.networks.pool.server.connected_miners import PoolSession
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.work.presets import liteminer
 from nonsuch.work.puzzle import Puzzle
@@ -15,7 +15,7 @@ _RANK_BITS = liteminer(b"").rank_bits
 """Compared first, because to make a puzzle for each job takes time."""
 
 
-def adapt_peer(peer: Peer) -> Peer:
+def adapt_peer(peer: PoolSession) -> PoolSession:
     """Note what LiteMiner's wire lacks, if the peer uses it: tokens, job ids, shares, `Revoke`."""
     if peer.wire == LITEMINER:
         peer.right, peer.puzzle_version = "all", PUZZLE_VERSION
@@ -29,15 +29,14 @@ def adapt_job(job: Job) -> None:
     Some of these miners search one nonce past the end of their range. No lease includes the last
     nonce, so whatever such a miner reports is still a nonce of the job.
     """
-    if job.target is None and job.share_limit is None and _is_liteminer(job.puzzle):
+    if job.target is None and job.share_limit is None and _is_liteminer_puzzle(job.puzzle):
         job.puzzle_version = PUZZLE_VERSION
     last, job.unleased = job.opened.last, 1
     job.book.truncate(last)
     job.merge((last,), job.puzzle.prove(last).merit)
 
 
-def _is_liteminer(puzzle: Puzzle) -> bool:
-    """Whether the LiteMiner wire can express this puzzle."""
+def _is_liteminer_puzzle(puzzle: Puzzle) -> bool:
     message = puzzle.prefix[:-1]
     if puzzle.rank_bits != _RANK_BITS or puzzle != liteminer(message):
         return False

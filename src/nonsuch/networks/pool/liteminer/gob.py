@@ -55,7 +55,7 @@ UNSIGNED_BYTES_MAX = 8
 """Bytes of the longest number: gob's integers have at most 64 bits."""
 
 
-class Kind(IntEnum):
+class MessageType(IntEnum):
     """The purpose of a message: its `type`."""
 
     CLIENT_HELLO = 0
@@ -68,11 +68,11 @@ class Kind(IntEnum):
     BUSY_POOL = 7
 
 
-class Message(msgspec.Struct, frozen=True):
+class GobMessage(msgspec.Struct, frozen=True):
     """LiteMiner's one struct. The caller decides which fields a `type` needs.
 
     In a decoded message `type` is any signed and each other number any unsigned 64-bit number;
-    `type` need not be a `Kind`. On the wire `processed` is NumProcessed.
+    `type` need not be a `MessageType`. On the wire `processed` is NumProcessed.
     """
 
     type: int = 0
@@ -85,21 +85,22 @@ class Message(msgspec.Struct, frozen=True):
 
     def __str__(self) -> str:
         """The message in LiteMiner's own names, with the fields of its kind and any others."""
-        kind = Kind(self.type).name if 0 <= self.type < len(Kind) else f"type_{self.type}"
+        is_known = 0 <= self.type < len(MessageType)
+        kind = MessageType(self.type).name if is_known else f"type_{self.type}"
         values = {name: getattr(self, ours) for name, (ours, _) in list(_FIELDS.items())[1:]}
         usual = _USUAL_FIELDS.get(self.type, ())
-        fields = (f"{name}={each!r:.80}" for name, each in values.items() if each or name in usual)
+        fields = (f"{key}={value!r:.80}" for key, value in values.items() if value or key in usual)
         return " ".join([kind.title().replace("_", ""), *fields])
 
 
 _USUAL_FIELDS: dict[int, tuple[str, ...]] = {
-    Kind.PROOF_OF_WORK: ("Data", "Hash", "Nonce"),
-    Kind.MINE_REQUEST: ("Data", "Lower", "Upper"),
-    Kind.TRANSACTION: ("Data", "Upper"),
+    MessageType.PROOF_OF_WORK: ("Data", "Hash", "Nonce"),
+    MessageType.MINE_REQUEST: ("Data", "Lower", "Upper"),
+    MessageType.TRANSACTION: ("Data", "Upper"),
 }
 
 
-class _Wire(IntEnum):
+class _GobType(IntEnum):
     """The type ids of gob's own simple types, which a field may have here."""
 
     BOOL = 1
@@ -111,18 +112,18 @@ class _Wire(IntEnum):
 
 
 _FIELDS = {
-    "Type": ("type", _Wire.INT),
-    "Data": ("data", _Wire.STRING),
-    "Lower": ("lower", _Wire.UINT),
-    "Upper": ("upper", _Wire.UINT),
-    "NumProcessed": ("processed", _Wire.UINT),
-    "Hash": ("hash", _Wire.UINT),
-    "Nonce": ("nonce", _Wire.UINT),
+    "Type": ("type", _GobType.INT),
+    "Data": ("data", _GobType.STRING),
+    "Lower": ("lower", _GobType.UINT),
+    "Upper": ("upper", _GobType.UINT),
+    "NumProcessed": ("processed", _GobType.UINT),
+    "Hash": ("hash", _GobType.UINT),
+    "Nonce": ("nonce", _GobType.UINT),
 }
-"""The fields of LiteMiner's struct in order: name on the wire, name in `Message`, kind."""
+"""The fields of LiteMiner's struct in order: name on the wire, name in `GobMessage`, kind."""
 
-_SIMPLE = frozenset(_Wire)
-_OCTETS = frozenset({_Wire.BYTES, _Wire.STRING})
+_SIMPLE = frozenset(_GobType)
+_OCTETS = frozenset({_GobType.BYTES, _GobType.STRING})
 """The kinds that are written as octets; the other simple ones are one number."""
 
 _USER_TYPE_MIN = 64
@@ -155,27 +156,27 @@ class Encoder:
     def __init__(self) -> None:
         self._described = False
 
-    def encode(self, message: Message) -> bytes:
+    def encode(self, message: GobMessage) -> bytes:
         """The bytes of one message; the first one begins with the descriptor.
 
         Raises `LocalError` if a value does not fit its field; the stream is then unchanged.
         """
-        content = _signed(_TYPE_ID) + _struct(_values(message))
-        framed = _unsigned(len(content)) + content
+        content = _encode_signed(_TYPE_ID) + _encode_struct(_encode_fields(message))
+        framed = _encode_unsigned(len(content)) + content
         if self._described:
             return framed
         self._described = True
         return _DESCRIPTOR + framed
 
 
-def _values(message: Message) -> list[bytes]:
-    """Each field's value as it is written, in the order of the struct."""
-    data = _encoded_text(message.data)
+def _encode_fields(message: GobMessage) -> list[bytes]:
+    data = _encode_text(message.data)
     numbers = message.lower, message.upper, message.processed, message.hash, message.nonce
-    return [_signed(message.type), _unsigned(len(data)) + data, *map(_unsigned, numbers)]
+    text = _encode_unsigned(len(data)) + data
+    return [_encode_signed(message.type), text, *map(_encode_unsigned, numbers)]
 
 
-def _encoded_text(text: str) -> bytes:
+def _encode_text(text: str) -> bytes:
     try:
         encoded = text.encode()
     except UnicodeEncodeError:
@@ -185,18 +186,18 @@ def _encoded_text(text: str) -> bytes:
     return encoded
 
 
-def _struct(values: list[bytes]) -> bytes:
+def _encode_struct(values: list[bytes]) -> bytes:
     """The fields that are not zero, each after its distance from the previous one, and the end."""
     written = bytearray()
     before = -1
     for number, value in enumerate(values):
         if value != _ZERO:
-            written += _unsigned(number - before) + value
+            written += _encode_unsigned(number - before) + value
             before = number
     return bytes(written) + _ZERO
 
 
-def _unsigned(value: int) -> bytes:
+def _encode_unsigned(value: int) -> bytes:
     if not 0 <= value < 2**64:
         raise LocalError("a number does not fit in 64 bits")
     if value < 0x80:
@@ -205,8 +206,8 @@ def _unsigned(value: int) -> bytes:
     return bytes((256 - size,)) + value.to_bytes(size, "big")
 
 
-def _signed(value: int) -> bytes:
-    return _unsigned(~value << 1 | 1 if value < 0 else value << 1)
+def _encode_signed(value: int) -> bytes:
+    return _encode_unsigned(~value << 1 | 1 if value < 0 else value << 1)
 
 
 # Decoding.
@@ -229,28 +230,28 @@ class Decoder:
         self._buffer = bytearray()
         self._layouts: dict[int, list[_Field]] = {}
 
-    def feed(self, data: bytes) -> Iterator[Message]:
+    def feed(self, data: bytes) -> Iterator[GobMessage]:
         """The messages that `data` completes, in order. Each is read when the caller asks for it.
 
         Raises `RemoteProtocolError` if the stream is invalid. The connection must then end.
         """
         self._buffer += data
-        while (reader := self._next()) is not None:
+        while (reader := self._pop_message()) is not None:
             type_id = reader.signed()
             if type_id < 0:
-                self._describe(-type_id, reader)
+                self._register_type(-type_id, reader)
             elif (layout := self._layouts.get(type_id)) is not None:
                 yield _read_message(reader, layout)
             else:
                 raise RemoteProtocolError(f"a value of type {type_id}, which was not described")
             reader.finish()
 
-    def _next(self) -> _Reader | None:
+    def _pop_message(self) -> _Reader | None:
         """Take the next complete gob message out of the buffer; None if it is not complete."""
-        found = _read_unsigned(self._buffer, 0)
-        if found is None:
+        prefix = _read_unsigned(self._buffer, 0)
+        if prefix is None:
             return None
-        length, start = found
+        length, start = prefix
         if not 1 <= length <= self.bytes_max:
             raise RemoteProtocolError(
                 f"a gob message of {length} bytes; 1 to {self.bytes_max} are accepted"
@@ -262,7 +263,7 @@ class Decoder:
         del self._buffer[:stop]
         return _Reader(content)
 
-    def _describe(self, type_id: int, reader: _Reader) -> None:
+    def _register_type(self, type_id: int, reader: _Reader) -> None:
         if type_id < _USER_TYPE_MIN:
             raise RemoteProtocolError(f"type {type_id} is gob's own and cannot be described")
         if type_id in self._layouts:
@@ -272,23 +273,23 @@ class Decoder:
         self._layouts[type_id] = _read_descriptor(reader)
 
 
-def _read_message(reader: _Reader, layout: list[_Field]) -> Message:
+def _read_message(reader: _Reader, layout: list[_Field]) -> GobMessage:
     data = ""
     numbers: dict[str, int] = {}
     for number in reader.fields(len(layout)):
         name, kind = layout[number]
         if name is None:
-            _skip(reader, kind)
-        elif kind == _Wire.STRING:
+            _skip_field(reader, kind)
+        elif kind == _GobType.STRING:
             data = reader.text(DATA_BYTES_MAX)
-        elif kind == _Wire.INT:
+        elif kind == _GobType.INT:
             numbers[name] = reader.signed()
         else:
             numbers[name] = reader.unsigned()
-    return Message(data=data, **numbers)
+    return GobMessage(data=data, **numbers)
 
 
-def _skip(reader: _Reader, kind: int) -> None:
+def _skip_field(reader: _Reader, kind: int) -> None:
     if kind in _OCTETS:
         reader.octets(MESSAGE_BYTES_MAX)
     else:
@@ -300,13 +301,13 @@ def _read_descriptor(reader: _Reader) -> list[_Field]:
     for number in reader.fields(_DESCRIPTIONS):
         if number != _STRUCT:
             raise RemoteProtocolError("a descriptor of something other than a struct")
-        layout = _read_struct(reader)
+        layout = _read_struct_type(reader)
     if layout is None:
         raise RemoteProtocolError("a descriptor that describes nothing")
     return layout
 
 
-def _read_struct(reader: _Reader) -> list[_Field]:
+def _read_struct_type(reader: _Reader) -> list[_Field]:
     """Read a struct's description: its own name and id, which are ignored, and its fields."""
     described: list[tuple[str, int]] = []
     for number in reader.fields(2):
@@ -317,19 +318,19 @@ def _read_struct(reader: _Reader) -> list[_Field]:
             if count > FIELDS_MAX:
                 raise RemoteProtocolError(f"a struct of {count} fields; {FIELDS_MAX} are accepted")
             described = [_read_name_and_id(reader) for _ in range(count)]
-    return _layout(described)
+    return _validate_layout(described)
 
 
-def _layout(described: list[tuple[str, int]]) -> list[_Field]:
+def _validate_layout(described: list[tuple[str, int]]) -> list[_Field]:
     if len({name for name, _ in described}) < len(described):
         raise RemoteProtocolError("a struct with two fields of one name")
-    layout = [_field(name, kind) for name, kind in described]
+    layout = [_match_field(name, kind) for name, kind in described]
     if layout and all(name is None for name, _ in layout):
         raise RemoteProtocolError("a struct that has no field of LiteMiner's Message")
     return layout
 
 
-def _field(name: str, kind: int) -> _Field:
+def _match_field(name: str, kind: int) -> _Field:
     if name in _FIELDS:
         ours, wanted = _FIELDS[name]
         if kind != wanted:
@@ -361,10 +362,10 @@ class _Reader:
         self._at = 0
 
     def unsigned(self) -> int:
-        found = _read_unsigned(self._content, self._at)
-        if found is None:
+        decoded = _read_unsigned(self._content, self._at)
+        if decoded is None:
             raise RemoteProtocolError("a gob message ends where a number should be")
-        value, self._at = found
+        value, self._at = decoded
         return value
 
     def signed(self) -> int:

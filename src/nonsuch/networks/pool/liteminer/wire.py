@@ -25,7 +25,8 @@ from collections import deque
 
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.pool import messages
-from nonsuch.networks.pool.liteminer.gob import MESSAGE_BYTES_MAX, Decoder, Encoder, Kind, Message
+from nonsuch.networks.pool.liteminer import gob
+from nonsuch.networks.pool.liteminer.gob import GobMessage, MessageType
 from nonsuch.protocols import service_detection
 from nonsuch.work.presets import liteminer
 from nonsuch.work.puzzle import Puzzle
@@ -45,19 +46,19 @@ class _LiteMinerWire:
     name = LITEMINER
     service = service_detection.LITEMINER
 
-    def __init__(self, bytes_max: int = MESSAGE_BYTES_MAX) -> None:
-        self._encoder = Encoder()
-        self._decoder = Decoder(bytes_max)
+    def __init__(self, bytes_max: int = gob.MESSAGE_BYTES_MAX) -> None:
+        self._encoder = gob.Encoder()
+        self._decoder = gob.Decoder(bytes_max)
 
     def feed(self, data: bytes) -> list[object]:
         """Our messages from these bytes. Raises `RemoteProtocolError` if one is invalid."""
-        return [meaning for each in self._decoder.feed(data) for meaning in self._meaning(each)]
+        return [message for raw in self._decoder.feed(data) for message in self._translate_gob(raw)]
 
-    def _meaning(self, message: Message) -> list[object]:
+    def _translate_gob(self, message: GobMessage) -> list[object]:
         raise NotImplementedError
 
-    def _say(self, kind: Kind, data: str = "", **numbers: int) -> bytes:
-        return self._encoder.encode(Message(int(kind), data, **numbers))
+    def _encode_as(self, kind: MessageType, data: str = "", **numbers: int) -> bytes:
+        return self._encoder.encode(GobMessage(int(kind), data, **numbers))
 
 
 class LiteMinerPoolWire(_LiteMinerWire):
@@ -68,35 +69,35 @@ class LiteMinerPoolWire(_LiteMinerWire):
         self._session = session
         self._submitted: dict[str, str] = {}
         self._number = 0
-        self._known: dict[str, str] = {}
+        self._texts: dict[str, str] = {}
         self._leases: deque[messages.Lease] = deque()
 
-    def _meaning(self, message: Message) -> list[object]:
+    def _translate_gob(self, message: GobMessage) -> list[object]:
         match message.type:
-            case Kind.CLIENT_HELLO:
+            case MessageType.CLIENT_HELLO:
                 # Only clients send long texts of their own; a miner only repeats what it was sent.
-                self._decoder.bytes_max = MESSAGE_BYTES_MAX
+                self._decoder.bytes_max = gob.MESSAGE_BYTES_MAX
                 return [messages.Hello("client")]
-            case Kind.MINER_HELLO:
+            case MessageType.MINER_HELLO:
                 return [messages.Hello("miner")]
-            case Kind.STATUS_UPDATE:
+            case MessageType.STATUS_UPDATE:
                 # NumProcessed has a different meaning in each miner.
                 return [messages.Beat(tuple(lease.lease for lease in self._leases))]
-            case Kind.PROOF_OF_WORK:
-                return [self._result(message)]
-            case Kind.TRANSACTION:
-                return [self._submit(message)]
+            case MessageType.PROOF_OF_WORK:
+                return [self._to_result(message)]
+            case MessageType.TRANSACTION:
+                return [self._to_submit(message)]
             case _:
                 raise RemoteProtocolError(f"unexpected message for a pool: type {message.type}")
 
-    def _result(self, message: Message) -> messages.Result:
+    def _to_result(self, message: GobMessage) -> messages.Result:
         if not self._leases:
             return messages.Result(0, 0, (message.nonce,))  # Late: its lease is over.
         lease = self._leases.popleft()
         stop = lease.start + lease.count
         return messages.Result(lease.lease, stop, (message.nonce,), message.hash)
 
-    def _submit(self, message: Message) -> messages.Submit:
+    def _to_submit(self, message: GobMessage) -> messages.Submit:
         self._number += 1
         job = f"{self._session}-{self._number}"
         form = messages.PuzzleForm.of(liteminer(message.data.encode()))
@@ -107,32 +108,32 @@ class LiteMinerPoolWire(_LiteMinerWire):
         """Our message as bytes of this wire; empty if the wire has no such message."""
         match message:
             case messages.Lease():
-                return self._request(message)
+                return self._encode_lease(message)
             case messages.Retire(job=job):
-                self._known.pop(job, None)
+                self._texts.pop(job, None)
             case messages.Answer(job=job, nonce=nonce) if nonce is not None:
                 data = self._submitted.pop(job, None)
                 if data is not None:
-                    value = _value(liteminer(data.encode()), nonce)
-                    return self._say(Kind.PROOF_OF_WORK, data, nonce=nonce, hash=value)
+                    value = _hash_field(liteminer(data.encode()), nonce)
+                    return self._encode_as(MessageType.PROOF_OF_WORK, data, nonce=nonce, hash=value)
             case messages.Ended(job=job, reason=reason):
                 self._submitted.pop(job, None)
-                return self._say(Kind.ERROR, reason)
+                return self._encode_as(MessageType.ERROR, reason)
             case messages.Refused(reason=reason):
-                return self._say(Kind.ERROR, reason)
+                return self._encode_as(MessageType.ERROR, reason)
             case _:
                 pass
         return b""
 
-    def _request(self, lease: messages.Lease) -> bytes:
+    def _encode_lease(self, lease: messages.Lease) -> bytes:
         if lease.puzzle is not None:
-            self._known[lease.job] = lease.puzzle.prefix[:-1].decode()
+            self._texts[lease.job] = lease.puzzle.prefix[:-1].decode()
         self._leases.append(lease)
-        data = self._known[lease.job]
-        told = STRANGER_BYTES_MAX + len(data.encode())
-        self._decoder.bytes_max = max(self._decoder.bytes_max, told)
+        data = self._texts[lease.job]
+        echo_bytes = STRANGER_BYTES_MAX + len(data.encode())
+        self._decoder.bytes_max = max(self._decoder.bytes_max, echo_bytes)
         upper = lease.start + lease.count
-        return self._say(Kind.MINE_REQUEST, data, lower=lease.start, upper=upper)
+        return self._encode_as(MessageType.MINE_REQUEST, data, lower=lease.start, upper=upper)
 
 
 class LiteMinerMinerWire(_LiteMinerWire):
@@ -143,16 +144,16 @@ class LiteMinerMinerWire(_LiteMinerWire):
         self._number = 0
         self._leases: dict[int, tuple[str, Puzzle]] = {}
 
-    def _meaning(self, message: Message) -> list[object]:
+    def _translate_gob(self, message: GobMessage) -> list[object]:
         match message.type:
-            case Kind.MINE_REQUEST:
-                return [self._lease(message)]
-            case Kind.ERROR:
+            case MessageType.MINE_REQUEST:
+                return [self._to_lease(message)]
+            case MessageType.ERROR:
                 return [messages.Refused(message.data)]
             case _:
                 raise RemoteProtocolError(f"unexpected message for a miner: type {message.type}")
 
-    def _lease(self, message: Message) -> messages.Lease:
+    def _to_lease(self, message: GobMessage) -> messages.Lease:
         """The lease of a request. Some pools send empty ranges and still expect an answer."""
         if len(self._leases) >= OUTSTANDING_MAX:
             raise RemoteProtocolError(f"more than {OUTSTANDING_MAX} requests at once")
@@ -175,14 +176,14 @@ class LiteMinerMinerWire(_LiteMinerWire):
         """Our message as bytes of this wire; empty if the wire has no such message."""
         match message:
             case messages.Hello():
-                return self._say(Kind.MINER_HELLO)
+                return self._encode_as(MessageType.MINER_HELLO)
             case messages.Beat(leases=leases, hashes=hashes) if leases:
-                return self._say(Kind.STATUS_UPDATE, processed=hashes)
+                return self._encode_as(MessageType.STATUS_UPDATE, processed=hashes)
             case messages.Result(lease=lease, nonces=nonces) if lease in self._leases:
                 data, puzzle = self._leases.pop(lease)
                 nonce = nonces[0]
-                value = _value(puzzle, nonce)
-                return self._say(Kind.PROOF_OF_WORK, data, nonce=nonce, hash=value)
+                value = _hash_field(puzzle, nonce)
+                return self._encode_as(MessageType.PROOF_OF_WORK, data, nonce=nonce, hash=value)
             case _:
                 return b""
 
@@ -192,21 +193,21 @@ class LiteMinerClientWire(_LiteMinerWire):
 
     def __init__(self) -> None:
         super().__init__()
-        self._said: messages.Submit | None = None
+        self._submit: messages.Submit | None = None
 
-    def _meaning(self, message: Message) -> list[object]:
+    def _translate_gob(self, message: GobMessage) -> list[object]:
         match message.type:
-            case Kind.PROOF_OF_WORK if self._said is not None:
-                return [self._answer(self._said, message)]
-            case Kind.BUSY_POOL:
+            case MessageType.PROOF_OF_WORK if self._submit is not None:
+                return [self._to_answer(self._submit, message)]
+            case MessageType.BUSY_POOL:
                 return [messages.Refused("the pool is busy with another client")]
-            case Kind.ERROR:
+            case MessageType.ERROR:
                 return [messages.Refused(message.data)]
             case _:
                 raise RemoteProtocolError(f"unexpected message for a client: type {message.type}")
 
     @staticmethod
-    def _answer(submit: messages.Submit, message: Message) -> object:
+    def _to_answer(submit: messages.Submit, message: GobMessage) -> object:
         """The better of the pool's nonce and the job's last nonce, both hashed here.
 
         Existing pools hand out ranges that end before the last nonce, and some send the hash of
@@ -214,8 +215,8 @@ class LiteMinerClientWire(_LiteMinerWire):
         """
         puzzle, nonce = submit.puzzle.puzzle(), message.nonce
         if nonce <= submit.last:
-            nonce = min(nonce, submit.last, key=lambda each: (_value(puzzle, each), each))
-            if 0 < message.hash < _value(puzzle, nonce):
+            nonce = min(nonce, submit.last, key=lambda tried: (_hash_field(puzzle, tried), tried))
+            if 0 < message.hash < _hash_field(puzzle, nonce):
                 reason = f"its hash {message.hash} is lower than that of its nonce {message.nonce}"
                 return messages.Ended(submit.job, f"the pool's answer contradicts itself: {reason}")
         return messages.Answer(submit.job, nonce, submit.last + 1, 0.0)
@@ -224,15 +225,15 @@ class LiteMinerClientWire(_LiteMinerWire):
         """Our message as bytes of this wire; empty if the wire has no such message."""
         match message:
             case messages.Hello():
-                return self._say(Kind.CLIENT_HELLO)
-            case messages.Submit() if self._said is None:
-                self._said = message
+                return self._encode_as(MessageType.CLIENT_HELLO)
+            case messages.Submit() if self._submit is None:
+                self._submit = message
                 data = message.puzzle.prefix[:-1].decode()
-                return self._say(Kind.TRANSACTION, data, upper=message.last)
+                return self._encode_as(MessageType.TRANSACTION, data, upper=message.last)
             case _:
                 return b""
 
 
-def _value(puzzle: Puzzle, nonce: int) -> int:
+def _hash_field(puzzle: Puzzle, nonce: int) -> int:
     """The Hash field: the first eight bytes of the digest as a number."""
     return puzzle.compared(puzzle.digest(nonce))

@@ -19,7 +19,7 @@ from collections.abc import Sequence
 
 from nonsuch.networks.pool.messages import Refused, Result
 from nonsuch.node import Checked, Core, Dial, Effect, Event, Received, Send, check_invariants
-from nonsuch.scenarios.cores import Edited
+from nonsuch.scenarios.cores import TamperingCore
 
 CHEATS = ("skips", "sleeps", "withholds", "replays", "borrows", "invents", "guesses")
 
@@ -30,7 +30,7 @@ COOLDOWN_SECONDS = 30.0
 """How long a miner waits after a pool has refused it."""
 
 
-class Cheat(Edited):
+class PoolCheat(TamperingCore):
     """One of `CHEATS`."""
 
     def __init__(self, honest: Core, kind: str, rng: random.Random) -> None:
@@ -46,23 +46,23 @@ class Cheat(Edited):
 
     def changed(self, result: Result) -> Result:
         """What it sends instead of this result."""
-        return Result(result.lease, result.stop, self._nonces(result.nonces, result.stop))
+        return Result(result.lease, result.stop, self._falsify_nonces(result.nonces, result.stop))
 
-    def _nonces(self, found: tuple[int, ...], stop: int) -> tuple[int, ...]:
+    def _falsify_nonces(self, shares: tuple[int, ...], stop: int) -> tuple[int, ...]:
         match self._kind:
             case "skips":
-                return tuple(nonce for nonce in found if self._rng.random() > SKIPPED_PART)
+                return tuple(nonce for nonce in shares if self._rng.random() > SKIPPED_PART)
             case "withholds":
-                return found[1:]
+                return shares[1:]
             case "replays":
-                previous, self._previous = self._previous, self._previous or found
-                return previous or found
+                previous, self._previous = self._previous, self._previous or shares
+                return previous or shares
             case "borrows":
-                distance = max(found, default=0) - min(found, default=0) + 1
-                return tuple(nonce + distance for nonce in found)
-            case "invents" if found:
-                invented = (self._rng.randint(found[0], found[-1]) for _ in range(8))
-                return tuple(sorted({*found, *invented}))
+                distance = max(shares, default=0) - min(shares, default=0) + 1
+                return tuple(nonce + distance for nonce in shares)
+            case "invents" if shares:
+                invented = (self._rng.randint(shares[0], shares[-1]) for _ in range(8))
+                return tuple(sorted({*shares, *invented}))
             case "guesses":
                 return (stop - 1,)
             case _:

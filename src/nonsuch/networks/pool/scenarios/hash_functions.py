@@ -24,7 +24,7 @@ from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.scenarios import pool, relay
 from nonsuch.node import Core, Effect, Event, Received, Send
 from nonsuch.scenarios.base import Broken
-from nonsuch.scenarios.cores import Edited
+from nonsuch.scenarios.cores import TamperingCore
 from nonsuch.sim.world import Ranks
 from nonsuch.work.nonce import Alphabet, Decimal, Hex
 from nonsuch.work.presets import plain
@@ -69,7 +69,7 @@ class StandIns(Ranks):
         return max(1.0, USUAL_RATE * puzzle.function.seconds)
 
 
-class EarlierMiner(Edited):
+class EarlierMiner(TamperingCore):
     """A miner of a release that knows only SHA-256, and of these jobs only decimal ones."""
 
     def edit(self, send: Send) -> Sequence[Effect]:
@@ -89,36 +89,36 @@ class EarlierMiner(Edited):
 
 
 @functools.cache
-def _ranks(puzzle: Puzzle, count: int) -> list[int]:
-    return [puzzle.rank(digest) for digest in Play.ranks.digests(puzzle, range(count))]
+def _ranks_of_nonces(puzzle: Puzzle, count: int) -> list[int]:
+    return [puzzle.rank(digest) for digest in HashesScenario.ranks.digests(puzzle, range(count))]
 
 
-class Play(relay.Play):
+class HashesScenario(relay.RelayScenario):
     """One run."""
 
     network = "hashes"
     ranks = StandIns()
 
-    def _puzzle(self) -> tuple[Puzzle, Sequence[int], int]:
+    def _draw_puzzle(self) -> tuple[Puzzle, Sequence[int], int]:
         rng = self.rng
         name, most = rng.choice(list(LAST_OF.items()))
         puzzle = replace(plain(b"message %d " % rng.randrange(pool.MESSAGES)), hash=name)
         if (self.seed + 1) % ENCODINGS_SEEDS == 0:
             puzzle = replace(puzzle, nonce=rng.choice(ENCODINGS), backwards=rng.random() < 0.5)
         last = rng.choice([0, 1, rng.randint(2, most), most])
-        return puzzle, _ranks(puzzle, max(RANKS_MIN, most + 1)), last
+        return puzzle, _ranks_of_nonces(puzzle, max(RANKS_MIN, most + 1)), last
 
-    def _miners(self) -> None:
+    def _add_miners(self) -> None:
         rng, self._relays = self.rng, []
         if rng.random() < 0.5:
-            pool.Play._miners(self)
+            pool.PoolScenario._add_miners(self)
         else:
-            super()._miners()
+            super()._add_miners()
         self._add_miner("complete", rng.choice(["pool", *self._relays]))
 
-    def _miner(self, name: str, rate: float) -> Callable[[], Core]:
+    def _miner_factory(self, name: str, rate: float) -> Callable[[], Core]:
         kind = self.rng.choice(["earlier", "lacks", "complete", "complete"])
-        complete = super()._miner(name, rate)
+        complete = super()._miner_factory(name, rate)
         if "complete" in (name, kind) or name.startswith("liteminer"):
             return complete
         if kind == "earlier":
@@ -129,9 +129,9 @@ class Play(relay.Play):
             can_search=lambda puzzle, _nonces, _goal: not puzzle.function.is_slow,
         )
 
-    def _judge(self) -> None:
+    def _check_outcome(self) -> None:
         for _, audit in self.facts_of(facts.AuditPassed):
             # A liar that has connected again may also audit its own shard.
             names = {name.partition(" (")[0] for name in (audit.miner, audit.auditor)}
             self._thorough &= not names.issubset(self.cheats)
-        super()._judge()
+        super()._check_outcome()

@@ -37,10 +37,10 @@ from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.plan import PLAN
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.relay import SHARDS_A_LEASE
-from nonsuch.networks.pool.scenarios.cheats import CHEATS, Cheat
+from nonsuch.networks.pool.scenarios.cheats import CHEATS, PoolCheat
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Core, Wire
-from nonsuch.scenarios.base import STREAMS, BaseStory, Broken, Scenario, some_clock
+from nonsuch.scenarios.base import STREAMS, BaseStory, Broken, Scenario, random_clock
 from nonsuch.sim.network import TORTURE, Conditions, Wires
 from nonsuch.sim.world import Ranks
 from nonsuch.work.presets import liteminer, plain
@@ -121,14 +121,14 @@ _RANKS = Ranks()
 """All seeds search the same few puzzles, so they share the hashes."""
 
 
-class Story(BaseStory, frozen=True):
+class PoolStory(BaseStory, frozen=True):
     """The result of a successful run."""
 
     clusters: tuple[str, ...]
     given_up: int
 
 
-class _Job(NamedTuple):
+class _Case(NamedTuple):
     """A client's job and its correct answer."""
 
     client: str
@@ -138,12 +138,12 @@ class _Job(NamedTuple):
 
 
 @functools.cache
-def _ranks(puzzle: Puzzle) -> list[int]:
+def _ranks_of_nonces(puzzle: Puzzle) -> list[int]:
     """Computed by plain hashing, without the code that is tested."""
     return [puzzle.rank(digest) for digest in puzzle.digests(range(LAST_MAX + 1))]
 
 
-class Play(Scenario[Story]):
+class PoolScenario(Scenario[PoolStory]):
     """One run of the scenario."""
 
     network = "pool"
@@ -158,57 +158,58 @@ class Play(Scenario[Story]):
         rng = self.rng
         # Two cheats of one kind would lie alike, so neither could audit the other.
         self.cheats = tuple(rng.choices(CHEATS, k=rng.choice([0, 0, 1, 2])))
-        self._liars = {f"{kind}-{place}": kind for place, kind in enumerate(self.cheats)}
+        self._liars = {f"{kind}-{index}": kind for index, kind in enumerate(self.cheats)}
         audit = rng.choice([0.02, 0.2, 1.0])
         # Two cheats that leave out the same share agree, and there may be no other auditor.
         self._thorough = audit == 1.0 and self.cheats != ("withholds", "withholds")
-        self._jobs = [self._job(f"client-{number}") for number in range(rng.randint(1, 3))]
+        self._jobs = [self._draw_job(f"client-{number}") for number in range(rng.randint(1, 3))]
         self._has_liteminer = rng.random() < LITEMINER_PART
-        few = rng.choice([None, SHARD_NONCES]) if self._has_liteminer else None
+        size = rng.choice([None, SHARD_NONCES]) if self._has_liteminer else None
         self._settings = PoolSettings(
-            shard_nonces=few, audit_fraction=audit, blind_audit_fraction=audit, jobs_max=250
+            shard_nonces=size, audit_fraction=audit, blind_audit_fraction=audit, jobs_max=250
         )
         if self._has_liteminer:
-            self._jobs.append(self._liteminer_job())
+            self._jobs.append(self._draw_liteminer_job())
         self._above: dict[str, str] = {"pool": ""}
         self._clusters: dict[str, list[float]] = {}
         self._is_shared = False
         self._add_nodes()
 
-    def play(self) -> Story:
+    def play(self) -> PoolStory:
         """See `Scenario`."""
-        self.bound_waits(self._standing_still, STILL_SECONDS)
+        self.bound_waits(self._stalled_jobs, STILL_SECONDS)
         self.run_faults()
-        self._mend_all()
+        self._end_all_faults()
         seconds = self.trouble_seconds + MENDED_SECONDS
         self.wait_until(lambda: not self.progress(), seconds, "clients have no answer")
         if self.rng.random() < CROWDED_PART:
-            self._crowd()
-            if self._is_good and self.rng.random() < SHARED_PART:
-                self._share()
-        self._judge()
-        return Story(
+            self._add_endless_jobs()
+            if self._is_fast_and_honest and self.rng.random() < SHARED_PART:
+                self._check_fair_share()
+        self._check_outcome()
+        return PoolStory(
             *self.story_fields(), tuple(self._clusters), self.count_facts(facts.SearchGivenUp)
         )
 
-    def _crowd(self) -> None:
+    def _add_endless_jobs(self) -> None:
         """Add endless jobs for all miners and for some, and later a job of a few nonces."""
-        for number, puzzle in enumerate((self._puzzle()[0], liteminer(b"message 0"))):
+        for number, puzzle in enumerate((self._draw_puzzle()[0], liteminer(b"message 0"))):
             name = f"client-endless-{number}"
-            self._start(_Job(name, Submit(name, PuzzleForm.of(puzzle), 0, 2**60), (), GREEDY))
+            self._add_client(_Case(name, Submit(name, PuzzleForm.of(puzzle), 0, 2**60), (), GREEDY))
         self.world.run(self.world.seconds + CROWDED_SECONDS)
         puzzle = plain(b"message 0 ")
-        answer = (min(range(11), key=_ranks(puzzle).__getitem__),)
-        self._jobs.append(_Job(QUICK_CLIENT, Submit("quick", PuzzleForm.of(puzzle), 0, 10), answer))
-        self._start(self._jobs[-1])
-        seconds = QUICK_SECONDS if self._is_good else STILL_SECONDS
+        answer = (min(range(11), key=_ranks_of_nonces(puzzle).__getitem__),)
+        quick = _Case(QUICK_CLIENT, Submit("quick", PuzzleForm.of(puzzle), 0, 10), answer)
+        self._jobs.append(quick)
+        self._add_client(quick)
+        seconds = QUICK_SECONDS if self._is_fast_and_honest else STILL_SECONDS
         self.wait_until(lambda: not self.progress(), seconds, f"11 nonces take over {seconds:g} s")
 
     @property
-    def _is_good(self) -> bool:
-        return self._conditions in ("perfect", "lan") and not self.cheats
+    def _is_fast_and_honest(self) -> bool:
+        return self._conditions_name in ("perfect", "lan") and not self.cheats
 
-    def _share(self) -> None:
+    def _check_fair_share(self) -> None:
         """Give the first user more jobs, and a second user one. All miners can search these."""
         world, form = self.world, PuzzleForm.of(liteminer(b"message 0"))
         world.run(max(world.seconds, self.trouble_seconds + STUCK_SECONDS))
@@ -216,8 +217,8 @@ class Play(Scenario[Story]):
         has_relays = len({*self._above.values()} - {""}) > 1
         for number in range(self.rng.choice(GREEDY_JOBS[:2] if has_relays else GREEDY_JOBS)):
             name = f"client-greedy-{number}"
-            self._start(_Job(name, Submit(name, form, 0, 2**60), (), GREEDY), stays=False)
-        self._start(_Job("client-modest", Submit("modest", form, 0, 2**60), ()), stays=False)
+            self._add_client(_Case(name, Submit(name, form, 0, 2**60), (), GREEDY), stays=False)
+        self._add_client(_Case("client-modest", Submit("modest", form, 0, 2**60), ()), stays=False)
         world.run(world.seconds + 1.0)
         pool = world.core_of("pool", Pool)
         before = {job: job.tried for job in pool.jobs.values()}
@@ -228,9 +229,9 @@ class Play(Scenario[Story]):
 
     # Nodes.
 
-    def _job(self, client: str) -> _Job:
+    def _draw_job(self, client: str) -> _Case:
         rng = self.rng
-        puzzle, ranks, last = self._puzzle()
+        puzzle, ranks, last = self._draw_puzzle()
         first = rng.choice([0, 0, rng.randint(0, last)])
         work = (len(ranks) // 400, len(ranks) // 4)
         target = Target.from_work(rng.randint(*work)) if rng.random() < 0.3 else None
@@ -243,67 +244,65 @@ class Play(Scenario[Story]):
             )
         data = None if target is None else target_bytes(target)
         submit = Submit(f"job-{client}", PuzzleForm.of(puzzle), first, last, data, count)
-        return _Job(client, submit, answer)
+        return _Case(client, submit, answer)
 
-    def _puzzle(self) -> tuple[Puzzle, Sequence[int], int]:
+    def _draw_puzzle(self) -> tuple[Puzzle, Sequence[int], int]:
         """A job's puzzle, the ranks of the longest job that it can have, and the last nonce."""
         puzzle = plain(b"message %d " % self.rng.randrange(MESSAGES))
-        return puzzle, _ranks(puzzle), self._last()
+        return puzzle, _ranks_of_nonces(puzzle), self._draw_last_nonce()
 
-    def _last(self) -> int:
-        """The last nonce of a job."""
+    def _draw_last_nonce(self) -> int:
         rng = self.rng
         return rng.choice([0, 1, 40, rng.randint(100, 3000), rng.randint(3000, LAST_MAX)])
 
-    def _liteminer_job(self) -> _Job:
+    def _draw_liteminer_job(self) -> _Case:
         """A job that LiteMiner's wire can express: it begins at 0 and has no target."""
-        puzzle, last = liteminer(b"message %d" % self.rng.randrange(MESSAGES)), self._last()
-        ranks = _ranks(puzzle)
+        puzzle = liteminer(b"message %d" % self.rng.randrange(MESSAGES))
+        last, ranks = self._draw_last_nonce(), _ranks_of_nonces(puzzle)
         submit = Submit("job", PuzzleForm.of(puzzle), 0, last)
-        return _Job(LITEMINER_CLIENT, submit, (min(range(last + 1), key=ranks.__getitem__),))
+        return _Case(LITEMINER_CLIENT, submit, (min(range(last + 1), key=ranks.__getitem__),))
 
     def _add_nodes(self) -> None:
         world, rng = self.world, self.rng
-        world.add("pool", self._pool, listens=True, hash_rate=500)
+        world.add("pool", self._create_pool, listens=True, hash_rate=500)
         self._honest: list[str] = []
-        self._miners()
+        self._add_miners()
         if self._has_liteminer:
-            self._liteminers()
+            self._add_liteminers()
         for job in self._jobs:
             begins = rng.choice([0.0, rng.uniform(0, self.trouble_seconds / 2)])
-            world.at(begins, partial(self._start, job))
+            world.at(begins, partial(self._add_client, job))
 
-    def _miners(self) -> None:
+    def _add_miners(self) -> None:
         rng = self.rng
         self._honest += self.member_names(rng.randint(2, 4))
         for name in self._honest:
             rate = 10 ** rng.uniform(2, 3.5)
-            self._add(name, self._miner(name, rate), rate)
-            self._perhaps_workers(name, rate)
+            self._add_node(name, self._miner_factory(name, rate), rate)
+            self._maybe_add_workers(name, rate)
         for name, kind in self._liars.items():
-            self._add(name, self._cheat(kind), 1000.0)
-            self._perhaps_workers(name, 1000.0)
+            self._add_node(name, self._cheat_factory(kind), 1000.0)
+            self._maybe_add_workers(name, 1000.0)
 
-    def _liteminers(self) -> None:
-        """Add honest LiteMiner miners, and perhaps one that guesses."""
-        rng, wires = self.rng, self._wires(LiteMinerMinerWire)
+    def _add_liteminers(self) -> None:
+        rng, wires = self.rng, self._gob_wires(LiteMinerMinerWire)
         for number in range(rng.randint(1, 3)):
             name, rate = f"liteminer-{number}", 10 ** rng.uniform(2, 3.5)
             self._honest.append(name)
-            self._add(name, self._miner(name, rate), rate, wires=wires)
+            self._add_node(name, self._miner_factory(name, rate), rate, wires=wires)
         if rng.random() < LITEMINER_PART:
             name, kind = "liteminer-liar", "guesses"
             self._liars[name] = kind
             self.cheats += (kind,)
             # This wire carries no evidence, so nothing shows what a lying auditor leaves out.
             self._thorough &= not {"skips", "withholds"}.intersection(self.cheats)
-            self._add(name, self._cheat(kind), 1000.0, wires=wires)
+            self._add_node(name, self._cheat_factory(kind), 1000.0, wires=wires)
 
-    def _wires(self, dialler: Callable[[], Wire]) -> Wires:
+    def _gob_wires(self, dialler: Callable[[], Wire]) -> Wires:
         rng = self.world.rng
         return dialler, lambda: LiteMinerPoolWire(f"{rng.getrandbits(64):x}")
 
-    def _add(
+    def _add_node(
         self,
         name: str,
         factory: Callable[[], Core],
@@ -314,37 +313,35 @@ class Play(Scenario[Story]):
         wires: Wires | None = None,
     ) -> None:
         self._above[name] = above
-        clock = some_clock(self.world.rng)
+        clock = random_clock(self.world.rng)
         self.world.add(
             name, factory, hash_rate=rate, listens=listens, dials=above, wires=wires, **clock
         )
 
-    def _perhaps_workers(self, name: str, rate: float) -> None:
-        """Perhaps give a miner workers of different speeds, with about this rate together."""
+    def _maybe_add_workers(self, name: str, rate: float) -> None:
         rng = self.rng
         if rng.random() < CLUSTER_PART:
             count = rng.choice(WORKERS)
             self._clusters[name] = [rate / count * 2 ** rng.uniform(-1, 1) for _ in range(count)]
             self.world.set_workers(name, self._clusters[name])
 
-    def _pool(self) -> Core:
+    def _create_pool(self) -> Core:
         return Pool(self._settings, self.world.new_rng())
 
-    def _miner(self, name: str, rate: float) -> Callable[[], Core]:
+    def _miner_factory(self, name: str, rate: float) -> Callable[[], Core]:
         hint = self.rng.choice([0.0, rate, 10 * rate])
         return lambda: Miner(Hello("miner", name=name, rate=hint), self.world.new_rng())
 
-    def _cheat(self, kind: str) -> Callable[[], Core]:
+    def _cheat_factory(self, kind: str) -> Callable[[], Core]:
         hello = Hello("miner", name=kind)
         new_rng = self.world.new_rng
-        return lambda: Cheat(Miner(hello, new_rng()), kind, new_rng())
+        return lambda: PoolCheat(Miner(hello, new_rng()), kind, new_rng())
 
-    def _start(self, job: _Job, *, stays: bool = True) -> None:
-        """Add the client of a job."""
-        wires = self._wires(LiteMinerClientWire) if job.client == LITEMINER_CLIENT else None
+    def _add_client(self, job: _Case, *, stays: bool = True) -> None:
+        wires = self._gob_wires(LiteMinerClientWire) if job.client == LITEMINER_CLIENT else None
         hello = Hello("client", person=job.person)
         client = partial(Client, hello, job.submit, stays=stays, patient=True)
-        self._add(job.client, lambda: client(self.world.new_rng()), CLIENT_RATE, wires=wires)
+        self._add_node(job.client, lambda: client(self.world.new_rng()), CLIENT_RATE, wires=wires)
 
     # Faults.
 
@@ -357,7 +354,7 @@ class Play(Scenario[Story]):
         kind = rng.choice(["crash", "freeze", "slow", "partition", "cut"])
         keep_disk = rng.random() < 0.8
         if victim in self._clusters and rng.random() < 0.5:
-            return self._workers_change(victim, seconds)
+            return self._draw_worker_fault(victim, seconds)
         crash = partial(self.crash, victim, seconds, silent=seconds > 9, keep_disk=keep_disk)
         actions: dict[str, Callable[[], object]] = {
             "crash": crash,
@@ -368,7 +365,7 @@ class Play(Scenario[Story]):
         }
         return lambda: victim in self._above and actions[kind]()  # Clients are added later.
 
-    def _workers_change(self, name: str, seconds: float) -> Callable[[], object]:
+    def _draw_worker_fault(self, name: str, seconds: float) -> Callable[[], object]:
         """Freeze a worker for a while, or change the number of workers, perhaps to none."""
         world, rng, rates = self.world, self.rng, self._clusters[name]
         stuck = [0.0, *rates[1:]]
@@ -380,7 +377,7 @@ class Play(Scenario[Story]):
 
         return change
 
-    def _mend_all(self) -> None:
+    def _end_all_faults(self) -> None:
         """End all faults, except that some workers stay frozen for a while."""
         world, rng = self.world, self.rng
         clients = (job.client for job in self._jobs)
@@ -397,17 +394,17 @@ class Play(Scenario[Story]):
 
     # Checks.
 
-    def _client(self, job: _Job) -> Client:
+    def _client_of(self, job: _Case) -> Client:
         return self.world.core_of(job.client, Client)
 
     def progress(self) -> list[str]:
         """The clients without an answer."""
-        return [job.client for job in self._jobs if self._client(job).answer is None]
+        return [job.client for job in self._jobs if self._client_of(job).answer is None]
 
-    def _standing_still(self) -> Iterator[str]:
+    def _stalled_jobs(self) -> Iterator[str]:
         """The jobs, except while a shard is audited: a slow miner may need minutes for that.
 
-        Of hundreds of jobs each has a rare turn, so `_share` has the bound for these.
+        Of hundreds of jobs each has a rare turn, so `_check_fair_share` has the bound for these.
         """
         pool = self.world.core_of("pool", Pool)
         audited = {audit.job for audit in {*pool.desk}.difference(pool.desk.waiting)}
@@ -415,13 +412,13 @@ class Play(Scenario[Story]):
             if job not in audited and not (self._is_shared and job.user == GREEDY):
                 yield f"job {job.id} stays at {job.done} nonces"
 
-    def _judge(self) -> None:
+    def _check_outcome(self) -> None:
         for _, cheated in self.facts_of(facts.Cheated):
             if self._is_honest(cheated.address):
                 raise Broken(f"{cheated.address} is honest, and was accused: {cheated}")
         exact = self._thorough or not self.cheats
         for job in self._jobs:
-            answer = self._client(job).answer
+            answer = self._client_of(job).answer
             assert answer is not None
             if exact and answer.nonces != job.answer:
                 wrong = f"{job.client} got {answer.nonces}, but the answer is {job.answer}"

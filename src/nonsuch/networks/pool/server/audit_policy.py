@@ -1,9 +1,9 @@
-"""Which results the pool believes, which shards it audits, and what an audit means.
+"""After validation: which shards the pool audits, and what the outcome of an audit means.
 
-Each result is checked in three steps. *Is it possible?* If `evidence` finds a false share, the
-miner has lied and is disconnected. *Is it likely?* If there are far fewer shares than expected
-(`work/shares.py`), the shard is audited. *Is it true?* Some shards are audited in any case: at
-least one of `UNAUDITED_MAX` in a row.
+Each result is judged in three steps. *Is it possible?* If `result_validation.py` finds a false
+share, the miner has lied and is disconnected. *Is it likely?* If there are far fewer shares than
+expected (`work/shares.py`), the shard is audited. *Is it true?* Some shards are audited in any
+case: at least one of `UNAUDITED_MAX` in a row.
 
 **What proves a lie.** The pool has hashed every share that the suspect and the auditor name, so
 both lists are correct. If one list lacks a share of the other, that miner has left it out. A miner
@@ -16,9 +16,9 @@ audit that it passed are searched again.
 elsewhere in the shard. Only when the pieces add up to a whole lease does the pool trust the leases
 before them, and drop its suspicion.
 
-**Slow functions** give few shares (`checks`), so one passed audit ends no suspicion: only further
-shares do. Until then each shard of the miner is audited, and it waits for each audit. The pool
-repeats such an audit unless the auditor has named many shares itself.
+**Slow functions** give few shares (`slow_hashes.py`), so one passed audit ends no suspicion: only
+further shares do. Until then each shard of the miner is audited, and it waits for each audit. The
+pool repeats such an audit unless the auditor has named many shares itself.
 """
 
 from __future__ import annotations
@@ -27,12 +27,12 @@ from collections.abc import Callable
 from functools import partial
 
 from nonsuch.networks.pool import facts, messages, records
-from nonsuch.networks.pool.miner_mistakes import likely_cause
-from nonsuch.networks.pool.server.audit_queue import WORTH_SHARES, Audit, Verdict
-from nonsuch.networks.pool.server.job_lifecycle import State
+from nonsuch.networks.pool.miner_mistakes import likely_mistake
+from nonsuch.networks.pool.server.audit_queue import WORTH_SHARES, Audit, AuditVerdict
+from nonsuch.networks.pool.server.job_lifecycle import JobLifecycle
 from nonsuch.networks.pool.server.miner_record import LeaseRecord, MinerRecord, Unaudited
-from nonsuch.networks.pool.server.result_validation import Quota, Scan, quota_for, scan_of
-from nonsuch.networks.pool.server.slow_hashes import OWN, Check, for_journal
+from nonsuch.networks.pool.server.result_validation import Quota, Scan, quota_for, validate_result
+from nonsuch.networks.pool.server.slow_hashes import OWN, SlowResult, journal_fields
 from nonsuch.node import Searched
 from nonsuch.work.shares import SHARES_EXPECTED, FalseEvidence, Rehash
 
@@ -45,20 +45,22 @@ UNAUDITED_KEPT_MAX = 1024
 """Shards that are remembered of a miner if auditors are so slow that they only do pieces."""
 
 
-class Trust:
+class AuditPolicy:
     """Handles results: believes them, has them audited, or catches a miner.
 
     `refill` gives work to a miner whose result had to wait for its check.
     """
 
-    def __init__(self, pool: State, rehash: Rehash, refill: Callable[[MinerRecord], int]) -> None:
+    def __init__(
+        self, pool: JobLifecycle, rehash: Rehash, refill: Callable[[MinerRecord], int]
+    ) -> None:
         self._pool = pool
         self._refill = refill
         self._rehash = rehash
 
     # A result arrives, and its nonces are hashed.
 
-    def take(self, miner: MinerRecord, result: messages.Result) -> bool:
+    def on_result(self, miner: MinerRecord, result: messages.Result) -> bool:
         """Take a miner's result. Returns whether one was expected, even if it is late.
 
         Raises `RemoteError` if the lease never existed.
@@ -67,86 +69,81 @@ class Trust:
         if lease is None:
             return self._pool.ignore_late(miner, result.lease)
         if lease.job.is_slow and result.nonces:
-            self._have_checked(lease, result)
+            self._queue_slow_result(lease, result)
         else:
-            self._enter(lease, result)
+            self._validate_and_merge(lease, result)
         return True
 
-    def _have_checked(self, lease: LeaseRecord, result: messages.Result) -> None:
+    def _queue_slow_result(self, lease: LeaseRecord, result: messages.Result) -> None:
         """Free the miner's slot, and go on when the driver has hashed the nonces of the result."""
         pool, miner, nonces = self._pool, lease.miner, range(lease.start, lease.stop)
         count = max(0, min(result.stop, lease.stop) - lease.start)
-        self._measure(lease, count)
+        self._update_miner_rate(lease, count)
         lease.count_tried(min(count, lease.shard.count))
-        miner.hand_in(lease, pool.now)
-        pool.roster.place(miner)
+        miner.await_hashing(lease, pool.now)
+        pool.roster.update_idle(miner)
         assert lease.quota is not None, "miners without evidence get no slow job"
-        then = partial(self._checked, lease, result)
-        check = Check(lease.job, nonces, result.nonces, lease.quota.limit, then)
+        then = partial(self._on_result_hashed, lease, result)
+        check = SlowResult(lease.job, nonces, result.nonces, lease.quota.limit, then)
         pool.checks.add(lease.number, check, is_known=lease.is_as_good_as_done)
 
-    def _checked(self, lease: LeaseRecord, result: messages.Result, lie: str) -> None:
-        if lie:
-            self._catch(lease.miner, lie)
+    def _on_result_hashed(self, lease: LeaseRecord, result: messages.Result, fault: str) -> None:
+        if fault:
+            self._expel_miner(lease.miner, fault)
         else:
-            self._enter(lease, result)
+            self._validate_and_merge(lease, result)
             self._refill(lease.miner)
 
-    def _enter(self, lease: LeaseRecord, result: messages.Result) -> None:
-        """Check the result, and end its lease unless it is false."""
+    def _validate_and_merge(self, lease: LeaseRecord, result: messages.Result) -> None:
         pool, miner, job = self._pool, lease.miner, lease.job
         try:
-            scan = scan_of(job, lease.quota, lease.start, lease.stop, result, self._rehash)
+            scan = validate_result(job, lease.quota, lease.start, lease.stop, result, self._rehash)
         except FalseEvidence as error:
             limit = None if lease.quota is None else lease.quota.limit
-            cause = likely_cause(job.puzzle, range(lease.start, lease.stop), limit, result)
-            self._catch(miner, f"{error}; {cause}" if cause else str(error))
+            cause = likely_mistake(job.puzzle, range(lease.start, lease.stop), limit, result)
+            self._expel_miner(miner, f"{error}; {cause}" if cause else str(error))
             return
         if lease.returned_at is None:
             # A doubtful result does not raise the miner's measured rate.
-            self._measure(lease, 0 if scan.doubtful else scan.stop - lease.start)
+            self._update_miner_rate(lease, 0 if scan.doubtful else scan.stop - lease.start)
         if audit := pool.merge(lease, scan):
-            self._judge(audit, miner, scan)
+            self._finish_audit(audit, miner, scan)
         else:
             miner.standing.drift_of(job).add(scan.expected, len(scan.shares))
-            self._believe(
-                miner,
-                Unaudited(job, lease.start, scan.stop),
-                scan,
-                lease.quota,
-                is_urgent=lease.is_express,
-            )
+            entry = Unaudited(job, lease.start, scan.stop)
+            self._accept_or_audit(miner, entry, scan, lease.quota, is_urgent=lease.is_express)
 
-    def _measure(self, lease: LeaseRecord, count: int) -> None:
+    def _update_miner_rate(self, lease: LeaseRecord, count: int) -> None:
         pool = self._pool
-        shows_rate = pool.dispatcher.shows_rate(lease, pool.now)
-        pool.roster.returned(lease, count, pool.now, shows_rate=shows_rate)
+        shows_rate = pool.shard_size.shows_rate(lease, pool.now)
+        pool.roster.on_result(lease, count, pool.now, shows_rate=shows_rate)
 
-    def take_own(self, event: Searched) -> None:
+    def on_searched(self, event: Searched) -> None:
         """A search of the pool has ended, which may be its audit."""
         desk, audit = self._pool.desk, self._pool.desk.own
         if audit is None or desk.task != event.task:
             return
         if (seconds := self._pool.now - desk.own_began_at) > 0:
             desk.own_rates[audit.job.function] = (event.stop - audit.start) / seconds
-        then = partial(self._enter_own, audit, messages.Result(0, event.stop, event.nonces))
+        then = partial(self._finish_own_audit, audit, messages.Result(0, event.stop, event.nonces))
         if audit.job.is_slow and event.nonces:
             nonces = range(audit.start, audit.stop)
-            check = Check(audit.job, nonces, event.nonces, audit.quota.limit, then)
+            check = SlowResult(audit.job, nonces, event.nonces, audit.quota.limit, then)
             self._pool.checks.add(OWN, check, is_known=True)
         else:
             then("")
 
-    def _enter_own(self, audit: Audit, result: messages.Result, lie: str) -> None:
-        assert not lie, f"the pool's own search is wrong: {lie}"
+    def _finish_own_audit(self, audit: Audit, result: messages.Result, fault: str) -> None:
+        assert not fault, f"the pool's own search is wrong: {fault}"
         self._pool.desk.own = None
-        scan = scan_of(audit.job, audit.quota, audit.start, audit.stop, result, self._rehash)
-        self._pool.merge_nonces(audit.job, scan)
-        self._judge(audit, None, scan)
+        job = audit.job
+        scan = validate_result(job, audit.quota, audit.start, audit.stop, result, self._rehash)
+        self._pool.merge_nonces(job, scan)
+        self._finish_audit(audit, None, scan)
 
     # A shard is believed, or audited.
 
-    def _believe(
+    def _accept_or_audit(
         self,
         miner: MinerRecord,
         entry: Unaudited,
@@ -157,39 +154,38 @@ class Trust:
     ) -> None:
         """Record a shard as done, on disk too unless it will be audited."""
         miner.standing.unaudited.append(entry)
+        count = entry.stop - entry.start
         # If all nonces are shares, the pool has hashed them all.
-        is_proved = (
-            entry.job.total <= SHARES_EXPECTED and len(scan.shares) == entry.stop - entry.start
-        )
-        nonces = None if is_proved else self._chosen(miner, entry, doubtful=scan.doubtful)
+        is_proved = entry.job.total <= SHARES_EXPECTED and len(scan.shares) == count
+        nonces = None if is_proved else self._pick_nonces(miner, entry, doubtful=scan.doubtful)
         if nonces is not None:
             entry.waits = True
-            quota = quota or quota_for(entry.stop - entry.start)
+            quota = quota or quota_for(count)
             audit = Audit(entry, miner, scan, quota, entry.start, entry.stop, self._pool.now)
             audit.narrow(nonces)
             is_suspect = entry.job.is_slow and miner.standing.slow_drift.suspicious
             audit.holds = scan.doubtful or is_suspect
             self._pool.desk.add(audit, is_urgent=is_urgent)
         elif scan.doubtful:
-            self._search_again(miner, entry)
+            self._requeue_shard(miner, entry)
         else:
-            self._keep(entry)
+            self._save_done_shard(entry)
 
-    def _chosen(self, miner: MinerRecord, entry: Unaudited, *, doubtful: bool) -> range | None:
+    def _pick_nonces(self, miner: MinerRecord, entry: Unaudited, *, doubtful: bool) -> range | None:
         """Which nonces of a shard are searched again: none, all, or a piece."""
         pool, count = self._pool, entry.stop - entry.start
         fraction = pool.desk.fraction(miner)
-        pieces = pool.desk.pieces(miner, entry.job, count, fraction)
-        if pool.desk.full:
+        pieces = pool.desk.piece_count(miner, entry.job, count, fraction)
+        if pool.desk.is_full:
             miner.standing.forget_oldest(UNAUDITED_MAX)
             return None
-        if not self._audit_is_due(miner, fraction, pieces, entry) and not doubtful:
+        if not self._decide_on_audit(miner, fraction, pieces, entry) and not doubtful:
             return None
-        place = pool.rng.randrange(pieces) if pieces > 1 else 0
-        begin, end = count * place // pieces, count * (place + 1) // pieces
+        index = pool.rng.randrange(pieces) if pieces > 1 else 0
+        begin, end = count * index // pieces, count * (index + 1) // pieces
         return range(entry.start + begin, entry.start + end)
 
-    def _audit_is_due(
+    def _decide_on_audit(
         self, miner: MinerRecord, fraction: float, pieces: int, entry: Unaudited
     ) -> bool:
         standing, job = miner.standing, entry.job
@@ -212,15 +208,15 @@ class Trust:
             standing.drift.clear()
         return True
 
-    def _keep(self, entry: Unaudited) -> None:
+    def _save_done_shard(self, entry: Unaudited) -> None:
         """Write a shard to disk as done. If it is to be audited, that comes first."""
         job, start, stop = entry.job, entry.start, entry.stop
-        nonce, digest, more = for_journal(job, job.to_keep(start, stop))
+        nonce, digest, more = journal_fields(job, job.nonces_to_save(start, stop))
         seconds = int(100 * (self._pool.now - job.began_at)) / 100
         done = records.ShardDone(job.id, start, stop - start, nonce, digest, seconds, more)
         self._pool.changes.append((job, done))
 
-    def _search_again(self, miner: MinerRecord, entry: Unaudited) -> None:
+    def _requeue_shard(self, miner: MinerRecord, entry: Unaudited) -> None:
         """Search a shard with far too few shares again: the audit of a piece cannot confirm it."""
         if entry in miner.standing.unaudited:
             miner.standing.unaudited.remove(entry)
@@ -229,27 +225,28 @@ class Trust:
 
     # The end of an audit.
 
-    def _judge(self, audit: Audit, auditor: MinerRecord | None, scan: Scan) -> None:
-        """Compare the suspect's result with the auditor's, and act on the difference."""
+    def _finish_audit(self, audit: Audit, auditor: MinerRecord | None, scan: Scan) -> None:
         verdict = audit.verdict(scan, blind=auditor is not None and not auditor.evidence)
-        if auditor is not None and not self._settles(audit, auditor, scan, verdict):
+        if auditor is not None and not self._is_conclusive(audit, auditor, scan, verdict):
             return
-        self._pool.desk.done(audit)
+        self._pool.desk.finish(audit)
         if verdict.suspect_missed:
-            self._convict(audit, scan, verdict.suspect_missed, auditor)
+            self._on_audit_failed(audit, scan, verdict.suspect_missed, auditor)
         else:
-            self._acquit(audit, auditor)
+            self._on_audit_passed(audit, auditor)
         if auditor is None and audit.testimony is not None:
-            witness, said = audit.testimony
-            if missed := audit.left_out(witness, said, scan):
-                self._catch_auditor(witness, missed, said)
+            witness, testimony = audit.testimony
+            if missed := audit.count_missed(witness, testimony, scan):
+                self._expel_auditor(witness, missed, testimony)
         self._pool.changes.append((audit.job, None))
 
-    def _settles(self, audit: Audit, auditor: MinerRecord, scan: Scan, verdict: Verdict) -> bool:
+    def _is_conclusive(
+        self, audit: Audit, auditor: MinerRecord, scan: Scan, verdict: AuditVerdict
+    ) -> bool:
         """Whether this miner's audit is enough. If not, the audit is done again."""
         auditor.standing.drift_of(audit.job).add(scan.expected, len(scan.shares))
         if verdict.auditor_missed:
-            self._catch_auditor(auditor, verdict.auditor_missed, scan)
+            self._expel_auditor(auditor, verdict.auditor_missed, scan)
         if verdict.suspect_missed:
             return True
         if verdict.auditor_missed:
@@ -260,48 +257,50 @@ class Trust:
         drift = auditor.standing.slow_drift
         is_stranger = drift.suspicious or drift.observed < WORTH_SHARES
         if scan.doubtful or audit.scan.doubtful or (audit.holds and is_stranger):
-            self._pool.desk.keep(audit, auditor, scan)
+            self._pool.desk.repeat_in_pool(audit, auditor, scan)
             return False
         return True
 
-    def _acquit(self, audit: Audit, auditor: MinerRecord | None) -> None:
+    def _on_audit_passed(self, audit: Audit, auditor: MinerRecord | None) -> None:
         standing, entry = audit.suspect.standing, audit.entry
         self._pool.counts["audits"] += 1
         if audit.scan.doubtful and not audit.is_whole:
-            self._search_again(audit.suspect, entry)
+            self._requeue_shard(audit.suspect, entry)
         elif entry in standing.unaudited:
-            standing.vouch(entry, audit.part)
-            self._keep(entry)
+            standing.confirm(entry, audit.part)
+            self._save_done_shard(entry)
         if (audit.is_whole or entry.is_worth_one) and not audit.job.is_slow:
             standing.drift.clear()
         name, job = audit.suspect.name, audit.job.id
-        passed = facts.AuditPassed(name, _name(auditor), job, audit.start, audit.stop)
+        passed = facts.AuditPassed(name, _name_of(auditor), job, audit.start, audit.stop)
         self._pool.emit(passed)
 
-    def _convict(self, audit: Audit, scan: Scan, missed: int, auditor: MinerRecord | None) -> None:
+    def _on_audit_failed(
+        self, audit: Audit, scan: Scan, missed: int, auditor: MinerRecord | None
+    ) -> None:
         suspect, unaudited = audit.suspect, audit.suspect.standing.unaudited
         self._pool.counts["audits failed"] += 1
-        if audit.entry in unaudited and _is_searched(audit, scan, auditor):
+        if audit.entry in unaudited and _may_replace_result(audit, scan, auditor):
             # The shard stays done. If it were free again, miners that cheat and reconnect could
             # keep the others busy with audits alone.
             unaudited.remove(audit.entry)
             if auditor is None:
-                self._keep(audit.entry)
+                self._save_done_shard(audit.entry)
             else:
                 entry = Unaudited(audit.job, audit.start, audit.stop)
-                self._believe(auditor, entry, scan, audit.quota)
+                self._accept_or_audit(auditor, entry, scan, audit.quota)
         name, job = suspect.name, audit.job.id
-        failed = facts.AuditFailed(name, _name(auditor), job, audit.start, audit.stop, missed)
+        failed = facts.AuditFailed(name, _name_of(auditor), job, audit.start, audit.stop, missed)
         self._pool.emit(failed)
-        said = _left_out(missed, audit.scan)
-        self._catch(suspect, f"{said} of nonces {audit.start:,} to {audit.stop - 1:,}")
+        reason = _format_missed(missed, audit.scan)
+        self._expel_miner(suspect, f"{reason} of nonces {audit.start:,} to {audit.stop - 1:,}")
 
     # A miner that has cheated.
 
-    def _catch_auditor(self, auditor: MinerRecord, missed: int, said: Scan) -> None:
-        self._catch(auditor, f"{_left_out(missed, said)} when it audited another miner")
+    def _expel_auditor(self, auditor: MinerRecord, missed: int, scan: Scan) -> None:
+        self._expel_miner(auditor, f"{_format_missed(missed, scan)} when it audited another miner")
 
-    def _catch(self, miner: MinerRecord, reason: str) -> None:
+    def _expel_miner(self, miner: MinerRecord, reason: str) -> None:
         """Disconnect a miner, and have the shards that no audit has confirmed searched again."""
         pool, standing = self._pool, miner.standing
         if standing.caught:
@@ -309,7 +308,7 @@ class Trust:
         standing.caught = True
         pool.counts["cheats"] += 1
         pool.changes += [(audit.job, None) for audit in pool.desk.drop(suspect=miner)]
-        redone = self._void(miner)
+        redone = self._void_unaudited_shards(miner)
         shares, expected = standing.shares
         name, address, results = miner.name, miner.address, miner.results
         # Report the reason before its consequences.
@@ -318,7 +317,7 @@ class Trust:
         if peer is not None:
             pool.drop(peer, f"cheating: {reason}", cause="cheated")
 
-    def _void(self, miner: MinerRecord) -> int:
+    def _void_unaudited_shards(self, miner: MinerRecord) -> int:
         """Free the shards that no audit has confirmed. Returns how many nonces they have."""
         pool, redone = self._pool, 0
         for entry in miner.standing.unaudited:
@@ -331,15 +330,15 @@ class Trust:
         return redone
 
 
-def _name(auditor: MinerRecord | None) -> str:
+def _name_of(auditor: MinerRecord | None) -> str:
     return "the pool" if auditor is None else auditor.name
 
 
-def _left_out(missed: int, said: Scan) -> str:
-    return f"left out {missed} of {missed + len(said.named)} shares"
+def _format_missed(missed: int, scan: Scan) -> str:
+    return f"left out {missed} of {missed + len(scan.named)} shares"
 
 
-def _is_searched(audit: Audit, scan: Scan, auditor: MinerRecord | None) -> bool:
+def _may_replace_result(audit: Audit, scan: Scan, auditor: MinerRecord | None) -> bool:
     """Whether an audit is as good as a result: done by the pool, or by a miner with evidence."""
     if not audit.is_whole or scan.stop != audit.stop:
         return False

@@ -1,7 +1,7 @@
-"""The audits of a pool: those that wait, those that miners do, and the one that the pool does.
+"""Audits that the policy has ordered: who does each one, when, and on which piece of the shard.
 
-An audit searches a shard, or a piece of one, again under the same limit. `trust` decides which
-shards are audited and what the outcome means.
+An audit searches a shard, or a piece of one, again under the same limit. `audit_policy.py` decides
+which shards are audited and what the outcome means.
 
 **Who audits.** Another miner whose results carry enough evidence. A miner that would need minutes
 gets the audit only if no faster one took it in time. After `LOSSES_MAX` lost auditors the pool does
@@ -27,8 +27,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import Recent
-from nonsuch.networks.pool.server.connected_miners import Roster
+from nonsuch.basics.bounded_dict import BoundedDict
+from nonsuch.networks.pool.server.connected_miners import ConnectedMiners
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.miner_record import KINDS_MAX, MinerRecord, Unaudited
 from nonsuch.networks.pool.server.result_validation import Quota, Scan
@@ -39,7 +39,7 @@ from nonsuch.work.shares import expected_shares
 AUDITS_MAX = 4096
 """Audits that wait at once. While this many wait, no further shard is chosen for an audit."""
 
-AUDITS_LOOK_MAX = 16
+CANDIDATES_MAX = 16
 """How many waiting audits the pool considers for one miner that asks for work."""
 
 LOSSES_MAX = 3
@@ -63,7 +63,7 @@ RATE_PART_MIN = 1e-6
 """Below this part of the pool's rate, auditors count as absent: it is a rounding error."""
 
 
-class Verdict(NamedTuple):
+class AuditVerdict(NamedTuple):
     """How many nonces the suspect left out, and how many the auditor left out."""
 
     suspect_missed: int = 0
@@ -123,61 +123,60 @@ class Audit(msgspec.Struct, eq=False):
         """Whether the suspect's whole shard is searched again."""
         return (self.start, self.stop) == (self.entry.start, self.entry.stop)
 
-    def verdict(self, again: Scan, *, blind: bool) -> Verdict:
+    def verdict(self, again: Scan, *, blind: bool) -> AuditVerdict:
         """Compare with the auditor's result, which is `blind` if it names only the best nonce."""
         if blind or not self.suspect.evidence:
-            return self._blind_verdict(self.scan.best, again.best)
+            return self._verdict_on_lowest(self.scan.best, again.best)
         if again.stop < self.stop:
             # The auditor ended at a proof; the suspect went on past it.
-            return Verdict(suspect_missed=1)
-        said, found = set(self.scan.named), set(again.named)
-        return Verdict(len(found - said), len(said - found))
+            return AuditVerdict(suspect_missed=1)
+        claimed, repeated = set(self.scan.named), set(again.named)
+        return AuditVerdict(len(repeated - claimed), len(claimed - repeated))
 
-    def left_out(self, witness: MinerRecord, said: Scan, truth: Scan) -> int:
+    def count_missed(self, witness: MinerRecord, testimony: Scan, truth: Scan) -> int:
         """How many nonces the pool found that this auditor did not name."""
         if not witness.evidence:
-            return self._blind_verdict(said.best, truth.best).suspect_missed
-        return len(set(truth.named) - set(said.named))
+            return self._verdict_on_lowest(testimony.best, truth.best).suspect_missed
+        return len(set(truth.named) - set(testimony.named))
 
-    def _blind_verdict(self, claim: Merit | None, best: Merit | None) -> Verdict:
+    def _verdict_on_lowest(self, claim: Merit | None, best: Merit | None) -> AuditVerdict:
         if claim is None or best is None:
-            return Verdict()
+            return AuditVerdict()
         nonce, claimed = best[1], claim[1]
-        rank, claimed_rank = (self.job.puzzle.prove(each).rank for each in (nonce, claimed))
+        rank, claimed_rank = (self.job.puzzle.prove(named).rank for named in (nonce, claimed))
         # Compare ranks only: if two are equal, a miner of that wire may name either. Some of these
         # miners also search `stop` itself, so a nonce there proves nothing.
         if rank < claimed_rank:
-            return Verdict(int(self.start <= nonce < self.stop))
+            return AuditVerdict(int(self.start <= nonce < self.stop))
         missed = claimed_rank < rank and self.start <= claimed < self.stop
-        return Verdict(0, int(missed))
+        return AuditVerdict(0, int(missed))
 
 
-class AuditDesk:
-    """The audits that wait, in order; those `given` to miners, by lease; and the pool's `own`.
+class AuditQueue:
+    """The audits that wait, in order; those `leased` to miners, by lease; and the pool's `own`.
 
     The pool does its `own` audit as the search `task`, since `own_began_at`. `own_rates` has the
     rate of its latest one in hashes a second, by `Job.function`.
     """
 
-    def __init__(self, settings: PoolSettings, roster: Roster) -> None:
-        self._settings = settings
-        self._roster = roster
+    def __init__(self, settings: PoolSettings, roster: ConnectedMiners) -> None:
+        self._settings, self._roster = settings, roster
         self.waiting: deque[Audit] = deque()
-        self.given: dict[int, Audit] = {}
+        self.leased: dict[int, Audit] = {}
         self.own: Audit | None = None
         self.own_began_at = 0.0
-        self.own_rates = Recent[str, float](KINDS_MAX)
+        self.own_rates = BoundedDict[str, float](KINDS_MAX)
         self.task = 0
 
     def __iter__(self) -> Iterator[Audit]:
         """All open audits."""
         yield from self.waiting
-        yield from self.given.values()
+        yield from self.leased.values()
         if self.own is not None:
             yield self.own
 
     @property
-    def full(self) -> bool:
+    def is_full(self) -> bool:
         """Whether no further audit may wait."""
         return len(self.waiting) >= AUDITS_MAX
 
@@ -185,29 +184,29 @@ class AuditDesk:
         """Add an audit; its job waits for it. The pool does an urgent one if no miner is idle."""
         audit.job.audits += 1
         # It passes no audit that has waited too long, or urgent ones could starve the others.
-        is_behind = bool(self.waiting) and self.patient_until(self.waiting[0]) <= audit.since
+        is_behind = bool(self.waiting) and self.deadline_of(self.waiting[0]) <= audit.since
         self.waiting.insert(0 if is_urgent and not is_behind else len(self.waiting), audit)
         if is_urgent:
             audit.since = -math.inf
-        self._doubt(audit, 1)
+        self._count_doubted(audit, 1)
 
-    def done(self, audit: Audit) -> None:
+    def finish(self, audit: Audit) -> None:
         """End an audit. Its job no longer waits for it."""
         audit.job.audits -= 1
-        self._doubt(audit, -1)
+        self._count_doubted(audit, -1)
 
-    def _doubt(self, audit: Audit, more: int) -> None:
+    def _count_doubted(self, audit: Audit, change: int) -> None:
         """A miner whose result looks unsearched gets no work until its audit has ended."""
         if audit.holds:
-            audit.suspect.standing.doubted += more
-            self._roster.place(audit.suspect)
+            audit.suspect.standing.doubted += change
+            self._roster.update_idle(audit.suspect)
 
     def put_back(self, audit: Audit) -> None:
         """The auditor was lost, or is not believed: this audit is the next again."""
         audit.losses += 1
         self.waiting.appendleft(audit)
 
-    def keep(self, audit: Audit, witness: MinerRecord, testimony: Scan) -> None:
+    def repeat_in_pool(self, audit: Audit, witness: MinerRecord, testimony: Scan) -> None:
         """A miner found nothing wrong, but a result is doubtful: the pool repeats the audit."""
         audit.testimony = witness, testimony
         audit.losses = LOSSES_MAX
@@ -215,19 +214,19 @@ class AuditDesk:
 
     def drop(self, job: Job | None = None, suspect: MinerRecord | None = None) -> list[Audit]:
         """Drop the waiting audits of a job that is over, or of a miner that is already caught."""
-        dropped = [each for each in self.waiting if each.job is job or each.suspect is suspect]
+        dropped = [audit for audit in self.waiting if audit.job is job or audit.suspect is suspect]
         for audit in dropped:
             self.waiting.remove(audit)
-            self.done(audit)
+            self.finish(audit)
         return dropped
 
     # Which miner does an audit.
 
-    def take_for(self, miner: MinerRecord, now: float) -> Audit | None:
+    def pop_for(self, miner: MinerRecord, now: float) -> Audit | None:
         """The next audit that this miner can and should do; never one of its own shards."""
-        for _ in range(min(len(self.waiting), AUDITS_LOOK_MAX)):
+        for _ in range(min(len(self.waiting), CANDIDATES_MAX)):
             audit = self.waiting[0]
-            wanted = now >= self.patient_until(audit) or self.suits(miner, audit)
+            wanted = now >= self.deadline_of(audit) or self.is_fast_enough(miner, audit)
             if wanted and self.can_audit(miner, audit):
                 return self.waiting.popleft()
             self.waiting.rotate(-1)
@@ -236,31 +235,31 @@ class AuditDesk:
     def needs_the_pool(self, audit: Audit, now: float) -> bool:
         """Whether no miner can do the audit, or none has taken it in time."""
         suspect = audit.suspect
-        others = self._roster.has_other(suspect, evidence=suspect.evidence)
+        others = self._roster.has_other_auditor(suspect, evidence=suspect.evidence)
         if audit.job.function:  # The other miners may lack it.
             others &= self._roster.able_for(audit.job) > 1
-        return not others or audit.losses >= LOSSES_MAX or now >= self.patient_until(audit)
+        return not others or audit.losses >= LOSSES_MAX or now >= self.deadline_of(audit)
 
-    def patient_until(self, audit: Audit) -> float:
+    def deadline_of(self, audit: Audit) -> float:
         """From this time on, any miner may do the audit, however slow it is."""
         return audit.since + SHARDS_AN_AUDIT_MAX * self._settings.shard_seconds
 
-    def suits(self, miner: MinerRecord, audit: Audit) -> bool:
+    def is_fast_enough(self, miner: MinerRecord, audit: Audit) -> bool:
         """Whether this miner would finish soon, or sooner than most other miners."""
         if self._settings.shard_nonces is not None:
             return True  # A shard of fixed size takes it as long.
-        speed, usual = miner.speed, self._others_rate(audit.suspect, audit.job)
+        speed, usual = miner.speed, self._others_slot_rate(audit.suspect, audit.job)
         if not usual or speed.by_function.get(audit.job.function, 0.0) >= usual:
             return True
         seconds_max = SHARDS_AN_AUDIT_MAX * self._settings.shard_seconds
-        return speed.measured and audit.count <= seconds_max * speed.pace(audit.job)
+        return speed.measured and audit.count <= seconds_max * speed.rate_for(audit.job)
 
     def own_rate(self, job: Job) -> float:
         """What the pool is taken to hash of this job in a second."""
         usual = 1 / job.hash_seconds if job.is_slow else OWN_RATE
         return self.own_rates.get(job.function, usual)
 
-    def fit(self, audit: Audit, rate: float, rng: random.Random) -> None:
+    def shorten_to_rate(self, audit: Audit, rate: float, rng: random.Random) -> None:
         """Shorten an audit if an auditor of this rate would need too long.
 
         Not if everything is to be searched again, or if a miner has done this audit before.
@@ -278,11 +277,11 @@ class AuditDesk:
     @staticmethod
     def can_audit(miner: MinerRecord, audit: Audit) -> bool:
         """Whether this is another miner, with enough evidence, that can search the job."""
-        enough = miner.evidence or not audit.suspect.evidence
-        other = miner is not audit.suspect and audit.losses < LOSSES_MAX
-        return other and enough and miner.can_search(audit.job)
+        has_evidence = miner.evidence or not audit.suspect.evidence
+        is_other = miner is not audit.suspect and audit.losses < LOSSES_MAX
+        return is_other and has_evidence and miner.can_search(audit.job)
 
-    def pieces(self, suspect: MinerRecord, job: Job, count: int, fraction: float) -> int:
+    def piece_count(self, suspect: MinerRecord, job: Job, count: int, fraction: float) -> int:
         """Into how many pieces to cut `count` nonces of a job; an auditor searches one of them.
 
         One piece should take an auditor as long as a shard. `fraction` of all nonces should be
@@ -291,12 +290,12 @@ class AuditDesk:
         """
         if self._settings.shard_nonces is not None or fraction >= 1:
             return 1
-        rate = self._others_rate(suspect, job) or self.own_rates.get(job.function)
-        rate = rate or suspect.speed.pace(job)
+        rate = self._others_slot_rate(suspect, job) or self.own_rates.get(job.function)
+        rate = rate or suspect.speed.rate_for(job)
         if not rate:
             return 1
         shards = count / (rate * self._settings.shard_seconds)
-        least = shards / self._longest(job)
+        least = shards / self._audit_shard_times_max(job)
         wanted = max(1 / max(fraction, 1 / count), least)
         return max(1, int(min(max(shards, least), wanted, count)))
 
@@ -307,27 +306,27 @@ class AuditDesk:
         """
         own = (audit for audit in self if audit.suspect is suspect)
         open_nonces = sum(audit.count for audit in own if audit.job.function == job.function)
-        rate = self._others(suspect, job)[0] or self.own_rates.get(job.function, 0.0)
-        seconds = self._longest(job) * self._settings.shard_seconds
+        rate = self._others_rate_and_slots(suspect, job)[0] or self.own_rates.get(job.function, 0.0)
+        seconds = self._audit_shard_times_max(job) * self._settings.shard_seconds
         return open_nonces > 0 and open_nonces + count > rate * seconds
 
-    def _longest(self, job: Job) -> float:
+    def _audit_shard_times_max(self, job: Job) -> float:
         """How many shard times an audit may take, for the nonces that its job has left to lease."""
-        free, rate = job.book.free, self._roster.crew(job.function).rate
+        free, rate = job.book.free, self._roster.rate_of(job.function).rate
         shards_left = free / (rate * self._settings.shard_seconds) if rate else math.inf
         # It may have to wait for an audit that is as long, so it gets half of the time.
         return min(SHARDS_AN_AUDIT_MAX, max(LAST_AUDIT_PART, shards_left / 2))
 
-    def _others_rate(self, suspect: MinerRecord, job: Job) -> float:
+    def _others_slot_rate(self, suspect: MinerRecord, job: Job) -> float:
         """Average hashes a second of one slot of the other miners; 0.0 if none is measured."""
-        rate, slots = self._others(suspect, job)
+        rate, slots = self._others_rate_and_slots(suspect, job)
         return rate / slots if rate else 0.0
 
-    def _others(self, suspect: MinerRecord, job: Job) -> tuple[float, int]:
+    def _others_rate_and_slots(self, suspect: MinerRecord, job: Job) -> tuple[float, int]:
         """Hashes a second and slots of all other miners together; 0.0 if none is measured."""
-        crew, speed = self._roster.crew(job.function), suspect.speed
-        rate, slots, own = crew.rate, crew.slots, speed.by_function.get(job.function)
+        total, speed = self._roster.rate_of(job.function), suspect.speed
+        rate, slots, own = total.rate, total.slots, speed.by_function.get(job.function)
         if self._roster.miners.get(suspect.peer) is suspect and own:
             rate, slots = rate - own * speed.slots, slots - speed.slots
-        shown = slots > 0 and rate > RATE_PART_MIN * crew.rate
+        shown = slots > 0 and rate > RATE_PART_MIN * total.rate
         return (rate, slots) if shown else (0.0, 0)

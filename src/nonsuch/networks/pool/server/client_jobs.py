@@ -21,13 +21,14 @@ from msgspec.structs import replace
 from nonsuch.errors import LocalError, RemoteError
 from nonsuch.networks.pool import facts, messages, records
 from nonsuch.networks.pool.liteminer.adapter import adapt_job
+from nonsuch.networks.pool.messages import Cause, Request
 from nonsuch.networks.pool.records import JOB_SUBJECT, LIFE_SUBJECT
-from nonsuch.networks.pool.server.connected_miners import Peer
-from nonsuch.networks.pool.server.finished_jobs import Answers
+from nonsuch.networks.pool.server.connected_miners import PoolSession
+from nonsuch.networks.pool.server.finished_jobs import FinishedJobs
 from nonsuch.networks.pool.server.job import Job
-from nonsuch.networks.pool.server.job_lifecycle import REASON_CHARACTERS_MAX, State
-from nonsuch.networks.pool.server.lease_reports import best_so_far, described, wanted_by
-from nonsuch.networks.pool.server.slow_hashes import for_journal, learn
+from nonsuch.networks.pool.server.job_lifecycle import REASON_CHARACTERS_MAX, JobLifecycle
+from nonsuch.networks.pool.server.lease_reports import best_so_far, text_and_preset, wanted_hash_of
+from nonsuch.networks.pool.server.slow_hashes import cache_digests, journal_fields
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.work.hashes import MissingHash
 from nonsuch.work.puzzle import Puzzle
@@ -72,28 +73,28 @@ class NotNow(RequestRefused):
     cost = 1
 
 
-class Jobs:
+class ClientJobs:
     """Everything that clients can ask for."""
 
-    def __init__(self, pool: State) -> None:
+    def __init__(self, pool: JobLifecycle) -> None:
         self.pool = pool
         self.open: dict[str, ClientJob] = {}
-        self.answers = Answers(pool)
+        self.answers = FinishedJobs(pool)
         self.aside: dict[str, tuple[records.JobOpened, str]] = {}
         """The jobs that are set aside, with the reasons."""
 
     # Requests of clients. Each method raises `RemoteError` if it refuses the request.
 
-    def submit(self, peer: Peer, submit: messages.Submit) -> None:
+    def submit(self, peer: PoolSession, submit: messages.Submit) -> None:
         """Accept a job, or watch it if it is already known."""
         pool = self.pool
         if pool.settings.refuses_jobs:
             raise self.refusal(peer, submit, pool.settings.refuses_jobs)
-        opened = _opened(peer, submit)
-        self._check_not_aside(peer, submit)
-        known = pool.jobs.get(submit.job) or self.answers.kept.get(submit.job)
-        if known is not None:
-            if (known.opened.question, known.opened.stays) != (opened.question, opened.stays):
+        opened = _job_opened_record(peer, submit)
+        self._refuse_if_set_aside(peer, submit)
+        existing = pool.jobs.get(submit.job) or self.answers.kept.get(submit.job)
+        if existing is not None:
+            if (existing.opened.question, existing.opened.stays) != (opened.question, opened.stays):
                 raise self.refusal(peer, submit, "another job already has this id")
             self.watch(peer, messages.Watch(submit.job))
             return
@@ -106,20 +107,20 @@ class Jobs:
             reason = f"job limit for one client reached ({peer.jobs}); try again later"
             raise self.refusal(peer, submit, reason, "later")
         try:
-            puzzle = check_job(opened, pool.settings)
+            puzzle = validate_job(opened, pool.settings)
         except LocalError as error:
             raise self.refusal(peer, submit, str(error)) from None
         peer.jobs += 1
         if self.answers.gone.pop(submit.job, None):
             pool.replace(JOB_SUBJECT + submit.job, None)
         job = self.open[submit.job] = ClientJob(self, opened, owner=peer.number, puzzle=puzzle)
-        prepare(job, {})
+        prepare_job(job, {})
         pool.open_job(job, opened)
 
-    def watch(self, peer: Peer, watch: messages.Watch) -> None:
+    def watch(self, peer: PoolSession, watch: messages.Watch) -> None:
         """Send progress and the answer of a job to this peer; at once if the job is done."""
         pool = self.pool
-        job = self.answers.kept.get(watch.job) or self._open_job(peer, watch)
+        job = self.answers.kept.get(watch.job) or self._find_open_job(peer, watch)
         if watch.describe:
             pool.send(peer.number, job.opened.question)
         if isinstance(job, records.JobClosed):
@@ -131,54 +132,54 @@ class Jobs:
             pool.send(peer.number, job.status(proofs_from=0))
             pool.wake()
 
-    def schedule(self, peer: Peer, request: messages.Schedule) -> None:
+    def schedule(self, peer: PoolSession, request: messages.Schedule) -> None:
         """Pause or resume a job, or change its priority. That is on disk before the answer."""
-        job = self._open_job(peer, request)
-        self._check_right(peer, request, job.opened)
+        job = self._find_open_job(peer, request)
+        self._require_right(peer, request, job.opened)
         paused = job.paused if request.paused is None else request.paused
         priority = job.priority if request.priority is None else request.priority
         if (paused, priority) != (job.paused, job.priority):
             self.pool.schedule(job, paused=paused, priority=priority)
-            job.keep(job.scheduled)
+            job.save_record(job.scheduled)
             self.pool.emit(facts.JobScheduled(job.id, paused, priority, peer.name, peer.address))
         self.watch(peer, messages.Watch(job.id))
 
-    def withdraw(self, peer: Peer, withdraw: messages.Withdraw) -> None:
+    def withdraw(self, peer: PoolSession, withdraw: messages.Withdraw) -> None:
         """End a job that its client no longer needs."""
         if withdraw.job in self.aside:
-            self._withdraw_aside(peer, withdraw)
+            self._cancel_set_aside_job(peer, withdraw)
             return
-        job = self._open_job(peer, withdraw)
-        self._check_right(peer, withdraw, job.opened)
+        job = self._find_open_job(peer, withdraw)
+        self._require_right(peer, withdraw, job.opened)
         job.watchers[peer.number] = None
         job.ended_by = peer.name, peer.address
         self.pool.end_job(job, "withdrawn")
 
-    def _withdraw_aside(self, peer: Peer, withdraw: messages.Withdraw) -> None:
+    def _cancel_set_aside_job(self, peer: PoolSession, withdraw: messages.Withdraw) -> None:
         pool, name = self.pool, withdraw.job
-        self._check_right(peer, withdraw, self.aside[name][0])
+        self._require_right(peer, withdraw, self.aside[name][0])
         del self.aside[name]
-        self.answers.bury(records.JobGone(name, expired=False))
+        self.answers.mark_gone(records.JobGone(name, expired=False))
         pool.send(peer.number, messages.Ended(name, "withdrawn", "cancelled"))
         pool.emit(facts.JobEnded(name, "withdrawn", peer.name, peer.address))
 
-    def _check_right(self, peer: Peer, request: _OfJob, job: records.JobOpened) -> None:
+    def _require_right(self, peer: PoolSession, request: _OfJob, job: records.JobOpened) -> None:
         if peer.right != "all" and not (peer.person and peer.person == job.person):
             self.pool.emit(facts.WithdrawalRefused(job.job, peer.name, peer.address))
             is_withdrawal = isinstance(request, messages.Withdraw)
             reason = NOT_YOURS if is_withdrawal else NOT_YOURS.replace("cancel", "change")
             raise self.refusal(peer, request, reason, "forbidden")
 
-    def _check_not_aside(self, peer: Peer, request: _OfJob) -> None:
+    def _refuse_if_set_aside(self, peer: PoolSession, request: _OfJob) -> None:
         if request.job in self.aside:
             reason = f"the job is kept for a later start: {self.aside[request.job][1]}"
             raise self.refusal(peer, request, reason, "aside")
 
-    def _open_job(self, peer: Peer, request: _OfJob) -> ClientJob:
+    def _find_open_job(self, peer: PoolSession, request: _OfJob) -> ClientJob:
         """The open job that a client names. Raises `RequestRefused` if clients have no such job."""
         if job := self.open.get(request.job):
             return job
-        self._check_not_aside(peer, request)
+        self._refuse_if_set_aside(peer, request)
         if request.job in self.answers.kept:
             raise self.refusal(peer, request, "this job is already done", "done")
         gone = self.answers.gone.get(request.job)
@@ -188,17 +189,16 @@ class Jobs:
             raise self.refusal(peer, request, EXPIRED, "expired")
         raise self.refusal(peer, request, CANCELLED, "cancelled")
 
-    def left(self, peer: Peer) -> None:
+    def on_client_left(self, peer: PoolSession) -> None:
         """A client's connection has ended."""
         for job in self.open.values() if peer.miner is None else ():
             job.watchers.pop(peer.number, None)
             if job.owner == peer.number and not job.opened.stays:
-                self.pool.end_job(
-                    job, "its client disconnected and cannot come back for the answer"
-                )
+                reason = "its client disconnected and cannot come back for the answer"
+                self.pool.end_job(job, reason)
 
     def refusal(
-        self, peer: Peer, request: messages.Request, reason: str, cause: messages.Cause = "refused"
+        self, peer: PoolSession, request: Request, reason: str, cause: Cause = "refused"
     ) -> RequestRefused:
         """Refuse a request in the order of the answers. Returns the error to raise."""
         reason = reason[:REASON_CHARACTERS_MAX]
@@ -218,28 +218,28 @@ class Jobs:
         self.answers.gone.update(replay.gone)
         for closed in replay.closed.values():
             self.answers.keep(closed, pool.next_order())
-        for left in replay.open.values():
-            if not left.opened.stays:
-                pool.replace(JOB_SUBJECT + left.opened.job, None)
+        for saved in replay.open.values():
+            if not saved.opened.stays:
+                pool.replace(JOB_SUBJECT + saved.opened.job, None)
                 continue
             try:
-                check_job(left.opened, pool.settings)
+                validate_job(saved.opened, pool.settings)
             except LocalError as error:
-                self.aside[left.opened.job] = left.opened, str(error)
-                pool.emit(facts.JobSetAside(left.opened.job, str(error)))
+                self.aside[saved.opened.job] = saved.opened, str(error)
+                pool.emit(facts.JobSetAside(saved.opened.job, str(error)))
             else:
-                self._continue(left)
+                self._restore_job(saved)
         pool.record_and_answer()
         if replay.count:
             pool.emit(facts.Restored(len(pool.jobs), len(self.answers.kept), replay.count))
 
-    def _continue(self, left: records.OpenJob) -> None:
-        job = self.open[left.opened.job] = ClientJob(self, left.opened, left.done)
-        job.written = left.records
-        job.began_at -= left.seconds
-        if left.scheduled is not None:
-            job.paused, job.priority = left.scheduled.paused, left.scheduled.priority
-        prepare(job, left.nonces)
+    def _restore_job(self, saved: records.OpenJob) -> None:
+        job = self.open[saved.opened.job] = ClientJob(self, saved.opened, saved.done)
+        job.written = saved.records
+        job.began_at -= saved.seconds
+        if saved.scheduled is not None:
+            job.paused, job.priority = saved.scheduled.paused, saved.scheduled.priority
+        prepare_job(job, saved.nonces)
         self.pool.reports.continued(job)
         self.pool.open_job(job)
 
@@ -249,7 +249,7 @@ class ClientJob(Job):
 
     def __init__(
         self,
-        jobs: Jobs,
+        jobs: ClientJobs,
         opened: records.JobOpened,
         done: Iterable[range] = (),
         owner: int = 0,
@@ -269,18 +269,18 @@ class ClientJob(Job):
         """The record of its pause and its priority."""
         return records.JobScheduled(self.id, self.paused, self.priority)
 
-    def keep(self, record: records.Record) -> None:
+    def save_record(self, record: records.Record) -> None:
         """Write one more record, or a snapshot that replaces them all."""
         self.written += 1
         if SNAPSHOT_RECORDS <= self.written >= SNAPSHOT_FACTOR * len(self.book.done):
             self.written = 0
-            self._pool.replace(self._subject, self._snapshot())
+            self._pool.replace(self._subject, self._snapshot_record())
         else:
             self._pool.keep(self._subject, record)
         if record is self.opened:
-            self._announce()
+            self._report_accepted()
 
-    def _snapshot(self) -> records.JobSnapshot:
+    def _snapshot_record(self) -> records.JobSnapshot:
         """What a restart needs. A shard that waits for an audit, even of a piece, is not done."""
         done = RangeSet(self.book.done)
         for audit in self._pool.desk:
@@ -288,14 +288,13 @@ class ClientJob(Job):
                 done.remove(audit.entry.start, audit.entry.stop)
         parts = tuple((part.start, part.stop - part.start) for part in done)
         seconds = self._pool.now - self.began_at
-        nonce, digest, more = for_journal(self, self.to_keep(0, self.opened.last + 1))
+        nonce, digest, more = journal_fields(self, self.nonces_to_save(0, self.opened.last + 1))
         return records.JobSnapshot(self.opened, parts, nonce, digest, seconds, more, self.scheduled)
 
-    def _announce(self) -> None:
-        """Tell people and the client of the new job."""
+    def _report_accepted(self) -> None:
         pool, opened = self._pool, self.opened
         pool.counts["jobs"] += 1
-        client, (message, preset) = pool.sessions[self.owner], described(self.puzzle)
+        client, (message, preset) = pool.sessions[self.owner], text_and_preset(self.puzzle)
         accepted = facts.JobAccepted(
             self.id,
             opened.first,
@@ -306,7 +305,7 @@ class ClientJob(Job):
             client=client.name,
             address=client.address,
             function=self.function,
-            wanted=wanted_by(self),
+            wanted=wanted_hash_of(self),
             owner=opened.owner,
             count=opened.count,
             priority=opened.priority,
@@ -323,14 +322,14 @@ class ClientJob(Job):
         """See `Job`."""
         before = self._reported
         if self.opened.count > 1:
-            self._reported = self._settled_proofs()
+            self._reported = self._final_proofs()
         if self.watchers:
             # The list changes further down only if a cheater has hidden a proof.
             is_kept = self._reported[: len(before)] == before
-            self._tell(self.status(proofs_from=len(before) * is_kept))
+            self._notify_watchers(self.status(proofs_from=len(before) * is_kept))
             self._pool.wake()
 
-    def _settled_proofs(self) -> list[int]:
+    def _final_proofs(self) -> list[int]:
         """The proofs before the first nonce that is not searched, or whose audit is open."""
         book = self.book
         audited = (audit.entry.start for audit in self._pool.desk if audit.job is self)
@@ -351,15 +350,15 @@ class ClientJob(Job):
         if owner := pool.sessions.get(self.owner):
             owner.jobs -= 1
             # The limit on requests is for those that the pool's work does not limit.
-            owner.words.refund(0 if self.ended else 1)
+            owner.budget.refund(0 if self.ended else 1)
         if self.ended:
-            self._jobs.answers.bury(records.JobGone(self.id, expired=False))
-            self._tell(messages.Ended(self.id, self.ended, "cancelled"))
+            self._jobs.answers.mark_gone(records.JobGone(self.id, expired=False))
+            self._notify_watchers(messages.Ended(self.id, self.ended, "cancelled"))
             pool.emit(facts.JobEnded(self.id, self.ended, *self.ended_by))
         else:
-            self._answer()
+            self._save_and_send_answer()
 
-    def _answer(self) -> None:
+    def _save_and_send_answer(self) -> None:
         pool, hashes = self._pool, min(messages.COUNT_MAX, self.done)
         nonce, more = next(iter(self.so_far), None), self.so_far[1:]
         seconds, fetched = pool.now - self.began_at, bool(self.watchers)
@@ -368,24 +367,24 @@ class ClientJob(Job):
         pool.counts["finished"] += 1
         self._jobs.answers.keep(closed, self.order)
         status = closed.status
-        self._tell(status, closed.answer)
+        self._notify_watchers(status, closed.answer)
         digest = "" if nonce is None else self.hasher.prove(nonce).hexdigest
         work = hashes, seconds
         pool.emit(facts.JobFinished(self.id, nonce, *work, digest, status.characters, len(more)))
 
-    def _tell(self, *news: object) -> None:
+    def _notify_watchers(self, *notices: object) -> None:
         for watcher in self.watchers:
-            for message in news:
+            for message in notices:
                 self._pool.send(watcher, message)
 
 
-def _opened(peer: Peer, submit: messages.Submit) -> records.JobOpened:
+def _job_opened_record(peer: PoolSession, submit: messages.Submit) -> records.JobOpened:
     question = submit.job, submit.puzzle, submit.first, submit.last, submit.target
     owner = peer.can_return, peer.person, peer.owner
     return records.JobOpened(*question, *owner, submit.count, submit.priority)
 
 
-def check_job(opened: records.JobOpened, settings: PoolSettings) -> Puzzle:
+def validate_job(opened: records.JobOpened, settings: PoolSettings) -> Puzzle:
     """The job's puzzle. Raises `LocalError` if it or the range is invalid, or too costly."""
     try:
         puzzle = opened.puzzle.puzzle()
@@ -412,10 +411,10 @@ def check_job(opened: records.JobOpened, settings: PoolSettings) -> Puzzle:
     return puzzle
 
 
-def prepare(job: Job, best: Mapping[int, bytes]) -> None:
+def prepare_job(job: Job, best: Mapping[int, bytes]) -> None:
     """Make a job ready to be opened. `best` has its best nonces and digests from the journal."""
     if job.is_slow:
-        learn(job, best)
+        cache_digests(job, best)
     else:
         adapt_job(job)
     for nonce in sorted(best):

@@ -15,8 +15,8 @@ from itertools import chain, islice
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import Recent
-from nonsuch.basics.person_names import Names
+from nonsuch.basics.bounded_dict import BoundedDict
+from nonsuch.basics.person_names import PersonNames
 from nonsuch.basics.token_buckets import Budget
 from nonsuch.core import Session
 from nonsuch.errors import RemoteError
@@ -34,7 +34,7 @@ from nonsuch.networks.pool.server.miner_record import KINDS_MAX, LeaseRecord, Mi
 from nonsuch.protocols.tokens import Right
 from nonsuch.text.addresses import host_of
 
-EXPRESS_LOOK_MAX = 64
+EXPRESS_MINERS_MAX = 64
 """Miners that are considered for a short job at once. The next round considers further ones."""
 
 SMALL_SECONDS = 0.1
@@ -50,7 +50,7 @@ class TooOften(RemoteError):
     cost = 10
 
 
-class Peer(Session, eq=False, kw_only=True):
+class PoolSession(Session, eq=False, kw_only=True):
     """A connection to a miner, to a client, or to a peer that has not said hello.
 
     `person` is the text by which the pool knows a person again, and `name` is for people. Its
@@ -71,15 +71,15 @@ class Peer(Session, eq=False, kw_only=True):
     puzzle_version: int = PUZZLE_VERSION
     miner: MinerRecord | None = None
     jobs: int = 0
-    words: Budget = msgspec.field(default_factory=lambda: Budget(WORDS_MAX, WORDS_MAX))
+    budget: Budget = msgspec.field(default_factory=lambda: Budget(WORDS_MAX, WORDS_MAX))
 
-    def count_word(self, now: float) -> None:
+    def count_message(self, now: float) -> None:
         """Count a message that is not an expected result. Raises `TooOften`."""
-        if not self.words.spend(now):
+        if not self.budget.spend(now):
             raise TooOften(f"more than {WORDS_MAX} messages without results in 1 s")
 
 
-class Crew(msgspec.Struct):
+class FunctionRate(msgspec.Struct):
     """The miners that have a measured rate for one hash function: their rate, and their slots."""
 
     rate: float = 0.0
@@ -100,7 +100,7 @@ def nearest_first(miners: Iterable[MinerRecord]) -> list[MinerRecord]:
     return sorted(miners, key=distance)
 
 
-class Roster:
+class ConnectedMiners:
     """All miners. Those that have a free slot are `idle`, in the order in which they became so.
 
     Miners without evidence are listed separately, in `idle_blind`: they can search only few jobs.
@@ -109,28 +109,27 @@ class Roster:
     name that it wants. `people` are the latest names of people.
 
     These are sums over all miners that are not `silent`: their `slots`, the
-    `shown_slots` of those with a measured rate, how many are `able` to search, and how many of
-    these are `evident`, which means that they can send shares. `declines` counts those that have
-    declined a job, by its id. Each hash function has its own sum of rates, its `crew`.
-    `pool` is the pool's own name.
+    `measured_slots` of those with a measured rate, how many are `able` to search, and how many of
+    these search `with_shares`. `declines` counts those that have declined a job, by its id.
+    `rate_of` has a sum of rates for each hash function. `pool` is the pool's own name.
     """
 
     def __init__(self, pool: str = "") -> None:
         self.miners: dict[int, MinerRecord] = {}
         self.lives: dict[object, MinerRecord] = {}
-        self.people = Recent[str, str](PEOPLE_MAX)
+        self.people = BoundedDict[str, str](PEOPLE_MAX)
         self.idle: dict[int, MinerRecord] = {}
         self.idle_blind: dict[int, MinerRecord] = {}
         self.express: dict[int, MinerRecord] = {}
-        self.slots = self.shown_slots = 0
-        self.able = self.evident = self.silent = 0
+        self.slots = self.measured_slots = 0
+        self.able = self.with_shares = self.silent = 0
         self.arrivals = 0
         """How often a miner has become able to search, or to search more jobs."""
-        # Miners that are able, by their `puzzle_version`; crews by `Job.function`.
+        # Miners that are able, by their `puzzle_version`; sums of rates by `Job.function`.
         self._versions = Counter[int]()
-        self._crews: dict[str, Crew] = {}
+        self._rates: dict[str, FunctionRate] = {}
         self.declines = Counter[str]()
-        self._names = Names(pool)
+        self._names = PersonNames(pool)
 
     @property
     def has_idle(self) -> bool:
@@ -147,43 +146,43 @@ class Roster:
         kinds = (self.idle, self.idle_blind)
         return [miner for idle in kinds for miner in islice(idle.values(), count)]
 
-    def express_takers(
+    def miners_for_express(
         self, job: Job, may_take: Callable[[MinerRecord], bool] = lambda _: True
     ) -> Iterator[MinerRecord]:
         """Miners for an express lease of a job that they do not search now. Each must get one."""
         if not self.able_for(job):
             return
-        for miner in nearest_first(islice(self.express.values(), EXPRESS_LOOK_MAX)):
+        for miner in nearest_first(islice(self.express.values(), EXPRESS_MINERS_MAX)):
             self.express.pop(miner.peer)
-            self.place(miner)
+            self.update_idle(miner)
             oldest = next(iter(miner.leases.values()), None)
             is_free = not (oldest and oldest.job is job)
             if miner.wants_express and is_free and miner.can_search(job) and may_take(miner):
                 del self.express[miner.peer]
                 yield miner
 
-    def crew(self, function: str) -> Crew:
+    def rate_of(self, function: str) -> FunctionRate:
         """The sums for the jobs with this `Job.function`."""
-        return self._crews.get(function) or Crew()
+        return self._rates.get(function) or FunctionRate()
 
     def rates(self) -> dict[str, float]:
         """Hashes a second by the function that each miner searched last, highest first: O(n)."""
         sums: dict[str, float] = {}
         for miner in self.miners.values():
-            if miner.state != "silent" and (rate := miner.speed.shown_rate):
+            if miner.state != "silent" and (rate := miner.speed.measured_rate):
                 sums[miner.speed.function] = sums.get(miner.speed.function, 0.0) + rate
-        return dict(sorted(sums.items(), key=lambda each: -each[1])[:KINDS_MAX])
+        return dict(sorted(sums.items(), key=lambda pair: -pair[1])[:KINDS_MAX])
 
     def able_for(self, job: Job) -> int:
         """How many miners can search this job."""
         able = sum(n for version, n in self._versions.items() if version >= job.puzzle_version)
         return max(0, able - self.declines[job.id])
 
-    def cause_against(self, job: Job) -> str:
+    def why_none_able(self, job: Job) -> str:
         """Why none of the miners can search this job: a key of `CAUSES`, or empty."""
         if not self.able or self.able_for(job):
             return ""
-        if not self.evident:
+        if not self.with_shares:
             return "wire"
         cause = job.cause if self.declines[job.id] else "version"
         return cause if cause in CAUSES else ""
@@ -202,19 +201,19 @@ class Roster:
         miner.declined.clear()
         self.arrivals += 1
 
-    def forget(self, job: Job) -> list[MinerRecord]:
+    def forget_job(self, job: Job) -> list[MinerRecord]:
         """A job has ended. Returns the miners that know its puzzle."""
         del self.declines[job.id]
-        told: list[MinerRecord] = []
+        informed: list[MinerRecord] = []
         for miner in self.miners.values():
             miner.credits.pop(job.id, None)
-            if job.id in miner.known or job.id in miner.declined:
-                miner.known.pop(job.id, None)
+            if job.id in miner.known_jobs or job.id in miner.declined:
+                miner.known_jobs.pop(job.id, None)
                 miner.declined.discard(job.id)
-                told.append(miner)
-        return told
+                informed.append(miner)
+        return informed
 
-    def add_miner(self, peer: Peer, hello: Hello, rate_hint: float) -> MinerRecord:
+    def add_miner(self, peer: PoolSession, hello: Hello, rate_hint: float) -> MinerRecord:
         """Add a peer that has said that it is a miner."""
         number, evidence = peer.number, peer.evidence
         name, host = hello.name or f"miner {number}", host_of(peer.address)
@@ -227,58 +226,57 @@ class Roster:
         # The margin is for an express lease, and for one whose `Revoke` was lost.
         miner.stack_max = min(hello.leases_max, LEASES_STACKED_MAX) - 2 if evidence else 0
         peer.miner = self.miners[number] = miner
-        self._count(miner, 1)
-        self.place(miner)
+        self._update_sums(miner, 1)
+        self.update_idle(miner)
         return miner
 
-    def _count(self, miner: MinerRecord, sign: int) -> None:
+    def _update_sums(self, miner: MinerRecord, sign: int) -> None:
         """Add a miner to the sums, or subtract it if `sign` is -1."""
-        self._count_speed(miner, sign)
+        self._update_slot_sums(miner, sign)
         self.arrivals += sign > 0
         for job in miner.declined:
             self.declines[job] += sign
 
-    def _count_speed(self, miner: MinerRecord, sign: int) -> None:
-        """The same for the sums that depend on its slots."""
+    def _update_slot_sums(self, miner: MinerRecord, sign: int) -> None:
         speed = miner.speed
         self.slots += sign * speed.slots
-        self.shown_slots += sign * speed.slots if speed.measured else 0
+        self.measured_slots += sign * speed.slots if speed.measured else 0
         self.able += sign * miner.is_able
-        self.evident += sign * (miner.is_able and miner.evidence)
+        self.with_shares += sign * (miner.is_able and miner.evidence)
         self._versions[miner.puzzle_version] += sign * miner.is_able
-        self._count_crews(speed, sign)
+        self._update_rate_sums(speed, sign)
 
-    def _count_crews(self, speed: Speed, sign: int) -> None:
+    def _update_rate_sums(self, speed: Speed, sign: int) -> None:
         for function, rate in speed.by_function.items():
-            crew = self._crews.setdefault(function, Crew())
-            crew.rate = max(0.0, crew.rate + sign * rate * speed.slots)
-            crew.slots += sign * speed.slots
-            if not crew.slots:
-                del self._crews[function]
+            total = self._rates.setdefault(function, FunctionRate())
+            total.rate = max(0.0, total.rate + sign * rate * speed.slots)
+            total.slots += sign * speed.slots
+            if not total.slots:
+                del self._rates[function]
 
-    def _follow_crew(self, speed: Speed, function: str, slot_rate: float) -> None:
+    def _set_function_rate(self, speed: Speed, function: str, slot_rate: float) -> None:
         """A miner has this rate for a function now; 0 if it is not known."""
         if slot_rate and speed.measured:
-            self._count_crews(speed, -1)
+            self._update_rate_sums(speed, -1)
             speed.by_function[function] = slot_rate
             if len(speed.by_function) > KINDS_MAX:
                 del speed.by_function[next(iter(speed.by_function))]
-            self._count_crews(speed, 1)
+            self._update_rate_sums(speed, 1)
 
     def set_silent(self, miner: MinerRecord, *, silent: bool) -> None:
         """A miner has been silent for too long, or is heard again."""
         if silent:
-            self._count(miner, -1)
+            self._update_sums(miner, -1)
         miner.state = "silent" if silent else "ready"
         self.silent += 1 if silent else -1
         if not silent:
-            self._count(miner, 1)
-        self.place(miner)
+            self._update_sums(miner, 1)
+        self.update_idle(miner)
 
     def remove_miner(self, miner: MinerRecord) -> None:
         """Remove a miner; its connection may still be open."""
         del self.miners[miner.peer]
-        self._idle_of(miner).pop(miner.peer, None)
+        self._idle_list_of(miner).pop(miner.peer, None)
         self.express.pop(miner.peer, None)
         self._names.give_back(miner.name)
         for key in (miner.life, miner.whose):
@@ -287,68 +285,68 @@ class Roster:
         if miner.state == "silent":
             self.silent -= 1
         else:
-            self._count(miner, -1)
+            self._update_sums(miner, -1)
         miner.state = "gone"
 
-    def returned(
+    def on_result(
         self, lease: LeaseRecord, count: int, now: float, *, shows_rate: bool = True
     ) -> None:
         """Update the rates: a lease came back with `count` of its nonces searched."""
         miner = lease.miner
         miner.results += 1
-        self.follow_lag(lease, now, is_done=True)
+        self.measure_lag(lease, now, is_done=True)
         if miner.state == "overdue":
             miner.state = "ready"
         if lease.is_express:
-            miner.speed.follow_express(lease.job, count, now - lease.given_at)
+            miner.speed.measure_express(lease.job, count, now - lease.leased_at)
         elif shows_rate:
-            self._measure(lease, count, now)
+            self._measure_rate(lease, count, now)
         else:
             miner.speed.skip(now)
 
-    def follow_lag(self, lease: LeaseRecord, now: float, *, is_done: bool) -> None:
+    def measure_lag(self, lease: LeaseRecord, now: float, *, is_done: bool) -> None:
         """A small lease has ended. If it was revoked, its result would have come even later."""
-        if lease.began_at != lease.given_at:
+        if lease.began_at != lease.leased_at:
             return
         job, speed = lease.job, lease.miner.speed
         # A slow line also lowers the measured rate, so the highest known one counts.
-        rate = max(speed.pace(job), self.crew(job.function).usual_rate)
+        rate = max(speed.rate_for(job), self.rate_of(job.function).usual_rate)
         rate = rate if job.function else max(rate, speed.hint / max(1, speed.slots))
         seconds = (lease.stop - lease.start) / rate if rate else math.inf
         if seconds < SMALL_SECONDS:
-            lag = min(now - lease.given_at - seconds, DELAY_SECONDS_MAX)
+            lag = min(now - lease.leased_at - seconds, DELAY_SECONDS_MAX)
             speed.lag_seconds = max(lag, 0.0 if is_done else speed.lag_seconds)
 
-    def _measure(self, lease: LeaseRecord, count: int, now: float) -> None:
+    def _measure_rate(self, lease: LeaseRecord, count: int, now: float) -> None:
         speed, function = lease.miner.speed, lease.job.function
         was_measured = speed.measured
-        speed.follow(lease.job, count, lease.given_at, lease.since, now)
+        speed.measure(lease.job, count, lease.leased_at, lease.since, now)
         rate, slots = speed.slot_rate, speed.slots
         if speed.measured and not was_measured:
-            self.shown_slots += slots
+            self.measured_slots += slots
         if function in speed.by_function and rate and slots:  # as for nearly every result
-            self._crews[function].rate += (rate - speed.by_function[function]) * slots
+            self._rates[function].rate += (rate - speed.by_function[function]) * slots
             speed.by_function[function] = rate
         else:
-            self._follow_crew(speed, function, rate)
+            self._set_function_rate(speed, function, rate)
 
     def slow_down(self, lease: LeaseRecord, now: float) -> None:
         """Lower the rate of a miner whose lease is late, as if it had searched half of it."""
         miner, job = lease.miner, lease.job
         miner.speed.slow_down(job, (lease.stop - lease.start) / (now - lease.since) / 2)
-        self._follow_crew(miner.speed, job.function, miner.speed.pace(job))
+        self._set_function_rate(miner.speed, job.function, miner.speed.rate_for(job))
 
     def resize(self, miner: MinerRecord, capacity: Capacity) -> None:
         """A miner has a new number of slots. It keeps its leases."""
-        self._count_speed(miner, -1)
+        self._update_slot_sums(miner, -1)
         self.arrivals += capacity.slots > 0 and not miner.speed.slots
         miner.speed.resize(capacity)
-        self._count_speed(miner, 1)
-        self.place(miner)
+        self._update_slot_sums(miner, 1)
+        self.update_idle(miner)
 
-    def place(self, miner: MinerRecord) -> None:
+    def update_idle(self, miner: MinerRecord) -> None:
         """Add a miner to the idle ones or remove it, after its leases have changed."""
-        idle = self._idle_of(miner)
+        idle = self._idle_list_of(miner)
         if miner.has_room and miner.state != "gone":
             idle[miner.peer] = miner
         else:
@@ -356,42 +354,42 @@ class Roster:
         if miner.takes_express and miner.peer not in self.express and miner.wants_express:
             self.express[miner.peer] = miner
 
-    def place_last(self, miner: MinerRecord) -> None:
+    def move_to_back(self, miner: MinerRecord) -> None:
         """Do the same, but put the miner behind all other idle ones."""
-        self._idle_of(miner).pop(miner.peer, None)
-        self.place(miner)
+        self._idle_list_of(miner).pop(miner.peer, None)
+        self.update_idle(miner)
 
-    def _idle_of(self, miner: MinerRecord) -> dict[int, MinerRecord]:
+    def _idle_list_of(self, miner: MinerRecord) -> dict[int, MinerRecord]:
         return self.idle if miner.evidence else self.idle_blind
 
-    def has_other(self, miner: MinerRecord, *, evidence: bool) -> bool:
+    def has_other_auditor(self, miner: MinerRecord, *, evidence: bool) -> bool:
         """Whether there is another miner that could audit this one's shards."""
         counts = miner.is_able and miner.peer in self.miners
         if evidence:
-            return self.evident - (miner.evidence and counts) > 0
+            return self.with_shares - (miner.evidence and counts) > 0
         return self.able - counts > 0
 
     def check_invariants(self) -> None:
         """Assert every invariant."""
         for number, miner in self.miners.items():
-            idle = number in self._idle_of(miner)
+            idle = number in self._idle_list_of(miner)
             assert idle <= miner.has_room, "an idle miner has no free slot"
             assert miner.load == len(miner.leases) - (miner.express is not None)
             assert miner.ahead.keys() <= miner.leases.keys()
             assert all(lease.began_at is None for lease in miner.ahead.values())
         assert all(miner.peer in self.miners for miner in self.all_idle)
-        heard = [miner for miner in self.miners.values() if miner.state != "silent"]
-        assert self.silent == len(self.miners) - len(heard)
-        assert self.slots == sum(miner.speed.slots for miner in heard)
-        speeds = (miner.speed for miner in heard)
+        active = [miner for miner in self.miners.values() if miner.state != "silent"]
+        assert self.silent == len(self.miners) - len(active)
+        assert self.slots == sum(miner.speed.slots for miner in active)
+        speeds = (miner.speed for miner in active)
         shown = (speed.slots for speed in speeds if speed.measured)
-        assert self.shown_slots == sum(shown)
-        assert self.able == sum(miner.is_able for miner in heard)
-        assert self.evident == sum(miner.is_able and miner.evidence for miner in heard)
-        assert self.declines == Counter(job for miner in heard for job in miner.declined)
-        assert self._versions == Counter(each.puzzle_version for each in heard if each.is_able)
-        for function, crew in self._crews.items():
-            members = (each.speed for each in heard if function in each.speed.by_function)
-            assert crew.slots == sum(speed.slots for speed in members)
+        assert self.measured_slots == sum(shown)
+        assert self.able == sum(miner.is_able for miner in active)
+        assert self.with_shares == sum(miner.is_able and miner.evidence for miner in active)
+        assert self.declines == Counter(job for miner in active for job in miner.declined)
+        assert self._versions == Counter(miner.puzzle_version for miner in active if miner.is_able)
+        for function, total in self._rates.items():
+            members = (miner.speed for miner in active if function in miner.speed.by_function)
+            assert total.slots == sum(speed.slots for speed in members)
         assert len({miner.name for miner in self.miners.values()}) == len(self.miners)
-        assert all(self.miners.get(each.peer) is each for each in self.lives.values())
+        assert all(self.miners.get(miner.peer) is miner for miner in self.lives.values())

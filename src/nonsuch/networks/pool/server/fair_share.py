@@ -37,7 +37,7 @@ COST_MAX = 8.0
 order_of = attrgetter("order")
 
 
-class Tier:
+class PriorityTier:
     """The queued `jobs` of one user with one priority, oldest first. Those in `new` had no turn."""
 
     def __init__(self) -> None:
@@ -50,9 +50,9 @@ class Tier:
         if len(self.jobs) == 1:
             return self.jobs[0] if miner.can_search(self.jobs[0]) else None
         new = None if usage.was_out_of_turn else next(filter(miner.can_search, self.new), None)
-        return new or self._next_in_turn(miner, usage)
+        return new or self._next_job_in_turn(miner, usage)
 
-    def _next_in_turn(self, miner: MinerRecord, usage: Usage) -> Job | None:
+    def _next_job_in_turn(self, miner: MinerRecord, usage: Usage) -> Job | None:
         """Visit the jobs from newer to older ones: so arrivals cannot make a cycle endless."""
         jobs, passed = self.jobs, 0
         # New miners begin with different jobs.
@@ -68,17 +68,17 @@ class Tier:
         return None
 
 
-class Turns:
+class FairShare:
     """The queued jobs: `users` has the tiers of each user by priority, the highest first."""
 
     def __init__(self) -> None:
-        self.users: dict[str, dict[int, Tier]] = {}
+        self.users: dict[str, dict[int, PriorityTier]] = {}
 
     def add(self, job: Job) -> None:
         """Queue a job, as a new one."""
         tiers = self.users.get(job.user, {})
         if job.priority not in tiers:
-            tiers[job.priority] = Tier()
+            tiers[job.priority] = PriorityTier()
             tiers = self.users[job.user] = dict(sorted(tiers.items(), reverse=True))
         insort(tiers[job.priority].jobs, job, key=order_of)
         tiers[job.priority].new[job] = True
@@ -94,7 +94,7 @@ class Turns:
         if not tiers:
             del self.users[job.user]
 
-    def rivals(self, job: Job) -> int:
+    def count_rivals(self, job: Job) -> int:
         """How many other jobs take turns with this queued one."""
         return len(self.users[job.user][job.priority].jobs) - 1
 
@@ -113,7 +113,7 @@ class Turns:
     def take_turn(self, job: Job, miner: MinerRecord, shards: float) -> None:
         """The miner gets a lease of its `next_job`, for this many shard times."""
         is_new = self.users[job.user][job.priority].new.pop(job, False)
-        has_rivals = self.rivals(job) > 0
+        has_rivals = self.count_rivals(job) > 0
         miner.account.take_turn(job.user, shards).was_out_of_turn = is_new and has_rivals
         if has_rivals:  # A lone job pays nothing.
             credit = miner.credits.get(job.id, FIRST_CREDIT) - max(COST_MIN, shards)

@@ -13,23 +13,23 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from nonsuch.networks.pool.records import JOB_SUBJECT, JobClosed, JobGone
-from nonsuch.networks.pool.server.job_lifecycle import State
+from nonsuch.networks.pool.server.job_lifecycle import JobLifecycle
 
 ANSWERS_BYTES_MAX = 2**26
 """Bytes of the puzzles and proofs in all kept answers. Whatever their size, the pool keeps as many
 answers as it accepts jobs."""
 
 PROOF_BYTES = 40
-"""The memory for one proof: a number of Python, and its place in a tuple."""
+"""The memory for one proof: a number of Python, and its slot in a tuple."""
 
 GONE_MAX = 20_000
 """Cancelled jobs and expired answers whose ids the pool remembers."""
 
 
-class Answers:
+class FinishedJobs:
     """The `kept` answers by job, and the jobs that are `gone`."""
 
-    def __init__(self, pool: State) -> None:
+    def __init__(self, pool: JobLifecycle) -> None:
         self._pool = pool
         self.kept: dict[str, JobClosed] = {}
         self.gone = OrderedDict[str, JobGone]()
@@ -44,14 +44,14 @@ class Answers:
         job = closed.opened.job
         self.kept[job] = closed
         (self._fetched if closed.fetched else self._unfetched)[job] = order
-        self._bytes += _bytes_of(closed)
-        while self._is_full:
+        self._bytes += _answer_bytes(closed)
+        while self._has_too_many_answers:
             oldest, _ = (self._fetched or self._unfetched).popitem(last=False)
-            self._bytes -= _bytes_of(self.kept.pop(oldest))
-            self.bury(JobGone(oldest, expired=True))
+            self._bytes -= _answer_bytes(self.kept.pop(oldest))
+            self.mark_gone(JobGone(oldest, expired=True))
 
     @property
-    def _is_full(self) -> bool:
+    def _has_too_many_answers(self) -> bool:
         settings, count = self._pool.settings, len(self.kept)
         is_large = count > settings.jobs_max and self._bytes > ANSWERS_BYTES_MAX
         return is_large or count > settings.finished_max
@@ -69,7 +69,7 @@ class Answers:
             if self.kept[job].opened.user == user:
                 yield order, self.kept[job]
 
-    def bury(self, gone: JobGone) -> None:
+    def mark_gone(self, gone: JobGone) -> None:
         """Replace all records of a job by this one."""
         self._pool.replace(JOB_SUBJECT + gone.job, gone)
         self.gone[gone.job] = gone
@@ -83,6 +83,6 @@ class Answers:
         assert self.gone.keys().isdisjoint(self._pool.jobs)
 
 
-def _bytes_of(closed: JobClosed) -> int:
+def _answer_bytes(closed: JobClosed) -> int:
     puzzle = closed.opened.puzzle
     return len(puzzle.prefix) + len(puzzle.suffix) + PROOF_BYTES * len(closed.more)

@@ -40,9 +40,6 @@ RATE_SECONDS_MIN = 1.9
 RATE_MIN = 0.01
 """A lower rate, in hashes a second, counts as 0."""
 
-SHARD_HASHES_MIN = 4
-"""A shard takes at least as long as this many hashes, or its miner could not use all threads."""
-
 SPARE_WORKS = 6
 """A job with a target leases twice the expected work of its missing proofs at once, and this many
 times that of one proof more. One search in 3,000 needs further leases."""
@@ -84,7 +81,6 @@ class Job:
         self.kind = self.puzzle.kind
         self.function = self.puzzle.function.name if opened.puzzle.function else ""
         self.hash_seconds = hash_seconds(self.puzzle)
-        self.shard_seconds_min = SHARD_HASHES_MIN * self.hash_seconds
         self.is_slow = self.puzzle.function.is_slow
         self.hasher = self.puzzle
         """Gives the pool the hash of a nonce that a result names."""
@@ -132,10 +128,10 @@ class Job:
         if self.target is None or not self.target.admits(rank):
             return []
         proofs, count = self.proofs, self.opened.count
-        for found in self._proofs_among(shares or (nonce,)) if count > 1 else (nonce,):
-            index = bisect_left(proofs, found)
-            if proofs[index : index + 1] != [found]:
-                proofs.insert(index, found)
+        for proved in self._proofs_among(shares or (nonce,)) if count > 1 else (nonce,):
+            index = bisect_left(proofs, proved)
+            if proofs[index : index + 1] != [proved]:
+                proofs.insert(index, proved)
         del proofs[count:]
         return self.book.truncate(proofs[-1] + 1) if len(proofs) == count else []
 
@@ -152,12 +148,12 @@ class Job:
 
     def so_far_in(self, start: int, stop: int) -> Sequence[int]:
         """The nonces of that answer from `start` to before `stop`."""
-        return _within(self.so_far, start, stop)
+        return _nonces_between(self.so_far, start, stop)
 
-    def to_keep(self, start: int, stop: int) -> Sequence[int]:
+    def nonces_to_save(self, start: int, stop: int) -> Sequence[int]:
         """The same for the journal. Until it has a proof, the job keeps its best nonce there."""
         best = () if self.best_nonce is None else (self.best_nonce,)
-        return _within(self.so_far or best, start, stop)
+        return _nonces_between(self.so_far or best, start, stop)
 
     @property
     def best_shown(self) -> Proof | None:
@@ -218,7 +214,7 @@ class Job:
 
     # What the owner of the job hears. Each kind of owner has a subclass.
 
-    def keep(self, record: Record) -> None:
+    def save_record(self, record: Record) -> None:
         """Write a record of the job to the journal."""
 
     def report_best(self) -> None:
@@ -231,7 +227,7 @@ class Job:
         """The job is complete, or has `ended` early."""
 
 
-def _within(nonces: Sequence[int], start: int, stop: int) -> Sequence[int]:
+def _nonces_between(nonces: Sequence[int], start: int, stop: int) -> Sequence[int]:
     return nonces[bisect_left(nonces, start) : bisect_left(nonces, stop)]
 
 
@@ -316,35 +312,35 @@ class LeaseBook:
         What the holder left undone is free again, unless a copy of the shard is still out. Raises
         `KeyError` if the lease is not open: the result is late and must not count.
         """
-        shard = self._close(number)
+        shard = self._close_lease(number)
         stop = min(stop, shard.stop)
         if shard.start < stop:
             self.done.add(shard.start, stop)
         if stop < shard.stop:
-            self._free_rest(shard)
+            self._free_unsearched(shard)
             return []
         rivals = list(shard.leases)
         for rival in rivals:
-            self._close(rival)
+            self._close_lease(rival)
         return rivals
 
     def give_back(self, number: int) -> None:
         """The lease is lost: what is not done of its shard goes to the end of the queue."""
-        self._free_rest(self._close(number))
+        self._free_unsearched(self._close_lease(number))
 
     def redo(self, start: int, stop: int) -> int:
         """Take back that [start, stop) is done; it must be searched again. Returns how many."""
         stop = min(stop, self.stop)
         if start >= stop:
             return 0
-        taken = RangeSet(self.done.gaps(start, stop))
-        redone = stop - start - taken.total
+        excluded = RangeSet(self.done.gaps(start, stop))
+        redone = stop - start - excluded.total
         self.done.remove(start, stop)
         # Neither what was not done, nor what a copy of a shard is out for, is free now.
         for shard in self._copied:
-            taken.add(shard.start, shard.stop)
-        for part in taken.gaps(start, stop):
-            self._return(part)
+            excluded.add(shard.start, shard.stop)
+        for part in excluded.gaps(start, stop):
+            self._requeue_range(part)
         return redone
 
     def truncate(self, stop: int) -> list[int]:
@@ -358,7 +354,7 @@ class LeaseBook:
         # What is left of a shard may be done: a rival of this lease came as far as the new stop.
         void = [n for n, shard in self.open.items() if self.done.covers(shard.start, shard.stop)]
         for number in void:
-            self._close(number)
+            self._close_lease(number)
         cut = ((start, min(end, self.stop)) for start, end in self._returned)
         self._returned = deque((start, end) for start, end in cut if start < end)
         returned = sum(end - start for start, end in self._returned)
@@ -367,21 +363,19 @@ class LeaseBook:
             self.done.remove(self.stop, max(self.stop, next(reversed(list(self.done))).stop))
         return void
 
-    def _close(self, number: int) -> Shard:
-        """End a lease. Returns its shard."""
+    def _close_lease(self, number: int) -> Shard:
         shard = self.open.pop(number)
         shard.leases.remove(number)
         if not shard.leases:
             self._copied.pop(shard, None)
         return shard
 
-    def _free_rest(self, shard: Shard) -> None:
-        if shard.leases:
-            return
-        for gap in self.done.gaps(shard.start, shard.stop):
-            self._return(gap)
+    def _free_unsearched(self, shard: Shard) -> None:
+        if not shard.leases:
+            for gap in self.done.gaps(shard.start, shard.stop):
+                self._requeue_range(gap)
 
-    def _return(self, part: range) -> None:
+    def _requeue_range(self, part: range) -> None:
         """Queue nonces to be leased again; as one shard with those before them, if they touch.
 
         Otherwise a shard that is lost again and again would be cut into ever smaller ones.

@@ -1,4 +1,4 @@
-"""The life of a job: every change of its state is a method of `State`, in this order.
+"""The life of a job: every change of its state is a method of `JobLifecycle`, in this order.
 
     open_job ──▶ free ── lease_next ──▶ leased ── merge ──▶ done ──▶ answer (record_and_answer)
                   ▲                       │                  │
@@ -6,7 +6,7 @@
                   └────────────── search_again ──────────────┘
 
 1. **Cut and lease.** A miner with room gets a shard of a job's free nonces. `fair_share.py` chooses
-   the job, `job_queue.py` the size, and `job.py` keeps the nonces.
+   the job, `shard_size.py` the size, and `job.py` keeps the nonces.
 2. **Give back.** A lease is lost if its miner disconnects, is silent for `patience_seconds`, omits
    it in a heartbeat, declines the job, or takes far too long. Its nonces are then free again, and
    the pool ignores a later result for it.
@@ -18,8 +18,8 @@
 
 Its owner may pause a job (`schedule`) or cancel it (`end_job`) at any time.
 
-Other files only decide when to call these methods: `client_jobs.py` for clients, `scheduler.py` for miners
-with room, and `audit_policy.py` for results.
+Other files only decide when to call these methods: `client_jobs.py` for clients, `scheduler.py` for
+miners with room, and `audit_policy.py` for results.
 """
 
 from __future__ import annotations
@@ -33,14 +33,15 @@ from nonsuch.core import Server
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.records import JobOpened, Record, ShardVoided
-from nonsuch.networks.pool.server.audit_queue import Audit, AuditDesk
-from nonsuch.networks.pool.server.connected_miners import Peer, Roster
+from nonsuch.networks.pool.server.audit_queue import Audit, AuditQueue
+from nonsuch.networks.pool.server.connected_miners import ConnectedMiners, PoolSession
 from nonsuch.networks.pool.server.job import Job, Shard
-from nonsuch.networks.pool.server.job_queue import Dispatcher
-from nonsuch.networks.pool.server.lease_reports import Reports
+from nonsuch.networks.pool.server.job_queue import JobQueue
+from nonsuch.networks.pool.server.lease_reports import LeaseReports
 from nonsuch.networks.pool.server.miner_record import LeaseRecord, MinerRecord
 from nonsuch.networks.pool.server.result_validation import Scan
-from nonsuch.networks.pool.server.slow_hashes import OWN, Checks
+from nonsuch.networks.pool.server.shard_size import ShardSize, seconds_min
+from nonsuch.networks.pool.server.slow_hashes import OWN, SlowHashQueue
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Cancel, Search
 from nonsuch.work.goals import Goal
@@ -55,12 +56,12 @@ OVERDUE_FACTOR = 10.0
 """A lease is lost if it takes this many times as long as it should, in spite of heartbeats."""
 
 
-class State(Server[Peer]):
+class JobLifecycle(Server[PoolSession]):
     """The open `jobs` and `leases` of a pool. `number` is that of the latest lease.
 
     `roster` has the miners, `desk` the open audits, and `checks` the results not yet hashed.
-
-    `changes` are the jobs that the present event has changed, each with its new record, if any.
+    `dispatcher` is the queue of jobs. `changes` are the jobs that the present event has changed,
+    each with its new record, if any.
     """
 
     def __init__(self, settings: PoolSettings, rng: random.Random) -> None:
@@ -72,13 +73,14 @@ class State(Server[Peer]):
         )
         self.settings = settings
         self.rng = rng
-        self.roster = Roster(settings.name)
-        self.dispatcher = self._new_dispatcher()
-        self.desk = AuditDesk(settings, self.roster)
-        self.checks = Checks(self.roster, self.search)
+        self.roster = ConnectedMiners(settings.name)
+        self.desk = AuditQueue(settings, self.roster)
+        self.checks = SlowHashQueue(self.roster, self.search)
+        self.shard_size = ShardSize(settings, self.roster, self.checks.spacing)
+        self.dispatcher = self._create_job_queue()
         self.jobs: dict[str, Job] = {}
         self.leases: dict[int, LeaseRecord] = {}
-        self.reports = Reports(
+        self.reports = LeaseReports(
             self, self.roster, self.dispatcher, self.leases, is_watched=settings.watched
         )
         self.number = self._task = self._order = 0
@@ -88,8 +90,8 @@ class State(Server[Peer]):
         self.changes: list[tuple[Job, Record | None]] = []
         self._round_at = math.inf
 
-    def _new_dispatcher(self) -> Dispatcher:
-        return Dispatcher(self.settings, self.roster)
+    def _create_job_queue(self) -> JobQueue:
+        return JobQueue(self.settings, self.roster, self.shard_size)
 
     def open_job(self, job: Job, record: JobOpened | None = None) -> None:
         """Add a job. Miners may get leases of it before its record is on disk."""
@@ -124,27 +126,26 @@ class State(Server[Peer]):
     def lease_next(self, miner: MinerRecord) -> bool:
         """Lease a shard of the job whose turn it is. Returns whether the miner has got one.
 
-        `Serving.refill` calls this: after a message of the miner, and for each idle miner at the
+        `Scheduler.refill` calls this: after a message of the miner, and for each idle miner at the
         end of an event.
         """
         dispatcher = self.dispatcher
         job = dispatcher.next_job(miner)
         if job is None:
             return False
-        count = self.checks.checkable(job, miner, dispatcher.shard_nonces(job, miner.speed))
-        if not miner.has_room and not dispatcher.is_plenty(job, miner.speed, count):
+        count = self.shard_size.nonces(job, miner, dispatcher.nonces_left(job))
+        if not miner.has_room and not dispatcher.may_prefetch(job, miner.speed, count):
             return False
         dispatcher.take_turn(job, miner, count)
-        self._send(job, self._cut(job, count), miner)
+        self._send_lease(job, self._cut_shard(job, count), miner)
         return True
 
     def lease_express(self, job: Job, miner: MinerRecord) -> None:
         """Lease a small shard of a short job. The miner searches it at once, even if it is busy."""
-        count = self.checks.checkable(job, miner, self.dispatcher.express_nonces(job, miner.speed))
-        self._send(job, self._cut(job, count), miner, is_express=True)
+        count = self.shard_size.express_nonces(job, miner)
+        self._send_lease(job, self._cut_shard(job, count), miner, is_express=True)
 
-    def _cut(self, job: Job, count: int) -> Shard:
-        """Cut at most `count` free nonces, for a lease with a new number."""
+    def _cut_shard(self, job: Job, count: int) -> Shard:
         if not job.book.returned:
             job.progressed_at = self.now
         self.number += 1
@@ -160,15 +161,15 @@ class State(Server[Peer]):
         self.number += 1
         self.counts["copies"] += 1
         shard = lease.job.book.copy(self.number, lease.number)
-        self._send(lease.job, shard, miner, is_express=is_express)
+        self._send_lease(lease.job, shard, miner, is_express=is_express)
 
     def lease_audit(self, audit: Audit, miner: MinerRecord) -> None:
         """Let a miner search nonces again. They stay done meanwhile."""
         self.number += 1
-        self.desk.given[self.number] = audit
-        self._send(audit.job, Shard(audit.start, audit.stop, []), miner, audit)
+        self.desk.leased[self.number] = audit
+        self._send_lease(audit.job, Shard(audit.start, audit.stop, []), miner, audit)
 
-    def _send(
+    def _send_lease(
         self,
         job: Job,
         shard: Shard,
@@ -196,7 +197,7 @@ class State(Server[Peer]):
         self.dispatcher.charge(lease)
         miner.spoken_at = now
         bits = 0 if quota is None else quota.bits
-        puzzle = job.opened.puzzle if miner.learn(job, number) else None
+        puzzle = job.opened.puzzle if miner.note_puzzle(job, number) else None
         kind = messages.Express if is_express else messages.Lease
         until = None if job.until is None else job.opened.target
         self.send(miner.peer, kind(number, job.id, start, count, bits, until, puzzle))
@@ -215,7 +216,7 @@ class State(Server[Peer]):
             self.desk.put_back(audit)
         miner.owed += 1  # Its result may still arrive.
         # The message with the puzzle may be lost, so the next lease sends the puzzle again.
-        miner.known.pop(job.id, None)
+        miner.known_jobs.pop(job.id, None)
         self.requeues[cause] += 1
         self.emit(facts.LeaseLost(miner.name, cause, job.id, lease.start, lease.stop))
 
@@ -230,8 +231,7 @@ class State(Server[Peer]):
             for lease in (*miner.leases.values(), *miner.returned.values()):
                 self.give_back(lease, cause)
 
-    def _take_back(self, leases: Iterable[LeaseRecord], cause: str) -> None:
-        """Give these leases back, and tell their miners."""
+    def _revoke_and_requeue(self, leases: Iterable[LeaseRecord], cause: str) -> None:
         for lease in list(leases):
             self.send(lease.miner.peer, messages.Revoke(lease.number))
             self.give_back(lease, cause)
@@ -243,14 +243,14 @@ class State(Server[Peer]):
             return False
         if decline.cause != "code" or not job.cause:  # Users can mend the other causes.
             job.cause = decline.cause
-        leases = [each for each in miner.leases.values() if each.job is job]
-        self._take_back(leases, "declined")
+        leases = [lease for lease in miner.leases.values() if lease.job is job]
+        self._revoke_and_requeue(leases, "declined")
         return bool(leases)
 
     def take_away(self, miner: MinerRecord, cause: str, reason: str) -> None:
         """Take all leases from a connected miner that makes no progress."""
         if miner.can_stop:
-            self._take_back(miner.leases.values(), cause)
+            self._revoke_and_requeue(miner.leases.values(), cause)
         else:
             # The pool could not tell its late result from the result of its next lease.
             self.drop(self.sessions[miner.peer], reason, cause=cause)
@@ -262,24 +262,24 @@ class State(Server[Peer]):
         """
         miner.begin_next(self.now)
         begun = [lease for lease in miner.leases.values() if lease.began_at is not None]
-        overdue = [lease for lease in begun if self._is_overdue(lease)]
+        overdue = [lease for lease in begun if self._is_lease_overdue(lease)]
         if not overdue:
             return
         for lease in overdue:
             self.roster.slow_down(lease, self.now)
         if len(overdue) < len(begun):
-            self._take_back(overdue, "overdue")
+            self._revoke_and_requeue(overdue, "overdue")
         else:
             miner.state = "overdue"
             seconds = self.now - overdue[0].since
             self.take_away(miner, "overdue", f"no result for {seconds:.0f} s")
         miner.begin_next(self.now)
-        self.roster.place_last(miner)
+        self.roster.move_to_back(miner)
 
-    def _is_overdue(self, lease: LeaseRecord) -> bool:
+    def _is_lease_overdue(self, lease: LeaseRecord) -> bool:
         # The limit follows the measured rate, so that a slow honest miner has enough time.
         settings = self.settings
-        least = max(settings.shard_seconds, lease.job.shard_seconds_min)
+        least = max(settings.shard_seconds, seconds_min(lease.job))
         seconds = OVERDUE_FACTOR * max(lease.expected_seconds, least)
         since = max(lease.since, self.resumed_at)
         return self.now - since > seconds + self.patience_seconds(lease.miner)
@@ -319,16 +319,16 @@ class State(Server[Peer]):
             self.revoke(number)
 
     def revoke(self, number: int) -> Audit | None:
-        """Tell a miner to stop a lease whose result is not needed any more."""
+        """Make a miner stop a lease whose result is not needed any more."""
         lease = self.leases[number]
         audit, miner = self.close_lease(lease), lease.miner
-        self.roster.follow_lag(lease, self.now, is_done=False)
+        self.roster.measure_lag(lease, self.now, is_done=False)
         if miner.state == "gone" or lease.returned_at is not None:
             return audit
         miner.owed += 1
         self.send(miner.peer, messages.Revoke(number))
         if miner.can_stop:
-            self.roster.place(miner)
+            self.roster.update_idle(miner)
         else:
             miner.draining += 1  # It gets no lease until it has finished this one.
         return audit
@@ -344,7 +344,7 @@ class State(Server[Peer]):
         self.dispatcher.settle_charge(lease, self.now)
         if lease.is_express and lease.job.queued:
             self.dispatcher.note_if_short(lease.job)
-        return self.desk.given.pop(lease.number) if lease.is_audit else None
+        return self.desk.leased.pop(lease.number) if lease.is_audit else None
 
     # 4. Search again.
 
@@ -368,28 +368,28 @@ class State(Server[Peer]):
         changes, self.changes = self.changes, []
         for job, record in changes:
             if record is not None:
-                job.keep(record)
+                job.save_record(record)
         for job, _ in changes:
             if not job.queued and job.complete and self.jobs.get(job.id) is job:
-                self._close_job(job)
+                self._close_complete_job(job)
 
     def report_progress(self) -> None:
-        """Measure the rate of each job, and tell its owner."""
+        """Measure the rate of each job, and report it to its owner."""
         for job in self.jobs.values():
             job.measure(self.now, len(self.jobs), has_miners=self.roster.able_for(job) > 0)
             job.report_progress()
         self.reports.outline(self.jobs)
 
-    def _close_job(self, job: Job) -> None:
+    def _close_complete_job(self, job: Job) -> None:
         if job.best is None and job.target is None and job.share_limit is None and not job.ended:
             # A job has at least about 32 shares. No miner has named one, so none has searched.
             count = self.search_again(job, job.book.start, job.book.stop)
             self.wake(0.0)
-            job.keep(ShardVoided(job.id, job.book.start, count))
+            job.save_record(ShardVoided(job.id, job.book.start, count))
             return
         job.report_end()
         del self.jobs[job.id]
-        for miner in self.roster.forget(job):
+        for miner in self.roster.forget_job(job):
             self.send(miner.peer, messages.Retire(job.id))
 
     def end_job(self, job: Job, reason: str) -> None:
@@ -397,12 +397,12 @@ class State(Server[Peer]):
         desk, job.ended = self.desk, reason
         desk.drop(job=job)
         if desk.own is not None and desk.own.job is job:
-            desk.done(self.stop_own_audit(desk.own))
+            desk.finish(self.stop_own_audit(desk.own))
         for number in job.book.truncate(job.book.start):
             self.revoke(number)
-        for number in [each for each, lease in self.leases.items() if lease.job is job]:
+        for number in [number for number, lease in self.leases.items() if lease.job is job]:
             if audit := self.revoke(number):
-                desk.done(audit)
+                desk.finish(audit)
         self.dispatcher.update(job)
         self.changes.append((job, None))
 
@@ -439,9 +439,9 @@ class State(Server[Peer]):
         self._departures.append((miner, cause))
 
     def drop(
-        self, session: Peer, reason: str, *, final: bool = False, cause: str = "dropped"
+        self, session: PoolSession, reason: str, *, final: bool = False, cause: str = "dropped"
     ) -> None:
-        """Disconnect a peer and tell it the reason; `cause` says why a miner's leases are lost."""
+        """Disconnect a peer and send it the reason; `cause` says why a miner's leases are lost."""
         if session.miner is not None and session.miner.state != "gone":
             self.remove_miner(session.miner, cause)
         super().drop(session, reason, final=final)

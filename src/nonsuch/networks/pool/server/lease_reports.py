@@ -1,4 +1,4 @@
-"""What a pool tells people of its jobs and, if it has a dashboard, of their leases.
+"""What a pool reports to people about its jobs and, if it has a dashboard, about their leases.
 
 Each lease and each result is one fact, up to a limit: the picture needs more processor time for
 them than the pool itself. A pool of a thousand miners stays below the limit. Of a job with more
@@ -16,9 +16,9 @@ from nonsuch.errors import LocalError
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import CAUSES, COUNT_MAX, Status, target_of
 from nonsuch.networks.pool.records import JobClosed
-from nonsuch.networks.pool.server.connected_miners import Roster
+from nonsuch.networks.pool.server.connected_miners import ConnectedMiners
 from nonsuch.networks.pool.server.job import Job
-from nonsuch.networks.pool.server.job_queue import Dispatcher
+from nonsuch.networks.pool.server.job_queue import JobQueue
 from nonsuch.networks.pool.server.miner_record import LeaseRecord
 from nonsuch.networks.pool.statistics import JobStatistics
 from nonsuch.reporting import Fact
@@ -42,14 +42,14 @@ RANGES_MAX = 10_000
 """Separate ranges of done nonces in the report about a job from the journal: one for each shard
 that was open when the pool stopped."""
 
-LEASES_LOOK_MAX = 64
+LEASES_SAMPLED_MAX = 64
 """The oldest leases of a job that show whether a miner searches it."""
 
 MESSAGE_CHARACTERS_MAX = 200
 """How much of a job's message is shown to people."""
 
 
-def described(puzzle: Puzzle) -> tuple[str, str]:
+def text_and_preset(puzzle: Puzzle) -> tuple[str, str]:
     """The text that people know the job by, and the preset that makes the puzzle from it.
 
     A long text is shortened. The preset is empty if text and preset do not give the puzzle.
@@ -64,12 +64,12 @@ def described(puzzle: Puzzle) -> tuple[str, str]:
     return template.decode(errors="replace")[:MESSAGE_CHARACTERS_MAX], ""
 
 
-def wanted_by(job: Job) -> str:
+def wanted_hash_of(job: Job) -> str:
     """The hash that a job wants, in words; empty without a target."""
-    return "" if job.target is None else target_words(job.puzzle, job.target)
+    return "" if job.target is None else format_target(job.puzzle, job.target)
 
 
-def target_words(puzzle: Puzzle, target: Target) -> str:
+def format_target(puzzle: Puzzle, target: Target) -> str:
     """The hashes that meet a target, by their digits if that is exact."""
     least, most = f"{puzzle.origin:064x}", f"{(puzzle.origin + target.value) & DIGEST_MAX:064x}"
     digits = least[: max(len(least.rstrip("0")), len(most.rstrip("f")))]
@@ -103,8 +103,8 @@ def finished_statistics(closed: JobClosed) -> JobStatistics:
         seconds=closed.seconds,
         function=opened.puzzle.function or opened.puzzle.hash,
         characters=status.characters,
-        text=described(puzzle)[0],
-        wanted=target_words(puzzle, target) if target else "",
+        text=text_and_preset(puzzle)[0],
+        wanted=format_target(puzzle, target) if target else "",
         owner=opened.owner,
         mine=True,
         finished=True,
@@ -115,21 +115,21 @@ def finished_statistics(closed: JobClosed) -> JobStatistics:
 
 
 def best_so_far(job: Job) -> facts.BestImproved:
-    """The fact that tells people of the best nonce, which it must have."""
+    """The fact that reports the best nonce, which it must have."""
     assert job.best is not None
     rank = "" if job.puzzle.prefers_low else f"{job.best.rank:064x}"
     characters = characters_of(job.puzzle.nonce, job.best.nonce)
     return facts.BestImproved(job.id, job.best.nonce, job.best.hexdigest, rank, characters)
 
 
-class Reports:
+class LeaseReports:
     """Emits the facts for a dashboard; those about leases only if the pool `is_watched`."""
 
     def __init__(
         self,
         pool: BaseCore,
-        roster: Roster,
-        dispatcher: Dispatcher,
+        roster: ConnectedMiners,
+        dispatcher: JobQueue,
         leases: Mapping[int, LeaseRecord],
         *,
         is_watched: bool,
@@ -144,7 +144,7 @@ class Reports:
         self._outlined: dict[str, None] = {}
         self._outline_at = 0.0
         # The proofs of each open job with a target, as last reported.
-        self._found: dict[str, int] = {}
+        self._proofs: dict[str, int] = {}
 
     def emit(self, fact: Fact) -> None:
         """Emit a fact that only a dashboard needs."""
@@ -168,7 +168,7 @@ class Reports:
         """A lease has its result: its nonces up to `stop` are searched."""
         if lease.is_reported:
             miner, job = lease.miner, lease.job.id
-            seconds, rate = self._pool.now - lease.since, miner.speed.shown_rate
+            seconds, rate = self._pool.now - lease.since, miner.speed.measured_rate
             fact = facts.ShardSearched(miner.name, job, lease.start, stop, seconds, rate)
             self._pool.emit(fact)
 
@@ -196,7 +196,7 @@ class Reports:
             nonce=nonce,
             silent=roster.silent,
             unable=len(roster.miners) - roster.silent - able,
-            why=self._why(job),
+            why=self._why_job_waits(job),
             characters=characters_of(job.puzzle.nonce, nonce),
             paused=job.paused,
             leases=len(job.book.open),
@@ -206,14 +206,14 @@ class Reports:
             expected=job.expected,
         )
 
-    def _why(self, job: Job) -> str:
+    def _why_job_waits(self, job: Job) -> str:
         """Why no miner searches the job now; empty if one does, or if the pool has none."""
         if job.paused:
             return "the job is paused"
         roster = self._roster
-        leases = [self._leases[each] for each in islice(job.book.open, LEASES_LOOK_MAX)]
+        leases = [self._leases[number] for number in islice(job.book.open, LEASES_SAMPLED_MAX)]
         if not roster.able_for(job):
-            return CAUSES.get(roster.cause_against(job), "").format(job.puzzle.function.family)
+            return CAUSES.get(roster.why_none_able(job), "").format(job.puzzle.function.family)
         if any(lease.began_at is not None and lease.returned_at is None for lease in leases):
             return ""
         if any(lease.returned_at is not None for lease in leases):
@@ -243,8 +243,8 @@ class Reports:
             function=job.puzzle.function.name,
             why=progress.why or progress.why_waiting,
             characters=progress.characters,
-            text=described(job.puzzle)[0],
-            wanted=wanted_by(job),
+            text=text_and_preset(job.puzzle)[0],
+            wanted=wanted_hash_of(job),
             owner=job.opened.owner,
             mine=job.user == user,
             paused=job.paused,
@@ -257,24 +257,24 @@ class Reports:
     def continued(self, job: Job) -> None:
         """A job was read from the journal. The dashboard of `nonsuch up` needs this too."""
         first, last = job.opened.first, job.opened.last
-        done = _joined(job.book.done, 1)[:RANGES_MAX]
-        named = *described(job.puzzle), tuple(done), job.function, wanted_by(job)
-        wishes = job.opened.owner, job.opened.count, job.priority, job.paused
-        self._pool.emit(facts.JobContinued(job.id, first, last, *named, *wishes))
+        done = _join_ranges(job.book.done, 1)[:RANGES_MAX]
+        description = *text_and_preset(job.puzzle), tuple(done), job.function, wanted_hash_of(job)
+        options = job.opened.owner, job.opened.count, job.priority, job.paused
+        self._pool.emit(facts.JobContinued(job.id, first, last, *description, *options))
         if job.best_shown is not None:
             self._pool.emit(best_so_far(job))
-        self._count_proofs(job)
+        self._emit_proof_count(job)
 
-    def _count_proofs(self, job: Job) -> None:
-        if job.target is not None and self._found.get(job.id) != len(job.proofs):
-            self._found[job.id] = len(job.proofs)
+    def _emit_proof_count(self, job: Job) -> None:
+        if job.target is not None and self._proofs.get(job.id) != len(job.proofs):
+            self._proofs[job.id] = len(job.proofs)
             self._pool.emit(facts.ProofsCounted(job.id, len(job.proofs), job.expected))
 
     def outline(self, jobs: Mapping[str, Job]) -> None:
         """Report new proofs and, if it is time, the jobs whose leases are not all reported."""
-        self._found = {name: found for name, found in self._found.items() if name in jobs}
+        self._proofs = {name: count for name, count in self._proofs.items() if name in jobs}
         for open_job in jobs.values():
-            self._count_proofs(open_job)
+            self._emit_proof_count(open_job)
         if self._pool.now < self._outline_at:
             return
         self._outline_at = self._pool.now + OUTLINE_SECONDS
@@ -284,17 +284,16 @@ class Reports:
                 del self._outlined[name]
                 continue
             book, status = job.book, self.status(job)
-            done = _joined(book.done, max(1, job.total // PARTS_MAX))
+            done = _join_ranges(book.done, max(1, job.total // PARTS_MAX))
             fact = facts.JobOutlined(name, book.frontier, tuple(done), status.done, status.rate)
             self.emit(fact)
 
 
-def _joined(ranges: Iterable[range], gap_min: int) -> list[tuple[int, int]]:
-    """These ranges, ascending, without the gaps that are shorter than `gap_min`."""
+def _join_ranges(ranges: Iterable[range], gap_min: int) -> list[tuple[int, int]]:
     parts: list[tuple[int, int]] = []
-    for each in ranges:
-        if parts and each.start - parts[-1][1] < gap_min:
-            parts[-1] = parts[-1][0], each.stop
+    for part in ranges:
+        if parts and part.start - parts[-1][1] < gap_min:
+            parts[-1] = parts[-1][0], part.stop
         else:
-            parts.append((each.start, each.stop))
+            parts.append((part.start, part.stop))
     return parts

@@ -1,7 +1,7 @@
 """What the pool knows of a miner: its speed, the leases that it holds, and how far it is trusted.
 
-`roster` updates the speed, because it keeps the sums over all miners. `state` updates the leases,
-and `trust` the standing.
+`connected_miners.py` updates the speed, because it keeps the sums over all miners.
+`job_lifecycle.py` updates the leases, and `audit_policy.py` the standing.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Literal
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.networks.pool.heartbeats import DELAY_SECONDS_MAX
 from nonsuch.networks.pool.messages import Capacity
 from nonsuch.networks.pool.server.job import Job, Shard
@@ -53,10 +53,10 @@ that is *gone* has left, or must leave."""
 class LeaseRecord(msgspec.Struct, eq=False):
     """An open lease, as the pool knows it: which miner has which shard, and since when.
 
-    `start` and `stop` are what the miner was told; the shard may have been cut shorter since.
+    `start` and `stop` are what the miner was sent; the shard may have been cut shorter since.
     `began_at` is when a slot became free for it, None while all are busy with older leases.
     `expected_seconds` is how long it should take, estimated when it was given. `tried` is how many
-    of its nonces count in `Job.under_way`. `raced_at` is when another miner last got a copy of it
+    of its nonces count in `Job.under_way`. `copied_at` is when another miner last got a copy of it
     because it was late. `returned_at` is when its result came, if that waits for its check.
     `charged` is what it has cost its user in the miner's account.
     """
@@ -66,7 +66,7 @@ class LeaseRecord(msgspec.Struct, eq=False):
     shard: Shard
     miner: MinerRecord
     quota: Quota | None
-    given_at: float
+    leased_at: float
     start: int
     stop: int
     expected_seconds: float
@@ -74,7 +74,7 @@ class LeaseRecord(msgspec.Struct, eq=False):
     is_express: bool = False
     began_at: float | None = None
     tried: int = 0
-    raced_at: float = -math.inf
+    copied_at: float = -math.inf
     is_reported: bool = False
     returned_at: float | None = None
     charged: float = 0.0
@@ -87,7 +87,7 @@ class LeaseRecord(msgspec.Struct, eq=False):
     @property
     def since(self) -> float:
         """When its search began, as far as the pool knows."""
-        return self.given_at if self.began_at is None else self.began_at
+        return self.leased_at if self.began_at is None else self.began_at
 
     def count_tried(self, count: int) -> None:
         """Note that `count` nonces are tried. For the job, copies and audits count as 0."""
@@ -147,7 +147,7 @@ class Standing(msgspec.Struct, eq=False):
         while len(self.unaudited) > most and not self.unaudited[0].waits:
             self.unaudited.popleft()
 
-    def vouch(self, entry: Unaudited, part: float) -> None:
+    def confirm(self, entry: Unaudited, part: float) -> None:
         """An audit has confirmed `part` of this shard, which also counts for earlier shards.
 
         A shard is confirmed when the parts add up to a whole one, unless its own audit is open.
@@ -155,15 +155,15 @@ class Standing(msgspec.Struct, eq=False):
         """
         entry.waits = False
         unaudited = iter(self.unaudited)
-        kept: deque[Unaudited] = deque()
-        for each in unaudited:
-            each.passed += part if each.job.is_slow == entry.job.is_slow else 0.0
-            if each.waits or not each.is_worth_one:
-                kept.append(each)
-            if each is entry:
+        remaining: deque[Unaudited] = deque()
+        for shard in unaudited:
+            shard.passed += part if shard.job.is_slow == entry.job.is_slow else 0.0
+            if shard.waits or not shard.is_worth_one:
+                remaining.append(shard)
+            if shard is entry:
                 break
-        kept.extend(unaudited)
-        self.unaudited = kept
+        remaining.extend(unaudited)
+        self.unaudited = remaining
 
 
 class Speed(msgspec.Struct, eq=False):
@@ -191,7 +191,7 @@ class Speed(msgspec.Struct, eq=False):
     lag_seconds: float = 0.0
     _delays: tuple[float, float] = (0.0, 0.0)
     _kind: str = ""
-    _others: Recent[str, float] = msgspec.field(default_factory=lambda: Recent(KINDS_MAX))
+    _others: BoundedDict[str, float] = msgspec.field(default_factory=lambda: BoundedDict(KINDS_MAX))
     _returned_at: float = 0.0
     _measured_seconds: float = 0.0
     _counted: int = 0
@@ -207,7 +207,7 @@ class Speed(msgspec.Struct, eq=False):
         return self.slot_rate * self.slots
 
     @property
-    def shown_rate(self) -> float:
+    def measured_rate(self) -> float:
         """The measured rate; 0 before the first result. What a miner claims does not count."""
         return self.slot_rate * self.slots if self.measured else 0.0
 
@@ -219,7 +219,7 @@ class Speed(msgspec.Struct, eq=False):
         """
         return min(self.lease_seconds, self._measured_seconds)
 
-    def pace(self, job: Job) -> float:
+    def rate_for(self, job: Job) -> float:
         """Nonces of this job that one of its slots tries in a second; 0 if unknown."""
         if self._kind == job.kind or not (self._kind or job.function):
             return self.slot_rate
@@ -227,7 +227,7 @@ class Speed(msgspec.Struct, eq=False):
 
     def slot_seconds(self, job: Job, count: int) -> float:
         """How long one of its slots takes for `count` nonces of this job; 0 if unknown."""
-        pace = self.pace(job)
+        pace = self.rate_for(job)
         return count / pace if pace else 0.0
 
     def resize(self, capacity: Capacity) -> None:
@@ -239,41 +239,39 @@ class Speed(msgspec.Struct, eq=False):
             self.slot_rate = self.hint / max(1, capacity.slots)
         self._counted_results = 0
 
-    def begin(self) -> None:
+    def restart_measuring(self) -> None:
         """Start a new measurement: the miner was idle until now."""
         self._counted_results = 0
 
-    def follow(self, job: Job, count: int, given_at: float, began_at: float, now: float) -> None:
+    def measure(self, job: Job, count: int, leased_at: float, began_at: float, now: float) -> None:
         """`count` nonces of a lease came back; 0 leaves the rate as it is."""
-        if (
-            self.delay_seconds
-        ):  # A line may be faster at times, so at least half of the time counts.
-            given_at += min(self.delay_seconds, (now - given_at) / 2)
-        began = max(given_at, self._returned_at)
+        if self.delay_seconds:  # A line may be faster at times: half of the time counts at least.
+            leased_at += min(self.delay_seconds, (now - leased_at) / 2)
+        began = max(leased_at, self._returned_at)
         self._returned_at = now
         if job.function and not self.measured:
             self.hint = self.slot_rate = 0.0
-        if self._kind != job.kind and self._turn_to(job):
+        if self._kind != job.kind and self._switch_puzzle_kind(job):
             # Do not add up leases of different kinds.
-            began = max(given_at, began_at)
+            began = max(leased_at, began_at)
         elif self.slots > 1:
-            self._count(count, began, now)
+            self._measure_many_slots(count, began, now)
             return
         if now > began and count:
-            self._follow(count, now - began, has_waited=began > given_at)
+            self._update_slot_rate(count, now - began, has_waited=began > leased_at)
         self.measured |= count > 0
 
     def skip(self, now: float) -> None:
         """A lease came back that says nothing about the rate."""
         self._returned_at, self._counted_results = now, 0
 
-    def follow_express(self, job: Job, count: int, seconds: float) -> None:
+    def measure_express(self, job: Job, count: int, seconds: float) -> None:
         """An express lease has shared the processors, so the true rate is at least its rate."""
         if job.kind != self._kind:
             rate = count / max(seconds, MEASURE_SECONDS_MIN)
             self._others[job.kind] = max(rate, self._others.get(job.kind, 0.0))
 
-    def follow_delay(self, seconds: float) -> None:
+    def measure_delay(self, seconds: float) -> None:
         """A round trip took this long. The median of three counts: one pause is no slow line."""
         if seconds > 0 or self.delay_seconds or self._delays != (0.0, 0.0):
             latest = max(0.0, min(seconds, DELAY_SECONDS_MAX))
@@ -281,14 +279,14 @@ class Speed(msgspec.Struct, eq=False):
             self.delay_seconds = max(median, self.delay_seconds - DELAY_FALL_SECONDS)
             self._delays = self._delays[1], latest
 
-    def _turn_to(self, job: Job) -> bool:
+    def _switch_puzzle_kind(self, job: Job) -> bool:
         """Switch to another kind of puzzle. Returns whether the miner searched one before."""
         before, self._kind, self.function = self._kind, job.kind, job.puzzle.function.name
         if not before:
             return False
         self._counted_results = 0
-        known = self._others.pop(job.kind, 0.0)
-        self._others[before], self.slot_rate = self.slot_rate, known
+        saved_rate = self._others.pop(job.kind, 0.0)
+        self._others[before], self.slot_rate = self.slot_rate, saved_rate
         return True
 
     def slow_down(self, job: Job, slot_rate: float) -> None:
@@ -303,7 +301,7 @@ class Speed(msgspec.Struct, eq=False):
             self.slot_rate = slower
             self.hint = slower * max(1, self.slots)
 
-    def _count(self, count: int, began: float, now: float) -> None:
+    def _measure_many_slots(self, count: int, began: float, now: float) -> None:
         """Measure many slots together, because their results may arrive at the same time."""
         if not self._counted_results:
             self._counted, self._counted_since = 0, began
@@ -312,11 +310,10 @@ class Speed(msgspec.Struct, eq=False):
         seconds = now - self._counted_since
         if self._counted_results >= self.slots and seconds > MEASURE_SECONDS_MIN and self._counted:
             self._counted_results = 0
-            self._follow(self._counted / self.slots, seconds)
+            self._update_slot_rate(self._counted / self.slots, seconds)
             self.measured = True
 
-    def _follow(self, count: float, seconds: float, *, has_waited: bool = False) -> None:
-        """Update the rate: one slot has just tried `count` nonces in this time."""
+    def _update_slot_rate(self, count: float, seconds: float, *, has_waited: bool = False) -> None:
         rate = self.slot_rate or count / seconds
         expected, weight = count / rate, RATE_WEIGHT
         if self.lease_seconds:
@@ -337,9 +334,9 @@ class MinerRecord(msgspec.Struct, eq=False):
     last sent it a lease or an answer. It has `declined` the open jobs with these ids, since its
     beats said `reconsidered`. It has `returned` leases whose results wait for their check.
 
-    For `evidence` and `can_stop` see `Peer`. It must still finish `draining` revoked leases. One of
-    its leases may be `express`, and needs no slot; `load` counts the others. It may hold
-    `stack_max` tiny ones. `account` and `credits` belong to `turns`.
+    For `evidence` and `can_stop` see `PoolSession`. It must still finish `draining` revoked leases.
+    One of its leases may be `express`, and needs no slot; `load` counts the others. It may hold
+    `stack_max` tiny ones. `account` and `credits` belong to `fair_share.py`.
     """
 
     peer: int
@@ -362,7 +359,7 @@ class MinerRecord(msgspec.Struct, eq=False):
     ahead: dict[int, LeaseRecord] = {}
     returned: dict[int, LeaseRecord] = {}
     _returned_of: Counter[str] = msgspec.field(default_factory=Counter)
-    known: dict[str, None] = {}
+    known_jobs: dict[str, None] = {}
     declined: set[str] = set()
     reconsidered: int = 0
     _unread: list[tuple[int, int]] = []
@@ -371,9 +368,9 @@ class MinerRecord(msgspec.Struct, eq=False):
     results: int = 0
     draining: int = 0
     state: MinerState = "ready"
-    looked_at: float = -math.inf
-    told: tuple[int, int] = (1, 0)
-    told_at: float = -math.inf
+    reconciled_at: float = -math.inf
+    emitted_slots: tuple[int, int] = (1, 0)
+    emitted_at: float = -math.inf
     owed: int = 0
     audited: bool = False
     silent_since: float = 0.0
@@ -404,7 +401,7 @@ class MinerRecord(msgspec.Struct, eq=False):
             return False
         if self.returned and self._returned_of[job.id] >= self.leases_max:
             return False
-        if self._unread_bytes >= PUZZLE_BYTES_UNREAD_MAX and job.id not in self.known:
+        if self._unread_bytes >= PUZZLE_BYTES_UNREAD_MAX and job.id not in self.known_jobs:
             return False
         return job.puzzle_version <= self.puzzle_version
 
@@ -430,55 +427,55 @@ class MinerRecord(msgspec.Struct, eq=False):
 
     # Which puzzles it knows.
 
-    def learn(self, job: Job, lease: int) -> bool:
+    def note_puzzle(self, job: Job, lease: int) -> bool:
         """Note that it gets this lease. Returns whether the puzzle must be sent too."""
-        if job.id in self.known:
+        if job.id in self.known_jobs:
             return False
-        self.known[job.id] = None
+        self.known_jobs[job.id] = None
         self._unread.append((lease, job.puzzle_bytes))
         self._unread_bytes += job.puzzle_bytes
         return True
 
-    def has_read(self, lease: int) -> None:
+    def note_read(self, lease: int) -> None:
         """It has named this lease, so it has read everything that was sent before the lease."""
         while self._unread and self._unread[0][0] <= lease:
             self._unread_bytes -= self._unread.pop(0)[1]
 
-    def has_named(self, leases: Sequence[int], now: float, beat_seconds: float) -> None:
+    def note_named(self, leases: Sequence[int], now: float, beat_seconds: float) -> None:
         """A beat or a result names these leases.
 
         A miner names a lease within `beat_seconds` after it has arrived. Any further time was spent
         on the line. As in TCP, one lease at a time is measured, also if the pool has taken it back.
         """
         latest = leases[0] if len(leases) == 1 else max(leases)
-        self.has_read(latest)
+        self.note_read(latest)
         if self._probe is not None and latest >= self._probe[0]:
-            (number, given_at), self._probe = self._probe, None
+            (number, leased_at), self._probe = self._probe, None
             if number in leases:
-                self.speed.follow_delay(now - given_at - beat_seconds)
+                self.speed.measure_delay(now - leased_at - beat_seconds)
 
-    def has_returned(self, now: float, beat_seconds: float) -> None:
+    def note_back(self, now: float, beat_seconds: float) -> None:
         """It is heard again. If it has lost leases by its silence, that also measures its line."""
         if self.has_timed_out:
             self.has_timed_out, self._probe = False, None
-            self.speed.follow_delay(now - max(self.silent_since, self.busy_since) - beat_seconds)
+            self.speed.measure_delay(now - max(self.silent_since, self.busy_since) - beat_seconds)
 
     # Which leases it holds.
 
     def hold(self, lease: LeaseRecord) -> None:
         """Add a lease that is sent to it."""
         if not self.leases:
-            self.busy_since = lease.given_at
-            self.speed.begin()
+            self.busy_since = lease.leased_at
+            self.speed.restart_measuring()
         self.leases[lease.number] = lease
         self.load += not lease.is_express
-        self._probe = self._probe or (lease.number, lease.given_at)
+        self._probe = self._probe or (lease.number, lease.leased_at)
         if lease.is_express:
-            self.express, lease.began_at = lease, lease.given_at
+            self.express, lease.began_at = lease, lease.leased_at
         elif self.ahead or self.load > (self.speed.slots or 1):
             self.ahead[lease.number] = lease
         else:
-            lease.began_at = lease.given_at
+            lease.began_at = lease.leased_at
 
     def release(self, lease: LeaseRecord) -> None:
         """Remove a lease. `begin_next` gives its slot to the next one."""
@@ -493,7 +490,7 @@ class MinerRecord(msgspec.Struct, eq=False):
             if not self._returned_of[lease.job.id]:
                 del self._returned_of[lease.job.id]
 
-    def hand_in(self, lease: LeaseRecord, now: float) -> None:
+    def await_hashing(self, lease: LeaseRecord, now: float) -> None:
         """The result of a lease waits for its check. The lease stays open, but its slot is free."""
         self.release(lease)
         lease.returned_at = now
@@ -511,10 +508,10 @@ class MinerRecord(msgspec.Struct, eq=False):
 
     def count_tried(self, hashes: int) -> None:
         """Spread the tried nonces that its beat reports evenly over the leases in its slots."""
-        each = hashes // max(1, self.load - len(self.ahead))
+        per_lease = hashes // max(1, self.load - len(self.ahead))
         for lease in self.leases.values():
             if lease.began_at is not None and not lease.is_express:
-                lease.count_tried(min(each, lease.shard.count))
+                lease.count_tried(min(per_lease, lease.shard.count))
 
     def remaining_seconds(self, lease: LeaseRecord, now: float) -> float:
         """Seconds until this lease should be done; if it is overdue, the seconds it has taken."""

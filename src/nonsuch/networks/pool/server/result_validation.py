@@ -1,4 +1,4 @@
-"""Whether a result can be true. Pure functions of the lease and the miner's result.
+"""Validation of one result: are its shares real? Only an audit shows whether some are missing.
 
 A lease has a *quota*: its result must name every nonce whose hash meets a limit, about 32 of them
 (`work/shares.py`). The pool hashes each nonce that a result names. If one lies outside the lease or
@@ -39,15 +39,15 @@ class Quota(NamedTuple):
 
 
 @functools.lru_cache(maxsize=4096)
-def quota_for(count: int, asked: Target | None = None, among: int = 0) -> Quota:
-    """The quota of `count` nonces; nonces that meet `asked` must be named as well.
+def quota_for(count: int, job_limit: Target | None = None, among: int = 0) -> Quota:
+    """The quota of `count` nonces; nonces that meet `job_limit` must be named as well.
 
     If `among` is larger, the limit is that of a shard of this size, and fewer nonces are shares.
     Cached, because the same sizes come again and again.
     """
     limit = share_limit(max(count, among))
-    if asked is not None and asked.value > limit.value:
-        limit = asked
+    if job_limit is not None and job_limit.value > limit.value:
+        limit = job_limit
     return Quota(limit, limit.bits, expected_shares(count, limit))
 
 
@@ -82,16 +82,16 @@ class Scan(msgspec.Struct, frozen=True):
         return Scan(stop, shares, self.best, hit, doubtful=self.doubtful)
 
 
-def scan_of(
+def validate_result(
     job: Job, quota: Quota | None, start: int, stop: int, result: Result, rehash: Rehash
 ) -> Scan:
     """Check a result for [start, stop). Raises `FalseEvidence` if it cannot be true."""
     if result.stop < start:
         raise FalseEvidence(f"the result ends at {result.stop}, before its lease begins at {start}")
     if quota is None:
-        return _lowest(job.puzzle, start, stop, result)
+        return _validate_lowest_nonce(job.puzzle, start, stop, result)
     end, limit, target, puzzle = min(result.stop, stop), quota.limit, job.until, job.hasher
-    hit = None if target is None else _hit(puzzle, target, result.nonces, start, end)
+    hit = None if target is None else _proof_at_end(puzzle, target, result.nonces, start, end)
     if hit is None and end < stop:
         raise FalseEvidence(f"the result ends at {end}, not at {stop}, and names no proof")
     shares = result.nonces if hit is None else result.nonces[:-1]
@@ -103,8 +103,8 @@ def scan_of(
     if hit is not None and limit.admits(hit.rank):
         shares = result.nonces
     if limit.value == TARGET_MAX and len(shares) < end - start:
-        found = f"{len(shares)} shares for {end - start} nonces"
-        raise FalseEvidence(f"{found}, although this target makes every nonce a share")
+        counts = f"{len(shares)} shares for {end - start} nonces"
+        raise FalseEvidence(f"{counts}, although this target makes every nonce a share")
     expected = quota.expected if end == stop else expected_shares(end - start, limit)
     doubtful = len(shares) < shares_least(expected)
     if hit is None:
@@ -112,7 +112,7 @@ def scan_of(
     return Scan(end, shares, hit.merit, hit.nonce, expected, doubtful)
 
 
-def _hit(
+def _proof_at_end(
     puzzle: Puzzle, target: Target, nonces: tuple[int, ...], start: int, end: int
 ) -> Proof | None:
     """The proof that ended the search: a last nonce that meets the job's target."""
@@ -122,7 +122,7 @@ def _hit(
     return last if target.admits(last.rank) else None
 
 
-def _lowest(puzzle: Puzzle, start: int, stop: int, result: Result) -> Scan:
+def _validate_lowest_nonce(puzzle: Puzzle, start: int, stop: int, result: Result) -> Scan:
     """Check a result without evidence: one nonce. Its miner may have searched `stop` as well."""
     if len(result.nonces) != 1:
         raise FalseEvidence(f"{len(result.nonces)} lowest nonces; there can only be one")

@@ -1,4 +1,4 @@
-"""Results of slow hash functions: how many shares they have, and when these are hashed.
+"""Before validation, for slow functions only: a queue that hashes the shares of results.
 
 One hash of scrypt may take as long as a thousand messages, so the core never computes it. The
 driver hashes the nonces of a result one by one, beside the core, and only one at a time.
@@ -7,7 +7,7 @@ driver hashes the nonces of a result one by one, beside the core, and only one a
 the work of its miners again. So one nonce in `spacing` is a share, and the spacing grows with the
 work that miners have proved, until checks take about `BUSY_PART` of one processor. Every job still
 has 32 shares or more, so its lowest hash is one of them. A check is one hash by the library, and
-miners with generated code search several nonces in that time. The spacing follows this `_gain`.
+miners with generated code search several nonces in that time. The spacing follows this gain.
 
 **Turns.** Each job has two queues: one for miners that have sent a valid share before, and one for
 all others. The queues take turns. So neither a costly job nor a crowd of strangers stops the checks
@@ -27,9 +27,8 @@ from operator import lt
 import msgspec
 
 from nonsuch.networks.pool.records import More
-from nonsuch.networks.pool.server.connected_miners import Roster
+from nonsuch.networks.pool.server.connected_miners import ConnectedMiners
 from nonsuch.networks.pool.server.job import Job
-from nonsuch.networks.pool.server.miner_record import MinerRecord
 from nonsuch.networks.pool.server.result_validation import Quota, quota_for
 from nonsuch.node import Searched
 from nonsuch.work.goals import Goal, Lowest
@@ -57,16 +56,12 @@ false, so it grows by this factor at most."""
 TURN_SECONDS = 0.25
 """How long the results of one queue are hashed while other queues wait; one hash at least."""
 
-CREDIT_SHARES = 4
-"""A shard may have this many shares more than its miner has ever named. A shard without shares is
-no evidence of speed, so a miner that searches nothing must not get ever larger ones."""
-
 OWN = 0
 """The key for the check of the pool's own audit. Other keys are numbers of leases."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Hashed(Puzzle):
+class _CachedPuzzle(Puzzle):
     """A puzzle that never hashes: it looks up what the driver has hashed, or raises `KeyError`."""
 
     table: dict[int, bytes] = field(default_factory=dict, compare=False)
@@ -76,26 +71,26 @@ class _Hashed(Puzzle):
         return [self.table[nonce] for nonce in nonces]
 
 
-def learn(job: Job, digests: Mapping[int, bytes]) -> None:
+def cache_digests(job: Job, digests: Mapping[int, bytes]) -> None:
     """Let the job's `hasher` know only these digests, and those of the answer so far."""
-    kept = job.best_nonce, *job.proofs
-    table = {nonce: job.hasher.digest(nonce) for nonce in kept if nonce is not None}
-    parts = {each.name: getattr(job.puzzle, each.name) for each in fields(Puzzle)}
-    job.hasher = _Hashed(**parts, table={**table, **digests})
+    nonces = job.best_nonce, *job.proofs
+    table = {nonce: job.hasher.digest(nonce) for nonce in nonces if nonce is not None}
+    parts = {member.name: getattr(job.puzzle, member.name) for member in fields(Puzzle)}
+    job.hasher = _CachedPuzzle(**parts, table={**table, **digests})
 
 
-def for_journal(job: Job, nonces: Sequence[int]) -> tuple[int | None, bytes, More]:
+def journal_fields(job: Job, nonces: Sequence[int]) -> tuple[int | None, bytes, More]:
     """The first of these nonces of the answer so far, its digest, and the same for the others.
 
     Only a slow function has digests there, so that a start needs no slow hash.
     """
     if not nonces:
         return None, b"", ()
-    kept = [(nonce, job.hasher.digest(nonce) if job.is_slow else b"") for nonce in nonces]
-    return *kept[0], tuple(kept[1:])
+    pairs = [(nonce, job.hasher.digest(nonce) if job.is_slow else b"") for nonce in nonces]
+    return *pairs[0], tuple(pairs[1:])
 
 
-class Check(msgspec.Struct, eq=False):
+class SlowResult(msgspec.Struct, eq=False):
     """The nonces that a result has `named` for a shard, and their `digests` so far.
 
     At its end, `then` gets the reason why the result is false. If that is empty, the job has
@@ -116,19 +111,20 @@ class Check(msgspec.Struct, eq=False):
         return len(self.named) * self.job.hash_seconds * self.queue[1]
 
 
-class Checks:
+class SlowHashQueue:
     """The checks that are `waiting`, by their keys. `search` starts a task of the driver."""
 
-    def __init__(self, roster: Roster, search: Callable[[Puzzle, range, Goal], int]) -> None:
-        self._roster = roster
-        self._search = search
-        self.waiting: dict[int, Check] = {}
+    def __init__(
+        self, roster: ConnectedMiners, search: Callable[[Puzzle, range, Goal], int]
+    ) -> None:
+        self._roster, self._search = roster, search
+        self.waiting: dict[int, SlowResult] = {}
         # The first queue has its turn, and has used this many seconds of it.
-        self._queues: dict[tuple[str, bool], dict[int, Check]] = {}
+        self._queues: dict[tuple[str, bool], dict[int, SlowResult]] = {}
         self._used = 0.0
         self._backlog_seconds = 0.0
         # The driver's task, the key of its check and that check, and when it began.
-        self._running: tuple[int, int, Check, float] | None = None
+        self._running: tuple[int, int, SlowResult, float] | None = None
         # How many of the pool's processors would do the proved work, and when that was so.
         self._work, self._work_at = 0.0, -math.inf
 
@@ -136,18 +132,18 @@ class Checks:
 
     def spacing(self, job: Job) -> int:
         """Nonces for each share. Before work is proved, each miner counts as one processor."""
-        least = max(SPACING_MIN, self._roster.evident / BUSY_PART) * self._gain(job)
+        least = max(SPACING_MIN, self._roster.with_shares / BUSY_PART) * self._miner_speedup(job)
         usual = max(least, self._work / BUSY_PART)
         behind = min(BACKLOG_FACTOR_MAX, self._backlog_seconds / BACKLOG_SECONDS)
         return int(usual * max(1.0, behind))
 
-    def _gain(self, job: Job) -> float:
+    def _miner_speedup(self, job: Job) -> float:
         """Nonces that a miner searches in the time of a check. It also checks its own shares.
 
         The limit is needed because a miner that searches nothing may seem to have any rate.
         """
-        shown = self._roster.crew(job.function).usual_rate * job.hash_seconds
-        return max(1.0, min(shown, GAINS_MAX.get(job.puzzle.function.family, 1.0)))
+        measured = self._roster.rate_of(job.function).usual_rate * job.hash_seconds
+        return max(1.0, min(measured, GAINS_MAX.get(job.puzzle.function.family, 1.0)))
 
     def quota(self, job: Job, count: int) -> Quota:
         """The shares that a shard of `count` nonces of any job must name."""
@@ -156,18 +152,9 @@ class Checks:
             among = job.total
         return quota_for(count, job.share_limit, among)
 
-    def checkable(self, job: Job, miner: MinerRecord, count: int) -> int:
-        """How many of `count` nonces this miner may get in one shard."""
-        if job.target is not None and job.until is None:
-            # The result names all proofs as shares, and has room for only some.
-            count = min(count, SHARES_EXPECTED * job.target.work)
-        if not job.is_slow:
-            return count
-        return min(count, self.spacing(job) * (miner.standing.slow_drift.observed + CREDIT_SHARES))
-
     # The queues.
 
-    def add(self, key: int, check: Check, *, is_known: bool) -> None:
+    def add(self, key: int, check: SlowResult, *, is_known: bool) -> None:
         """Queue a check. `is_known` says whether its miner has sent a valid share before."""
         named, shard = check.named, check.shard
         self.waiting[key], check.queue = check, (check.job.id, is_known)
@@ -179,15 +166,14 @@ class Checks:
 
     def remove(self, key: int) -> bool:
         """End a check. Returns whether there was one."""
-        check = self.waiting.pop(key, None)
-        if check is not None:
+        if (check := self.waiting.pop(key, None)) is not None:
             self._backlog_seconds -= check.known_seconds
             del self._queues[check.queue][key]
             if not self._queues[check.queue]:
                 del self._queues[check.queue]
         return check is not None
 
-    def go_on(self, now: float) -> None:
+    def hash_next(self, now: float) -> None:
         """Have the next nonce hashed, unless one is. A hash cannot be stopped, so none is."""
         if self._running is not None or not self.waiting:
             return
@@ -199,7 +185,7 @@ class Checks:
         task = self._search(check.job.puzzle, range(nonce, nonce + 1), Lowest())
         self._running = task, key, check, now
 
-    def take(self, event: Searched, now: float) -> None:
+    def on_searched(self, event: Searched, now: float) -> None:
         """A search of the pool has ended, which may be the hash of a check."""
         if self._running is None or self._running[0] != event.task:
             return
@@ -209,19 +195,19 @@ class Checks:
         self._used = self._used + now - began if is_first else 0.0
         if self.waiting.get(key) is not check:
             return
-        nonce, job, lie = event.nonces[0], check.job, ""
+        nonce, job, fault = event.nonces[0], check.job, ""
         check.digests[nonce], rank = event.digest, job.puzzle.rank(event.digest)
         if check.limit.admits(rank):
-            self._count_work(check.limit.work * (now - began), now)
+            self._add_proved_work(check.limit.work * (now - began), now)
         elif nonce != check.named[-1] or job.target is None or not job.target.admits(rank):
-            lie = f"nonce {nonce} does not meet the share limit"
-        if lie or len(check.digests) == len(check.named):
+            fault = f"nonce {nonce} does not meet the share limit"
+        if fault or len(check.digests) == len(check.named):
             self.remove(key)
             self._used = self._used if check.queue in self._queues else 0.0
-            learn(job, check.digests)
-            check.then(lie)
+            cache_digests(job, check.digests)
+            check.then(fault)
 
-    def _count_work(self, seconds: float, now: float) -> None:
+    def _add_proved_work(self, seconds: float, now: float) -> None:
         """A share has proved work for which the pool would need this time."""
         before = self._work * math.exp((self._work_at - now) / WORK_MEMORY_SECONDS)
         self._work, self._work_at = before + seconds / WORK_MEMORY_SECONDS, now

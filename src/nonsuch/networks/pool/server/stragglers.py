@@ -18,9 +18,9 @@ from collections.abc import Iterator
 from itertools import islice
 
 from nonsuch.networks.pool.server.job import Job
-from nonsuch.networks.pool.server.job_lifecycle import State
-from nonsuch.networks.pool.server.job_queue import TAIL_SECONDS
+from nonsuch.networks.pool.server.job_lifecycle import JobLifecycle
 from nonsuch.networks.pool.server.miner_record import LeaseRecord, MinerRecord
+from nonsuch.networks.pool.server.shard_size import TAIL_SECONDS, seconds_min
 
 COPIES_MAX = 2
 """Leases on one shard at once; a late shard may have more."""
@@ -48,47 +48,44 @@ SLOWER_MAX = 10.0
 """With shards of a fixed size, a miner may take this many times as long as the average miner."""
 
 
-class Racing:
+class Stragglers:
     """Copies of shards that others hold. `late` are the late leases found in the last round."""
 
-    def __init__(self, pool: State) -> None:
+    def __init__(self, pool: JobLifecycle) -> None:
         self._pool = pool
         self.late: deque[LeaseRecord] = deque()
 
     def start_round(self) -> None:
         """Find late leases, and copy slow ones to idle miners, the fastest miner first."""
         roster, left = self._pool.roster, COPIES_A_ROUND
-        self.late = deque(islice(self._find_late(), LATE_MAX))
-        for miner in heapq.nlargest(left, roster.all_idle, key=lambda each: each.speed.slot_rate):
+        self.late = deque(islice(self._find_late_leases(), LATE_MAX))
+        for miner in heapq.nlargest(left, roster.all_idle, key=lambda miner: miner.speed.slot_rate):
             while miner.has_room and not miner.draining and left > 0:
-                if not (self.race_late(miner) or self.race_slow(miner)):
+                if not (self.copy_late_lease(miner) or self.copy_slow_lease(miner)):
                     break
                 left -= 1
-            roster.place(miner)
+            roster.update_idle(miner)
         for job in self._pool.jobs.values():
             if job.book.open and roster.express:
-                self._race_express(self._pool.leases[next(iter(job.book.open))])
+                self._copy_late_express(self._pool.leases[next(iter(job.book.open))])
 
-    def _race_express(self, lease: LeaseRecord) -> None:
+    def _copy_late_express(self, lease: LeaseRecord) -> None:
         """Copy a late express lease: its miner may be frozen, or a relay of earlier miners."""
         pool, job = self._pool, lease.job
-        if (
-            not lease.is_express
-            or lease.returned_at
-            or len(lease.shard.leases) >= EXPRESS_COPIES_MAX
-        ):
+        copies = len(lease.shard.leases)
+        if not lease.is_express or lease.returned_at or copies >= EXPRESS_COPIES_MAX:
             return
-        seconds = max(TAIL_SECONDS, lease.expected_seconds, job.shard_seconds_min)
-        is_late = pool.now - lease.given_at > LATE_FACTOR * seconds * len(lease.shard.leases)
-        if is_late and (miner := next(pool.roster.express_takers(job), None)):
+        seconds = max(TAIL_SECONDS, lease.expected_seconds, seconds_min(job))
+        is_late = pool.now - lease.leased_at > LATE_FACTOR * seconds * copies
+        if is_late and (miner := next(pool.roster.miners_for_express(job), None)):
             pool.lease_copy(lease, miner, is_express=True)
 
-    def race_late(self, miner: MinerRecord) -> bool:
+    def copy_late_lease(self, miner: MinerRecord) -> bool:
         """Give this miner a copy of the next late lease, if its rate is measured."""
         pool, late = self._pool, self.late
         if not late or miner.must_finish_one:
             return False
-        if not miner.speed.measured and pool.roster.shown_slots:
+        if not miner.speed.measured and pool.roster.measured_slots:
             return False
         for _ in range(len(late)):
             lease = late.popleft()
@@ -96,35 +93,35 @@ class Racing:
                 continue
             holders = (pool.leases[number].miner for number in lease.shard.leases)
             if miner.can_search(lease.job) and miner not in holders:
-                lease.raced_at = pool.now
+                lease.copied_at = pool.now
                 self._pool.lease_copy(lease, miner)
                 return True
             late.append(lease)
         return False
 
-    def race_slow(self, miner: MinerRecord) -> bool:
+    def copy_slow_lease(self, miner: MinerRecord) -> bool:
         """Give this idle miner the shard where a copy gains the most time, if there is one."""
         jobs = self._pool.jobs.values()
-        over = (job for job in jobs if not job.queued and job.book.open and miner.can_search(job))
-        leases = self._oldest(islice(over, COPY_JOBS_MAX))
-        best = max(leases, key=lambda lease: self._gain(lease, miner), default=None)
-        if best is None or not self._gain(best, miner):
+        ending = (job for job in jobs if not job.queued and job.book.open and miner.can_search(job))
+        leases = self._oldest_leases(islice(ending, COPY_JOBS_MAX))
+        best = max(leases, key=lambda lease: self._seconds_saved(lease, miner), default=None)
+        if best is None or not self._seconds_saved(best, miner):
             return False
         self._pool.lease_copy(best, miner)
         return True
 
-    def _oldest(self, jobs: Iterator[Job]) -> Iterator[LeaseRecord]:
+    def _oldest_leases(self, jobs: Iterator[Job]) -> Iterator[LeaseRecord]:
         for job in jobs:
             for number in islice(job.book.open, COPY_LEASES_MAX):
                 yield self._pool.leases[number]
 
-    def _gain(self, lease: LeaseRecord, miner: MinerRecord) -> float:
+    def _seconds_saved(self, lease: LeaseRecord, miner: MinerRecord) -> float:
         """Seconds that a copy would save; 0 if it is not worth it."""
         holder = lease.miner
         if holder is miner or len(lease.shard.leases) >= COPIES_MAX:
             return 0.0
         remaining = holder.remaining_seconds(lease, self._pool.now)
-        rate = miner.speed.pace(lease.job)
+        rate = miner.speed.rate_for(lease.job)
         needed = lease.shard.count / rate if rate else remaining / COPY_GAIN
         needed += miner.speed.lag_seconds
         if needed * COPY_GAIN + TAIL_SECONDS / 2 > remaining:
@@ -133,19 +130,19 @@ class Racing:
 
     # Late leases.
 
-    def _find_late(self) -> Iterator[LeaseRecord]:
+    def _find_late_leases(self) -> Iterator[LeaseRecord]:
         """Late leases of jobs that have nothing else left, one for each shard. O(n) of all jobs."""
         settings, leases = self._pool.settings, self._pool.leases
         late_at = self._pool.now - LATE_FACTOR * settings.shard_seconds - settings.lease_seconds
         waiting = (job for job in self._pool.jobs.values() if job.book.open and not job.queued)
         for job in waiting:
             oldest = leases[next(iter(job.book.open))]
-            if min(oldest.given_at, job.progressed_at) < late_at:
-                for lease in self._oldest(iter([job])):
-                    if lease.shard.leases[0] == lease.number and self._is_late(lease):
+            if min(oldest.leased_at, job.progressed_at) < late_at:
+                for lease in self._oldest_leases(iter([job])):
+                    if lease.shard.leases[0] == lease.number and self._is_lease_late(lease):
                         yield lease
 
-    def _is_late(self, lease: LeaseRecord) -> bool:
+    def _is_lease_late(self, lease: LeaseRecord) -> bool:
         """Whether a copy is due, by the lease's age or by the time without progress in its job.
 
         A shard that passes from one lost miner to the next never has an old lease.
@@ -153,19 +150,18 @@ class Racing:
         settings = self._pool.settings
         if lease.is_as_good_as_done:
             return False
-        least = max(settings.shard_seconds, lease.job.shard_seconds_min)
+        least = max(settings.shard_seconds, seconds_min(lease.job))
         seconds = max(least, self._expected_seconds(lease))
-        since = max(lease.raced_at, min(lease.given_at, lease.job.progressed_at))
-        return self._pool.now - since > LATE_FACTOR * seconds + self._pool.patience_seconds(
-            lease.miner
-        )
+        since = max(lease.copied_at, min(lease.leased_at, lease.job.progressed_at))
+        patience = self._pool.patience_seconds(lease.miner)
+        return self._pool.now - since > LATE_FACTOR * seconds + patience
 
     def _expected_seconds(self, lease: LeaseRecord) -> float:
         """How long the lease should take, with limits to what its holder claims or shows."""
         speed, settings = lease.miner.speed, self._pool.settings
-        shard_seconds = self._pool.dispatcher.seconds(speed)
+        shard_seconds = self._pool.shard_size.seconds(speed)
         most = shard_seconds if speed.measured else settings.shard_seconds
         if settings.shard_nonces is not None:
-            usual = self._pool.roster.crew(lease.job.function).usual_rate
+            usual = self._pool.roster.rate_of(lease.job.function).usual_rate
             most = max(most, SLOWER_MAX * lease.shard.count / usual) if usual else math.inf
         return min(lease.expected_seconds, most)

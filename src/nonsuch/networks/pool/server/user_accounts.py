@@ -57,21 +57,19 @@ class Account(msgspec.Struct, eq=False):
     def in_turn(self, users: Collection[str]) -> list[tuple[str, Usage]]:
         """These users, in the order in which they should be served."""
         if len(self.usages) > 2 * len(users) + ABSENT_USERS_MAX:
-            self._forget_absent(users)
+            self._forget_absent_users(users)
         usages = [(user, self.usage(user)) for user in users]
         if len(usages) > 1:
-            usages.sort(key=lambda pair: self._rank(pair[1]))
+            usages.sort(key=lambda pair: self._turn_sort_key(pair[1]))
         return usages
 
-    def _rank(self, usage: Usage) -> tuple[bool, float]:
+    def _turn_sort_key(self, usage: Usage) -> tuple[bool, float]:
         margin = TURN_PART * self.shard_seconds if usage is self._in_turn else 0.0
         return self._was_out_of_turn or not usage.is_new, usage.seconds - margin
 
-    def _forget_absent(self, users: Collection[str]) -> None:
-        absent = sorted(
-            self.usages.keys() - users, key=lambda user: (self.usages[user].seconds, user)
-        )
-        for user in absent[: len(absent) - ABSENT_USERS_MAX // 2]:
+    def _forget_absent_users(self, users: Collection[str]) -> None:
+        absent = sorted((self.usages[user].seconds, user) for user in self.usages.keys() - users)
+        for _, user in absent[: len(absent) - ABSENT_USERS_MAX // 2]:
             del self.usages[user]
 
     def take_turn(self, user: str, shards: float) -> Usage:
@@ -100,7 +98,5 @@ class Account(msgspec.Struct, eq=False):
 
     def close_if_even(self, user: str) -> None:
         """Only this user has a queued job: forget all users, unless another one is still ahead."""
-        if all(
-            other == user or usage.seconds <= self.clock for other, usage in self.usages.items()
-        ):
+        if all(name == user or usage.seconds <= self.clock for name, usage in self.usages.items()):
             self.usages.clear()

@@ -1,6 +1,6 @@
 """A pool's client for Python programs: `client.py` has `Client`, and `job.py` its `Job`.
 
-The functions here are for one job. They use the same `Session`, in the caller's event loop.
+The functions here are for one job. They use the same `ClientSession`, in the caller's event loop.
 """
 
 from __future__ import annotations
@@ -14,18 +14,18 @@ from functools import partial
 from typing import cast
 
 from nonsuch.errors import LocalError, NoProof
-from nonsuch.live.async_search import check_progress
+from nonsuch.live.async_search import validate_progress
 from nonsuch.networks.pool.client import request_of
 from nonsuch.networks.pool.messages import JOB_VERSION, PROOFS_MAX, Welcome
 from nonsuch.networks.pool.submitting.job import Job, Ticket, completion_of
 from nonsuch.networks.pool.submitting.requests import new_job_id
-from nonsuch.networks.pool.submitting.session import Patience, Session, name_of
+from nonsuch.networks.pool.submitting.session import ClientSession, Patience, validate_name
 from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.search.arguments import first_question, question_of, stop_after, subject_of
 from nonsuch.search.engines.background_loop import run_beside
 from nonsuch.search.progress import Progress, search_observer
 from nonsuch.search.proof_series import Series
-from nonsuch.system.interruptible_waits import LOOK_SECONDS
+from nonsuch.system.interruptible_waits import POLL_SECONDS
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.questions import Question, Subject
@@ -70,7 +70,7 @@ def submit(
     ...     nonsuch.submit(pool.address, "hello", upto=999).nonce
     227
     """
-    check_progress(progress)
+    validate_progress(progress)
     return run_beside(
         lambda report: submit_async(
             pool,
@@ -110,15 +110,15 @@ async def submit_async(
     ...     asyncio.run(nonsuch.submit_async(pool.address, "hello", upto=999)).nonce
     227
     """
-    check_progress(progress)
-    session = Session(pool, token, tls, Patience(FIRST_CONTACT_SECONDS, math.inf))
-    question = _question(subject_of(subject, preset, hash), target, start, upto)
-    name = new_job_id() if job is None else name_of(job, "a job's id", least=1)
+    validate_progress(progress)
+    session = ClientSession(pool, token, tls, Patience(FIRST_CONTACT_SECONDS, math.inf))
+    question = _validated_question(subject_of(subject, preset, hash), target, start, upto)
+    name = new_job_id() if job is None else validate_name(job, "a job's id", least=1)
     ticket = Ticket(question, request_of(question, name), is_detached=job is not None)
     with search_observer(progress, question.puzzle, question.target) as observe:
-        async with _running(session):
+        async with _run_session(session):
             future = session.submit([ticket])[0]
-            await _completed(future, ticket, observe)
+            await _wait_for_job(future, ticket, observe)
         with contextlib.suppress(NoProof):
             return cast("Proof", future.result())
     return None
@@ -130,11 +130,11 @@ async def search_series(
     token: str,
     tls: bool | ssl.SSLContext,
     observe: Callable[[Progress], None],
-    found: list[Proof],
+    results: list[Proof],
 ) -> None:
-    """Add the proofs of a series to `found`: those of one job, unless a pool takes fewer in one."""
-    session = Session(pool, token, tls, Patience(FIRST_CONTACT_SECONDS, math.inf))
-    async with _running(session):
+    """Add the proofs of a series to `results`: in one job, unless a pool takes fewer in one."""
+    session = ClientSession(pool, token, tls, Patience(FIRST_CONTACT_SECONDS, math.inf))
+    async with _run_session(session):
         count_max = 1
         if series.missing > 1:
             await completion_of(session.welcomed).wait()
@@ -144,13 +144,13 @@ async def search_series(
             count = min(series.missing, count_max)
             ticket = Ticket(series.rest, request_of(series.rest, new_job_id(), count), count)
             job = session.submit([ticket])[0]
-            await _completed(job, ticket, lambda now: observe(series.progress(now)))
+            await _wait_for_job(job, ticket, lambda now: observe(series.progress(now)))
             proofs, final = cast("list[Proof]", job.result()), job.progress
-            found += series.of_job(proofs, count, final.hashes, final.seconds)
+            results += series.proofs_of_job(proofs, count, final.hashes, final.seconds)
 
 
 @contextlib.asynccontextmanager
-async def _running(session: Session) -> AsyncIterator[None]:
+async def _run_session(session: ClientSession) -> AsyncIterator[None]:
     running = asyncio.ensure_future(session.run())
     try:
         yield
@@ -159,10 +159,9 @@ async def _running(session: Session) -> AsyncIterator[None]:
         await asyncio.wait([running])
 
 
-async def _completed(
+async def _wait_for_job(
     job: Job[object], ticket: Ticket, observe: Callable[[Progress], None] | None
 ) -> None:
-    """Wait until the job is done, and pass each report on."""
     is_done, reported = completion_of(job), None
     while observe is not None and not is_done.is_set():
         if ticket.status is not reported:
@@ -170,7 +169,7 @@ async def _completed(
             # The best nonce is hashed, and a slow function must not stop the program's loop.
             observe(await asyncio.to_thread(lambda: job.progress))
         with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(is_done.wait(), LOOK_SECONDS)
+            await asyncio.wait_for(is_done.wait(), POLL_SECONDS)
     await is_done.wait()
     if observe is not None and ticket.final is not None:
         observe(ticket.final)
@@ -209,7 +208,7 @@ def submit_proofs(
     return proofs(nonces.start)
 
 
-def _question(
+def _validated_question(
     subject: Subject, target: Target | None, start: int | None, upto: int | None
 ) -> Question:
     if target is None and upto is None and (target := subject.target) is None:

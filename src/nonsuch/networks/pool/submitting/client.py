@@ -20,11 +20,11 @@ from nonsuch.networks.pool.client import request_of
 from nonsuch.networks.pool.statistics import JobStatistics, PoolStatistics
 from nonsuch.networks.pool.submitting.job import Job, Ticket, priority_of
 from nonsuch.networks.pool.submitting.requests import error_of, new_job_id
-from nonsuch.networks.pool.submitting.session import Patience, Session, name_of
+from nonsuch.networks.pool.submitting.session import ClientSession, Patience, validate_name
 from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.protocols import service_detection
 from nonsuch.search.arguments import QuestionOptions, question_from
-from nonsuch.search.engines.background_loop import Loop
+from nonsuch.search.engines.background_loop import BackgroundLoop
 from nonsuch.system.interruptible_waits import result_of
 from nonsuch.work.puzzle import Proof, Puzzle
 
@@ -75,12 +75,13 @@ class Client:
         tls: bool | ssl.SSLContext = False,
         timeout: float | None = FIRST_CONTACT_SECONDS,
     ) -> None:
-        seconds = _seconds(timeout)
-        self._session = Session(address, token, tls, Patience(seconds, seconds, QUIET_SECONDS))
+        seconds = _timeout_seconds(timeout)
+        patience = Patience(seconds, seconds, QUIET_SECONDS)
+        self._session = ClientSession(address, token, tls, patience)
         self.address = str(self._session.pool)
         self._process = os.getpid()
         self._closing = threading.Lock()
-        self._session_loop = Loop("nonsuch-client")
+        self._session_loop = BackgroundLoop("nonsuch-client")
         self._running = self._session_loop.start(self._session.run())
         atexit.register(self.close)
         try:
@@ -127,8 +128,8 @@ class Client:
 
         Raises `LocalError` for an invalid argument. A refusal of the pool is the job's exception.
         """
-        ticket = _ticket(subject, count, job, options)
-        return cast("Job[Proof] | Job[list[Proof]]", self._open([ticket])[0])
+        ticket = _create_ticket(subject, count, job, options)
+        return cast("Job[Proof] | Job[list[Proof]]", self._submit_tickets([ticket])[0])
 
     @overload
     def map(
@@ -156,10 +157,10 @@ class Client:
         listed = list(islice(subjects, MAPPED_MAX + 1))
         if len(listed) > MAPPED_MAX:
             raise LocalError(f"map takes at most {MAPPED_MAX:,} messages: call it for each part")
-        tickets = [_ticket(subject, count, None, options) for subject in listed]
-        return cast("list[Job[Proof]] | list[Job[list[Proof]]]", self._open(tickets))
+        tickets = [_create_ticket(subject, count, None, options) for subject in listed]
+        return cast("list[Job[Proof]] | list[Job[list[Proof]]]", self._submit_tickets(tickets))
 
-    def _open(self, tickets: list[Ticket]) -> list[Job[object]]:
+    def _submit_tickets(self, tickets: list[Ticket]) -> list[Job[object]]:
         jobs = self._session.submit(tickets)
         if tickets and tickets[0].is_detached:
             self._wait_until_accepted(jobs, tickets)
@@ -183,7 +184,7 @@ class Client:
         If it was submitted with a `count` above 1, its result is a list. Raises `UnknownJob`,
         `AnswerExpired` or `JobCancelled` if the pool does not have it.
         """
-        watch = messages.Watch(name_of(job, "a job's id", least=1), describe=True)
+        watch = messages.Watch(validate_name(job, "a job's id", least=1), describe=True)
         return cast("Job[Proof]", self._session.wait_for(self._session.request(watch)))
 
     # The pool.
@@ -193,7 +194,7 @@ class Client:
         jobs: list[JobStatistics] = []
         after = 0
         for _ in range(PAGES_MAX):
-            page = self._report(messages.Ask(after, answers=True))
+            page = self._fetch_statistics(messages.Ask(after, answers=True))
             jobs += page.jobs_described
             if page.more_after <= after:
                 break
@@ -202,9 +203,9 @@ class Client:
 
     def statistics(self) -> PoolStatistics:
         """The state of the pool and its miners, as `nonsuch status` shows it."""
-        return self._report(messages.Ask())
+        return self._fetch_statistics(messages.Ask())
 
-    def _report(self, ask: messages.Ask) -> PoolStatistics:
+    def _fetch_statistics(self, ask: messages.Ask) -> PoolStatistics:
         report = self._session.wait_for(self._session.request(ask))
         try:
             return msgspec.json.decode(cast("bytes", report), type=PoolStatistics)
@@ -239,12 +240,12 @@ class Client:
         return f"<{type(self).__name__} {self.address}{', closed' * self._closing.locked()}>"
 
 
-def _ticket(
+def _create_ticket(
     subject: Message | None, count: int | None, job: str | None, options: JobOptions
 ) -> Ticket:
-    asked = options.copy()
-    priority, detach = priority_of(asked.pop("priority", 0)), bool(asked.pop("detach", False))
-    question = question_from(subject, asked, has_count=count is not None)
+    rest = options.copy()
+    priority, detach = priority_of(rest.pop("priority", 0)), bool(rest.pop("detach", False))
+    question = question_from(subject, rest, has_count=count is not None)
     if count is not None:
         count = whole_number(count, "count")
         if not 1 <= count <= messages.PROOFS_MAX:
@@ -252,12 +253,12 @@ def _ticket(
                 f"count must be from 1 to {messages.PROOFS_MAX:,} for one job, not {shown(count)}:"
                 " for more, call solve with pool="
             )
-    name = new_job_id() if job is None else name_of(job, "a job's id", least=1)
+    name = new_job_id() if job is None else validate_name(job, "a job's id", least=1)
     submit = request_of(question, name, count or 1, priority)
     return Ticket(question, submit, count, detach or job is not None, priority=priority)
 
 
-def _seconds(timeout: object) -> float:
+def _timeout_seconds(timeout: object) -> float:
     if timeout is not None and not (isinstance(timeout, Real) and float(timeout) > 0):
         raise LocalError(
             f"timeout must be a number of seconds above 0, or None, not {timeout!r:.40}"

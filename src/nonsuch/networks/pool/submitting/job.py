@@ -20,7 +20,7 @@ from nonsuch.work.questions import Question
 
 T = TypeVar("T")
 
-State = Literal["queued", "running", "paused", "finished", "cancelled", "failed"]
+JobState = Literal["queued", "running", "paused", "finished", "cancelled", "failed"]
 
 
 class Cancelled(JobCancelled, CancelledError):
@@ -33,7 +33,7 @@ def priority_of(value: object) -> int:
 
 
 class Requester(Protocol):
-    """What a job needs of its `Session`."""
+    """What a job needs of its `ClientSession`."""
 
     def request(self, request: messages.Request) -> Future[object]:
         """Send a request to the pool."""
@@ -89,7 +89,7 @@ class Job(Future[T]):
         return self._ticket.submit.job
 
     @property
-    def state(self) -> State:
+    def state(self) -> JobState:
         """Its state. It is "queued" until a miner has got a shard of it."""
         if self.done():
             return "cancelled" if self.cancelled() else "failed" if self.exception() else "finished"
@@ -137,12 +137,14 @@ class Job(Future[T]):
         if no nonce meets the target, and a `PoolError` if the pool gives no valid answer.
         """
         if progress or not self._latch.is_open:
-            self._wait(math.inf if timeout is None else monotonic() + timeout, progress)
+            self._wait_until_done(math.inf if timeout is None else monotonic() + timeout, progress)
         if self.cancelled():
             raise Cancelled(f"job {self.id} was cancelled")
         return super().result()
 
-    def _wait(self, deadline: float, progress: Callable[[Progress], None] | bool | None) -> None:
+    def _wait_until_done(
+        self, deadline: float, progress: Callable[[Progress], None] | bool | None
+    ) -> None:
         """Short waits, because on Windows Ctrl-C ends no long one."""
         ticket, reported = self._ticket, None
         with search_observer(progress, ticket.question.puzzle, ticket.question.target) as observe:
@@ -158,9 +160,9 @@ class Job(Future[T]):
 
     def __await__(self) -> Generator[object, None, T]:
         """Await the result. If the task is cancelled, so is the job, unless it is detached."""
-        return self._awaited().__await__()
+        return self._await_result().__await__()
 
-    async def _awaited(self) -> T:
+    async def _await_result(self) -> T:
         try:
             await completion_of(self).wait()
         except asyncio.CancelledError:
@@ -190,7 +192,7 @@ class Job(Future[T]):
         begun, usually within two seconds.
         """
         try:
-            return self._schedule(paused=True)
+            return self._send_schedule(paused=True)
         except PoolUnavailable:
             if self.state == "paused":  # A relay may need a minute for its shard.
                 return True
@@ -198,7 +200,7 @@ class Job(Future[T]):
 
     def resume(self) -> bool:
         """Continue a paused job. Returns False if it has ended."""
-        return self._schedule(paused=False)
+        return self._send_schedule(paused=False)
 
     @property
     def priority(self) -> int:
@@ -207,9 +209,9 @@ class Job(Future[T]):
 
     @priority.setter
     def priority(self, priority: int) -> None:
-        self._schedule(priority=priority_of(priority))
+        self._send_schedule(priority=priority_of(priority))
 
-    def _schedule(self, *, paused: bool | None = None, priority: int | None = None) -> bool:
+    def _send_schedule(self, *, paused: bool | None = None, priority: int | None = None) -> bool:
         session, ticket = self._session, self._ticket
         request = messages.Schedule(self.id, paused, priority)
         if self.done() or not session.wait_for(session.request(request)):

@@ -14,7 +14,7 @@ from nonsuch.live.tcp import Address
 from nonsuch.networks.pool.client import Client
 from nonsuch.networks.pool.messages import Hello, Schedule, Submit, Withdraw
 from nonsuch.networks.pool.wire import PoolWire
-from nonsuch.text.addresses import Place
+from nonsuch.text.addresses import HostPort
 
 JOB_BYTES = 8
 
@@ -40,7 +40,7 @@ def new_job_id() -> str:
     return secrets.token_hex(JOB_BYTES)
 
 
-def error_of(pool: Place, reason: str, cause: str, *, was_heard: bool = True) -> PoolError:
+def error_of(pool: HostPort, reason: str, cause: str, *, was_heard: bool = True) -> PoolError:
     """The error for a request that has failed. If the pool `was_heard`, one runs at the address."""
     kind = _ERRORS.get(cause, errors.PoolRefused)
     # The reason of a failed connection has the address already, and says what to check.
@@ -56,7 +56,7 @@ def error_of(pool: Place, reason: str, cause: str, *, was_heard: bool = True) ->
     )
 
 
-def check_answered(core: Client, pool: Place) -> None:
+def raise_if_failed(core: Client, pool: HostPort) -> None:
     """Raise a `PoolError` if this client has ended with a failure."""
     if core.failure is not None:
         raise error_of(pool, core.failure, core.cause, was_heard=core.heard)

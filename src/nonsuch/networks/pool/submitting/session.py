@@ -1,4 +1,4 @@
-"""The connection of a Python program to a pool: between its jobs and the `Tracker` core.
+"""The connection of a Python program to a pool: between its jobs and the `JobTracker` core.
 
 The core runs in an event loop, and any thread may send requests. A further thread checks the
 answers and completes the jobs, so neither a slow hash nor a callback delays the connection.
@@ -15,25 +15,26 @@ import ssl
 from collections import deque
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future, InvalidStateError, ThreadPoolExecutor
+from functools import partial
 from typing import NamedTuple, TypeVar
 
 from nonsuch.errors import LocalError, NoProof, PoolUnavailable, check_text
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import STOPPING, Address
-from nonsuch.live.user_identity import own_account, own_person
+from nonsuch.live.user_identity import own_account, own_user_secret
 from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.client import Client
-from nonsuch.networks.pool.job_tracker import Decided, Tracker
+from nonsuch.networks.pool.job_tracker import Decided, JobTracker
 from nonsuch.networks.pool.submitting.job import Job, Ticket, completion_of
 from nonsuch.networks.pool.submitting.requests import error_of
-from nonsuch.networks.pool.submitting.verification import judge, proofs_of
+from nonsuch.networks.pool.submitting.verification import proofs_of, verify_answer
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import LOCAL, Received
 from nonsuch.protocols import service_detection
 from nonsuch.search.progress import Progress
 from nonsuch.system.clock import monotonic
 from nonsuch.system.interruptible_waits import result_of
-from nonsuch.text.addresses import read_place
+from nonsuch.text.addresses import parse_host_port
 from nonsuch.work.puzzle import Proof
 from nonsuch.work.questions import Subject
 
@@ -72,25 +73,27 @@ class Patience(NamedTuple):
     quiet: float = 0.0
 
 
-class Session:
+class ClientSession:
     """Call `run` once in an event loop, and `close` in the same loop.
 
     `welcomed` is done when the pool has accepted the client, or will not.
     """
 
     def __init__(self, address: str, token: object, tls: object, patience: Patience) -> None:
-        self.pool = read_place(str(address), "the pool's address", service_detection.POOL.port)
-        hello = messages.Hello(
-            "client", token=name_of(token, "a token"), name=own_account(), person=own_person()
-        )
-        self._core = Tracker(
+        self.pool = parse_host_port(str(address), "the pool's address", service_detection.POOL.port)
+        secret = validate_name(token, "a token")
+        hello = messages.Hello("client", token=secret, name=own_account(), person=own_user_secret())
+        core = self._core = JobTracker(
             hello, random.Random(), contact_seconds=patience.contact, outage_seconds=patience.outage
         )
-        self._dial = Address(
-            *self.pool, lambda: PoolWire(accepts_puzzles=True), _context(tls), has_token=bool(token)
-        )
+        wire = partial(PoolWire, accepts_puzzles=True)
+        self._dial = Address(*self.pool, wire, _tls_context(tls), has_token=bool(token))
         self._node = Node(
-            self._core, dial=self._dial, observe=self._hear, local=self._take, ready=self._begin
+            core,
+            dial=self._dial,
+            observe=self._on_fact,
+            local=self._on_message,
+            ready=self._on_ready,
         )
         self._patience = patience
         self.welcomed: Future[object] = Future()
@@ -102,7 +105,7 @@ class Session:
         self._is_called = False
         self._error: BaseException | None = None
         self._is_closed = False
-        self._checker = ThreadPoolExecutor(1, thread_name_prefix="nonsuch-answers")
+        self._verifier = ThreadPoolExecutor(1, thread_name_prefix="nonsuch-answers")
         self._search_from = monotonic() - OWN_SEARCH_SECONDS_FREE / OWN_SEARCH_PART
         """When the client may search a job again."""
         self._warned: set[str] = set()
@@ -112,14 +115,14 @@ class Session:
 
     def submit(self, tickets: Iterable[Ticket]) -> list[Job[object]]:
         """Make a job of each ticket. An id that is open already gives the same job again."""
-        self._check_open()
+        self._raise_if_closed()
         jobs = []
         for ticket in tickets:
-            job, known = self._jobs.setdefault(ticket.submit.job, (Job(self, ticket), ticket))
-            if known is ticket:
+            job, stored = self._jobs.setdefault(ticket.submit.job, (Job(self, ticket), ticket))
+            if stored is ticket:
                 ticket.accepted = Future() if ticket.is_detached else None
-                self._post(ticket.submit, ticket.accepted)
-            elif (known.question[1:], known.count) != (ticket.question[1:], ticket.count):
+                self._queue_request(ticket.submit, ticket.accepted)
+            elif (stored.question[1:], stored.count) != (ticket.question[1:], ticket.count):
                 raise LocalError(f"another job already has the id {job.id!r}: choose a new one")
             jobs.append(job)
         return jobs
@@ -131,7 +134,7 @@ class Session:
         a change it is whether the pool has made it.
         """
         reply: Future[object] = Future()
-        self._post(request, reply)
+        self._queue_request(request, reply)
         return reply
 
     def wait_for(self, reply: Future[T]) -> T:
@@ -150,20 +153,20 @@ class Session:
             if not ticket.is_detached:
                 Future.cancel(job)
 
-    def _check_open(self) -> None:
+    def _raise_if_closed(self) -> None:
         if self._is_closed:
             raise LocalError("this client is closed: make a new one")
         if self._error is not None:
             raise self._error
 
-    def _post(self, request: messages.Request, reply: Future[object] | None) -> None:
+    def _queue_request(self, request: messages.Request, reply: Future[object] | None) -> None:
         self._inbox.append((request, reply))
         if self._error is not None:
-            self._fail_all(self._error)
+            self._fail_all_futures(self._error)
         elif not self._is_called and self._loop is not None:
             self._is_called = True
             with contextlib.suppress(RuntimeError):  # `run` has just failed this request.
-                self._loop.call_soon_threadsafe(self._deliver)
+                self._loop.call_soon_threadsafe(self._deliver_requests)
 
     # In the event loop.
 
@@ -178,22 +181,22 @@ class Session:
             if self._core.failure is not None:
                 error = error_of(self.pool, self._core.failure, "refused")
         except asyncio.CancelledError:
-            await self._withdraw_alone()
+            await self._withdraw_separately()
             raise
         except Exception as failure:  # noqa: BLE001  # The jobs raise it.
             error = failure
         finally:
             self._error = error
-            self._fail_all(error)
-            self._checker.shutdown(wait=False)
+            self._fail_all_futures(error)
+            self._verifier.shutdown(wait=False)
 
     async def close(self) -> None:
         """Cancel the jobs that are not detached, and let `run` end."""
         self.cancel_jobs()
-        withdrawals = [self.request(messages.Withdraw(name)) for name in self._undecided()]
+        withdrawals = [self.request(messages.Withdraw(name)) for name in self._cancelled_job_ids()]
         if self._core.heard:
             await self._wait_while_pool_replies(withdrawals)
-            if names := self._undecided():
+            if names := self._cancelled_job_ids():
                 ids = " ".join(names) if len(names) <= NAMED_JOBS_MAX else "--all"
                 _log.warning("work may go on; to end it: nonsuch cancel %s %s", self.pool, ids)
         self._node.stop()
@@ -209,7 +212,7 @@ class Session:
                 with contextlib.suppress(TimeoutError):
                     await asyncio.wait_for(completion_of(withdrawal).wait(), seconds)
 
-    async def _withdraw_alone(self) -> None:
+    async def _withdraw_separately(self) -> None:
         """A loop that ends cancels all its tasks at once, so `close` finds no connection."""
         tickets = [ticket for _, ticket in self._jobs.values() if not ticket.is_detached]
         with contextlib.suppress(TimeoutError, LocalError):
@@ -218,74 +221,72 @@ class Session:
                     request = messages.Withdraw(ticket.submit.job)
                     core = Client(self._core.link.hello, request, random.Random())
                     await Node(core, dial=self._dial).run()
-                    self._take_end(messages.Ended(request.job, "withdrawn", "cancelled"))
+                    self._on_ended(messages.Ended(request.job, "withdrawn", "cancelled"))
 
-    def _undecided(self) -> list[str]:
+    def _cancelled_job_ids(self) -> list[str]:
         return [name for name, (job, _) in list(self._jobs.items()) if job.cancelled()]
 
-    def _begin(self, _node: Node) -> None:
+    def _on_ready(self, _node: Node) -> None:
         self._loop = asyncio.get_running_loop()
-        self._deliver()
+        self._deliver_requests()
 
-    def _deliver(self) -> None:
+    def _deliver_requests(self) -> None:
         self._is_called = False
-        self._node.deliver(Received(LOCAL, request) for request in self._new_requests())
+        self._node.deliver(Received(LOCAL, request) for request in self._drain_inbox())
 
-    def _new_requests(self) -> Iterable[messages.Request]:
+    def _drain_inbox(self) -> Iterable[messages.Request]:
         for _ in range(len(self._inbox)):
             request, reply = self._inbox.popleft()
             name = "" if isinstance(request, messages.Ask) else request.job
             if reply is not None:
                 self._requests.setdefault(name, deque()).append((request, reply))
             if isinstance(request, messages.Watch) and name in self._jobs:
-                self._reply(name, messages.Watch, self._jobs[name][0])
+                self._complete_requests(name, messages.Watch, self._jobs[name][0])
             else:
                 yield request
 
-    def _take(self, message: object) -> None:
-        """Take a message of the core."""
+    def _on_message(self, message: object) -> None:
         self._silent_since = monotonic()
         match message:
             case messages.Status():
-                self._take_status(message)
+                self._on_status(message)
             case messages.Answer():
-                self._take_answer(message)
+                self._on_answer(message)
             case messages.Ended():
-                self._take_end(message)
+                self._on_ended(message)
             case messages.Submit():
-                self._take_description(message)
+                self._on_job_description(message)
             case messages.Report():
-                _settle(self._requests[""].popleft()[1], message.statistics)
+                _set_outcome(self._requests[""].popleft()[1], message.statistics)
             case messages.Welcome():
                 self._warned.clear()
-                _settle(self.welcomed, message)
+                _set_outcome(self.welcomed, message)
             case Decided(job=name, reason=""):
-                self._reply(name, _CHANGES, name in self._jobs)
+                self._complete_requests(name, _CHANGES, name in self._jobs)
             case Decided(job=name):
                 error = self._error_of(message)
-                self._reply(name, (*_CHANGES, messages.Ask), error)
+                self._complete_requests(name, (*_CHANGES, messages.Ask), error)
                 if not name:
-                    _settle(self.welcomed, error)
+                    _set_outcome(self.welcomed, error)
             case _:
                 pass
 
     def _error_of(self, failure: messages.Ended | Decided) -> LocalError:
         return error_of(self.pool, failure.reason, failure.cause, was_heard=self._core.heard)
 
-    def _reply(self, name: str, kinds: type | tuple[type, ...], result: object) -> None:
-        """Complete the requests of these kinds that wait for a job."""
+    def _complete_requests(self, name: str, kinds: type | tuple[type, ...], result: object) -> None:
         for request, reply in self._requests.pop(name, ()):
             if isinstance(request, kinds):
-                _settle(reply, result)
+                _set_outcome(reply, result)
             else:
                 self._requests.setdefault(name, deque()).append((request, reply))
 
-    def _take_status(self, status: messages.Status) -> None:
+    def _on_status(self, status: messages.Status) -> None:
         if status.job not in self._jobs:
             return
         job, ticket = self._jobs[status.job]
         ticket.status, ticket.is_paused, ticket.priority = status, status.paused, status.priority
-        self._reply(status.job, _OPENINGS, job)
+        self._complete_requests(status.job, _OPENINGS, job)
         if status.silent + status.unable < status.miners:
             self._warned.discard("waits")
         elif status.seconds >= self._patience.quiet and (
@@ -293,52 +294,52 @@ class Session:
         ):
             self._warn_once("waits", f"{why}; the job waits for one")
 
-    def _take_description(self, submit: messages.Submit) -> None:
+    def _on_job_description(self, submit: messages.Submit) -> None:
         try:
             puzzle = submit.puzzle.puzzle()
             target = submit.target and messages.target_of(submit.target, puzzle.origin)
             question = Subject.of(puzzle).ask(target or None, submit.first, submit.last + 1)
         except LocalError as error:
-            self._reply(submit.job, messages.Watch, error)
+            self._complete_requests(submit.job, messages.Watch, error)
         else:
             count = submit.count if submit.count > 1 else None
             ticket = Ticket(question, submit, count, is_detached=True)
             self._jobs.setdefault(submit.job, (Job(self, ticket), ticket))
 
-    def _take_answer(self, answer: messages.Answer) -> None:
+    def _on_answer(self, answer: messages.Answer) -> None:
         job, ticket = self._jobs.pop(answer.job, (None, None))
         if job is not None and ticket is not None:
-            self._reply(answer.job, _OPENINGS, job)
-            self._later(lambda: _settle(job, self._checked(ticket, answer)))
-        self._reply(answer.job, _CHANGES, result=False)
+            self._complete_requests(answer.job, _OPENINGS, job)
+            self._run_in_thread(lambda: _set_outcome(job, self._result_or_error(ticket, answer)))
+        self._complete_requests(answer.job, _CHANGES, result=False)
 
-    def _take_end(self, ended: messages.Ended) -> None:
+    def _on_ended(self, ended: messages.Ended) -> None:
         job, ticket = self._jobs.pop(ended.job, (None, None))
         error = self._error_of(ended)
         if ticket and ticket.status and ended.cause == "later":
             error = PoolUnavailable(f"{error}; job {ended.job} goes on when the pool is back")
         if ended.cause == "cancelled":
-            self._reply(ended.job, messages.Withdraw, result=True)
-            self._reply(ended.job, messages.Schedule, result=False)
-        self._reply(ended.job, object, error)
+            self._complete_requests(ended.job, messages.Withdraw, result=True)
+            self._complete_requests(ended.job, messages.Schedule, result=False)
+        self._complete_requests(ended.job, object, error)
         if job is not None and not job.done():
-            is_cancelled = ended.cause == "cancelled"
-            self._later(lambda: Future.cancel(job) if is_cancelled else _settle(job, error))
+            cancels = ended.cause == "cancelled"
+            self._run_in_thread(lambda: Future.cancel(job) if cancels else _set_outcome(job, error))
 
-    def _fail_all(self, error: BaseException) -> None:
+    def _fail_all_futures(self, error: BaseException) -> None:
         """The node has ended. Any thread may call this."""
-        _settle(self.welcomed, error)
+        _set_outcome(self.welcomed, error)
         with contextlib.suppress(IndexError):
             while True:
                 if (reply := self._inbox.popleft()[1]) is not None:
-                    _settle(reply, error)
+                    _set_outcome(reply, error)
         for name in list(self._requests):
-            self._reply(name, object, error)
+            self._complete_requests(name, object, error)
         with contextlib.suppress(KeyError):
             while True:
-                _settle(self._jobs.popitem()[1][0], error)
+                _set_outcome(self._jobs.popitem()[1][0], error)
 
-    def _hear(self, fact: object) -> None:
+    def _on_fact(self, fact: object) -> None:
         if isinstance(fact, facts.ConnectionLost) and fact.why != STOPPING:
             self._warn_once("lost", f"{fact.why}; {fact.then}")
         elif isinstance(fact, facts.PoolRefused):
@@ -352,16 +353,15 @@ class Session:
 
     # In the thread for answers.
 
-    def _later(self, work: Callable[[], object]) -> None:
+    def _run_in_thread(self, work: Callable[[], object]) -> None:
         try:
-            self._checker.submit(work)
+            self._verifier.submit(work)
         except RuntimeError:  # The main thread has ended, or the system refuses a thread.
             work()
 
-    def _checked(self, ticket: Ticket, answer: messages.Answer) -> object:
-        """The result of a job, or its error."""
+    def _result_or_error(self, ticket: Ticket, answer: messages.Answer) -> object:
         try:
-            proofs = self._proofs(ticket, answer)
+            proofs = self._verified_proofs(ticket, answer)
         except Exception as error:  # noqa: BLE001  # The job raises it.
             return error
         nonces, best = ticket.question.nonces, proofs[0] if proofs else None
@@ -373,25 +373,23 @@ class Session:
             " range, or ask for an easier target"
         )
 
-    def _proofs(self, ticket: Ticket, answer: messages.Answer) -> list[Proof]:
+    def _verified_proofs(self, ticket: Ticket, answer: messages.Answer) -> list[Proof]:
         """Raises `WrongAnswer`."""
-        question = ticket.question
-        proofs = proofs_of(question, answer, ticket.count or 1, self.pool)
+        question, count = ticket.question, ticket.count or 1
+        proofs = proofs_of(question, answer, count, self.pool)
         began = monotonic()
         may_search = began >= self._search_from
-        verdict = judge(question, proofs, self.pool, count=ticket.count or 1, may_search=may_search)
+        verdict = verify_answer(question, proofs, self.pool, count=count, may_search=may_search)
         if may_search:
             earliest = began - OWN_SEARCH_SECONDS_FREE / OWN_SEARCH_PART
-            self._search_from = (
-                max(self._search_from, earliest) + (monotonic() - began) / OWN_SEARCH_PART
-            )
+            pause = (monotonic() - began) / OWN_SEARCH_PART
+            self._search_from = max(self._search_from, earliest) + pause
         if verdict.warning:
             _log.warning("the pool at %s: %s", self.pool, verdict.warning)
         return proofs
 
 
-def _settle(future: Future[object], result: object) -> None:
-    """Complete a future with a result or an error, unless it is done."""
+def _set_outcome(future: Future[object], result: object) -> None:
     with contextlib.suppress(InvalidStateError):
         if isinstance(result, BaseException):
             future.set_exception(result)
@@ -399,7 +397,7 @@ def _settle(future: Future[object], result: object) -> None:
             future.set_result(result)
 
 
-def name_of(text: object, what: str, least: int = 0) -> str:
+def validate_name(text: object, what: str, least: int = 0) -> str:
     """The text, if the pool's messages have room for it. An error does not show a token."""
     most = messages.NAME_CHARACTERS_MAX
     if not isinstance(text, str) or not least <= len(text) <= most:
@@ -408,7 +406,7 @@ def name_of(text: object, what: str, least: int = 0) -> str:
     return text
 
 
-def _context(tls: object) -> ssl.SSLContext | None:
+def _tls_context(tls: object) -> ssl.SSLContext | None:
     if isinstance(tls, ssl.SSLContext):
         return tls
     if tls not in (True, False, None):

@@ -9,11 +9,12 @@ from itertools import pairwise, zip_longest
 from typing import NamedTuple
 
 from nonsuch.errors import WrongAnswer
-from nonsuch.networks.pool.client import objection
+from nonsuch.networks.pool.client import answer_fault
 from nonsuch.networks.pool.messages import Answer
+from nonsuch.networks.pool.settings import hash_seconds
 from nonsuch.search.proof_series import Series
 from nonsuch.search.searcher import run_search
-from nonsuch.text.addresses import Place
+from nonsuch.text.addresses import HostPort
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.questions import Question
 from nonsuch.work.shares import UNSEARCHED_ODDS, expected_lower, expected_shares
@@ -32,60 +33,60 @@ _TRUSTED = "the pool and its audits, that {}"
 _NONE_LEFT_OUT = "no proof is left out"
 
 
-class Verdict(NamedTuple):
+class AnswerVerdict(NamedTuple):
     """In words: what a client has checked of an answer, what it trusts, and why it doubts that."""
 
     checked: str = ""
     trusted: str = ""
     warning: str = ""
 
-    def joined(self, later: Verdict) -> Verdict:
+    def joined(self, later: AnswerVerdict) -> AnswerVerdict:
         """The verdict on several proofs in order: the weaker one counts."""
         if not (self.trusted or later.trusted):
             return self
         trusted = _TRUSTED.format(_NONE_LEFT_OUT)
-        return Verdict("each hash meets the target", trusted, self.warning or later.warning)
+        return AnswerVerdict("each hash meets the target", trusted, self.warning or later.warning)
 
 
-def proofs_of(question: Question, answer: Answer, count: int, pool: Place) -> list[Proof]:
+def proofs_of(question: Question, answer: Answer, count: int, pool: HostPort) -> list[Proof]:
     """Hash the nonces of the answer to a job for `count` proofs. Raises `WrongAnswer`."""
-    wrong = objection(answer, question.nonces, count, has_target=question.target is not None)
-    proofs = [] if wrong else [question.puzzle.prove(nonce) for nonce in answer.nonces]
+    fault = answer_fault(answer, question.nonces, count, has_target=question.target is not None)
+    proofs = [] if fault else [question.puzzle.prove(nonce) for nonce in answer.nonces]
     for proof in proofs:
         if question.target is not None and not question.target.admits(proof.rank):
-            wrong = f"nonce {proof.nonce} does not meet the target"
-    if wrong:
-        raise WrongAnswer(f"the pool at {pool}: the pool's answer is wrong: {wrong}")
+            fault = f"nonce {proof.nonce} does not meet the target"
+    if fault:
+        raise WrongAnswer(f"the pool at {pool}: the pool's answer is wrong: {fault}")
     return proofs
 
 
-def judge(
+def verify_answer(
     question: Question,
     proofs: Sequence[Proof],
-    pool: Place,
+    pool: HostPort,
     *,
     count: int = 1,
     may_search: bool = True,
-) -> Verdict:
+) -> AnswerVerdict:
     """Judge the answer to a job for `count` proofs, whose hashes a client has checked.
 
     Raises `WrongAnswer` if a search on this machine finds a better nonce.
     """
     nonces = question.needed(proofs[-1] if len(proofs) == count else None)
     if may_search and loop_seconds(question.puzzle, nonces) <= OWN_SEARCH_SECONDS:
-        _compare(question._replace(nonces=nonces), proofs, count, pool)
-        return Verdict("a search on this machine gives the same answer")
-    doubt = _doubt(question, proofs, nonces)
+        _repeat_search(question._replace(nonces=nonces), proofs, count, pool)
+        return AnswerVerdict("a search on this machine gives the same answer")
+    doubt = _warning_if_unlikely(question, proofs, nonces)
     if len(proofs) > 1:
-        return Verdict("each hash meets the target", _TRUSTED.format(_NONE_LEFT_OUT), doubt)
+        return AnswerVerdict("each hash meets the target", _TRUSTED.format(_NONE_LEFT_OUT), doubt)
     if question.target is not None:
         checked = "the hash meets the target" if proofs else ""
     else:
         checked = "" if doubt else "the hash is about as low as a full search makes likely"
-    return Verdict(checked, _TRUSTED.format(_claim(question, proofs, count)), doubt)
+    return AnswerVerdict(checked, _TRUSTED.format(_format_claim(question, proofs, count)), doubt)
 
 
-def _compare(question: Question, proofs: Sequence[Proof], count: int, pool: Place) -> None:
+def _repeat_search(question: Question, proofs: Sequence[Proof], count: int, pool: HostPort) -> None:
     search = partial(run_search, question.puzzle, threads=1)
     for own, named in zip_longest(Series(question, count).proofs(search), proofs):
         if own is not None and own != named:
@@ -98,12 +99,11 @@ def _compare(question: Question, proofs: Sequence[Proof], count: int, pool: Plac
 
 def loop_seconds(puzzle: Puzzle, nonces: range) -> float:
     """How long a plain loop would search these nonces."""
-    function, before, after = puzzle.function, len(puzzle.prefix), len(puzzle.suffix)
-    seconds = function.seconds + function.byte_seconds * (before + after)
-    return (seconds + SUFFIX_BYTE_SECONDS * after) * (nonces.stop - nonces.start)
+    seconds = hash_seconds(puzzle) + SUFFIX_BYTE_SECONDS * len(puzzle.suffix)
+    return seconds * (nonces.stop - nonces.start)
 
 
-def _claim(question: Question, proofs: Sequence[Proof], count: int = 1) -> str:
+def _format_claim(question: Question, proofs: Sequence[Proof], count: int = 1) -> str:
     if question.target is None:
         return "this hash is the lowest of the range"
     if proofs and max(count, len(proofs)) > 1:
@@ -111,7 +111,7 @@ def _claim(question: Question, proofs: Sequence[Proof], count: int = 1) -> str:
     return f"no {'earlier ' if proofs else ''}nonce of the range meets the target"
 
 
-def _doubt(question: Question, proofs: Sequence[Proof], nonces: range) -> str:
+def _warning_if_unlikely(question: Question, proofs: Sequence[Proof], nonces: range) -> str:
     """Why a pool's answer is very likely not the best of these nonces; empty if it may well be.
 
     Hashing one nonce cannot show that the others were searched. But if `better` nonces should beat
@@ -128,6 +128,6 @@ def _doubt(question: Question, proofs: Sequence[Proof], nonces: range) -> str:
         return ""
     digits = min(int(better / math.log(10)), CHANCE_DIGITS_MAX)
     return (
-        f"the chance that {_claim(question, proofs)} is below 1e-{digits:02}; the pool has probably"
-        " not searched all nonces, so check its miners, or use another pool"
+        f"the chance that {_format_claim(question, proofs)} is below 1e-{digits:02}; the pool has"
+        " probably not searched all nonces, so check its miners, or use another pool"
     )

@@ -31,7 +31,7 @@ def job_for(
     return request_of(question, rng.randbytes(SHORT_JOB_BYTES).hex())
 
 
-def _remark(message: str) -> str:
+def _template_hint(message: str) -> str:
     """The form has no field for a template."""
     if not Subject.of(message.encode(errors="replace")).ask(None).has_placeholder:
         return ""
@@ -43,15 +43,15 @@ class JobActions(Fleet, ABC):
 
     @property
     @abstractmethod
-    def _job_rng(self) -> random.Random:
+    def _job_id_rng(self) -> random.Random:
         """The generator for the ids of jobs."""
 
     @abstractmethod
-    async def _submit(self, job: Submit) -> None:
+    async def _submit_job(self, job: Submit) -> None:
         """Submit a job to the pool. Raises `LocalError` if that is impossible."""
 
     @abstractmethod
-    async def _send(self, change: Change) -> Client:
+    async def _send_request(self, change: Change) -> Client:
         """Send a request, and return its client after the pool's reply.
 
         Raises `LocalError` if the pool does not reply.
@@ -59,36 +59,36 @@ class JobActions(Fleet, ABC):
 
     async def submit(self, message: str, upto: int) -> str:
         """See `Fleet`."""
-        job = job_for(message, upto, self._job_rng)
-        await self._submit(job)
-        return f"Job {job.job} was submitted: nonces 0 to {upto:,}.{_remark(message)}"
+        job = job_for(message, upto, self._job_id_rng)
+        await self._submit_job(job)
+        return f"Job {job.job} was submitted: nonces 0 to {upto:,}.{_template_hint(message)}"
 
     async def submit_target(self, message: str, zeros: int, upto: int | None) -> str:
         """See `Fleet`."""
         target = Target.from_zero_digits(zeros)
-        job = job_for(message, upto, self._job_rng, target)
-        await self._submit(job)
+        job = job_for(message, upto, self._job_id_rng, target)
+        await self._submit_job(job)
         wanted = f"a hash that begins with {'0' * zeros}"
         nonces = "" if upto is None else f", in the nonces 0 to {upto:,}"
-        return f"Job {job.job} was submitted: {wanted}{nonces}.{_remark(message)}"
+        return f"Job {job.job} was submitted: {wanted}{nonces}.{_template_hint(message)}"
 
     async def pause_job(self, job: str) -> str:
         """See `Fleet`."""
-        await self._change(Schedule(job, paused=True), "pause")
+        await self._change_job(Schedule(job, paused=True), "pause")
         return f"Job {job} was paused. Miners finish the shards that they have begun."
 
     async def resume_job(self, job: str) -> str:
         """See `Fleet`."""
-        await self._change(Schedule(job, paused=False), "resume")
+        await self._change_job(Schedule(job, paused=False), "resume")
         return f"Job {job} was resumed."
 
     async def cancel_job(self, job: str) -> str:
         """See `Fleet`."""
-        await self._change(Withdraw(job), "cancel")
+        await self._change_job(Withdraw(job), "cancel")
         return f"Job {job} was cancelled."
 
-    async def _change(self, change: Change, verb: str) -> None:
-        client = await self._send(change)
+    async def _change_job(self, change: Change, verb: str) -> None:
+        client = await self._send_request(change)
         if client.failure is None:
             return
         if client.cause in _OVER:

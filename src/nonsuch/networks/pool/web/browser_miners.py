@@ -9,13 +9,13 @@ from collections.abc import Sized
 
 from msgspec import structs
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import Hello
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.web.rows import Job
 from nonsuch.web.mining.engine import can_search
-from nonsuch.web.mining.messages import State
+from nonsuch.web.mining.messages import TabState
 from nonsuch.web.mining.tabs import MinerCore, Mining, Tab
 from nonsuch.web.observations import observed_fact
 from nonsuch.web.tables import whole
@@ -36,10 +36,10 @@ class PoolTab(Tab):
     def __init__(self, mining: Mining) -> None:
         super().__init__(mining)
         self._job = ""
-        self._done = Recent[str, int](JOBS_MAX)
+        self._done = BoundedDict[str, int](JOBS_MAX)
         self._declined: Sized = ()
 
-    def _core(self, size: int) -> MinerCore:
+    def _create_miner(self, size: int) -> MinerCore:
         rate = RATE_GUESSED * size
         token, person, self.name = self._mining.token, self.person, self._wanted
         hello = Hello("miner", token=token, name=self.name, threads=size, rate=rate, person=person)
@@ -48,16 +48,16 @@ class PoolTab(Tab):
         self._declined = miner.declined
         return miner
 
-    def _observe(self, fact: object) -> None:
+    def _on_miner_fact(self, fact: object) -> None:
         match fact:
             case facts.PoolReached() | facts.RelayReconnected():
-                self._set_pool("reached")
+                self._set_pool_state("reached")
             case facts.RelayCutOff():
-                self._set_pool("refused", "the relay does not reach its upstream pool")
+                self._set_pool_state("refused", "the relay does not reach its upstream pool")
             case facts.Renamed(name=name):
                 self.name = name
             case facts.ConnectionLost(why=why):
-                self._set_pool("lost", why)
+                self._set_pool_state("lost", why)
             case facts.ShardTaken(job=job):
                 self._job = job
             case facts.Worked(job=job, start=start, stop=stop):
@@ -66,13 +66,13 @@ class PoolTab(Tab):
                 pass
         self._mining.observe(observed_fact(fact, self.name, time.time()))
 
-    def _state(self) -> State:
+    def _page_state(self) -> TabState:
         feed = self._mining.feed
         row = None if feed is None else feed.picture.whole().get("jobs", {}).get(self._job)
         job = row if isinstance(row, Job) else Job(self._job)
         done, declined = whole(self._done.get(self._job, 0)), len(self._declined)
         return structs.replace(
-            super()._state(), job=job.message, done=done, total=job.total, declined=declined
+            super()._page_state(), job=job.message, done=done, total=job.total, declined=declined
         )
 
 

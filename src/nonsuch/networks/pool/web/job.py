@@ -12,7 +12,7 @@ from typing import NamedTuple
 from nonsuch.errors import LocalError
 from nonsuch.networks.pool.facts import BRIEF_WAITS, Answered
 from nonsuch.networks.pool.web.rows import Job, JobState, Shard
-from nonsuch.networks.pool.web.shard_map import Spans
+from nonsuch.networks.pool.web.shard_map import ShardMap
 from nonsuch.web.tables import Table, whole
 from nonsuch.work.presets import PRESETS
 from nonsuch.work.ranges import RangeSet
@@ -55,7 +55,7 @@ class WatchedJob:
         self.preset = ""
         self.ranges = RangeSet()
         self.done = 0
-        self.spans = Spans(row.job, shards)
+        self.shard_map = ShardMap(row.job, shards)
         self.painted = False
         self._reached = self._shard_nonces = 0
         self.outlined = False
@@ -74,7 +74,7 @@ class WatchedJob:
         self.row.state, self.row.finished = state, at
         self.row.paused = self.row.waiting = False
         self.forget_rate()
-        self.spans.drop("leased")
+        self.shard_map.drop("leased")
 
     def schedule(self, *, paused: bool, priority: int) -> None:
         """Set whether it is paused, and its priority."""
@@ -112,9 +112,9 @@ class WatchedJob:
         """Draw its shards from now on. The nonces that are done already get no miner's colour."""
         self.painted = True
         for part in self.ranges:
-            self.spans.paint(part.start, part.stop, "done", "", self.row.submitted or 0.0, ())
+            self.shard_map.paint(part.start, part.stop, "done", "", self.row.submitted or 0.0, ())
 
-    def reach(self, stop: int, shard_nonces: int = 0) -> None:
+    def extend_map(self, stop: int, shard_nonces: int = 0) -> None:
         """Make room in the map for the nonces before `stop`, and for shards of this size."""
         if stop > self._reached or shard_nonces > self._shard_nonces:
             self._reached = max(self._reached, stop)
@@ -178,9 +178,9 @@ class WatchedJob:
     def show_done(self) -> None:
         """Update the job's progress in its row."""
         self.row.done = whole(self.done)
-        self.show_left(self.done)
+        self.show_time_left(self.done)
 
-    def show_left(self, done: int) -> None:
+    def show_time_left(self, done: int) -> None:
         """Update the expected time until the job ends."""
         row, left = self.row, float(max(0, self.total - done))
         if row.paused:
@@ -197,13 +197,12 @@ class WatchedJob:
         if self.row.nonce is None:
             return
         nonce = int(self.row.nonce)
-        agreements = [self._gives_hash(nonce)] if self.preset in PRESETS else []
+        agreements = [self._matches_reported_hash(nonce)] if self.preset in PRESETS else []
         if self.answered is not None:
             agreements.append(self.answered.nonce == nonce)
         self.row.verified = bool(agreements) and all(agreements)
 
-    def _gives_hash(self, nonce: int) -> bool:
-        """Whether the message and this nonce have the hash that the pool has reported."""
+    def _matches_reported_hash(self, nonce: int) -> bool:
         try:
             puzzle = PRESETS[self.preset].build(self.row.message.encode())
             return puzzle.prove(nonce).hexdigest == self.row.hash

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from itertools import islice
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.networks.pool.web import rows
 from nonsuch.networks.pool.web.job import DONE_RANGES_MAX, WatchedJob
 from nonsuch.networks.pool.web.shard_map import SPANS_MAX
@@ -45,8 +45,8 @@ class JobList:
         self.listed: dict[str, WatchedJob] = {}
         self._ended: dict[str, WatchedJob] = {}
         self._ended_painted: dict[str, WatchedJob] = {}
-        self._unlisted = Recent[str, WatchedJob](UNLISTED_MAX)
-        self._gone = Recent[str, None](JOBS_GONE_MAX)
+        self._unlisted = BoundedDict[str, WatchedJob](UNLISTED_MAX)
+        self._gone = BoundedDict[str, None](JOBS_GONE_MAX)
 
     def get(self, name: str) -> WatchedJob:
         """The job with this id, created if necessary. If it has a row, that counts as changed."""
@@ -55,7 +55,7 @@ class JobList:
         job = self.listed.get(name) or self._unlisted.get(name)
         if job is None:
             job = self._unlisted[name] = WatchedJob(rows.Job(name), self.shards)
-            self._list_next()
+            self._list_waiting_job()
         self.table.touch(name)
         return job
 
@@ -63,7 +63,7 @@ class JobList:
         """Like `get`, but an ended job is replaced: a client may submit its id again."""
         if self.get(name).over:
             if name in self.listed:
-                self._remove(name)
+                self._remove_row(name)
             del self._gone[name]
         return self.get(name)
 
@@ -74,49 +74,48 @@ class JobList:
         if name in self._gone:
             return
         if self._unlisted.pop(name, None):
-            self._list(job)
+            self._add_row(job)
         self._ended[name] = job
         if job.painted:
             self._ended_painted[name] = job
         if len(self._ended_painted) > ENDED_PAINTED_MAX:
-            self._hide(next(iter(self._ended_painted.values())))
-        self._list_next()
+            self._hide_shards(next(iter(self._ended_painted.values())))
+        self._list_waiting_job()
 
     def limit_shards(self) -> None:
         """While there are too many shards, hide those of an ended job, or of the largest."""
         while len(self.shards.rows) > SHARDS_MAX:
             jobs = self._ended_painted or self.listed
-            self._hide(max(jobs.values(), key=lambda job: len(job.spans)))
+            self._hide_shards(max(jobs.values(), key=lambda job: len(job.shard_map)))
 
-    def _list_next(self) -> None:
-        """Give the oldest unlisted job a row, if one is free."""
+    def _list_waiting_job(self) -> None:
         if self._unlisted and len(self.listed) - len(self._ended) < OPEN_ROWS_MAX:
             job = self._unlisted.pop(next(iter(self._unlisted)))
-            self._list(job)
+            self._add_row(job)
             job.begin_painting()
             self.limit_shards()
         if self.totals.row.unlisted != len(self._unlisted):
             self.totals.change().unlisted = len(self._unlisted)
 
-    def _list(self, job: WatchedJob) -> None:
+    def _add_row(self, job: WatchedJob) -> None:
         if len(self.listed) >= JOBS_MAX:
             # A user must see that a job was cancelled, so the newer half stays.
             older = islice(self._ended.items(), len(self._ended) // 2)
             unanswered = (name for name, ended in older if ended.row.hash is None)
-            self._remove(next(unanswered, next(iter(self._ended))))
+            self._remove_row(next(unanswered, next(iter(self._ended))))
         self.listed[job.row.job] = job
         self.table.put(job.row.job, job.row)
 
-    def _remove(self, name: str) -> None:
+    def _remove_row(self, name: str) -> None:
         del self.listed[name]
         self._gone[name] = None
-        self._hide(self._ended.pop(name))
+        self._hide_shards(self._ended.pop(name))
         self.table.drop(name)
 
-    def _hide(self, job: WatchedJob) -> None:
+    def _hide_shards(self, job: WatchedJob) -> None:
         self._ended_painted.pop(job.row.job, None)
         job.painted = False
-        job.spans.forget()
+        job.shard_map.forget()
 
     def check_invariants(self) -> None:
         """Assert every invariant."""
@@ -126,7 +125,7 @@ class JobList:
         assert self.totals.row.unlisted == len(self._unlisted)
         painted = [job for job in self.listed.values() if job.painted]
         assert sum(job.over for job in painted) == len(self._ended_painted) <= ENDED_PAINTED_MAX
-        assert len(self.shards.rows) == sum(job.spans.check_invariants() for job in painted)
+        assert len(self.shards.rows) == sum(job.shard_map.check_invariants() for job in painted)
         assert len(self.shards.rows) <= SHARDS_MAX
         for job in self.listed.values():
             assert len(job.ranges) <= DONE_RANGES_MAX + 1

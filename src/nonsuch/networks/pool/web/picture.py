@@ -53,7 +53,7 @@ SLOTS_COUNTED_MAX = 128
 
 AUDITS_MAX = 200
 
-_OVER: dict[rows.ShardState, frozenset[rows.ShardState]] = {
+_REPLACES: dict[rows.ShardState, frozenset[rows.ShardState]] = {
     "leased": frozenset({"leased", "returned", "redone", "failed"}),
     "done": frozenset({"leased", "returned", "redone", "failed", "done"}),
     "returned": frozenset({"leased", "returned"}),
@@ -105,7 +105,7 @@ class PoolPart(Part):
         others = len(running) - 1 + self.job_totals.row.unlisted
         more = f"; {plural(others, 'other job')}" if others else ""
         newest = min(reversed(running), key=lambda job: (job.paused, job.waiting))
-        return f"{_progress(newest)}; {who}{more}."
+        return f"{_format_progress(newest)}; {who}{more}."
 
     def _working_miners(self) -> list[Node]:
         return [row for row in self._board.of_role("miner") if row.state == "up" and row.linked]
@@ -140,13 +140,13 @@ class PoolPart(Part):
 
     # Facts of the pool.
 
-    def _restored(self, now: Observation, fact: facts.Restored) -> None:
+    def _on_restored(self, now: Observation, fact: facts.Restored) -> None:
         self._board.node(now.node, "pool")
         if fact.records:
             jobs = plural(fact.jobs, "job")
-            self._board.tell_of(now, f" read its journal: {jobs} to continue.")
+            self._board.notify_of(now, f" read its journal: {jobs} to continue.")
 
-    def _miner_joined(self, now: Observation, fact: facts.MinerJoined) -> None:
+    def _on_miner_joined(self, now: Observation, fact: facts.MinerJoined) -> None:
         board = self._board
         board.node(now.node, "pool")
         row = board.node(fact.miner, "miner")
@@ -156,21 +156,21 @@ class PoolPart(Part):
         board.set_state(fact.miner, "up", now.at)
         board.set_note(fact.miner, "")
         after = f" joined the pool, which has {plural(fact.miners, 'miner')} now."
-        board.tell_of(now, after, of=fact.miner, again=Again(" joined the pool"))
+        board.notify_of(now, after, of=fact.miner, again=Again(" joined the pool"))
 
-    def _miner_changed(self, now: Observation, fact: facts.MinerChanged) -> None:
+    def _on_miner_changed(self, now: Observation, fact: facts.MinerChanged) -> None:
         board = self._board
         row = board.node(fact.miner, "miner")
         row.slots, row.workers = fact.slots, fact.workers
         self._speeds.pop(fact.miner, None)
         on = f" on {plural(fact.workers, 'worker')}" if fact.workers > 1 else ""
         after = f" has {plural(fact.slots, 'slot')}{on} now." if fact.slots else " has no workers."
-        board.tell_of(now, after, of=fact.miner)
+        board.notify_of(now, after, of=fact.miner)
 
-    def _miner_left(self, now: Observation, fact: facts.MinerLeft) -> None:
+    def _on_miner_left(self, now: Observation, fact: facts.MinerLeft) -> None:
         board = self._board
         board.set_state(fact.miner, "left", now.at, "miner")
-        self._cut_off(fact.miner, now.at)
+        self._mark_disconnected(fact.miner, now.at)
         back = ""
         if fact.leases:
             its = "lease" if fact.leases == 1 else f"{fact.leases} leases"
@@ -182,9 +182,9 @@ class PoolPart(Part):
             # If the miner is one of the fleet, the cause has its own sentence.
             weight = Weight.ROUTINE if board.is_own(fact.miner) else None
             after = f" left the pool{why}"
-            board.tell_of(now, after, kind, of=fact.miner, again=again, weight=weight)
+            board.notify_of(now, after, kind, of=fact.miner, again=again, weight=weight)
 
-    def _cut_off(self, miner: str, at: float) -> None:
+    def _mark_disconnected(self, miner: str, at: float) -> None:
         """A miner has lost the pool, so its speed is of no use to any job."""
         row = self._board.nodes.get(miner)
         if row is None or row.role != "miner":
@@ -192,49 +192,49 @@ class PoolPart(Part):
         self._board.set_linked(miner, at, linked=False)
         if not row.linked:
             self._speeds.pop(miner, None)
-            self._speed(miner, 0.0, at)
-            self._rest_without_miners()
+            self._set_miner_rate(miner, 0.0, at)
+            self._clear_rates_if_no_miners()
 
-    def _lease_lost(self, now: Observation, fact: facts.LeaseLost) -> None:
+    def _on_lease_lost(self, now: Observation, fact: facts.LeaseLost) -> None:
         lied = fact.cause == "cheated"
-        self._paint(fact.job, fact.start, fact.stop, "returned", fact.miner, now.at, lied=lied)
+        self._draw_shard(fact.job, fact.start, fact.stop, "returned", fact.miner, now.at, lied=lied)
         if fact.cause == "declined":
             after = " cannot search a job, which waits for other miners."
-            self._board.tell_of(now, after, "info", of=fact.miner)
+            self._board.notify_of(now, after, "info", of=fact.miner)
         elif fact.cause not in ("left", "cheated"):
             row = self._board.nodes.get(fact.miner)
             why = {"frozen": "fell silent", "missed": "was too late"}.get(fact.cause, fact.cause)
             after = f" {why}, and leases went back into the queue."
-            if row is not None and row.state == "silent":  # This was told already.
+            if row is not None and row.state == "silent":  # This was announced already.
                 after = " has no leases now: they went back into the queue."
-            self._board.tell_of(now, after, "fault", of=fact.miner)
+            self._board.notify_of(now, after, "fault", of=fact.miner)
 
-    def _job_accepted(self, now: Observation, fact: facts.JobAccepted) -> None:
+    def _on_job_accepted(self, now: Observation, fact: facts.JobAccepted) -> None:
         job = self._jobs.get_open(fact.job)
-        self._describe_request(job, fact)
+        self._set_client_fields(job, fact)
         job.schedule(paused=False, priority=fact.priority)
-        self._describe(job, fact, now.at)
+        self._describe_job(job, fact, now.at)
         sender = f", from {fact.client}" if fact.client else ""
         goal = fact.wanted or f"nonces {fact.first:,} to {fact.last:,}"
         proofs = f"{plural(fact.count, 'nonce')} with " if fact.count > 1 else ""
-        self._announce(now, f"New job {_name(job.row)}: {proofs}{goal}{sender}.")
+        self._announce_job(now, f"New job {_job_label(job.row)}: {proofs}{goal}{sender}.")
 
-    def _job_continued(self, now: Observation, fact: facts.JobContinued) -> None:
+    def _on_job_continued(self, now: Observation, fact: facts.JobContinued) -> None:
         job = self._jobs.get_open(fact.job)
-        self._describe_request(job, fact)
+        self._set_client_fields(job, fact)
         job.schedule(paused=fact.paused, priority=fact.priority)
-        job.spans.drop("leased")
+        job.shard_map.drop("leased")
         for start, stop in fact.done:
             job.add(start, stop)
-            job.reach(stop)
+            job.extend_map(stop)
             if job.painted:
                 # In `nonsuch up` the picture outlives the pool, and knows the miners of the shards.
-                job.spans.paint(start, stop, "done", "", now.at, _OVER["leased"])
+                job.shard_map.paint(start, stop, "done", "", now.at, _REPLACES["leased"])
         self._jobs.limit_shards()
-        self._describe(job, fact, now.at if job.row.submitted is None else job.row.submitted)
+        self._describe_job(job, fact, now.at if job.row.submitted is None else job.row.submitted)
 
-    def _job_scheduled(self, now: Observation, fact: facts.JobScheduled) -> None:
-        job = self._job(fact.job)
+    def _on_job_scheduled(self, now: Observation, fact: facts.JobScheduled) -> None:
+        job = self._jobs.get(fact.job)
         changes = []
         if fact.paused != job.row.paused:
             changes.append("paused" if fact.paused else "resumed")
@@ -242,31 +242,28 @@ class PoolPart(Part):
             changes.append(f"given priority {fact.priority}")
         job.schedule(paused=fact.paused, priority=fact.priority)
         if changes:
-            text = f"Job {_name(job.row)} was {' and '.join(changes)}{_by(fact.client)}."
-            self._announce(now, text, weight=Weight.NOTABLE)
+            text = f"Job {_job_label(job.row)} was {' and '.join(changes)}{_by_whom(fact.client)}."
+            self._announce_job(now, text, weight=Weight.NOTABLE)
 
-    def _proofs_counted(self, now: Observation, fact: facts.ProofsCounted) -> None:
-        self._job(fact.job).count_proofs(fact.found, fact.expected)
+    def _on_proofs_counted(self, now: Observation, fact: facts.ProofsCounted) -> None:
+        self._jobs.get(fact.job).count_proofs(fact.found, fact.expected)
 
-    def _announce(
+    def _announce_job(
         self, now: Observation, text: str, kind: Kind = "info", weight: Weight | None = None
     ) -> None:
-        """Add a sentence about a job."""
         if self._job_news.spend(now.at):
-            self._board.tell(now.at, now.node, text, kind, weight)
+            self._board.notify(now.at, now.node, text, kind, weight)
         else:
-            self._board.sentences.tell_frequent(now.at, now.node, text, "more job events")
+            self._board.sentences.notify_frequent(now.at, now.node, text, "more job events")
 
-    def _describe_request(
+    def _set_client_fields(
         self, job: WatchedJob, fact: facts.JobAccepted | facts.JobContinued
     ) -> None:
-        """Set what only the job of a client has."""
         row = job.row
         job.preset, row.wanted = fact.preset, fact.wanted
         row.owner, row.count = fact.owner, whole(fact.count)
 
-    def _describe(self, job: WatchedJob, fact: _Begun, at: float) -> None:
-        """Set the message and the range of a job that began at this time."""
+    def _describe_job(self, job: WatchedJob, fact: _Begun, at: float) -> None:
         row = job.row
         row.message, row.function = fact.message, fact.function
         row.first, row.last = whole(fact.first), whole(fact.last)
@@ -276,19 +273,19 @@ class PoolPart(Part):
         job.show_map()
         job.show_done()
 
-    def _best_improved(self, now: Observation, fact: facts.BestImproved) -> None:
-        job = self._job(fact.job)
+    def _on_best_improved(self, now: Observation, fact: facts.BestImproved) -> None:
+        job = self._jobs.get(fact.job)
         job.best += 1
         nonce = whole(fact.nonce)
         job.row.best_nonce, job.row.best_hash = nonce, fact.hash
         job.row.prefers_low = not fact.rank
         if job.row.nonce is None:
-            job.row.characters = _quoted(fact.characters)
+            job.row.characters = _quote_characters(fact.characters)
         row = rows.Best(fact.job, now.at, nonce, fact.hash, fact.rank)
         self.best.put(f"{fact.job}:{job.best}", row)
 
-    def _job_finished(self, now: Observation, fact: facts.JobFinished) -> None:
-        job = self._job(fact.job)
+    def _on_job_finished(self, now: Observation, fact: facts.JobFinished) -> None:
+        job = self._jobs.get(fact.job)
         row = job.row
         row.nonce = None if fact.nonce is None else whole(fact.nonce)
         row.hash = fact.hash or None
@@ -301,41 +298,37 @@ class PoolPart(Part):
         if fact.nonce is None:
             text = f"Job {row.message[:40]!r} is over {after}: no nonce meets its target."
         else:
-            row.characters = _quoted(fact.characters)
+            row.characters = _quote_characters(fact.characters)
             nonce = row.characters or f"{fact.nonce:,}"
             text = f"Job {row.message[:40]!r} has its answer {after}: nonce {nonce}."
-        self._announce(now, text, "good")
+        self._announce_job(now, text, "good")
 
-    def _job_ended(self, now: Observation, fact: facts.JobEnded) -> None:
-        job = self._job(fact.job)
+    def _on_job_ended(self, now: Observation, fact: facts.JobEnded) -> None:
+        job = self._jobs.get(fact.job)
         self._jobs.end(job, "ended", now.at)
         job.row.cancelled = True
         why = "" if fact.reason == "withdrawn" else f": {fact.reason}"
-        text = f"Job {_name(job.row)} was cancelled{_by(fact.client)}{why}."
-        self._announce(now, text, weight=Weight.NOTABLE)
+        text = f"Job {_job_label(job.row)} was cancelled{_by_whom(fact.client)}{why}."
+        self._announce_job(now, text, weight=Weight.NOTABLE)
 
-    def _audit_passed(self, now: Observation, fact: facts.AuditPassed) -> None:
-        self._paint(fact.job, fact.start, fact.stop, "audited", fact.miner, now.at)
-        text = f"{fact.auditor} scanned {_shard(fact.start, fact.stop)} again: nothing was missing."
+    def _on_audit_passed(self, now: Observation, fact: facts.AuditPassed) -> None:
+        self._draw_shard(fact.job, fact.start, fact.stop, "audited", fact.miner, now.at)
+        text = f"{_describe_audit(fact)}: nothing was missing."
         self.audits.append(rows.Audit(now.at, fact.miner, fact.auditor, True, text))
 
-    def _audit_failed(self, now: Observation, fact: facts.AuditFailed) -> None:
-        self._paint(fact.job, fact.start, fact.stop, "failed", fact.miner, now.at, lied=True)
-        missed = plural(fact.missed, "share")
-        text = (
-            f"{fact.auditor} scanned {_shard(fact.start, fact.stop)} again:"
-            f" {fact.miner} had left out {missed}."
-        )
+    def _on_audit_failed(self, now: Observation, fact: facts.AuditFailed) -> None:
+        self._draw_shard(fact.job, fact.start, fact.stop, "failed", fact.miner, now.at, lied=True)
+        text = f"{_describe_audit(fact)}: {fact.miner} had left out {plural(fact.missed, 'share')}."
         self.audits.append(rows.Audit(now.at, fact.miner, fact.auditor, False, text))
-        self._board.tell(now.at, fact.miner, text, "fault")
+        self._board.notify(now.at, fact.miner, text, "fault")
 
-    def _shard_voided(self, now: Observation, fact: facts.ShardVoided) -> None:
-        job = self._job(fact.job)
+    def _on_shard_voided(self, now: Observation, fact: facts.ShardVoided) -> None:
+        job = self._jobs.get(fact.job)
         job.remove(fact.start, fact.stop)
-        self._paint(fact.job, fact.start, fact.stop, "redone", fact.miner, now.at, lied=True)
+        self._draw_shard(fact.job, fact.start, fact.stop, "redone", fact.miner, now.at, lied=True)
         job.show_done()
 
-    def _cheated(self, now: Observation, fact: facts.Cheated) -> None:
+    def _on_cheated(self, now: Observation, fact: facts.Cheated) -> None:
         redone = f"; {plural(fact.redone, 'nonce')} that it reported are searched again"
         how = f": {fact.reason}{redone if fact.redone else ''}."
         caught = " was caught cheating"
@@ -344,7 +337,7 @@ class PoolPart(Part):
         again = Again(caught, f"; the last{how}")
         # A liar comes back and is caught again and again, which must not hide all other events.
         weight = Weight.NOTABLE if fact.miner == self._cheater else Weight.MAJOR
-        self._board.tell_of(
+        self._board.notify_of(
             now,
             f"{caught}{how}",
             "fault",
@@ -355,33 +348,32 @@ class PoolPart(Part):
         )
         self._caught, self._cheater = fact.reason, fact.miner
 
-    def _is_told(self, reason: str) -> bool:
-        """Whether the reason is that a miner was caught, which was reported already."""
+    def _is_cheat_announced(self, reason: str) -> bool:
         return bool(self._caught) and self._caught in reason
 
-    def _peer_dropped(self, now: Observation, fact: facts.PeerDropped) -> None:
+    def _on_peer_dropped(self, now: Observation, fact: facts.PeerDropped) -> None:
         board, whose = self._board, "a connection"
         row = board.nodes.get(board.named(fact.address) or "")
         if row is not None and row.address == fact.address and row.role == "miner":
             whose = f"the connection of {row.name}"
             board.set_state(row.name, "left", now.at)
-        if not self._is_told(fact.reason):
+        if not self._is_cheat_announced(fact.reason):
             after = f" closed {whose}: {fact.reason}."
-            board.tell_of(now, after, "bad", cause=general(fact.reason))
+            board.notify_of(now, after, "bad", cause=general(fact.reason))
 
-    def _miner_silent(self, now: Observation, fact: facts.MinerSilent) -> None:
+    def _on_miner_silent(self, now: Observation, fact: facts.MinerSilent) -> None:
         self._board.set_state(fact.miner, "silent", now.at, "miner")
         after = f" is silent: the pool has had no heartbeat for {fact.seconds:.0f} s."
-        self._board.tell_of(now, after, "fault", of=fact.miner, again=Again(" fell silent"))
+        self._board.notify_of(now, after, "fault", of=fact.miner, again=Again(" fell silent"))
 
-    def _miner_back(self, now: Observation, fact: facts.MinerBack) -> None:
+    def _on_miner_back(self, now: Observation, fact: facts.MinerBack) -> None:
         self._board.set_state(fact.miner, "up", now.at, "miner")
         after = f" is back, after {fact.seconds:.0f} s."
-        self._board.tell_of(
+        self._board.notify_of(
             now, after, of=fact.miner, again=Again(" came back"), weight=Weight.NOTABLE
         )
 
-    def _described(self, now: Observation, fact: PoolStatistics) -> None:
+    def _on_statistics(self, now: Observation, fact: PoolStatistics) -> None:
         row = PoolTotals(fact.miners, fact.rate)
         if row != self.totals.get(TOTALS):
             self.totals.put(TOTALS, row)
@@ -389,70 +381,70 @@ class PoolPart(Part):
             job = self._jobs.listed.get(described.job)
             why = "" if described.paused else described.why
             if job is not None and job.row.why != why:
-                self._job(described.job).explain(why)
+                self._jobs.get(described.job).explain(why)
 
     # Facts of a pool that has its own dashboard.
 
-    def _shard_leased(self, now: Observation, fact: facts.ShardLeased) -> None:
+    def _on_shard_leased(self, now: Observation, fact: facts.ShardLeased) -> None:
         self._board.travel(now, "", fact.miner, "work")
-        self._paint(fact.job, fact.start, fact.stop, "leased", fact.miner, now.at)
+        self._draw_shard(fact.job, fact.start, fact.stop, "leased", fact.miner, now.at)
 
-    def _shard_released(self, now: Observation, fact: facts.ShardReleased) -> None:
-        job = self._job(fact.job)
+    def _on_shard_released(self, now: Observation, fact: facts.ShardReleased) -> None:
+        job = self._jobs.get(fact.job)
         if job.painted and not job.over:
             # Without a miner, the shard is not marked as lost.
-            job.spans.paint(fact.start, fact.stop, "returned", "", now.at, {"leased"})
+            job.shard_map.paint(fact.start, fact.stop, "returned", "", now.at, {"leased"})
             self._jobs.limit_shards()
 
-    def _shard_searched(self, now: Observation, fact: facts.ShardSearched) -> None:
+    def _on_shard_searched(self, now: Observation, fact: facts.ShardSearched) -> None:
         if fact.start >= fact.stop:
             return
         if fact.miner not in self._speeds:  # Otherwise the miner reports its speed itself.
             self._board.node(fact.miner, "miner")
             lasted = max(0.0, min(fact.seconds, SHARD_SECONDS_SHOWN))
-            self._speed(fact.miner, fact.rate, now.at, lasted)
+            self._set_miner_rate(fact.miner, fact.rate, now.at, lasted)
         self._board.travel(now, fact.miner, "", "answer")
-        self._finish(now.at, fact, fact.miner)
+        self._mark_done(now.at, fact, fact.miner)
 
-    def _job_outlined(self, now: Observation, fact: facts.JobOutlined) -> None:
-        job = self._job(fact.job)
+    def _on_job_outlined(self, now: Observation, fact: facts.JobOutlined) -> None:
+        job = self._jobs.get(fact.job)
         if job.over:
             return
         job.outlined = True
         row = job.row
         row.done, row.rate = whole(fact.nonces), fact.rate
-        job.show_left(fact.nonces)
-        job.reach(fact.leased)
+        job.show_time_left(fact.nonces)
+        job.extend_map(fact.leased)
         if job.painted:
             # Shards that are known keep their state and their miner.
-            job.spans.paint(int(row.first), fact.leased, "leased", "", now.at, ())
+            job.shard_map.paint(int(row.first), fact.leased, "leased", "", now.at, ())
             for start, stop in fact.done:
-                job.spans.paint(start, stop, "done", "", now.at, _OVER["leased"])
+                job.shard_map.paint(start, stop, "done", "", now.at, _REPLACES["leased"])
             self._jobs.limit_shards()
 
-    def _relay_leased(self, now: Observation, fact: facts.RelayLeased) -> None:
-        self._describe(self._job(fact.job), fact, now.at)
+    def _on_relay_leased(self, now: Observation, fact: facts.RelayLeased) -> None:
+        self._describe_job(self._jobs.get(fact.job), fact, now.at)
 
-    def _relay_returned(self, now: Observation, fact: facts.RelayReturned) -> None:
-        self._jobs.end(self._job(fact.job), "ended" if fact.why else "done", now.at)
+    def _on_relay_returned(self, now: Observation, fact: facts.RelayReturned) -> None:
+        self._jobs.end(self._jobs.get(fact.job), "ended" if fact.why else "done", now.at)
 
     # Facts of miners.
 
-    def _connection_lost(self, now: Observation, fact: facts.ConnectionLost) -> None:
+    def _on_connection_lost(self, now: Observation, fact: facts.ConnectionLost) -> None:
         is_relay = self._is_relay(now.node)
         if not is_relay:
-            self._cut_off(now.node, now.at)
+            self._mark_disconnected(now.node, now.at)
         row = self._board.nodes.get(now.node)
         if row is not None and row.note == CHEATED:
-            return  # The pool has hung up for this reason, which was told.
+            return  # The pool has hung up for this reason, which was announced.
         lost = " lost its upstream pool" if is_relay else " lost the pool"
         again = Again(lost, f": {fact.why}.")
-        self._board.tell_of(now, f"{lost}: {fact.why}.", "bad", again=again)
+        self._board.notify_of(now, f"{lost}: {fact.why}.", "bad", again=again)
 
-    def _pool_refused(self, now: Observation, fact: facts.PoolRefused) -> None:
-        if self._is_told(fact.reason):
+    def _on_pool_refused(self, now: Observation, fact: facts.PoolRefused) -> None:
+        if self._is_cheat_announced(fact.reason):
             return
-        self._board.tell_of(now, f" was refused by the pool: {fact.reason}.", "bad")
+        self._board.notify_of(now, f" was refused by the pool: {fact.reason}.", "bad")
         if fact.final:
             self._board.set_note(now.node, f"The pool refuses it: {fact.reason}.")
 
@@ -460,31 +452,30 @@ class PoolPart(Part):
         """Whether this node has its own dashboard, and reports leases of the pool above it."""
         return name == self._board.about.row.reporter
 
-    def _shard_taken(self, now: Observation, fact: facts.ShardTaken) -> None:
+    def _on_shard_taken(self, now: Observation, fact: facts.ShardTaken) -> None:
         if not self._is_relay(now.node):
             self._board.node(now.node, "miner")
             self._board.travel(now, "", now.node, "work")
-            self._paint(fact.job, fact.start, fact.stop, "leased", now.node, now.at)
+            self._draw_shard(fact.job, fact.start, fact.stop, "leased", now.node, now.at)
 
-    def _worked(self, now: Observation, fact: facts.Worked) -> None:
+    def _on_worked(self, now: Observation, fact: facts.Worked) -> None:
         nonces = fact.stop - fact.start
         if nonces > 0 and not self._is_relay(now.node):
             row = self._board.node(now.node, "miner")
             if row.linked:
                 self._board.travel(now, now.node, "", "answer")
-                self._searched(row, Searched(nonces, now.at, fact.seconds))
-            self._finish(now.at, fact, now.node)
+                self._measure_miner_rate(row, Searched(nonces, now.at, fact.seconds))
+            self._mark_done(now.at, fact, now.node)
 
-    def _finish(self, at: float, fact: facts.Worked | facts.ShardSearched, miner: str) -> None:
+    def _mark_done(self, at: float, fact: facts.Worked | facts.ShardSearched, miner: str) -> None:
         """A miner has searched a shard. Nonces that were searched before are not counted again."""
-        job = self._job(fact.job)
+        job = self._jobs.get(fact.job)
         new = job.add(fact.start, fact.stop)
-        self._paint(fact.job, fact.start, fact.stop, "done", miner, at)
+        self._draw_shard(fact.job, fact.start, fact.stop, "done", miner, at)
         if not job.over and not job.outlined:
             job.measure(new, at)
 
-    def _searched(self, row: Node, shard: Searched) -> None:
-        """Update the speed of a miner after a shard."""
+    def _measure_miner_rate(self, row: Node, shard: Searched) -> None:
         latest = self._speeds.get(row.name)
         if latest is None:
             if row.state in GONE or row.name not in self._board.nodes.rows:
@@ -492,9 +483,9 @@ class PoolPart(Part):
             shards = max(RATE_SHARDS, SLOT_ROUNDS * min(row.slots, SLOTS_COUNTED_MAX))
             latest = self._speeds[row.name] = deque(maxlen=shards)
         latest.append(shard)
-        nonces, lasted = sum(each.nonces for each in latest), 0.0
+        nonces, lasted = sum(past.nonces for past in latest), 0.0
         if row.slots <= 1:
-            seconds = math.fsum(each.seconds for each in latest)
+            seconds = math.fsum(past.seconds for past in latest)
             lasted = min(shard.seconds, SHARD_SECONDS_SHOWN)
         elif len(latest) > min(row.slots, SLOTS_COUNTED_MAX):
             # The slots search at the same time, so the times of their shards cannot be added.
@@ -503,9 +494,9 @@ class PoolPart(Part):
         else:
             return
         if seconds > 0:
-            self._speed(row.name, nonces / seconds, shard.at, lasted)
+            self._set_miner_rate(row.name, nonces / seconds, shard.at, lasted)
 
-    def _speed(self, name: str, rate: float, now: float, lasted: float = 0.0) -> None:
+    def _set_miner_rate(self, name: str, rate: float, now: float, lasted: float = 0.0) -> None:
         """Set the present speed, and use it also for the `lasted` seconds without a known speed."""
         row = self._board.nodes.get(name)
         if row is None:
@@ -520,20 +511,20 @@ class PoolPart(Part):
         if name == self._cheater and state == "starting":
             self._cheater = ""
         if row is not None and row.role == "pool" and state == "dead":
-            self._lose_pool(at)
+            self._on_pool_died(at)
         if state in _IDLE and (name in self._speeds or not self._board.is_own(name)):
             self._speeds.pop(name, None)
-            self._speed(name, 0.0, at)
+            self._set_miner_rate(name, 0.0, at)
         if state in _IDLE and row is not None and row.role == "miner":
-            self._rest_without_miners()
+            self._clear_rates_if_no_miners()
 
-    def _lose_pool(self, at: float) -> None:
+    def _on_pool_died(self, at: float) -> None:
         for row in list(self._board.nodes.rows.values()):
             if row.role == "miner" and row.state not in GONE:
-                self._cut_off(row.name, at)
-        self._rest_without_miners()
+                self._mark_disconnected(row.name, at)
+        self._clear_rates_if_no_miners()
 
-    def _rest_without_miners(self) -> None:
+    def _clear_rates_if_no_miners(self) -> None:
         """If no miner searches, no job has a speed, and it is not known when the rest is done."""
         if self._working_miners():
             return
@@ -544,8 +535,8 @@ class PoolPart(Part):
 
     # Facts of clients.
 
-    def _progressed(self, now: Observation, fact: facts.Progressed) -> None:
-        job = self._job(fact.job)
+    def _on_progressed(self, now: Observation, fact: facts.Progressed) -> None:
+        job = self._jobs.get(fact.job)
         if job.row.submitted is None:
             # Otherwise the pool's own facts decide: this report may be older than they are.
             job.row.count = whole(fact.count)
@@ -555,27 +546,23 @@ class PoolPart(Part):
         # The pool itself hashes one nonce, which says nothing about the speed of the miners.
         if not job.over and fact.done > max(1, job.done):
             job.row.done, job.row.rate = whole(fact.done), fact.rate
-            job.show_left(fact.done)
+            job.show_time_left(fact.done)
         job.explain("" if fact.paused else fact.why)
 
-    def _answered(self, now: Observation, fact: facts.Answered) -> None:
-        job = self._job(fact.job)
+    def _on_answered(self, now: Observation, fact: facts.Answered) -> None:
+        job = self._jobs.get(fact.job)
         job.answered = fact
         job.compare_reports()
 
-    def _submit_refused(self, now: Observation, fact: facts.SubmitRefused) -> None:
+    def _on_submit_refused(self, now: Observation, fact: facts.SubmitRefused) -> None:
         if cause_of(Ended(fact.job, fact.reason)) == "cancelled":
             return  # The pool has reported that.
         text = f"The pool refused a job: {fact.reason}."
-        self._board.tell(now.at, now.node, text, "bad", Weight.NOTABLE)
+        self._board.notify(now.at, now.node, text, "bad", Weight.NOTABLE)
 
     # Jobs.
 
-    def _job(self, name: str) -> WatchedJob:
-        """The job with this id. Its row, if it has one, is marked as changed."""
-        return self._jobs.get(name)
-
-    def _paint(
+    def _draw_shard(
         self,
         name: str,
         start: int,
@@ -586,13 +573,12 @@ class PoolPart(Part):
         *,
         lied: bool = False,
     ) -> None:
-        job = self._job(name)
-        is_late = job.over and state in ("leased", "returned")
-        if is_late:
-            return
-        job.reach(stop, stop - start)
+        job = self._jobs.get(name)
+        if job.over and state in ("leased", "returned"):
+            return  # The fact is late.
+        job.extend_map(stop, stop - start)
         if job.painted:
-            job.spans.paint(start, stop, state, node, at, _OVER[state], lied=lied)
+            job.shard_map.paint(start, stop, state, node, at, _REPLACES[state], lied=lied)
             self._jobs.limit_shards()
 
     def check_invariants(self) -> None:
@@ -601,24 +587,24 @@ class PoolPart(Part):
         assert self._speeds.keys() <= self._board.nodes.rows.keys()
 
 
-def _name(job: rows.Job) -> str:
+def _job_label(job: rows.Job) -> str:
     return repr(job.message[:SUMMARY_CHARACTERS]) if job.message else job.job
 
 
-def _by(client: str) -> str:
+def _by_whom(client: str) -> str:
     return f" by {client}" if client else ""
 
 
-def _shard(start: int, stop: int) -> str:
-    return f"nonces {start:,}–{stop - 1:,}"
+def _describe_audit(fact: facts.AuditPassed | facts.AuditFailed) -> str:
+    return f"{fact.auditor} scanned nonces {fact.start:,}–{fact.stop - 1:,} again"
 
 
-def _quoted(characters: str) -> str:
+def _quote_characters(characters: str) -> str:
     """A nonce's characters in quotes, since they may look like a number, or be invisible."""
     return ascii(characters) if characters else ""
 
 
-def _progress(job: rows.Job) -> str:
+def _format_progress(job: rows.Job) -> str:
     rate = f" at {format_rate(job.rate)}" if job.rate else ""
     left = f", about {format_duration(job.seconds_left)} left" if job.seconds_left else ""
     return f"Job {job.message[:SUMMARY_CHARACTERS]!r}: {progress_of(job, 'done')}{rate}{left}"
