@@ -144,7 +144,6 @@ def _only_file() -> Path:
 
 
 def _describe_file(file: Path) -> str:
-    """The question of a file in short, and how far its search is."""
     try:
         contents = read_search(file)
     except LocalError as error:
@@ -154,9 +153,9 @@ def _describe_file(file: Path) -> str:
     text = command.message[: 4 * MESSAGE_CHARACTERS_SHOWN].decode(errors="replace")
     short = text[:MESSAGE_CHARACTERS_SHOWN] + "…" * (len(text) > MESSAGE_CHARACTERS_SHOWN)
     preset = None if command.preset in ("plain", TEMPLATE.name) else command.preset
-    named = {"preset": preset, "hash": command.function, **command.wanted}
-    named |= {"start": command.start, "upto": command.upto, "count": command.count}
-    options = [f"{option_of(name)} {value}" for name, value in named.items() if value is not None]
+    values = {"preset": preset, "hash": command.function, **command.wanted}
+    values |= {"start": command.start, "upto": command.upto, "count": command.count}
+    options = [f"{option_of(name)} {value}" for name, value in values.items() if value is not None]
     position = contents.position
     done = format_duration(position.seconds if position else 0.0)
     proofs = f", {plural(position.found, 'proof')}" if position and position.found else ""

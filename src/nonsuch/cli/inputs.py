@@ -102,7 +102,6 @@ def _read_bounded(stream: BinaryIO, source: str) -> bytes:
 
 
 def _encode_argument(message: str) -> bytes:
-    """The bytes of an argument, which must be UTF-8 text."""
     content = message.encode("utf-8", "surrogateescape")
     try:
         content.decode()

@@ -188,12 +188,12 @@ class Checkpoint:
                 stamp = question.puzzle.prefix.decode() if question.subject.is_stamp else ""
                 self._journal.commit([Persist("search", Search(VERSION, key, stamp, command))])
             else:
-                self._restore(contents, key)
+                self._restore_progress(contents, key)
         except BaseException:
             self.close(keeps=True)
             raise
 
-    def _restore(self, contents: SavedSearch, key: str) -> None:
+    def _restore_progress(self, contents: SavedSearch, key: str) -> None:
         search, runs, position = contents
         if search.key != key:
             raise LocalError(

@@ -28,7 +28,7 @@ from nonsuch.subprocesses.refused_threads import refusal_error, refusals_explain
 from nonsuch.system import fork_server
 from nonsuch.system.processes import PARENT_VARIABLE, Group, Lifeline, parent_waiter
 from nonsuch.system.signals import terminate_self
-from nonsuch.system.threaded_process import ThreadedTransport
+from nonsuch.system.threaded_process import PipeTransport
 from nonsuch.system.timers import Timer, timeout
 
 END_SECONDS = 2.0
@@ -135,7 +135,7 @@ class Children:
         if child.may_fork and fork_server.IS_USED:
             self._forks = self._forks or fork_server.ForkServer(child.program, env, self._lifeline)
             if (fork := await self._forks.fork(child.arguments)) is not None:
-                ThreadedTransport(fork, process)
+                PipeTransport(fork, process)
                 return
         stdin = asyncio.subprocess.PIPE if child.reads else asyncio.subprocess.DEVNULL
         await group.start_in_loop(process, [*child.program, *child.arguments], stdin=stdin, env=env)

@@ -160,7 +160,6 @@ class Searches:
             running.outcome.cancel()
 
     def _on_search_done(self, effect: Search, future: Future[Outcome]) -> None:
-        """Give the core the result of a search, or the node its error."""
         self._reported.pop(effect.task, None)
         if self._running.pop(effect.task, None) is None:
             return  # It was cancelled meanwhile.
@@ -215,9 +214,6 @@ def _searched_event(effect: Search, outcome: Outcome) -> Searched:
         ended = proof.nonce + 1
     digest = proof.digest if proof is not None and effect.puzzle.function.is_slow else b""
     return Searched(effect.task, ended, tuple(nonces), digest)
-
-
-# The size of an engine.
 
 
 class Searching(msgspec.Struct, frozen=True):

@@ -232,14 +232,13 @@ class DatagramNetwork:
     def _set_peer_address(self, peer: _Peer, address: SockAddress) -> None:
         moved, peer.address = peer.address is not None, address
         if moved:  # Another peer may have its old address now.
-            pairs = ((known.address, known.number) for known in self._peers)
+            pairs = ((node.address, node.number) for node in self._peers)
             self._numbers = {at[:2]: number for at, number in pairs if at is not None}
         else:
             self._numbers[address[0], address[1]] = peer.number
         self._renew_peer_socket(peer, address)
 
     def _renew_peer_socket(self, peer: _Peer, address: SockAddress) -> None:
-        """Give a peer a new socket of its own, if it may have one."""
         if not SHARES_PORT or peer.number > OWN_SOCKETS_MAX:
             return
         peer.made_at = asyncio.get_running_loop().time()

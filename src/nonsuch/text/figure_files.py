@@ -15,7 +15,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Literal
 from xml.etree.ElementTree import Element, fromstring
 
-from nonsuch.errors import LocalError, install_extra_advice
+from nonsuch.errors import LocalError, install_advice
 
 if TYPE_CHECKING:
     from matplotlib.artist import Artist
@@ -50,7 +50,7 @@ def require_matplotlib(what: str) -> None:
         import_module("matplotlib")
     except ImportError:
         raise LocalError(
-            f"{what} needs the package matplotlib: {install_extra_advice('plots')}"
+            f"{what} needs the package matplotlib: {install_advice('plots')}"
         ) from None
 
 

@@ -36,7 +36,7 @@ def load_script(path: Path) -> ModuleType:
 
 
 def load_file(path: Path) -> ModuleType:
-    """The same for a study's worker, which the file may end: see `study.workers.open_players`."""
+    """The same for a study's worker, which the file may end: see `study.workers.open_runner`."""
     path = path.absolute()
     loader = SourceFileLoader(MODULE, str(path))  # Python finds none by itself for FILE.PY.
     spec = importlib.util.spec_from_file_location(MODULE, path, loader=loader)

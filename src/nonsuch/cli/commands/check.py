@@ -237,7 +237,7 @@ def _print_steps(order: CheckOrder) -> None:
 
 def _print_step(order: CheckOrder, result: Result) -> None:
     if result.verdict is not Verdict.SKIPPED:
-        step = f"{result.step:{max(len(known.name) for known in order.steps) + 2}}"
+        step = f"{result.step:{max(len(listed.name) for listed in order.steps) + 2}}"
         _print_verdict(result.verdict, step, result.text or result.claim, details(result))
 
 

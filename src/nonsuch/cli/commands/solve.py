@@ -219,7 +219,6 @@ class _SolveRun:
         return new_checkpoint(self.typed, self.task)
 
     def _print_resume_hint(self, saver: Checkpointer, series: Series) -> None:
-        """Say how to go on, if there is still a terminal."""
         if saver.store is not None and saver.is_needed:
             from nonsuch.cli.checkpoint_options import resume_command
 

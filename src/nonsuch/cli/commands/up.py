@@ -305,8 +305,8 @@ def _open_data_folder(data: Path | None, say: Printer) -> Iterator[Path]:
     from nonsuch.live.data_folders import kept_folder, temporary_folder
 
     with temporary_folder() if data is None else kept_folder(data) as folder:
-        kept = "removed at the end; --data FOLDER keeps it" if data is None else "kept"
-        say(f"data       {folder}, which is {kept}")
+        fate = "removed at the end; --data FOLDER keeps it" if data is None else "kept"
+        say(f"data       {folder}, which is {fate}")
         yield folder
 
 

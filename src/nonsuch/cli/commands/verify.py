@@ -206,13 +206,13 @@ def _verify_stamp(subject: Subject, claimed: str | None, wanted: TargetOptions) 
     task = PuzzleTask.to_verify(subject._replace(preset=preset), wanted, commits=False)
     verdict = ProofVerdict.of(task, task.puzzle.prove(text[-1]), claimed)
     report, target = verdict.report, task.question.target
-    named, zero_bits = int(stamp.bits), verdict.proof.zero_bits
-    asked = 0 if wanted.words(task.puzzle) or target is None else target.zero_bits
+    stated, zero_bits = int(stamp.bits), verdict.proof.zero_bits
+    required = 0 if wanted.words(task.puzzle) or target is None else target.zero_bits
     # Zero bits beyond those that a stamp names are luck, and do not count.
-    if not asked <= named <= zero_bits:
+    if not required <= stated <= zero_bits:
         verdict.refuse()
     report.nonce, report.nonce_text = None, stamp.counter
-    report.stamp = StampReport(stamp.resource, stamp.time, stamp.extension, named, zero_bits)
+    report.stamp = StampReport(stamp.resource, stamp.time, stamp.extension, stated, zero_bits)
     return verdict
 
 

@@ -129,7 +129,6 @@ def _write_journal(
 
 @contextlib.contextmanager
 def _lock_journal(journal: Path) -> Iterator[BinaryIO | None]:
-    """Lock a journal, and give its open file if it exists."""
     try:
         with claimed(journal):
             if not journal.exists():

@@ -168,34 +168,34 @@ class JournalFile:
 
     def _count_kept_bytes(self, entries: Iterable[JournalEntry], lines: Iterable[bytes]) -> None:
         """Count the bytes that a journal written anew would have."""
-        lengths, kept = self._lengths, self._kept_bytes
+        lengths, total = self._lengths, self._kept_bytes
         for entry, line in zip(entries, lines, strict=True):
             subject = entry.subject
             if entry.replaces:
-                kept -= lengths.pop(subject, 0)
+                total -= lengths.pop(subject, 0)
             if entry.record is not None:
                 lengths[subject] = lengths.get(subject, 0) + len(line)
-                kept += len(line)
-        self._kept_bytes = kept
+                total += len(line)
+        self._kept_bytes = total
 
     def _compact(self) -> None:
-        kept, old = self._reread(), self._file
+        lines, old = self._reread(), self._file
         try:
-            self._rewrite(kept, self._version)
+            self._rewrite(lines, self._version)
         except OSError as error:
             if old.closed:
                 raise  # It was replaced, and a loss of power could bring it back.
             self._rewrite_bytes_min = 2 * self._end  # It is whole, and grows until the next try.
             _log.warning(f"cannot rewrite the journal {self._path}: {fault_text(error)}")
 
-    def _rewrite(self, kept: list[KeptLine], at_path: Version | None) -> Path | None:
+    def _rewrite(self, lines: list[KeptLine], at_path: Version | None) -> Path | None:
         """Replace the file whose version is `at_path`. An interruption changes nothing.
 
         If it is another file than ours, it is kept under the name that is returned.
         """
         path, aside = self._real_path(), None
         with replacing(path, self._file) as new:
-            end, checksum = write_new(new, self._owner, entries_of(kept))
+            end, checksum = write_new(new, self._owner, entries_of(lines))
             version = version_of(os.fstat(new.fileno()))
             if not KEEPS_OTHERS_OUT and version_at(path) != at_path:
                 raise BlockingIOError(errno.EAGAIN, "another program is changing it")
@@ -218,15 +218,15 @@ class JournalFile:
             return
         stopwatch = Stopwatch()
         while not self._is_at_path():
-            kept = self._reread()
+            lines = self._reread()
             try:
-                self._restore_at_path(kept)
+                self._restore_at_path(lines)
             except (BlockingIOError, FileNotFoundError):  # The other program is still at work.
                 time.sleep(RESTORE_PAUSE_SECONDS)
             except OSError as error:
-                raise self._fail_with_copy(kept, fault_text(error)) from None
+                raise self._fail_with_copy(lines, fault_text(error)) from None
             if stopwatch.read() > RESTORE_SECONDS and not self._is_at_path():
-                raise self._fail_with_copy(kept, "another process uses that path now")
+                raise self._fail_with_copy(lines, "another process uses that path now")
 
     def _is_at_path(self) -> bool:
         if KEEPS_OTHERS_OUT:
@@ -245,7 +245,7 @@ class JournalFile:
         """Where the path leads now: an editor may have replaced a link by a file."""
         return Path(os.path.realpath(self._absolute))
 
-    def _restore_at_path(self, kept: list[KeptLine]) -> None:
+    def _restore_at_path(self, lines: list[KeptLine]) -> None:
         """Have the path name a locked file with these lines again."""
         if self._is_at_path():
             return  # Only the file's date has changed.
@@ -257,17 +257,17 @@ class JournalFile:
             occupant = stack.enter_context(open_locked(path))
             same = self._read_if_same(occupant)
             if same is None:
-                self._displace_other_file(kept, version_of(os.fstat(occupant.fileno())))
+                self._displace_other_file(lines, version_of(os.fstat(occupant.fileno())))
                 return
             sync(occupant.fileno())
             sync_folder(path.parent)
             self._adopt_file(occupant, *same)
             stack.pop_all()
 
-    def _displace_other_file(self, kept: list[KeptLine], at_path: Version) -> None:
+    def _displace_other_file(self, lines: list[KeptLine], at_path: Version) -> None:
         if at_path.size and self._files_put_aside >= PUT_ASIDE_MAX:
             raise OSError(errno.EBUSY, f"that has happened more than {PUT_ASIDE_MAX} times")
-        aside = self._rewrite(kept, at_path)
+        aside = self._rewrite(lines, at_path)
         self._files_put_aside += aside is not None
         what = "moved, deleted or emptied" if aside is None else "replaced"
         renamed = "" if aside is None else f", and has renamed the other file to {aside.name}"
@@ -276,21 +276,23 @@ class JournalFile:
             f" records there again{renamed}. To move or restore a journal, first stop its node"
         )
 
-    def _fail_with_copy(self, kept: list[KeptLine], why: str) -> JournalChanged:
+    def _fail_with_copy(self, lines: list[KeptLine], why: str) -> JournalChanged:
         """The open file may have no name any more, and would be lost with this process."""
         cannot = f"it was moved, deleted or replaced, and cannot be written there again ({why})"
         for folder in (self._real_path().parent, None):
             with contextlib.suppress(OSError):
-                saved = f"All its records are in {self._save_copy(kept, folder)}: restore that copy"
+                saved = (
+                    f"All its records are in {self._save_copy(lines, folder)}: restore that copy"
+                )
                 return self._mark_failed(f"{cannot}. {saved}")
         return self._mark_failed(f"{cannot}. No copy can be written either: restore an earlier one")
 
-    def _save_copy(self, kept: list[KeptLine], folder: Path | None) -> Path:
+    def _save_copy(self, lines: list[KeptLine], folder: Path | None) -> Path:
         """Write a new file in this folder, or in the system's folder for temporary files."""
         handle, name = tempfile.mkstemp(prefix=f"{self._path.name}.saved-", dir=folder)
         with os.fdopen(handle, "wb", buffering=0) as file:
             try:
-                write_new(file, self._owner, entries_of(kept))
+                write_new(file, self._owner, entries_of(lines))
             except OSError:
                 Path(name).unlink()
                 raise
@@ -316,9 +318,9 @@ def _read_with_version(file: BinaryIO) -> tuple[Version, Reader]:
     return version, reader
 
 
-def entries_of(kept: Iterable[KeptLine]) -> list[JournalEntry]:
+def entries_of(lines: Iterable[KeptLine]) -> list[JournalEntry]:
     """Lines that were read, for a new journal."""
-    return [JournalEntry(subject, record) for _, subject, record in kept]
+    return [JournalEntry(subject, record) for _, subject, record in lines]
 
 
 def write_new(file: BinaryIO, owner: str, entries: Iterable[JournalEntry]) -> tuple[int, int]:

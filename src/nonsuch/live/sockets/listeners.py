@@ -262,7 +262,6 @@ class Listeners:
                     self._log_missing_tls(unmap_ipv4(again.getpeername()[0]))
 
     def _log_missing_tls(self, host: str) -> None:
-        """Log that this host calls without TLS, once for each host."""
         if host not in self._hosts_logged and len(self._hosts_logged) < HOSTS_LOGGED_MAX:
             self._hosts_logged.add(host)
             advice = "switch TLS on there (--tls or --tls-ca)"
