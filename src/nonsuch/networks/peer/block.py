@@ -28,7 +28,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.chain.validation import InvalidBlock, check_root, merkle_root
 from nonsuch.errors import LocalError
 from nonsuch.work.nonce import Raw
@@ -100,7 +100,7 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 def keys_of(transactions: Iterable[Transaction]) -> tuple[bytes, ...]:
     """The keys of several transactions."""
-    return tuple(each.key for each in transactions)
+    return tuple(transaction.key for transaction in transactions)
 
 
 class BlockForm(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -235,7 +235,7 @@ class KeptBlock(Block, frozen=True, eq=False, gc=False):
     @property
     def body(self) -> Body:
         """Its transactions and their keys."""
-        return _kept_body(self.data)
+        return _read_stored_body(self.data)
 
 
 class Template:
@@ -308,12 +308,12 @@ def read_body(data: bytes) -> Body:
     return transactions, keys_of(transactions)
 
 
-_bodies: Recent[bytes, Body] = Recent(BODIES_MAX)
+_bodies: BoundedDict[bytes, Body] = BoundedDict(BODIES_MAX)
 """The latest decoded blocks, by their bytes."""
 
 
 @functools.lru_cache(maxsize=BODIES_MAX)
-def _kept_body(data: bytes) -> Body:
+def _read_stored_body(data: bytes) -> Body:
     """`read_body` for a block from our own disk, checked against its root."""
     try:
         body = read_body(data)

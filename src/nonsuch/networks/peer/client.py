@@ -8,7 +8,7 @@ peer would take it for a second payment, or reject it.
 
 In a dialect the last request on a connection is `gp`. A third-party peer that speaks `pickle`
 repeats the last request for ever after its client has disconnected; repeating a transaction would
-do harm. In `pickle` the client also sends `gp` before `hb`: our peers may hide their pool from a
+do harm. In `pickle` the client also sends `gp` before `hb`: our peers may hide their mempool from a
 caller that begins with `hb` (`dialects/peer.py`).
 
 `cc` has no answer there, and a peer on another machine only ends the connection. So the client
@@ -61,7 +61,7 @@ _ANSWERS: dict[type[Request], type[Answer]] = {
 }
 
 
-class _Link(Link):
+class _DialectLink(Link):
     """A connection whose last request is `gp`."""
 
     def close(self, why: str) -> None:
@@ -70,7 +70,7 @@ class _Link(Link):
         super().close(why)
 
 
-class Client(Caller):
+class PeerClient(Caller):
     """The core of a client. In the end it has an `answer`, or a `failure` that says why not.
 
     `reached` says whether it has ever connected. Before that, it tries for `contact_seconds`;
@@ -93,14 +93,14 @@ class Client(Caller):
         super().__init__()
         self._request = request
         is_dialect = isinstance(request, dialect.Request)
-        self._first = request if is_dialect else messages.Hello("client", name=name)
+        self._first_message = request if is_dialect else messages.Hello("client", name=name)
         self._patient = patient
         self._contact_seconds = contact_seconds
         self._give_up_at = math.inf
         # Nothing is reported when the peer is back: the answer follows.
-        make = _Link if is_dialect else Link
-        self.link = make(self, rng, reached=lambda *_: None, lost=self._awaited)
-        self._ended = 0
+        make = _DialectLink if is_dialect else Link
+        self.link = make(self, rng, reached=lambda *_: None, lost=self._awaited_fact)
+        self._ended_count = 0
         self._awaits_proof = False
         self.reached = False
         self.answer: Answer | None = None
@@ -115,37 +115,36 @@ class Client(Caller):
         super().on_started(event)
 
     @property
-    def _has_left(self) -> bool:
-        """Whether `cc` was sent, so that the peer should stop."""
+    def _has_sent_stop(self) -> bool:
         return self.reached and isinstance(self._request, dialect.CloseConnection)
 
     @property
-    def _has_paid(self) -> bool:
+    def _has_sent_payment(self) -> bool:
         """Whether a transaction was sent that cannot be sent again."""
         return self.reached and isinstance(self._request, dialect.Transaction)
 
     def on_connected(self, event: Connected) -> None:
         """Say hello, or send the request at once in a dialect."""
         super().on_connected(event)
-        if self._has_left:
+        if self._has_sent_stop:
             self.link.close("it still runs")
             return
         self.reached, self._give_up_at = True, math.inf
         self._awaits_proof = event.wire == PICKLE and self._request == dialect.Heartbeat()
-        self._say(dialect.GetProof() if self._awaits_proof else self._first)
+        self._send_with_timeout(dialect.GetProof() if self._awaits_proof else self._first_message)
 
     def on_disconnected(self, event: Disconnected) -> None:
         """The connection has ended, or the peer could not be reached: end, or try again."""
         if not self.link.is_of(event):
             return
-        self.cancel(self._remind)
-        self._ended += event.peer != 0
+        self.cancel(self._on_answer_timeout)
+        self._ended_count += event.peer != 0
         self._give_up_at = max(self._give_up_at, self.resumed_at + self._contact_seconds)
-        failure = "" if self._has_left else self._failure_after(event)
-        self.link.told |= self._has_left or bool(failure)  # The client reports its end instead.
+        failure = "" if self._has_sent_stop else self._failure_after(event)
+        self.link.told |= self._has_sent_stop or bool(failure)  # The client reports its end.
         self.link.disconnected(event)
-        if self._has_left:
-            self._look_whether_it_runs(event)
+        if self._has_sent_stop:
+            self._probe_after_stop(event)
         elif failure:
             self._fail(failure)
         else:
@@ -153,45 +152,45 @@ class Client(Caller):
 
     def _failure_after(self, event: Disconnected) -> str:
         """Why the client gives up now; empty if it does not."""
-        if self._has_paid:
+        if self._has_sent_payment:
             return (
                 f"the connection ended ({event.why}); check that this is a peer of this dialect,"
                 " and that it lacks the transaction before you send it again"
             )
-        if self._ended >= FRUITLESS_MAX and not self._patient:
+        if self._ended_count >= FRUITLESS_MAX and not self._patient:
             return (
                 f"{FRUITLESS_MAX} connections ended without a valid answer"
                 f" ({event.why}); check that this is a peer, and that it speaks this dialect"
             )
         return event.why if self.now >= self._give_up_at else ""
 
-    def _look_whether_it_runs(self, event: Disconnected) -> None:
+    def _probe_after_stop(self, event: Disconnected) -> None:
         """After `cc`: connect again soon, unless the peer still runs after many attempts."""
         if not event.peer:
             self._succeed(dialect.Stopped())
-        elif self._ended > STOP_ATTEMPTS:
+        elif self._ended_count > STOP_ATTEMPTS:
             self._succeed(dialect.Stopped("only a request from its own machine stops it"))
         else:
             self.link.dial_before(self.now + STOP_SECONDS)
 
-    def _awaited(self, why: str) -> facts.PeerAwaited:
+    def _awaited_fact(self, why: str) -> facts.PeerAwaited:
         seconds = None if self._give_up_at == math.inf else self._contact_seconds
         return facts.PeerAwaited(why, seconds)
 
     # The request and its answer.
 
-    def _say(self, message: object) -> None:
+    def _send_with_timeout(self, message: object) -> None:
         """Send the hello or the request. The peer must answer in time."""
         self.link.send(message)
-        waits = FRUITLESS_MAX if self._has_paid else 1  # The only attempt gets the time of all.
-        self.at_silence(self.now + waits * ASK_AGAIN_SECONDS, self._remind)
+        waits = FRUITLESS_MAX if self._has_sent_payment else 1  # One attempt, the time of all.
+        self.at_silence(self.now + waits * ASK_AGAIN_SECONDS, self._on_answer_timeout)
 
-    def _remind(self) -> None:
+    def _on_answer_timeout(self) -> None:
         """The peer is silent: send the request again, in a dialect on a new connection."""
-        if self._first is self._request:
+        if self._first_message is self._request:
             self.link.close(SILENT)
         else:
-            self._say(self._request)
+            self._send_with_timeout(self._request)
             self.link.tell_lost(SILENT)
 
     def take(self, message: object) -> None:
@@ -199,7 +198,7 @@ class Client(Caller):
         is_proof = self._awaits_proof and isinstance(message, dialect.Proof)
         if is_proof or isinstance(message, messages.Welcome):
             self._awaits_proof = False
-            self._say(self._request)
+            self._send_with_timeout(self._request)
         elif isinstance(message, messages.Refused):
             if self._patient:
                 self.link.close(message.reason)
@@ -218,23 +217,23 @@ class Client(Caller):
             answer = dialect.Verdict(False, self._request.reason)
         self.answer = answer
         self.emit(facts.Answered(type(answer).__name__))
-        self._leave()
+        self._disconnect()
 
     def _fail(self, why: str) -> None:
         self.failure = why
         self.emit(facts.RequestFailed(why))
-        self._leave()
+        self._disconnect()
 
     def on_stopping(self, event: Stopping) -> None:
         """Disconnect."""
-        self._leave()
+        self._disconnect()
 
-    def _leave(self) -> None:
+    def _disconnect(self) -> None:
         self.link.close("done")
         self.finish()
 
     def check_invariants(self) -> None:
         """Assert every invariant."""
         assert self.answer is None or self.failure is None
-        is_woken = self.planned_at(self._remind) < math.inf
+        is_woken = self.planned_at(self._on_answer_timeout) < math.inf
         assert self.has_ended or not self.link.peer or is_woken, "no time to wake up"

@@ -4,7 +4,7 @@
 miners, and `cc` stops the peer. Only a client on the same machine may stop it.
 
 A client may send its next request before it has the last answer. So a request above the rate limit
-gets an answer in its place too: a refusal.
+gets an answer too, in its turn: a refusal.
 """
 
 from __future__ import annotations
@@ -14,12 +14,12 @@ import msgspec
 from nonsuch.chain.mempool import TransactionKnown, TransactionRefused
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import MICROSECONDS, Block, Transaction
-from nonsuch.networks.peer.clock_skew import Clocks
+from nonsuch.networks.peer.clock_skew import ClockSkew
 from nonsuch.networks.peer.consensus_rules import WrongTransaction
 from nonsuch.networks.peer.ledger import TransactionConfirmed
 from nonsuch.networks.peer.mining import Mining
-from nonsuch.networks.peer.propagation import Relay
-from nonsuch.networks.peer.shared_state import QUESTIONS_BURST, QUESTIONS_RATE, State
+from nonsuch.networks.peer.propagation import Propagation
+from nonsuch.networks.peer.shared_state import QUESTIONS_BURST, QUESTIONS_RATE, SharedState
 from nonsuch.text.addresses import is_loopback
 
 TOO_FAST = (
@@ -29,49 +29,56 @@ TOO_FAST = (
 )
 
 
-class Commands:
-    """Answers requests. `take` returns the answer, after it has carried the request out."""
+class ClientRequests:
+    """Answers requests. `answer` returns the answer, after it has carried the request out."""
 
-    def __init__(self, peer: State, relay: Relay, mining: Mining, clocks: Clocks) -> None:
+    def __init__(
+        self, peer: SharedState, propagation: Propagation, mining: Mining, clock_skew: ClockSkew
+    ) -> None:
         self._peer = peer
-        self._relay = relay
+        self._propagation = propagation
         self._mining = mining
-        self._clocks = clocks
-        self._stamp = 0
-        self._shown: tuple[object, messages.Chain] | None = None
+        self._clock_skew = clock_skew
+        self._last_timestamp = 0
+        self._cached_chain: tuple[object, messages.Chain] | None = None
 
-    def take(self, request: messages.Request, address: str, *, may_stop: bool) -> messages.Message:
+    def answer(
+        self, request: messages.Request, address: str, *, may_stop: bool
+    ) -> messages.Message:
         """Answer a request that came from `address`."""
         match request:
             case messages.SubmitTransaction():
-                return self._submit(request, address)
+                return self._submit_transaction(request, address)
             case messages.AskTemplate():
                 return self._mining.template()
             case messages.OfferProof():
-                reward = self._mining.offer(request)
-                return messages.Reward(True, self._clocks.warning) if reward.accepted else reward
+                reward = self._mining.take_proof(request)
+                warning = self._clock_skew.warning
+                return messages.Reward(True, warning) if reward.accepted else reward
             case messages.AskChain():
-                return self._chain(request)
+                return self._chain_answer(request)
             case messages.AskStatus():
-                return self._status()
+                return self._status_answer()
             case messages.Stop():
-                return self._stop(address, may_stop=may_stop)
+                return self._stop_answer(address, may_stop=may_stop)
 
-    def _submit(self, request: messages.SubmitTransaction, address: str) -> messages.Verdict:
-        timestamp = request.timestamp or self._next_stamp()
+    def _submit_transaction(
+        self, request: messages.SubmitTransaction, address: str
+    ) -> messages.Verdict:
+        timestamp = request.timestamp or self._next_timestamp()
         transaction = Transaction(request.sender, request.content, timestamp)
         try:
-            self._relay.take_transaction(transaction, address)
+            self._propagation.take_transaction(transaction, address)
         except (TransactionKnown, TransactionConfirmed):
             return messages.Verdict(True, "it was accepted before")
         except (TransactionRefused, WrongTransaction) as error:
             self._peer.counts["refused"] += 1
-            said = request.sender[: messages.TEXT_MAX], request.content[: messages.TEXT_MAX]
-            self._peer.emit(facts.TransactionRefused(*said, str(error), address))
+            texts = request.sender[: messages.TEXT_MAX], request.content[: messages.TEXT_MAX]
+            self._peer.emit(facts.TransactionRefused(*texts, str(error), address))
             return messages.Verdict(False, str(error))
-        return messages.Verdict(True, self._clocks.warning)
+        return messages.Verdict(True, self._clock_skew.warning)
 
-    def _status(self) -> messages.Status:
+    def _status_answer(self) -> messages.Status:
         """The statistics, with the neighbours that fit into the message."""
         statistics = self._peer.statistics(self._peer.now)
         described = statistics.neighbours_described
@@ -82,41 +89,41 @@ class Commands:
             statistics = msgspec.structs.replace(statistics, neighbours_described=described)
         return messages.Status(data)
 
-    def _next_stamp(self) -> int:
+    def _next_timestamp(self) -> int:
         """A timestamp that was not used before: two equal transactions may both be meant."""
         here = int(self._peer.unix * MICROSECONDS)
-        was_set_back = self._stamp > here + MICROSECONDS
-        self._stamp = here if was_set_back else max(self._stamp + 1, here)
-        return self._stamp
+        was_set_back = self._last_timestamp > here + MICROSECONDS
+        self._last_timestamp = here if was_set_back else max(self._last_timestamp + 1, here)
+        return self._last_timestamp
 
     def shown_bytes(self, request: messages.Request) -> int:
         """How many bytes of the chain the answer will contain."""
-        blocks = self._blocks(request) if isinstance(request, messages.AskChain) else []
+        blocks = self._requested_blocks(request) if isinstance(request, messages.AskChain) else []
         return sum(block.size for block in blocks)
 
-    def _blocks(self, request: messages.AskChain) -> list[Block]:
+    def _requested_blocks(self, request: messages.AskChain) -> list[Block]:
         tree = self._peer.ledger.tree
         stop = min(request.start + min(request.count, messages.CHAIN_BLOCKS_MAX), tree.height + 1)
         return [tree.best(height).block for height in range(request.start, stop)]
 
-    def _chain(self, request: messages.AskChain) -> messages.Chain:
+    def _chain_answer(self, request: messages.AskChain) -> messages.Chain:
         """Equal requests get the same message object, which the wire has then already encoded."""
-        asked = request, self._peer.ledger.tip.block.id
-        if self._shown is None or self._shown[0] != asked:
+        key = request, self._peer.ledger.tip.block.id
+        if self._cached_chain is None or self._cached_chain[0] != key:
             height = self._peer.ledger.tree.height
-            forms = tuple(block.form for block in self._blocks(request))
+            forms = tuple(block.form for block in self._requested_blocks(request))
             chain = messages.Chain(min(request.start, height + 1), height, forms)
-            self._shown = asked, chain
-        return self._shown[1]
+            self._cached_chain = key, chain
+        return self._cached_chain[1]
 
-    def _stop(self, address: str, *, may_stop: bool) -> messages.Stopped:
+    def _stop_answer(self, address: str, *, may_stop: bool) -> messages.Stopped:
         if not may_stop:
             return messages.Stopped("only a client on the same machine may stop a peer")
         self._peer.emit(facts.StopAsked(address))
         return messages.Stopped()
 
 
-def refusal(request: messages.Request) -> messages.Message:
+def refusal_of(request: messages.Request) -> messages.Message:
     """The answer to a request above the rate limit: the request's own "no", or `Refused`."""
     match request:
         case messages.SubmitTransaction():
@@ -129,6 +136,6 @@ def refusal(request: messages.Request) -> messages.Message:
             return messages.Refused(TOO_FAST)
 
 
-def is_near(address: str) -> bool:
+def is_local(address: str) -> bool:
     """Whether `host:port` is an address of this machine."""
     return is_loopback(address.rpartition(":")[0].strip("[]"))

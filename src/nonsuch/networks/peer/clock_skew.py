@@ -21,13 +21,13 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Iterator, Sequence
 
-from nonsuch.basics.token_buckets import REPORTS_BURST, REPORTS_RATE, TOLD_AGAIN_SECONDS, Budget
+from nonsuch.basics.token_buckets import REPORT_AGAIN_SECONDS, REPORTS_BURST, REPORTS_RATE, Budget
 from nonsuch.chain.tree import Entry, branch
 from nonsuch.chain.validation import AHEAD_SECONDS_MAX
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import Block
-from nonsuch.networks.peer.ledger import Ledger
-from nonsuch.networks.peer.shared_state import Session, State
+from nonsuch.networks.peer.ledger import PeerLedger
+from nonsuch.networks.peer.shared_state import PeerSession, SharedState
 
 FAR_SECONDS = AHEAD_SECONDS_MAX / 4
 """Clocks that differ by more are reported. At twice this time, peers can stop mining on the blocks
@@ -40,122 +40,122 @@ THIS_PEER = "this peer"
 OR_ELSE = "or blocks are refused"
 
 
-class Clocks:
+class ClockSkew:
     """The clocks of all connected peers. `warning` is for clients; it is empty if all is well."""
 
-    def __init__(self, peer: State) -> None:
+    def __init__(self, peer: SharedState) -> None:
         self._peer = peer
         self._budget = Budget(REPORTS_RATE, REPORTS_BURST)
         # When each wrong clock was reported last: by the peer, and whether its clock is surely
         # the wrong one.
-        self._told: dict[tuple[str, bool], float] = {}
+        self._reported_at: dict[tuple[str, bool], float] = {}
         self.warning = ""
 
-    def heard(self, session: Session, unix: int) -> None:
+    def on_heartbeat(self, session: PeerSession, unix: int) -> None:
         """Take the time from a peer's heartbeat; 0 if it has none."""
         peer = self._peer
         if unix:
             session.clock = unix - peer.now
-        differs = abs(self._ahead(session)) > FAR_SECONDS
-        strange = differs or bool(self._told) or peer.ledger.is_ahead_of(peer.unix)
-        if strange and peer.planned_at(self._compare) == math.inf:
-            peer.at(peer.now + COMPARE_SECONDS, self._compare)
+        differs = abs(self._seconds_ahead(session)) > FAR_SECONDS
+        strange = differs or bool(self._reported_at) or peer.ledger.is_ahead_of(peer.unix)
+        if strange and peer.planned_at(self._compare_clocks) == math.inf:
+            peer.at(peer.now + COMPARE_SECONDS, self._compare_clocks)
 
-    def refused(self, session: Session, timestamp: int) -> None:
+    def on_block_too_new(self, session: PeerSession, timestamp: int) -> None:
         """A block of this peer was refused, because its timestamp is too new."""
         if session.clock is None:
-            self.heard(session, timestamp)
+            self.on_heartbeat(session, timestamp)
 
-    def _ahead(self, session: Session) -> float:
+    def _seconds_ahead(self, session: PeerSession) -> float:
         """How many seconds a peer's clock is ahead of ours; 0 if it is not known."""
         clock = session.clock
         return 0.0 if clock is None else clock - self._peer.origin_seconds
 
-    def _compare(self) -> None:
-        """Find the wrong clocks, and report them."""
+    def _compare_clocks(self) -> None:
         # Two peers that have called each other have two connections.
-        peers = sorted(self._peer.peers(), key=lambda each: each.link is not None)
-        known = {each.node: each for each in peers if each.clock is not None}
-        voters = [each for each in known.values() if each.link is not None]
-        right = _most([0.0, *map(self._ahead, voters or known.values())])
-        self._report(list(self._wrong(known.values(), right)), is_sure=right is not None)
-        self.warning = _warning(right, max(map(self._ahead, known.values()), key=abs, default=0.0))
-        if known and right is not None and abs(right) <= FAR_SECONDS:
-            self._leave_future()
+        peers = sorted(self._peer.peers(), key=lambda session: session.link is not None)
+        by_node = {session.node: session for session in peers if session.clock is not None}
+        voters = [session for session in by_node.values() if session.link is not None]
+        right = _majority_time([0.0, *map(self._seconds_ahead, voters or by_node.values())])
+        wrong = list(self._wrong_clock_facts(by_node.values(), right))
+        self._emit_wrong_clocks(wrong, is_sure=right is not None)
+        farthest = max(map(self._seconds_ahead, by_node.values()), key=abs, default=0.0)
+        self.warning = _client_warning(right, farthest)
+        if by_node and right is not None and abs(right) <= FAR_SECONDS:
+            self._drop_future_blocks()
 
-    def _wrong(
-        self, sessions: Iterable[Session], right: float | None
+    def _wrong_clock_facts(
+        self, sessions: Iterable[PeerSession], right: float | None
     ) -> Iterator[facts.ClocksDiffer]:
         """A report for each wrong clock. `right` is the right time, if there is a majority."""
         if right is not None and abs(right) > FAR_SECONDS:
-            advice = f"the clock of this machine is {_compared(-right)}: set it, {OR_ELSE}"
+            advice = f"the clock of this machine is {_format_skew(-right)}: set it, {OR_ELSE}"
             yield facts.ClocksDiffer(THIS_PEER, round(-right), advice)
             return
-        for each in sessions:
-            ahead = self._ahead(each)
+        for session in sessions:
+            ahead = self._seconds_ahead(session)
             if abs(ahead - (right or 0.0)) <= FAR_SECONDS:
                 continue
-            advice = f"the clock there is {_compared(ahead)}: set it, {OR_ELSE}"
+            advice = f"the clock there is {_format_skew(ahead)}: set it, {OR_ELSE}"
             if right is None:
-                apart = f"{span(ahead)} apart"
+                apart = f"{format_span(ahead)} apart"
                 advice = f"the clocks there and here are {apart}: set the wrong one, {OR_ELSE}"
-            yield facts.ClocksDiffer(f"{each.name} at {each.place}", round(ahead), advice)
+            name = f"{session.name} at {session.known_address}"
+            yield facts.ClocksDiffer(name, round(ahead), advice)
 
-    def _report(self, wrong: Sequence[facts.ClocksDiffer], *, is_sure: bool) -> None:
-        """Report wrong clocks that were not reported for a while."""
-        if self._told and not wrong:
+    def _emit_wrong_clocks(self, wrong: Sequence[facts.ClocksDiffer], *, is_sure: bool) -> None:
+        if self._reported_at and not wrong:
             self._peer.emit(facts.ClocksAgree())
         now = self._peer.now
-        before, self._told = self._told, {}
+        before, self._reported_at = self._reported_at, {}
         for fact in wrong:
             key = fact.peer, is_sure
-            told_at = before.get(key, -math.inf)
-            if now >= told_at + TOLD_AGAIN_SECONDS and self._budget.spend(now):
-                told_at = now
+            reported_at = before.get(key, -math.inf)
+            if now >= reported_at + REPORT_AGAIN_SECONDS and self._budget.spend(now):
+                reported_at = now
                 self._peer.emit(fact)
-            self._told[key] = told_at
+            self._reported_at[key] = reported_at
 
-    def _leave_future(self) -> None:
+    def _drop_future_blocks(self) -> None:
         """Other clocks confirm ours: leave blocks that are still in the future."""
         peer, old = self._peer, self._peer.ledger
         if old.is_ahead_of(peer.unix):
             peer.ledger = new = old.without_future(peer.unix)
-            common = (each.height for each in branch(new.tip) if _has(old, each))
+            common = (entry.height for entry in branch(new.tip) if _is_on_best_chain(old, entry))
             fork = next(common)  # At least the genesis.
             left, joined = old.tip.height - fork, new.tip.height - fork
             name = new.tip.block.id.hex()
             peer.emit(facts.Reorganised(left, joined, fork, name, new.tip.height))
 
 
-def _most(clocks: Sequence[float]) -> float | None:
+def _majority_time(clocks: Sequence[float]) -> float | None:
     """The time that more than half of these clocks show, or None."""
     middle = sorted(clocks)[len(clocks) // 2]
-    agreeing = sum(abs(each - middle) <= FAR_SECONDS for each in clocks)
+    agreeing = sum(abs(clock - middle) <= FAR_SECONDS for clock in clocks)
     return middle if 2 * agreeing > len(clocks) else None
 
 
-def _has(ledger: Ledger, entry: Entry[Block]) -> bool:
-    """Whether the block is in the chain of this ledger."""
+def _is_on_best_chain(ledger: PeerLedger, entry: Entry[Block]) -> bool:
     here = ledger.tree.entry(entry.block.id)
     return here is not None and ledger.tree.on_best(here)
 
 
-def _warning(right: float | None, farthest: float) -> str:
-    """What a client is told about its transaction; empty if other peers will take its block."""
+def _client_warning(right: float | None, farthest: float) -> str:
+    """The warning for a client's transaction; empty if other peers will take its block."""
     if right is None:
-        where = f"the clocks of this peer and another are {span(farthest)} apart"
+        where = f"the clocks of this peer and another are {format_span(farthest)} apart"
     elif abs(right) > FAR_SECONDS:
-        where = f"the clock of this peer is {_compared(-right)}"
+        where = f"the clock of this peer is {_format_skew(-right)}"
     else:
         return ""
     return f"{where}; until the wrong clock is set, other peers may refuse its block"
 
 
-def _compared(ahead: float) -> str:
-    return f"{span(ahead)} {'ahead of' if ahead > 0 else 'behind'} most others'"
+def _format_skew(ahead: float) -> str:
+    return f"{format_span(ahead)} {'ahead of' if ahead > 0 else 'behind'} most others'"
 
 
-def span(seconds: float) -> str:
+def format_span(seconds: float) -> str:
     """A time in minutes, hours or days, such as `3 h 5 min`."""
     hours, minutes = divmod(round(abs(seconds) / 60), 60)
     if hours >= 48:

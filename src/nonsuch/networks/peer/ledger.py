@@ -1,9 +1,9 @@
 """The blockchain and the mempool: what peers agree on, without their messages.
 
-**Each transaction is in one place.** On any branch a transaction is in at most one block. An index
-tells which blocks of the tree may contain it, and a block that repeats a transaction of its branch
-is invalid. A waiting transaction is never in the best chain: those in a new block leave the pool,
-and those that a reorganisation takes out of the chain go back to the front of the pool.
+**Each transaction is held once.** On any branch a transaction is in at most one block. An index
+says which blocks of the tree may contain it, and a block that repeats a transaction of its branch
+is invalid. A waiting transaction is never in the best chain: those in a new block leave the
+mempool, and those that a reorganisation takes out of the chain go back to its front.
 
 **There is one tip.** The branch with most work is the best chain. If two have the same work, the
 one whose last block has the smaller id wins; which came first does not matter. So peers that know
@@ -50,7 +50,7 @@ from nonsuch.networks.peer.block import (
 )
 from nonsuch.networks.peer.consensus_rules import check_header, check_keys, check_transaction
 from nonsuch.networks.peer.messages import KNOWN_MAX, SHORT_KEY_BYTES
-from nonsuch.networks.peer.records import BlockKept, keys_kept
+from nonsuch.networks.peer.records import BlockKept, unpack_keys
 from nonsuch.networks.peer.settings import PeerSettings
 
 CORRECTED_SECONDS = 60.0
@@ -68,7 +68,7 @@ class TransactionTooNew(TransactionRefused):
     """The transaction's time is in the future, or our clock is wrong."""
 
 
-class Ledger:
+class PeerLedger:
     """A tree of blocks and the waiting transactions. `unix` is always Unix time in seconds."""
 
     def __init__(self, settings: PeerSettings) -> None:
@@ -78,9 +78,9 @@ class Ledger:
         self._work = self.genesis.work
         # A block is checked against the index of its branch, so its parent must be known: the tree
         # keeps no orphans, and missing blocks are fetched in order.
-        none = OrphanLimits(count=0, bytes=0, per_source=0)
+        no_orphans = OrphanLimits(count=0, bytes=0, per_source=0)
         self.tree: BlockTree[Block] = BlockTree(
-            ROOT, self._validate, orphans=none, forget=self._forget
+            ROOT, self._validate_in_branch, orphans=no_orphans, forget=self._remove_from_index
         )
         self.waiting: Mempool[bytes, Transaction] = Mempool(settings.waiting_max, WAITING_BYTES_MAX)
         self.reorgs = 0
@@ -93,7 +93,7 @@ class Ledger:
         self._is_checked = False
         self._keys: list[bytes] | None = None
         self.tree.connect(self.genesis)
-        self._enter(self.tip)
+        self._add_to_index(self.tip)
 
     @property
     def tip(self) -> Entry[Block]:
@@ -109,61 +109,58 @@ class Ledger:
 
     def is_confirmed(self, key: bytes) -> bool:
         """Whether the transaction with this key is in the best chain."""
-        return any(map(self.tree.on_best, self._holders(self._index.candidates((key,)))))
+        return any(map(self.tree.on_best, self._entries_holding(self._index.candidates((key,)))))
 
     # Blocks.
 
     def connect(
         self, block: Block, source: int, unix: float, *, wanted: bool = True
     ) -> list[Change[Block]]:
-        """Add a block that `rules` has checked by itself; see `BlockTree.connect`."""
+        """Add a block that `consensus_rules.py` has validated alone; see `BlockTree.connect`."""
         self._unix = unix
         prefer = block.id < self.tip.block.id
         changes = self.tree.connect(block, source=source, now=unix, prefer=prefer, wanted=wanted)
         for change in changes:
-            self._follow(change)
+            self._on_tree_change(change)
         return changes
 
-    def _validate(self, block: Block, parent: Entry[Block] | None) -> None:
-        """Check the rules that depend on the branch."""
+    def _validate_in_branch(self, block: Block, parent: Entry[Block] | None) -> None:
         if parent is None:
             check_genesis(block.id, self.genesis.id)
             return
-        check_timestamp(block.timestamp, _times(parent), self._unix)
-        self._check_new(self._index.candidates(block.keys), parent)
+        check_timestamp(block.timestamp, _recent_timestamps(parent), self._unix)
+        self._refuse_repeats(self._index.candidates(block.keys), parent)
 
-    def _check_new(self, candidates: Candidates, parent: Entry[Block]) -> None:
+    def _refuse_repeats(self, candidates: Candidates, parent: Entry[Block]) -> None:
         """Raise `DoubleTransaction` if the branch that ends in `parent` has one of these."""
-        for holder in self._holders(candidates):
+        for holder in self._entries_holding(candidates):
             if self.tree.includes(parent, holder):
                 height = holder.height
                 raise DoubleTransaction(f"a transaction is already in block {height}")
 
-    def _follow(self, change: Change[Block]) -> None:
-        """Update the index and the pool after a change of the tree."""
+    def _on_tree_change(self, change: Change[Block]) -> None:
         if isinstance(change, Extended | Reorged | SideBranch):
             entry = self.tree.entry(change.block.id)
             assert entry is not None, "the block has just joined the tree"
-            self._enter(entry)
+            self._add_to_index(entry)
             if isinstance(change, Extended):
-                self._confirm(change.block.keys)
+                self._confirm_transactions(change.block.keys)
             elif isinstance(change, Reorged):
                 self.reorgs += 1
-                self._reorganize(change)
-            self._changed()
+                self._on_reorg(change)
+            self._clear_caches()
 
-    def _enter(self, entry: Entry[Block]) -> None:
-        """Add an entry's transactions to the index."""
+    def _add_to_index(self, entry: Entry[Block]) -> None:
         assert entry.order == len(self._entries), "entries must come in order"
         self._entries.append(entry)
         self._index.add(entry.block.keys, entry.order)
 
-    def _forget(self, entry: Entry[Block]) -> None:
+    def _remove_from_index(self, entry: Entry[Block]) -> None:
         """Remove an entry from the index, because the tree has no room for it."""
         self._entries[entry.order] = None
         self._index.remove(entry.block.keys, entry.order)
 
-    def _holders(self, candidates: Candidates) -> Iterator[Entry[Block]]:
+    def _entries_holding(self, candidates: Candidates) -> Iterator[Entry[Block]]:
         """The candidates that really contain the transaction with their key."""
         for key, order in candidates:
             entry = self._entries[order]
@@ -171,21 +168,22 @@ class Ledger:
             if key in entry.block.keys:
                 yield entry
 
-    def _reorganize(self, change: Reorged[Block]) -> None:
+    def _on_reorg(self, change: Reorged[Block]) -> None:
         """Transactions that left the chain wait again, unless the new branch has them too."""
         joined = dict.fromkeys(key for block in change.connected for key in block.keys)
-        left = [each for each in _said_in(reversed(change.disconnected)) if each[0] not in joined]
-        self._confirm(joined)
-        self.waiting.restore(left)
+        left = _transactions_in(reversed(change.disconnected))
+        returning = [item for item in left if item[0] not in joined]
+        self._confirm_transactions(joined)
+        self.waiting.restore(returning)
 
-    def _confirm(self, keys: Collection[bytes]) -> None:
+    def _confirm_transactions(self, keys: Collection[bytes]) -> None:
         if not self.waiting:
             return
         self._confirmed += [key for key in keys if key in self.waiting]
         self.waiting.confirm(keys)
 
     def take_confirmed(self) -> list[bytes]:
-        """The keys of transactions that have moved from the pool to the chain, each once."""
+        """The keys of transactions that have moved from the mempool to the chain, each once."""
         confirmed, self._confirmed = self._confirmed, []
         return confirmed
 
@@ -208,7 +206,7 @@ class Ledger:
         if self.is_confirmed(key):
             raise TransactionConfirmed("the transaction is already in the chain")
         self.waiting.add(key, transaction, transaction.size)
-        self._changed()
+        self._clear_caches()
         return key
 
     def restore(self, transactions: Iterable[Transaction]) -> list[bytes]:
@@ -216,40 +214,39 @@ class Ledger:
 
         Returns the keys of those that are already in the best chain.
         """
-        keyed = [(each.key, each, each.size) for each in transactions]
+        keyed = [(transaction.key, transaction, transaction.size) for transaction in transactions]
         confirmed = [key for key, _, _ in keyed if self.is_confirmed(key)]
         gone = set(confirmed)
-        self.waiting.restore(each for each in keyed if each[0] not in gone)
-        self._changed()
+        self.waiting.restore(item for item in keyed if item[0] not in gone)
+        self._clear_caches()
         return confirmed
 
     @property
     def digest(self) -> bytes:
-        """A digest of all waiting transactions, in any order: equal pools have equal digests."""
+        """A digest of all waiting transactions, in any order: it is equal for equal mempools."""
         if self._digest is None:
             self._digest = hashlib.sha256(b"".join(sorted(self._waiting_keys()))).digest()
         return self._digest
 
     @property
-    def known(self) -> bytes:
+    def short_keys(self) -> bytes:
         """The short keys of all waiting transactions, joined, as `AskTransactions` sends them."""
         return b"".join(key[:SHORT_KEY_BYTES] for key in self._waiting_keys()[:KNOWN_MAX])
 
-    def unknown_to(self, known: bytes, limit: int) -> tuple[Transaction, ...]:
-        """Up to `limit` waiting transactions whose short keys are not in `known`."""
+    def unknown_to(self, short_keys: bytes, limit: int) -> tuple[Transaction, ...]:
+        """Up to `limit` waiting transactions whose short keys are not in `short_keys`."""
         size = SHORT_KEY_BYTES
-        short = {known[at : at + size] for at in range(0, len(known), size)}
+        short = {short_keys[at : at + size] for at in range(0, len(short_keys), size)}
         pairs = zip(self._waiting_keys(), self.waiting, strict=True)
         missing = (transaction for key, transaction in pairs if key[:size] not in short)
         return tuple(islice(missing, limit))
 
     def _waiting_keys(self) -> list[bytes]:
-        """The keys of all waiting transactions, in their order."""
         if self._keys is None:
             self._keys = [transaction.key for transaction in self.waiting]
         return self._keys
 
-    def _changed(self) -> None:
+    def _clear_caches(self) -> None:
         self._digest = self._keys = None
         self._is_checked = False
 
@@ -262,7 +259,8 @@ class Ledger:
         timestamp must be above the median of the previous ones.
         """
         transactions = self.waiting.first(BLOCK_TRANSACTIONS)
-        timestamp = max(int(unix), self._median() + 1)
+        times = sorted(_recent_timestamps(self.tip))
+        timestamp = max(int(unix), times[len(times) // 2] + 1)
         if len(transactions) < BLOCK_TRANSACTIONS or timestamp > unix + AHEAD_SECONDS_MAX / 2:
             return None
         return Template(self.tip.block.id, transactions, timestamp, self.bits)
@@ -277,14 +275,10 @@ class Ledger:
         first = self.waiting.first(BLOCK_TRANSACTIONS)
         return template.parent == self.tip.block.id and template.transactions == tuple(first)
 
-    def _median(self) -> int:
-        times = sorted(_times(self.tip))
-        return times[len(times) // 2]
-
     # After a restart, or after the clock was set back.
 
-    def restore_blocks(self, kept: Iterable[BlockKept]) -> None:
-        """Add the blocks from our own disk; `records` says what is checked again.
+    def restore_blocks(self, records: Iterable[BlockKept]) -> None:
+        """Add the blocks from our own disk; `records.py` says what is checked again.
 
         Call this before any transaction waits. If it raises `LocalError`, the ledger is unusable.
         """
@@ -292,77 +286,75 @@ class Ledger:
         tip, number = self.tip, 0
         left: list[tuple[Block, ...]] = []
         try:
-            for record in kept:
+            for record in records:
                 number += 1
                 header = read_header(record.data)
                 check_header(header, bits)
                 if header.parent == tip.block.id:
-                    tip = tree.append(self._restored(record, header, tip))
+                    tip = tree.append(self._index_stored_block(record, header, tip))
                     entries.append(tip)
                 elif header.id not in tree:
-                    change = self._restore_beside(record, header)
+                    change = self._restore_side_block(record, header)
                     if isinstance(change, Reorged):
                         left.append(change.disconnected)
                     tip = self.tip
         except (InvalidBlock, LocalError, msgspec.DecodeError) as error:
             raise LocalError(f"block {number} of the journal is invalid: {error}") from None
         self.reorgs += len(left)
-        self._wait_again(left)
+        self._return_to_mempool(left)
 
     def is_ahead_of(self, unix: float) -> bool:
         """Whether the chain ends in blocks that are too new: our clock was set back since then."""
-        return max(_times(self.tip)) > unix + AHEAD_SECONDS_MAX + CORRECTED_SECONDS
+        return max(_recent_timestamps(self.tip)) > unix + AHEAD_SECONDS_MAX + CORRECTED_SECONDS
 
-    def without_future(self, unix: float) -> Ledger:
+    def without_future(self, unix: float) -> PeerLedger:
         """A ledger like this one, but without blocks that are too new, and all that follow them.
 
         The transactions in these blocks wait again.
         """
-        ledger, tree = Ledger(self._settings), self.tree
-        kept: list[BlockKept] = []
+        ledger, tree = PeerLedger(self._settings), self.tree
+        records: list[BlockKept] = []
         left: dict[bytes, Entry[Block]] = {}
         for entry in islice(tree, 1, None):  # The first is the genesis.
             block = entry.block
             if block.timestamp > unix + AHEAD_SECONDS_MAX or block.parent in left:
                 left[block.id] = entry
             else:
-                kept.append(BlockKept.of(block))
-        ledger.restore_blocks(kept)
+                records.append(BlockKept.of(block))
+        ledger.restore_blocks(records)
         ledger.reorgs = self.reorgs + 1
         ledger.restore(self.waiting)
         chain = [entry.block for entry in left.values() if tree.on_best(entry)]
-        ledger._wait_again([tuple(reversed(chain))])
+        ledger._return_to_mempool([tuple(reversed(chain))])
         return ledger
 
-    def _restored(self, record: BlockKept, header: Header, parent: Entry[Block]) -> Block:
-        """Decode a block and add it to the index."""
+    def _index_stored_block(self, record: BlockKept, header: Header, parent: Entry[Block]) -> Block:
         order = len(self._entries)
         if record.keys:
-            self._index.add(keys_kept(record.keys), order)
+            self._index.add(unpack_keys(record.keys), order)
             return KeptBlock(record.data, header.id, self._work)
         _, keys = read_body(record.data)
         check_keys(keys, header.root)
-        self._check_new(self._index.candidates(keys), parent)
+        self._refuse_repeats(self._index.candidates(keys), parent)
         self._index.add(keys, order)
         return Block(record.data, header.id, self._work)
 
-    def _restore_beside(self, record: BlockKept, header: Header) -> Change[Block]:
-        """Add a block that does not follow the tip."""
+    def _restore_side_block(self, record: BlockKept, header: Header) -> Change[Block]:
         tree = self.tree
         parent = tree.entry(header.parent)
         if parent is None:
             raise LocalError("its parent is missing")
-        block = self._restored(record, header, parent)
+        block = self._index_stored_block(record, header, parent)
         change = tree.restore(block, parent, prefer=header.id < self.tip.block.id)
         self._entries.append(tree.entry(header.id))
         return change
 
-    def _wait_again(self, left: list[tuple[Block, ...]]) -> None:
-        """Transactions that reorganisations took out of the chain wait again."""
+    def _return_to_mempool(self, left: list[tuple[Block, ...]]) -> None:
         # In the order of separate reorganisations: the blocks that left last come first.
-        blocks = dict.fromkeys(block for each in reversed(left) for block in reversed(each))
-        self.waiting.restore(each for each in _said_in(blocks) if not self.is_confirmed(each[0]))
-        self._changed()
+        blocks = dict.fromkeys(block for reorg in reversed(left) for block in reversed(reorg))
+        items = _transactions_in(blocks)
+        self.waiting.restore(item for item in items if not self.is_confirmed(item[0]))
+        self._clear_caches()
 
     def check(self) -> None:
         """Assert every invariant, unless nothing has changed since the last check."""
@@ -384,7 +376,6 @@ class Ledger:
         self._check_index(keys)
 
     def _check_index(self, keys: dict[Entry[Block], tuple[bytes, ...]]) -> None:
-        """Assert that the index has the transactions of all entries."""
         here = [entry for entry in self._entries if entry is not None]
         assert here == list(self.tree), "entries and tree differ"
         index = CandidateIndex()
@@ -394,13 +385,13 @@ class Ledger:
         assert index == self._index, "the index names other blocks"
 
 
-def _said_in(blocks: Iterable[Block]) -> Iterator[tuple[bytes, Transaction, int]]:
+def _transactions_in(blocks: Iterable[Block]) -> Iterator[tuple[bytes, Transaction, int]]:
     """The transactions of these blocks, in the form that `Mempool` takes."""
     for block in blocks:
         for transaction, key in zip(*block.body, strict=True):
             yield key, transaction, transaction.size
 
 
-def _times(entry: Entry[Block]) -> Iterator[int]:
+def _recent_timestamps(entry: Entry[Block]) -> Iterator[int]:
     """The timestamps whose median the next block must exceed."""
-    return (each.block.timestamp for each in branch(entry, MEDIAN_BLOCKS))
+    return (ancestor.block.timestamp for ancestor in branch(entry, MEDIAN_BLOCKS))

@@ -8,15 +8,15 @@ other's work.
 
 from __future__ import annotations
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.chain.tree import Extended
 from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import LocalError, shown
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import NONCE_COUNT, Template, target_of_bits
 from nonsuch.networks.peer.consensus_rules import check_header
-from nonsuch.networks.peer.propagation import Relay
-from nonsuch.networks.peer.shared_state import State
+from nonsuch.networks.peer.propagation import Propagation
+from nonsuch.networks.peer.shared_state import SharedState
 from nonsuch.node import Cancel, Search, Searched
 from nonsuch.work.goals import First
 
@@ -30,14 +30,14 @@ RETRY_SECONDS = 1.0
 class Mining:
     """Makes blocks."""
 
-    def __init__(self, peer: State, relay: Relay) -> None:
+    def __init__(self, peer: SharedState, propagation: Propagation) -> None:
         self._peer = peer
-        self._relay = relay
+        self._propagation = propagation
         self._goal = First(target_of_bits(peer.ledger.bits))
         self._task = 0
         self._template: Template | None = None
-        self._templates: Recent[int, Template] = Recent(TEMPLATES_MAX)
-        self._number = 0
+        self._templates: BoundedDict[int, Template] = BoundedDict(TEMPLATES_MAX)
+        self._template_number = 0
 
     @property
     def busy(self) -> bool:
@@ -56,11 +56,11 @@ class Mining:
         template = ledger.template(self._peer.unix)
         self._peer.cancel(self.update)
         if template is not None:
-            self._search(template)
+            self._start_search(template)
         elif ledger.could_mine:
             self._peer.at(self._peer.now + RETRY_SECONDS, self.update)
 
-    def _search(self, template: Template) -> None:
+    def _start_search(self, template: Template) -> None:
         self._template = template
         self._task += 1
         first = self._peer.rng.randrange(NONCE_COUNT // 2)
@@ -73,7 +73,7 @@ class Mining:
             self._template = None
             self._peer.do(Cancel(self._task))
 
-    def searched(self, event: Searched) -> None:
+    def on_searched(self, event: Searched) -> None:
         """The search has ended, almost certainly with a block."""
         template = self._template
         if template is None or event.task != self._task:
@@ -81,18 +81,18 @@ class Mining:
         self._template = None
         if event.nonces:
             try:
-                self._make(template, event.nonces[0])
+                self._add_mined_block(template, event.nonces[0])
             except InvalidBlock as error:
                 raise LocalError(f"the search returned an invalid block: {error}") from None
 
-    def _make(self, template: Template, nonce: int) -> bool:
+    def _add_mined_block(self, template: Template, nonce: int) -> bool:
         """Add the block with this nonce. Returns whether it is the next one.
 
         Raises `InvalidBlock` if the nonce is not a proof.
         """
         check_header(template.header(nonce), self._peer.ledger.bits)
         block = template.block(nonce)
-        change = self._relay.take_block(block, None)[0]
+        change = self._propagation.take_block(block, None)[0]
         if not isinstance(change, Extended):
             return False
         self._peer.counts["mined"] += 1
@@ -109,11 +109,11 @@ class Mining:
         template = ledger.template(self._peer.unix)
         if template is None:
             return messages.Template(0, height, b"", ledger.bits, proof)
-        self._number += 1
-        self._templates[self._number] = template
-        return messages.Template(self._number, height, template.prefix, ledger.bits, proof)
+        self._template_number += 1
+        self._templates[self._template_number] = template
+        return messages.Template(self._template_number, height, template.prefix, ledger.bits, proof)
 
-    def offer(self, message: messages.OfferProof) -> messages.Reward:
+    def take_proof(self, message: messages.OfferProof) -> messages.Reward:
         """Take a client's proof."""
         template = self._templates.get(message.template)
         if template is None:
@@ -123,10 +123,10 @@ class Mining:
         if message.nonce >= NONCE_COUNT:
             return messages.Reward(False, f"the nonce {shown(message.nonce)} has more than 64 bits")
         try:
-            made = self._make(template, message.nonce)
+            is_next = self._add_mined_block(template, message.nonce)
         except InvalidBlock as error:
             return messages.Reward(False, str(error))
-        return messages.Reward(made, "" if made else "another block was first")
+        return messages.Reward(is_next, "" if is_next else "another block was first")
 
     def check(self) -> None:
         """Assert every invariant."""

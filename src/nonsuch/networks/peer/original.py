@@ -8,7 +8,7 @@ does not help: it is a hash of joined texts, and needs no search. Our own peers 
 `consensus_rules.py`, whose proofs do commit to the block.
 
 **Blocks.** When five transactions wait, a peer makes a block of them with the next proof. In
-`pickle` their times tell equal payments apart; in `text` they cannot (`dialects/transaction_identity.py`).
+`pickle`, but not in `text`, equal payments differ by time (`dialects/transaction_identity.py`).
 
 **The longest valid chain wins** (`standing`, `check_block`). Every five seconds, a peer asks its
 neighbours for their whole chains (`dialects/peer.py`). Of two with the same length, the one whose
@@ -38,7 +38,7 @@ from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
 from nonsuch.networks.peer.dialects.messages import Block, Entry, Transaction, parse_request
 from nonsuch.networks.peer.dialects.pickle import PICKLE
-from nonsuch.networks.peer.dialects.plain_blocks import plain
+from nonsuch.networks.peer.dialects.plain_blocks import block_as_dict
 from nonsuch.networks.peer.dialects.text import TEXT
 from nonsuch.work.presets import PEER_GENESIS_PROOF, PEER_TARGET, peer
 
@@ -93,14 +93,14 @@ def json_hash(value: object) -> str:
 def current_hash(previous_hash: str, entries: Iterable[Entry | str], proof: int) -> str:
     """64 hex digits: SHA-256 of JSON of the parent's hash, the entries and the proof, joined.
 
-    An entry of the pool is written as Python prints it, a pair of transaction and timestamp.
+    An entry of the mempool is written as Python prints it, a pair of transaction and timestamp.
     """
     return json_hash(previous_hash + "".join(str(entry) for entry in entries) + str(proof))
 
 
 def whole_hash(block: Block) -> str:
     """64 hex digits: SHA-256 of the whole block as JSON with sorted keys."""
-    return json_hash(plain(block))
+    return json_hash(block_as_dict(block))
 
 
 def genesis(dialect: str, timestamp: str) -> Block:

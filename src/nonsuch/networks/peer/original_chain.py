@@ -37,12 +37,12 @@ class OriginalChain:
 
     def __init__(self, dialect: str, timestamp: str) -> None:
         self._dialect = dialect
-        self._printed = json_chain_text if dialect == TEXT else chain_text
+        self._format_chain = json_chain_text if dialect == TEXT else chain_text
         self.blocks = [original.genesis(dialect, timestamp)]
         self.confirmed: Counter[str] = Counter()
         self._keys: set[str] = set()
         self._untimed: dict[str, str] = {}
-        self.size = self._size(self.blocks[0])
+        self.size = self._answer_bytes(self.blocks[0])
         self._shown: tuple[Block, ...] = ()
         self._checked: tuple[Block, ...] | None = None
 
@@ -89,7 +89,7 @@ class OriginalChain:
         return [key_of(entry, self._dialect) for entry in entries]
 
     def next_block(self, entries: Sequence[Entry], proof: int, timestamp: str) -> Block:
-        """The next block, with these entries of the pool."""
+        """The next block, with these entries of the mempool."""
         tip = self.tip
         texts = tuple(text for text, _ in entries)
         parent = tip.current_hash or original.whole_hash(tip)
@@ -103,20 +103,20 @@ class OriginalChain:
             raise WrongGenesis(
                 "the chain's first block is not a genesis: index 1, proof 100, no transactions"
             )
-        self.size += self._size(block) - self._size(self.blocks[0])
+        self.size += self._answer_bytes(block) - self._answer_bytes(self.blocks[0])
         self.blocks[0] = block
         self._shown = ()
 
     def date_tip(self, timestamp: str) -> None:
         """Give the last block another date. No hash of our blocks contains it."""
         self.blocks[-1] = msgspec.structs.replace(self.tip, timestamp=timestamp)
-        self.size = sum(map(self._size, self.blocks))
+        self.size = sum(map(self._answer_bytes, self.blocks))
         self._shown = ()
 
     def append(self, block: Block) -> None:
         """Add a block. Raises `InvalidBlock`."""
         original.check_block(self.tip, block, self._dialect)
-        self._place(block)
+        self._append_valid_block(block)
 
     def is_better(self, blocks: Sequence[Block]) -> bool:
         """Whether this chain, if valid, would replace ours. A genesis alone never does."""
@@ -127,37 +127,37 @@ class OriginalChain:
 
         Raises `InvalidBlock`, and then nothing has changed.
         """
-        fork = self._fork(blocks)
+        fork = self._common_length(blocks)
         original.check_block(blocks[0], blocks[1], self._dialect)
         for parent, block in zip(blocks[fork - 1 :], blocks[fork:], strict=False):
             original.check_block(parent, block, self._dialect)
         self.begin(blocks[0])
         left, joined = self.blocks[fork:], list(blocks[fork:])
         del self.blocks[fork:]
-        self.size -= sum(map(self._size, left))
+        self.size -= sum(map(self._answer_bytes, left))
         if left:
             self.confirmed, self._keys, self._untimed = Counter(), set(), {}
             for block in self.blocks:
-                self._index(block)
+                self._index_transactions(block)
         for block in joined:
-            self._place(block)
+            self._append_valid_block(block)
         return left, joined
 
-    def _fork(self, blocks: Sequence[Block]) -> int:
+    def _common_length(self, blocks: Sequence[Block]) -> int:
         """How many blocks both have. Any two geneses count as equal: each peer makes its own."""
         pairs = zip(self.blocks[1:], blocks[1:], strict=False)
         return 1 + next(
-            (at for at, (one, other) in enumerate(pairs) if one != other),
+            (index for index, (ours, theirs) in enumerate(pairs) if ours != theirs),
             min(len(self.blocks), len(blocks)) - 1,
         )
 
-    def _place(self, block: Block) -> None:
-        self._index(block)
+    def _append_valid_block(self, block: Block) -> None:
+        self._index_transactions(block)
         self.blocks.append(block)
         self._shown = ()
-        self.size += self._size(block)
+        self.size += self._answer_bytes(block)
 
-    def _index(self, block: Block) -> None:
+    def _index_transactions(self, block: Block) -> None:
         self.confirmed.update(block.transactions)
         if keys := self.keys_in(block):
             self._keys.update(keys)
@@ -165,9 +165,8 @@ class OriginalChain:
         for text in block.transactions:
             self._untimed[text] = max(block.timestamp, self._untimed.get(text, ""))
 
-    def _size(self, block: Block) -> int:
-        """Bytes that a block takes in an answer."""
-        return len(self._printed((block,)).encode())
+    def _answer_bytes(self, block: Block) -> int:
+        return len(self._format_chain((block,)).encode())
 
     def check(self) -> None:
         """Assert every invariant, once for each state."""
@@ -179,5 +178,5 @@ class OriginalChain:
         assert self.confirmed == Counter(
             text for block in self.blocks for text in block.transactions
         )
-        assert self.size == sum(map(self._size, self.blocks))
+        assert self.size == sum(map(self._answer_bytes, self.blocks))
         assert self.shown == tuple(self.blocks)

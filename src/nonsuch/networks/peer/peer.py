@@ -1,17 +1,17 @@
 """A peer: it takes transactions, passes them on, mines them five to a block, and checks everything.
 
     client ──tx──▶ on disk ──Accepted──▶ client
-                     │ relayed once                         what others have and we lack
+                     │ passed on once                       what others have and we lack
                      ▼                                                   │
                    waits ──five──▶ search ──▶ block ──▶ tree ◀── checked ┘
                      ▲                                    │
                      └────── what a reorg takes out ──────┘
 
-This file receives the events of the core. `links` has what all parts share, `relay` passes on what
-is new, `sync` fetches what is missing, `mining` makes blocks, `commands` answers clients, `clocks`
-and `names` find mistakes that people must correct, and `ledger` is the chain itself, without any
-messages. This peer follows the committed rule (`consensus_rules.py`); the one in `dialects/peer.py` follows
-the assignment's original rule (`original.py`).
+This file receives the events of the core, and hands them to the parts: `propagation.py` passes on
+what is new, `sync.py` fetches what is missing, `mining.py` makes blocks, and `ledger.py` is the
+chain itself, without any messages. `client_requests.py` answers clients; `clock_skew.py` and
+`id_conflicts.py` find mistakes that people must correct. This peer follows the committed rule
+(`consensus_rules.py`); `dialects/peer.py` follows the assignment's original rule (`original.py`).
 
 **What is on disk when.** A transaction is `Accepted` when it is on disk, and a proof is rewarded
 when its block is on disk. What comes from other peers is stored too, but no answer waits for it.
@@ -25,20 +25,20 @@ from nonsuch.core import Unexpected
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.block import Transaction
-from nonsuch.networks.peer.client_requests import TOO_FAST, Commands, is_near, refusal
-from nonsuch.networks.peer.clock_skew import Clocks
+from nonsuch.networks.peer.client_requests import TOO_FAST, ClientRequests, is_local, refusal_of
+from nonsuch.networks.peer.clock_skew import ClockSkew
 from nonsuch.networks.peer.consensus_rules import WrongTransaction, check_transaction
-from nonsuch.networks.peer.id_conflicts import Names
+from nonsuch.networks.peer.id_conflicts import IdConflicts
 from nonsuch.networks.peer.mining import Mining
-from nonsuch.networks.peer.propagation import Relay
+from nonsuch.networks.peer.propagation import Propagation
 from nonsuch.networks.peer.settings import PeerSettings
-from nonsuch.networks.peer.shared_state import REFUSAL_COST, Session, State
+from nonsuch.networks.peer.shared_state import REFUSAL_COST, PeerSession, SharedState
 from nonsuch.networks.peer.statistics import Standing
 from nonsuch.networks.peer.sync import Sync
 from nonsuch.node import LOCAL, Finish, Searched, Started, Stopping
 
 
-class Peer(State):
+class Peer(SharedState):
     """The core of a peer.
 
     `rng`, a random generator, spreads waits and searches; its seed makes a run repeatable.
@@ -49,30 +49,30 @@ class Peer(State):
         self, settings: PeerSettings, rng: random.Random, origin_seconds: float = 0.0
     ) -> None:
         super().__init__(settings, rng, origin_seconds)
-        self._names = Names(self)
-        self._clocks = Clocks(self)
-        self._relay = Relay(self, self._clocks)
-        self._sync = Sync(self, self._relay)
-        self._mining = Mining(self, self._relay)
-        self._commands = Commands(self, self._relay, self._mining, self._clocks)
+        self._id_conflicts = IdConflicts(self)
+        self._clock_skew = ClockSkew(self)
+        self._propagation = Propagation(self, self._clock_skew)
+        self._sync = Sync(self, self._propagation)
+        self._mining = Mining(self, self._propagation)
+        self._requests = ClientRequests(self, self._propagation, self._mining, self._clock_skew)
 
     def on_started(self, event: Started) -> None:
-        """Restore the tree and the pool; `records.py` says what is checked."""
-        ledger, kept = self.ledger, event.records
-        ledger.restore_blocks(each for each in kept if isinstance(each, records.BlockKept))
+        """Restore the tree and the mempool; `records.py` says what is checked."""
+        ledger, stored = self.ledger, event.records
+        ledger.restore_blocks(record for record in stored if isinstance(record, records.BlockKept))
         ledger.take_confirmed()
-        pooled = (each for each in kept if isinstance(each, records.TransactionPooled))
-        for key in ledger.restore(_checked(each.transaction) for each in pooled):
+        pooled = (record for record in stored if isinstance(record, records.TransactionPooled))
+        for key in ledger.restore(_validated_from_journal(record.transaction) for record in pooled):
             self.replace(records.transaction_subject(key), None)  # Its block is on disk as well.
-        if kept:
+        if stored:
             tip, waiting = ledger.tip, len(ledger.waiting)
             self.emit(facts.Restored(len(ledger.tree), tip.height, waiting, tip.block.id.hex()))
-        self._relay.start()
+        self._propagation.start()
         self.began = self.now
 
     def on_searched(self, event: Searched) -> None:
         """Make the block."""
-        self._mining.searched(event)
+        self._mining.on_searched(event)
 
     def on_stopping(self, event: Stopping) -> None:
         """End the search."""
@@ -81,13 +81,13 @@ class Peer(State):
 
     def settle(self) -> None:
         """Report a new tip, fetch from another peer if one has gone, and search for a block."""
-        self._relay.report_tip()
+        self._propagation.report_tip()
         self._sync.settle()
         self._mining.update()
 
     # Connections.
 
-    def opened(self, session: Session) -> None:
+    def opened(self, session: PeerSession) -> None:
         """The end that has called says hello."""
         if session.link is not None:
             network = self.ledger.genesis.id
@@ -99,27 +99,27 @@ class Peer(State):
         """Say why the connection ends."""
         return messages.Refused(reason[: messages.REASON_MAX])
 
-    def take(self, session: Session, message: object) -> None:
+    def take(self, session: PeerSession, message: object) -> None:
         """Take a message: the first must be a hello, or the answer to ours."""
         if session.role == "peer":
-            self._from_peer(session, message)
+            self._on_peer_message(session, message)
         elif session.role == "client":
-            self._from_client(session, message)
+            self._on_client_message(session, message)
         elif isinstance(message, messages.Hello) and session.link is None:
-            self._hello(session, message)
+            self._on_hello(session, message)
         elif isinstance(message, messages.Welcome) and session.link is not None:
             session.name, session.node = message.name, message.node
             if message.node == self.node:  # The driver cannot see this behind a forwarded port.
                 self.met_itself(session)
             else:
-                self._joined(session)
+                self._on_peer_joined(session)
         elif isinstance(message, messages.Refused) and session.link is not None:
             self.drop(session, f"it says: {message.reason}")
         else:
             raise Unexpected(message, "before a hello")
 
-    def _hello(self, session: Session, hello: messages.Hello) -> None:
-        if objection := self._objection(hello):
+    def _on_hello(self, session: PeerSession, hello: messages.Hello) -> None:
+        if objection := self._refusal_reason(hello):
             self.drop(session, objection)
             return
         session.name, session.node = hello.name, hello.node
@@ -127,72 +127,73 @@ class Peer(State):
         if hello.role == "peer" and hello.node == self.node:
             self.release(session, "this peer has connected to itself")  # The other end reports it.
         elif hello.role == "peer":
-            self._joined(session)
+            self._on_peer_joined(session)
         else:
             self.greeted(session, "client")
 
-    def _objection(self, hello: messages.Hello) -> str:
+    def _refusal_reason(self, hello: messages.Hello) -> str:
         """Why a peer or client cannot take part; empty if it can."""
         ours = (messages.PROTOCOL, messages.VERSION, messages.RULE)
         theirs = (hello.protocol, hello.version, hello.rule)
         if ours != theirs:
-            said, spoken = (
-                f"{each[0]} version {each[1]}, {each[2]} rule" for each in (theirs, ours)
+            their_words, our_words = (
+                f"{side[0]} version {side[1]}, {side[2]} rule" for side in (theirs, ours)
             )
-            return f"this peer speaks {spoken}, not {said}"
+            return f"this peer speaks {our_words}, not {their_words}"
         if hello.role == "peer" and hello.network != self.ledger.genesis.id:
             return "this peer belongs to another network: the name or the target differs"
         return ""
 
-    def _joined(self, session: Session) -> None:
+    def _on_peer_joined(self, session: PeerSession) -> None:
         self.reached(session)
-        self._names.joined(session)
-        self.send(session.number, self._relay.heartbeat())
+        self._id_conflicts.on_peer_joined(session)
+        self.send(session.number, self._propagation.heartbeat())
 
     # Messages.
 
-    def _from_peer(self, session: Session, message: object) -> None:
+    def _on_peer_message(self, session: PeerSession, message: object) -> None:
         match message:
             case messages.Heartbeat():
-                self._names.heard(session)
-                self._clocks.heard(session, message.clock)
-                self._sync.heartbeat(session, message)
+                self._id_conflicts.on_heartbeat(session)
+                self._clock_skew.on_heartbeat(session, message.clock)
+                self._sync.on_heartbeat(session, message)
             case messages.AnnounceBlock(block=form):
-                self._sync.announced(session, form)
+                self._sync.on_block_announced(session, form)
             case messages.Transactions():
-                self._relay.take_transactions(session, message)
+                self._propagation.take_transactions(session, message)
             case messages.AskTransactions():
-                self._relay.answer_transactions(session, message)
+                self._propagation.answer_transactions(session, message)
             case messages.AskHeaders():
                 self._sync.answer_headers(session, message)
             case messages.Headers():
-                self._sync.headers(session, message)
+                self._sync.on_headers(session, message)
             case messages.AskBlocks():
                 self._sync.answer_blocks(session, message)
             case messages.Blocks():
-                self._sync.blocks(session, message)
+                self._sync.on_blocks(session, message)
             case messages.Refused(reason=reason):
                 self.drop(session, f"it says: {reason}")
             case _:
                 raise Unexpected(message, "from a peer")
 
-    def _from_client(self, session: Session, message: object) -> None:
+    def _on_client_message(self, session: PeerSession, message: object) -> None:
         if not isinstance(message, messages.Request):
             raise Unexpected(message, "from a client")
-        if session.may_ask(self.now, self._commands.shown_bytes(message)):
-            self._answer(session.number, message, session.address)
+        if session.may_ask(self.now, self._requests.shown_bytes(message)):
+            self._answer_request(session.number, message, session.address)
         else:
             self.counts["refused"] += isinstance(message, messages.SubmitTransaction)
-            self.send(session.number, refusal(message))
+            self.send(session.number, refusal_of(message))
             self.charge(session, REFUSAL_COST, TOO_FAST)
 
     def on_local(self, message: object) -> None:
         """Answer the node's own user."""
         if isinstance(message, messages.Request):
-            self._answer(LOCAL, message, "local")
+            self._answer_request(LOCAL, message, "local")
 
-    def _answer(self, number: int, request: messages.Request, address: str) -> None:
-        answer = self._commands.take(request, address, may_stop=number == LOCAL or is_near(address))
+    def _answer_request(self, number: int, request: messages.Request, address: str) -> None:
+        may_stop = number == LOCAL or is_local(address)
+        answer = self._requests.answer(request, address, may_stop=may_stop)
         self.send(number, answer)
         if isinstance(answer, messages.Stopped) and not answer.reason:
             self.do(Finish())
@@ -226,7 +227,7 @@ class Peer(State):
         self._mining.check()
 
 
-def _checked(transaction: Transaction) -> Transaction:
+def _validated_from_journal(transaction: Transaction) -> Transaction:
     try:
         check_transaction(transaction)
     except WrongTransaction as error:

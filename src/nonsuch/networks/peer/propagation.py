@@ -21,30 +21,30 @@ from nonsuch.chain.tree import Change, Extended, Invalid, Reorged, SideBranch, b
 from nonsuch.chain.validation import TimestampTooNew
 from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.block import Block, Transaction
-from nonsuch.networks.peer.clock_skew import Clocks
+from nonsuch.networks.peer.clock_skew import ClockSkew
 from nonsuch.networks.peer.consensus_rules import WrongTransaction
-from nonsuch.networks.peer.shared_state import Session, State
+from nonsuch.networks.peer.shared_state import PeerSession, SharedState
 from nonsuch.node import LOCAL
 
 
-class Relay:
+class Propagation:
     """Sends everything that was not asked for."""
 
-    def __init__(self, peer: State, clocks: Clocks) -> None:
+    def __init__(self, peer: SharedState, clock_skew: ClockSkew) -> None:
         self._peer = peer
-        self._clocks = clocks
-        self._reported = b""
-        self._joined = 0
+        self._clock_skew = clock_skew
+        self._reported_tip = b""
+        self._joined_count = 0
 
     # Heartbeats.
 
     def start(self) -> None:
         """Begin to send heartbeats."""
-        self._peer.at(self._peer.now + self._peer.settings.heartbeat_seconds, self._beat)
+        self._peer.at(self._peer.now + self._peer.settings.heartbeat_seconds, self._send_heartbeats)
 
-    def _beat(self) -> None:
+    def _send_heartbeats(self) -> None:
         self.start()
-        self.tell(self._peer.peers(), self.heartbeat())
+        self.send_to(self._peer.peers(), self.heartbeat())
 
     def heartbeat(self) -> messages.Heartbeat:
         """The current state of this peer."""
@@ -59,18 +59,18 @@ class Relay:
             max(0, int(self._peer.unix)),
         )
 
-    def tell(self, sessions: Iterable[Session], message: messages.Message) -> None:
+    def send_to(self, sessions: Iterable[PeerSession], message: messages.Message) -> None:
         """Send a message to several peers."""
         for session in sessions:
             self._peer.send(session.number, message)
 
-    def _others(self, session: Session | None) -> list[Session]:
-        return [each for each in self._peer.peers() if each is not session]
+    def _peers_except(self, session: PeerSession | None) -> list[PeerSession]:
+        return [other for other in self._peer.peers() if other is not session]
 
     # Blocks.
 
     def take_block(
-        self, block: Block, session: Session | None, *, announces: bool = True
+        self, block: Block, session: PeerSession | None, *, announces: bool = True
     ) -> list[Change[Block]]:
         """Add a block that was checked by itself to the tree, announce it, and write it to disk.
 
@@ -84,9 +84,10 @@ class Relay:
         wanted = session is None or not announces
         changes = peer.ledger.connect(block, source, peer.unix, wanted=wanted)
         if peer.ledger.tip is not before and announces:
-            self.tell(self._others(session), messages.AnnounceBlock(peer.ledger.tip.block.form))
+            form = peer.ledger.tip.block.form
+            self.send_to(self._peers_except(session), messages.AnnounceBlock(form))
         for change in changes:
-            self._follow(change)
+            self._on_tree_change(change)
         if session is not None and announces and isinstance(changes[0], Extended):
             name, parent, height = block.id.hex(), block.parent.hex(), peer.ledger.tip.height
             peer.emit(facts.BlockAccepted(name, parent, height, session.address))
@@ -94,24 +95,24 @@ class Relay:
             peer.replace(records.transaction_subject(key), None)  # Its block is on disk.
         return changes
 
-    def _follow(self, change: Change[Block]) -> None:
+    def _on_tree_change(self, change: Change[Block]) -> None:
         match change:
             case Invalid(error=error, source=source):
                 offender = self._peer.sessions.get(source)
                 if offender is not None:
                     self._peer.charge(offender, error.cost, str(error))
                     if isinstance(error, TimestampTooNew):
-                        self._clocks.refused(offender, change.block.timestamp)
+                        self._clock_skew.on_block_too_new(offender, change.block.timestamp)
             case Extended() | Reorged() | SideBranch():
                 self._peer.keep(records.CHAIN_SUBJECT, records.BlockKept.of(change.block))
-                self._joined += isinstance(change, Extended)
+                self._joined_count += isinstance(change, Extended)
                 if isinstance(change, Reorged):
-                    self._joined += len(change.connected)
-                    self._tell_reorg(change)
+                    self._joined_count += len(change.connected)
+                    self._emit_reorg(change)
             case _:
                 pass
 
-    def _tell_reorg(self, change: Reorged[Block]) -> None:
+    def _emit_reorg(self, change: Reorged[Block]) -> None:
         assert change.fork is not None, "all branches have the same genesis"
         left, joined, fork = len(change.disconnected), len(change.connected), change.fork.height
         tip = change.block.id.hex()
@@ -120,11 +121,11 @@ class Relay:
     def report_tip(self) -> None:
         """After each event: report a new tip, and the content of the blocks that have joined."""
         peer, tip = self._peer, self._peer.ledger.tip
-        if tip.block.id == self._reported:
+        if tip.block.id == self._reported_tip:
             return
-        for entry in reversed([*branch(tip, min(self._joined, facts.CONTENTS_MAX))]):
+        for entry in reversed([*branch(tip, min(self._joined_count, facts.CONTENTS_MAX))]):
             peer.emit(facts.content_of(entry.block, entry.height))
-        self._reported, self._joined = tip.block.id, 0
+        self._reported_tip, self._joined_count = tip.block.id, 0
         peer.emit(facts.TipMoved(tip.block.id.hex(), tip.height, len(peer.ledger.waiting)))
 
     # Transactions.
@@ -132,10 +133,10 @@ class Relay:
     def take_transaction(self, transaction: Transaction, address: str) -> None:
         """Accept, pass on and store a client's transaction. Raises what `Ledger.submit` raises."""
         key = self._peer.ledger.submit(transaction, self._peer.unix)
-        self.tell(self._peer.peers(), messages.Transactions((transaction,)))
-        self._accepted(key, transaction, address, from_client=True)
+        self.send_to(self._peer.peers(), messages.Transactions((transaction,)))
+        self._store_accepted(key, transaction, address, from_client=True)
 
-    def take_transactions(self, session: Session, message: messages.Transactions) -> None:
+    def take_transactions(self, session: PeerSession, message: messages.Transactions) -> None:
         """Accept transactions from a peer. Those above its rate limit are ignored."""
         peer = self._peer
         if not session.transactions.spend(peer.now, len(message.transactions)):
@@ -150,26 +151,26 @@ class Relay:
             except TransactionRefused:
                 continue
         if new:
-            self.tell(self._others(session), messages.Transactions(tuple(new.values())))
+            self.send_to(self._peers_except(session), messages.Transactions(tuple(new.values())))
         for key, transaction in new.items():
-            self._accepted(key, transaction, session.address, from_client=False)
+            self._store_accepted(key, transaction, session.address, from_client=False)
         if new and len(message.transactions) == messages.TRANSACTIONS_MAX:
             self.ask_transactions(session)  # The message was full, so there may be more.
 
-    def _accepted(
+    def _store_accepted(
         self, key: bytes, transaction: Transaction, address: str, *, from_client: bool
     ) -> None:
         peer = self._peer
         peer.counts["accepted"] += 1
         peer.replace(records.transaction_subject(key), records.TransactionPooled(transaction))
-        said, waiting = (transaction.sender, transaction.content), len(peer.ledger.waiting)
-        peer.emit(facts.TransactionAccepted(*said, waiting, address, key.hex(), from_client))
+        texts, waiting = (transaction.sender, transaction.content), len(peer.ledger.waiting)
+        peer.emit(facts.TransactionAccepted(*texts, waiting, address, key.hex(), from_client))
 
-    def ask_transactions(self, session: Session) -> None:
+    def ask_transactions(self, session: PeerSession) -> None:
         """Ask a peer for the waiting transactions that we do not have."""
-        self._peer.send(session.number, messages.AskTransactions(self._peer.ledger.known))
+        self._peer.send(session.number, messages.AskTransactions(self._peer.ledger.short_keys))
 
-    def answer_transactions(self, session: Session, message: messages.AskTransactions) -> None:
+    def answer_transactions(self, session: PeerSession, message: messages.AskTransactions) -> None:
         """Send a peer some of the waiting transactions that it does not have."""
         if not session.questions.spend(self._peer.now):
             return

@@ -58,9 +58,6 @@ class TransactionPooled(msgspec.Struct, frozen=True, array_like=True, tag=1):
     transaction: Transaction
 
 
-Record = BlockKept | TransactionPooled
-
-
 def transaction_subject(key: bytes) -> str:
     """The subject of the transaction with this key."""
     return f"tx:{key.hex()}"
@@ -88,7 +85,7 @@ _encoder = msgspec.msgpack.Encoder()
 _decoder = msgspec.msgpack.Decoder(TransactionPooled)
 
 
-def keys_kept(keys: bytes) -> tuple[bytes, ...]:
+def unpack_keys(keys: bytes) -> tuple[bytes, ...]:
     """The keys, or their beginnings, in a `BlockKept`."""
     return _keys.unpack(keys)
 

@@ -51,7 +51,7 @@ class PeerSettings(Settings, frozen=True):
     """Whether the peer searches for a block when its mempool has five transactions."""
 
     heartbeat_seconds: Annotated[
-        float, SECONDS.saying("Seconds between two heartbeats to neighbours")
+        float, SECONDS.with_help("Seconds between two heartbeats to neighbours")
     ] = 5.0
     """How often the peer sends its state to other peers."""
 

@@ -1,7 +1,7 @@
 """What the parts of a peer share: its settings, its connections and its chain.
 
 `BasePeer` is the base of all peers: those with our own wire, and those that speak a dialect.
-`State` adds what the parts of a peer with our own wire need. Each part gets the core as its `peer`.
+`SharedState` adds what the parts of a peer with our own wire need: each gets it as its `peer`.
 
 **Neighbours** are configured. The peer tries to connect to each, and again when the connection is
 lost. Each neighbour has its own wait between attempts, which doubles up to a maximum. The peer
@@ -28,7 +28,7 @@ from nonsuch.basics.token_buckets import Budget
 from nonsuch.core import Link, Server
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.dialects import messages as dialect
-from nonsuch.networks.peer.ledger import Ledger
+from nonsuch.networks.peer.ledger import PeerLedger
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.statistics import NeighbourStatistics, PeerStatistics, Standing
 from nonsuch.node import Connected
@@ -53,8 +53,7 @@ REFUSAL_COST = 1
 """What a client's request above these rates costs: after a thousand the connection ends."""
 
 
-def _budget(rate: float, burst: float) -> Budget:
-    """A field that gives each connection its own budget."""
+def _budget_field(rate: float, burst: float) -> Budget:
     return msgspec.field(default_factory=lambda: Budget(rate, burst))
 
 
@@ -65,19 +64,19 @@ class Claim(NamedTuple):
     tip: bytes
 
 
-class Session(core.Session, eq=False, kw_only=True):
+class PeerSession(core.Session, eq=False, kw_only=True):
     """One connection. `stalls` counts how often it did not send what it claimed to have.
 
     `node` is the random number of the peer at the other end, and `clock` the Unix time there when
     our own monotonic clock showed 0; None if it is not known. `is_compared` is set once the peer's
     ID was compared with others.
 
-    The last fields are for dialects. `nonsuch` is set for one of our own peers. A neighbour was
-    `asked` and has not answered yet; `tip` is the last block that it has shown, and `pool_at` is
-    when it has shown its waiting transactions. A caller has seen our chain up to the hash `told`;
-    `late` is its request that is answered later, and `given` the transaction that it sent last.
-    It `is_client` if it has begun with another request than `hb`, which no peer's heartbeat does.
-    `refused` is its last invalid proof that was examined, after the proof that it should follow.
+    The last fields are for dialects. `nonsuch` is set for one of our own peers. A neighbour
+    `is_asked` until it answers; `tip` is the last block that it has shown, and `mempool_at` is when
+    it has shown its mempool. A caller has seen our chain up to the hash `shown_tip`; its
+    `late_request` is answered later. It `is_client` if it has begun with another request than `hb`,
+    which no peer's heartbeat does. `refused` is its last invalid proof that was examined, after the
+    proof that it should follow.
     """
 
     link: Neighbour | None = None
@@ -88,30 +87,30 @@ class Session(core.Session, eq=False, kw_only=True):
     claim: Claim | None = None
     stalls: float = 0.0
     asks_at: float = -math.inf
-    blocks: Budget = _budget(BLOCKS_RATE, BLOCKS_BURST)
-    transactions: Budget = _budget(TRANSACTIONS_RATE, TRANSACTIONS_BURST)
-    questions: Budget = _budget(QUESTIONS_RATE, QUESTIONS_BURST)
-    shown: Budget = _budget(SHOWN_RATE, SHOWN_BURST)
+    blocks: Budget = _budget_field(BLOCKS_RATE, BLOCKS_BURST)
+    transactions: Budget = _budget_field(TRANSACTIONS_RATE, TRANSACTIONS_BURST)
+    questions: Budget = _budget_field(QUESTIONS_RATE, QUESTIONS_BURST)
+    shown: Budget = _budget_field(SHOWN_RATE, SHOWN_BURST)
     nonsuch: bool = False
     keeps_times: bool | None = None
-    asked: bool = False
+    is_asked: bool = False
     tip: dialect.Block | None = None
-    pool_at: float | None = None
-    told: str | None = None
-    late: dialect.Request | None = None
-    given: str | None = None
+    mempool_at: float | None = None
+    shown_tip: str | None = None
+    late_request: dialect.Request | None = None
+    last_transaction: str | None = None
     is_client: bool = False
     refused: tuple[int, int] | None = None
 
     @property
-    def place(self) -> str:
+    def known_address(self) -> str:
         """Where people find the peer: the configured address, or else where it called from."""
         return self.address if self.link is None else self.link.name
 
     def may_ask(self, now: float, chain_bytes: int) -> bool:
         """Whether a client's request may be answered, with `chain_bytes` of the chain.
 
-        If not, the caller refuses it, in its place among the answers, and charges the client.
+        If not, the caller refuses it, in its turn among the answers, and charges the client.
         """
         return self.questions.spend(now) and self.shown.spend(now, chain_bytes)
 
@@ -133,7 +132,7 @@ class Neighbour(Link):
         self.configured_id = self.known_as = configured_id
 
 
-class BasePeer(Server[Session]):
+class BasePeer(Server[PeerSession]):
     """A core with configured neighbours. `rng`, a random generator, spreads waits and searches."""
 
     def __init__(self, settings: PeerSettings, rng: random.Random, origin_seconds: float) -> None:
@@ -149,18 +148,19 @@ class BasePeer(Server[Session]):
         self.began = 0.0
         ids = dict(zip(settings.neighbours, settings.neighbour_names, strict=False))
         self.links = {
-            each: Neighbour(self, each, ids.get(each, "")) for each in settings.neighbours
+            address: Neighbour(self, address, ids.get(address, ""))
+            for address in settings.neighbours
         }
 
-    def peers(self) -> list[Session]:
+    def peers(self) -> list[PeerSession]:
         """The connections to peers that have said hello."""
-        return [each for each in self.sessions.values() if each.role == "peer"]
+        return [session for session in self.sessions.values() if session.role == "peer"]
 
     # Connections begin and end.
 
     def on_connected(self, event: Connected) -> None:
         """A neighbour has answered, or another peer or client has called."""
-        session = Session(event.peer, event.address, self.now)
+        session = PeerSession(event.peer, event.address, self.now)
         if not self.admit(session):
             return
         if event.is_self:
@@ -168,29 +168,29 @@ class BasePeer(Server[Session]):
         else:
             self.opened(session)
 
-    def met_itself(self, session: Session) -> None:
+    def met_itself(self, session: PeerSession) -> None:
         """A configured neighbour is this peer: end the connection, and forget the neighbour."""
         link, why = session.link, "this peer has connected to itself"
         assert link is not None
-        self._remove(session, why)
+        self._remove_session(session, why)
         self.unlink(link, why)
         del self.links[link.name]
         advice = "the peer ignores its own address; correct it if you meant another peer"
         self.emit(facts.NeighbourIsSelf(link.name, link.configured_id, advice))
 
-    def opened(self, session: Session) -> None:
+    def opened(self, session: PeerSession) -> None:
         """A connection is open."""
 
-    def left(self, session: Session, why: str) -> None:
+    def left(self, session: PeerSession, why: str) -> None:
         """Nothing more can be fetched from this peer."""
         session.claim = None
 
-    def silence_allowed(self, session: Session) -> float:
+    def silence_allowed(self, session: PeerSession) -> float:
         """A client has no heartbeat, so it may be silent for longer."""
         settings = self.settings
         return settings.silent_seconds if session.role == "peer" else settings.client_seconds
 
-    def reached(self, session: Session) -> None:
+    def reached(self, session: PeerSession) -> None:
         """A peer has said hello: report it."""
         self.greeted(session, "peer")
         if session.link is None:
@@ -199,7 +199,7 @@ class BasePeer(Server[Session]):
             session.link.known_as = session.name
             session.link.welcomed()
 
-    def settled(self, session: Session) -> None:
+    def settled(self, session: PeerSession) -> None:
         """The peer works as it should."""
         if session.link is not None:
             session.link.settled()
@@ -219,7 +219,7 @@ class BasePeer(Server[Session]):
             connections=len(self.sessions),
             peers=len(self.peers()),
             neighbours=len(self.links),
-            neighbours_reached=sum(each.link is not None for each in self.peers()),
+            neighbours_reached=sum(session.link is not None for session in self.peers()),
             mined=self.counts["mined"],
             accepted=self.counts["accepted"],
             refused=self.counts["refused"],
@@ -236,16 +236,19 @@ class BasePeer(Server[Session]):
         A neighbour that has also called this peer is listed once.
         """
         peers = self.peers()
-        reached = {each.place: each for each in peers if each.link is not None}
-        listed = {_identity(session) for session in reached.values()}
-        callers = [each for each in peers if each.link is None and _identity(each) not in listed]
+        reached = {peer.known_address: peer for peer in peers if peer.link is not None}
+        listed = {_peer_key(session) for session in reached.values()}
+        callers = [peer for peer in peers if peer.link is None and _peer_key(peer) not in listed]
         configured = [
-            self._described(link.known_as, link.name, reached.get(link.name))
+            self._describe_peer(link.known_as, link.name, reached.get(link.name))
             for link in self.links.values()
         ]
-        return [*configured, *(self._described(each.name, each.address, each) for each in callers)]
+        others = (self._describe_peer(peer.name, peer.address, peer) for peer in callers)
+        return [*configured, *others]
 
-    def _described(self, name: str, address: str, session: Session | None) -> NeighbourStatistics:
+    def _describe_peer(
+        self, name: str, address: str, session: PeerSession | None
+    ) -> NeighbourStatistics:
         tip = b"" if session is None or session.claim is None else session.claim.tip
         height = self.height_of(tip) if tip else None
         return NeighbourStatistics(name, address, session is not None, tip.hex(), height)
@@ -255,15 +258,15 @@ class BasePeer(Server[Session]):
         return None
 
 
-class State(BasePeer):
+class SharedState(BasePeer):
     """Everything that a peer with our own wire knows."""
 
     def __init__(self, settings: PeerSettings, rng: random.Random, origin_seconds: float) -> None:
         super().__init__(settings, rng, origin_seconds)
         self.node = rng.randbytes(messages.NODE_BYTES)
-        self.ledger = Ledger(settings)  # It is replaced if our clock is corrected.
+        self.ledger = PeerLedger(settings)  # It is replaced if our clock is corrected.
 
 
-def _identity(session: Session) -> tuple[str, str]:
+def _peer_key(session: PeerSession) -> tuple[str, str]:
     """The name and the host of a peer: its two connections have different ports."""
     return session.name, session.address.rpartition(":")[0]

@@ -10,7 +10,7 @@ from nonsuch.live.driver import Node
 from nonsuch.live.run import answered_in_time
 from nonsuch.live.tcp import Address
 from nonsuch.networks.peer.block import MICROSECONDS
-from nonsuch.networks.peer.client import Client
+from nonsuch.networks.peer.client import PeerClient
 from nonsuch.networks.peer.messages import TEXT_MAX, SubmitTransaction, Verdict
 from nonsuch.networks.peer.wire import PeerWire
 
@@ -19,7 +19,8 @@ async def submit_transaction(sender: str, text: str, host: str, port: int) -> No
     """Give a peer a transaction. Raises `LocalError` if the peer does not take it."""
     timestamp = time.time_ns() * MICROSECONDS // 10**9
     # Longer texts do not fit into a request. The peer refuses them also when they are cut.
-    core = Client(SubmitTransaction(sender[:TEXT_MAX], text[:TEXT_MAX], timestamp), random.Random())
+    request = SubmitTransaction(sender[:TEXT_MAX], text[:TEXT_MAX], timestamp)
+    core = PeerClient(request, random.Random())
     node = Node(core, dial=Address(host, port, lambda: PeerWire(dialled=True)))
     async with answered_in_time():
         await node.run()

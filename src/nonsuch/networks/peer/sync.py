@@ -26,8 +26,8 @@ from nonsuch.errors import RemoteError
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import Block, BlockForm, Header
 from nonsuch.networks.peer.consensus_rules import check_body, check_header
-from nonsuch.networks.peer.propagation import Relay
-from nonsuch.networks.peer.shared_state import Claim, Session, State
+from nonsuch.networks.peer.propagation import Propagation
+from nonsuch.networks.peer.shared_state import Claim, PeerSession, SharedState
 
 WINDOW_BLOCKS = 2 * messages.BLOCKS_MAX
 """Blocks requested at once: two messages, so that one is checked while the next arrives."""
@@ -51,24 +51,24 @@ class Lapse(RemoteError):
 class _Download(msgspec.Struct, eq=False):
     """What is being fetched from one peer.
 
-    `plan` has headers whose blocks must still be requested, `asked` those whose blocks were
+    `plan` has headers whose blocks must still be requested, `requested` those whose blocks were
     requested. If both are empty, headers were requested. `last` is the id of the last header.
     """
 
-    session: Session
+    session: PeerSession
     began: float
     blocks: int = 0
     plan: deque[Header] = msgspec.field(default_factory=deque)
-    asked: dict[bytes, Header] = msgspec.field(default_factory=dict)
+    requested: dict[bytes, Header] = msgspec.field(default_factory=dict)
     last: bytes | None = None
 
 
 class Sync:
     """Fetches what other peers have and this one lacks."""
 
-    def __init__(self, peer: State, relay: Relay) -> None:
+    def __init__(self, peer: SharedState, propagation: Propagation) -> None:
         self._peer = peer
-        self._relay = relay
+        self._propagation = propagation
         self._download: _Download | None = None
 
     @property
@@ -76,31 +76,31 @@ class Sync:
         """Whether this peer is fetching something."""
         return self._download is not None
 
-    def _ask(self, download: _Download, request: messages.Message) -> None:
+    def _send_request(self, download: _Download, request: messages.Message) -> None:
         """Ask the peer for something. It must answer in time."""
         self._peer.send(download.session.number, request)
-        self._peer.at_silence(self._peer.now + self._peer.settings.sync_seconds, self._late)
+        self._peer.at_silence(self._peer.now + self._peer.settings.sync_seconds, self._on_timeout)
 
-    def _late(self) -> None:
-        self._lapse(Lapse("it does not send what it claims to have"))
+    def _on_timeout(self) -> None:
+        self._abort_download(Lapse("it does not send what it claims to have"))
 
-    def _end(self) -> None:
+    def _end_download(self) -> None:
         self._download = None
-        self._peer.cancel(self._late)
+        self._peer.cancel(self._on_timeout)
 
     # What other peers report.
 
-    def heartbeat(self, session: Session, message: messages.Heartbeat) -> None:
+    def on_heartbeat(self, session: PeerSession, message: messages.Heartbeat) -> None:
         """Compare a peer's chain and waiting transactions with ours."""
         self._peer.settled(session)
         session.claim = Claim(int.from_bytes(message.work, "big"), message.tip)
-        if self._is_ahead(session):
-            self._choose()
+        if self._has_better_chain(session):
+            self._start_best_download()
         elif message.digest != self._peer.ledger.digest and self._peer.now >= session.asks_at:
             session.asks_at = self._peer.now + ASK_AGAIN_SECONDS
-            self._relay.ask_transactions(session)
+            self._propagation.ask_transactions(session)
 
-    def announced(self, session: Session, form: BlockForm) -> None:
+    def on_block_announced(self, session: PeerSession, form: BlockForm) -> None:
         """Take a new block that a peer announces. Raises `InvalidBlock`."""
         header = Header(form.header)
         tree = self._peer.ledger.tree
@@ -113,48 +113,47 @@ class Sync:
             work = self._peer.ledger.tip.chainwork + block.work
             if session.claim is None or session.claim.work < work:
                 session.claim = Claim(work, block.id)
-            self._choose()
+            self._start_best_download()
             return
         check_body(block)
-        changes = self._relay.take_block(block, session)
+        changes = self._propagation.take_block(block, session)
         if isinstance(changes[0], SideBranch):
             # The peer seems to be behind, so send it our state.
-            self._relay.tell([session], self._relay.heartbeat())
+            self._propagation.send_to([session], self._propagation.heartbeat())
 
     def settle(self) -> None:
         """After each event: choose another peer if the one that we fetch from has gone."""
-        if self._download is not None and not self._is_here(self._download.session):
-            self._end()
-            self._choose()
+        if self._download is not None and not self._is_connected(self._download.session):
+            self._end_download()
+            self._start_best_download()
 
-    def _is_here(self, session: Session) -> bool:
+    def _is_connected(self, session: PeerSession) -> bool:
         return self._peer.sessions.get(session.number) is session
 
-    def _is_ahead(self, session: Session) -> bool:
+    def _has_better_chain(self, session: PeerSession) -> bool:
         claim = session.claim
         if claim is None or claim.tip in self._peer.ledger.tree:
             return False
         return self._peer.ledger.is_better(claim.work, claim.tip)
 
-    def _choose(self) -> None:
-        """Begin to fetch from the best peer with a better chain, unless a download is running."""
+    def _start_best_download(self) -> None:
         if self._download is not None:
             return
-        ahead = [each for each in self._peer.peers() if self._is_ahead(each)]
+        ahead = [peer for peer in self._peer.peers() if self._has_better_chain(peer)]
         if ahead:
-            session = min(ahead, key=lambda each: (int(each.stalls), each.link is None))
+            session = min(ahead, key=lambda peer: (int(peer.stalls), peer.link is None))
             self._download = _Download(session, self._peer.now)
-            self._ask_headers(self._download)
+            self._request_headers(self._download)
 
     # Headers.
 
-    def _ask_headers(self, download: _Download) -> None:
+    def _request_headers(self, download: _Download) -> None:
         locator = self._peer.ledger.tree.locator()
         if download.last is not None:
             locator.insert(0, download.last)
-        self._ask(download, messages.AskHeaders(tuple(locator)))
+        self._send_request(download, messages.AskHeaders(tuple(locator)))
 
-    def answer_headers(self, session: Session, message: messages.AskHeaders) -> None:
+    def answer_headers(self, session: PeerSession, message: messages.AskHeaders) -> None:
         """Send a peer the headers that it lacks."""
         blocks = self._peer.ledger.tree.after(message.locator, messages.HEADERS_MAX)
         # Charge 1 for the request itself, because an empty answer costs something too.
@@ -162,26 +161,26 @@ class Sync:
             headers = tuple(block.header_data for block in blocks)
             self._peer.send(session.number, messages.Headers(headers))
 
-    def headers(self, session: Session, message: messages.Headers) -> None:
+    def on_headers(self, session: PeerSession, message: messages.Headers) -> None:
         """Take the requested headers. Raises `InvalidBlock`."""
         download = self._download_from(session)
-        if download is None or download.plan or download.asked:
+        if download is None or download.plan or download.requested:
             self._peer.charge(session, UNASKED_COST, "headers that were not requested")
             return
         headers = [Header(data) for data in message.headers]
-        self._check(headers)
+        self._validate_headers(headers)
         new = [header for header in headers if header.id not in self._peer.ledger.tree]
         if new:
             download.plan.extend(new)
             download.last = new[-1].id
-            self._ask_blocks(download)
-        elif len(headers) == messages.HEADERS_MAX and self._is_further(download, headers[-1]):
+            self._request_blocks(download)
+        elif len(headers) == messages.HEADERS_MAX and self._makes_progress(download, headers[-1]):
             download.last = headers[-1].id
-            self._ask_headers(download)
+            self._request_headers(download)
         else:
-            self._lapse(Lapse("it claims a better chain than it has"))
+            self._abort_download(Lapse("it claims a better chain than it has"))
 
-    def _check(self, headers: list[Header]) -> None:
+    def _validate_headers(self, headers: list[Header]) -> None:
         """Check each header's work and parent; the first must follow a block that we have."""
         if headers and headers[0].parent not in self._peer.ledger.tree:
             raise WrongParent("the first header does not follow a known block")
@@ -192,7 +191,7 @@ class Sync:
                 check_parent(header.parent, previous.id)
             previous = header
 
-    def _is_further(self, download: _Download, header: Header) -> bool:
+    def _makes_progress(self, download: _Download, header: Header) -> bool:
         """Whether these known headers are higher than the last ones, so that the rounds end."""
         tree = self._peer.ledger.tree
         last = None if download.last is None else tree.entry(download.last)
@@ -201,22 +200,21 @@ class Sync:
 
     # Blocks.
 
-    def _ask_blocks(self, download: _Download) -> None:
-        """Request blocks until the window is full."""
-        while download.plan and len(download.asked) <= WINDOW_BLOCKS - messages.BLOCKS_MAX:
+    def _request_blocks(self, download: _Download) -> None:
+        while download.plan and len(download.requested) <= WINDOW_BLOCKS - messages.BLOCKS_MAX:
             count = min(messages.BLOCKS_MAX, len(download.plan))
             batch = [download.plan.popleft() for _ in range(count)]
-            download.asked.update((header.id, header) for header in batch)
-            self._ask(download, messages.AskBlocks(tuple(header.id for header in batch)))
+            download.requested.update((header.id, header) for header in batch)
+            self._send_request(download, messages.AskBlocks(tuple(header.id for header in batch)))
 
-    def answer_blocks(self, session: Session, message: messages.AskBlocks) -> None:
+    def answer_blocks(self, session: PeerSession, message: messages.AskBlocks) -> None:
         """Send a peer the blocks that it asks for."""
         if session.blocks.spend(self._peer.now, 1 + len(message.ids)):
             entries = map(self._peer.ledger.tree.entry, message.ids)
             forms = tuple(entry.block.unchecked_form for entry in entries if entry is not None)
             self._peer.send(session.number, messages.Blocks(forms))
 
-    def blocks(self, session: Session, message: messages.Blocks) -> None:
+    def on_blocks(self, session: PeerSession, message: messages.Blocks) -> None:
         """Take the requested blocks. Raises `InvalidBlock`."""
         unasked = False
         began = self._download_from(session)
@@ -225,53 +223,52 @@ class Sync:
             download = self._download_from(session)
             if began is not None and download is None:
                 break  # One of these blocks has ended the download; the others were requested.
-            if download is None or download.asked.pop(header.id, None) is None:
+            if download is None or download.requested.pop(header.id, None) is None:
                 unasked = True
                 continue
             block = Block.of(header, form.transactions)
             check_body(block)
-            self._connect(download, block)
+            self._connect_block(download, block)
         if unasked:
             self._peer.charge(session, UNASKED_COST, "blocks that were not requested")
         if (download := self._download_from(session)) is not None:
-            self._go_on(download)
+            self._continue_download(download)
 
-    def _download_from(self, session: Session) -> _Download | None:
+    def _download_from(self, session: PeerSession) -> _Download | None:
         download = self._download
         return download if download is not None and download.session is session else None
 
-    def _connect(self, download: _Download, block: Block) -> None:
-        changes = self._relay.take_block(block, download.session, announces=False)
+    def _connect_block(self, download: _Download, block: Block) -> None:
+        changes = self._propagation.take_block(block, download.session, announces=False)
         if isinstance(changes[0], Extended | Reorged | SideBranch | Duplicate):
             download.blocks += 1
         else:
             # The error is already charged. A block from the future may be valid later.
-            self._lapse(None)
+            self._abort_download(None)
 
-    def _go_on(self, download: _Download) -> None:
-        """Request more blocks or more headers, or end the download."""
-        self._ask_blocks(download)
-        if download.asked:
+    def _continue_download(self, download: _Download) -> None:
+        self._request_blocks(download)
+        if download.requested:
             return
-        if self._is_ahead(download.session):
-            self._ask_headers(download)
+        if self._has_better_chain(download.session):
+            self._request_headers(download)
         else:
-            self._done(download)
+            self._finish_download(download)
 
-    def _done(self, download: _Download) -> None:
-        self._end()
+    def _finish_download(self, download: _Download) -> None:
+        self._end_download()
         download.session.stalls = 0
         height, seconds = self._peer.ledger.tip.height, self._peer.now - download.began
         address = download.session.address
         self._peer.emit(facts.Synchronised(download.blocks, height, seconds, address))
-        self._relay.tell(self._peer.peers(), self._relay.heartbeat())
-        self._choose()
+        self._propagation.send_to(self._peer.peers(), self._propagation.heartbeat())
+        self._start_best_download()
 
-    def _lapse(self, lapse: Lapse | None) -> None:
+    def _abort_download(self, lapse: Lapse | None) -> None:
         """End the download, and ignore this peer's claim until its next heartbeat."""
         download = self._download
         assert download is not None
-        self._end()
+        self._end_download()
         session = download.session
         session.claim = None
         # A block may be refused only because a clock is wrong. So it counts by the time that it has
@@ -280,13 +277,13 @@ class Sync:
         session.stalls += min(wasted, 1.0) if lapse is None else 1.0
         if lapse is not None:
             self._peer.charge(session, lapse.cost, str(lapse))
-        self._choose()
+        self._start_best_download()
 
     def check(self) -> None:
         """Assert every invariant."""
         download = self._download
         if download is not None:
-            assert self._is_here(download.session)
+            assert self._is_connected(download.session)
             assert download.session.role == "peer"
-            assert len(download.asked) <= WINDOW_BLOCKS
+            assert len(download.requested) <= WINDOW_BLOCKS
             assert len(download.plan) <= messages.HEADERS_MAX

@@ -46,7 +46,7 @@ def encoded(value: object, dialect: str) -> bytes:
 
 
 @dataclass(frozen=True)
-class Said:
+class RawMessage:
     """A message. Its `value` is a text, unless it `is_pickled`; None if it has a `fault`."""
 
     value: object
@@ -64,7 +64,7 @@ class Said:
         return f"pickle of {self.value!r}" if self.is_pickled else shown(self.text.encode())
 
 
-class Messages:
+class MessageSplitter:
     """Divides the bytes of a connection into messages. `rest` is the start of the next one.
 
     A text ends with its segment, unless it is a part of a known word or of a list.
@@ -76,25 +76,25 @@ class Messages:
     def feed(self, data: bytes) -> list[object]:
         """Take the next bytes, and return the message if it is complete."""
         self.rest += data
-        said = self._pickled() if self.rest.startswith(pickle.PROTO) else self._text()
-        if said is None:
+        message = self._parse_pickle() if self.rest.startswith(pickle.PROTO) else self._parse_text()
+        if message is None:
             return []
         self.rest.clear()
-        return [said]
+        return [message]
 
-    def _pickled(self) -> Said | None:
+    def _parse_pickle(self) -> RawMessage | None:
         try:
             taken = unpickled(bytes(self.rest))
-            return Said(taken[0], is_pickled=True) if taken else None
+            return RawMessage(taken[0], is_pickled=True) if taken else None
         except RemoteProtocolError as error:
-            return Said(None, is_pickled=True, fault=str(error))
+            return RawMessage(None, is_pickled=True, fault=str(error))
 
-    def _text(self) -> Said | None:
+    def _parse_text(self) -> RawMessage | None:
         text = self.rest.decode(errors="replace").strip()
         if any(word.startswith(text) and word != text for word in _WORDS):
             return None
         is_open = text[0] in "[{(" and (text[-1] not in "]})" or parsed(text)[0] is None)
-        return None if is_open and len(self.rest) <= ANSWER_BYTES_MAX else Said(text)
+        return None if is_open and len(self.rest) <= ANSWER_BYTES_MAX else RawMessage(text)
 
 
 def number_in(value: object) -> int | None:
@@ -104,7 +104,7 @@ def number_in(value: object) -> int | None:
 
 
 @dataclass(frozen=True)
-class Block:
+class RawBlock:
     """A block with the `fields` that its program gave it."""
 
     fields: dict[str, object]
@@ -119,10 +119,10 @@ class Block:
     def __getitem__(self, name: str) -> object:
         return self.fields.get(self.key(name))
 
-    def changed(self, **fields: object) -> Block:
+    def changed(self, **fields: object) -> RawBlock:
         """The block with other values for those of these fields that it has."""
         new = {self.key(name): value for name, value in fields.items() if self.key(name)}
-        return Block(self.fields | new)
+        return RawBlock(self.fields | new)
 
     @property
     def entries(self) -> list[object]:
@@ -137,62 +137,62 @@ class Block:
 
     @property
     def marks(self) -> tuple[object, ...]:
-        """What tells it from other blocks, even if `pb` and `hb` write times differently."""
+        """What sets it apart from other blocks, even if `pb` and `hb` write times differently."""
         senders = str(self["transaction"]).count(SENDER)
         return self.proof, self.contents, senders, self["previousHash"], self["currentHash"]
 
     @property
     def proof(self) -> int:
-        """Its proof. `Chain.of` has checked that it is a number."""
+        """Its proof. `RawChain.of` has checked that it is a number."""
         return number_in(self["proof"]) or 0
 
     def holding(self, contents: Container[str]) -> list[str]:
         """Those of these contents that it has, each as often as it has it."""
-        return [each for each in self.contents if each in contents]
+        return [content for content in self.contents if content in contents]
 
 
 @dataclass(frozen=True)
 class Wrapper:
-    """A dict, list or tuple that has the chain at a `place`, usually beside the pool."""
+    """A dict, list or tuple that has the chain at a `key`, usually beside the mempool."""
 
     around: dict[str, object] | list[object] | tuple[object, ...]
-    place: str | int
+    key: str | int
 
     def __call__(self, chain: object) -> object:
         """The same value around another chain."""
         if isinstance(self.around, dict):
-            return {**self.around, str(self.place): chain}
-        items = (chain if at == self.place else each for at, each in enumerate(self.around))
+            return {**self.around, str(self.key): chain}
+        items = (chain if at == self.key else item for at, item in enumerate(self.around))
         return type(self.around)(items)
 
 
 PICKLE_WRAPPER = Wrapper(([], None, False), 1)
-"""The answer to `hb` in the dialect `pickle`: pool, chain, and a flag that empties other pools."""
+"""The answer to `hb` in `pickle`: mempool, chain, and a flag that empties other mempools."""
 
 Form = tuple[Callable[[object], object], ...]
 """The functions that make an answer of a list of blocks, from the inside out."""
 
 
 @dataclass(frozen=True)
-class Chain:
+class RawChain:
     """The `blocks` in an answer, and their `form`. It `has_texts` if each block was JSON itself."""
 
-    blocks: tuple[Block, ...]
+    blocks: tuple[RawBlock, ...]
     form: Form = ()
     has_texts: bool = False
 
     @classmethod
-    def of(cls, said: Said, request: str) -> Chain:
+    def of(cls, answer: RawMessage, request: str) -> RawChain:
         """The chain in the answer to `pb` or `hb`. Raises `Wrong` if it has no chain."""
-        found = list(_lists_in(said.value, ()))
-        chains = [each for each in found if all(_has_proof(block) for block in each.blocks)]
+        lists = list(_block_lists_in(answer.value, ()))
+        chains = [chain for chain in lists if all(_has_proof(block) for block in chain.blocks)]
         if chains:
-            return max(chains, key=lambda each: len(each.blocks))
-        if any(each.blocks[0].key("index") for each in found):
+            return max(chains, key=lambda chain: len(chain.blocks))
+        if any(chain.blocks[0].key("index") for chain in lists):
             raise Wrong("One of your blocks has no `proof` that is a whole number from 0.")
-        what = "one block or object" if said.text.startswith("{") else "not a list of blocks"
-        asked = "The task asks for the whole chain, as a list in JSON."
-        raise Wrong(f"Your answer to `{request}` is {what}. {asked}")
+        what = "one block or object" if answer.text.startswith("{") else "not a list of blocks"
+        rule = "The task asks for the whole chain, as a list in JSON."
+        raise Wrong(f"Your answer to `{request}` is {what}. {rule}")
 
     @property
     def is_printed(self) -> bool:
@@ -202,7 +202,7 @@ class Chain:
     @property
     def is_wrapped(self) -> bool:
         """Whether the answer has more than the chain, in a way that no dialect has."""
-        return any(isinstance(each, Wrapper) and each is not PICKLE_WRAPPER for each in self.form)
+        return any(isinstance(step, Wrapper) and step is not PICKLE_WRAPPER for step in self.form)
 
     @property
     def answer(self) -> object:
@@ -220,42 +220,42 @@ class Chain:
     @property
     def pairs(self) -> list[tuple[int, int]]:
         """Each proof after the one that it should follow."""
-        return list(pairwise(each.proof for each in self.blocks))
+        return list(pairwise(block.proof for block in self.blocks))
 
     def holding(self, contents: Container[str]) -> list[str]:
         """Those of these contents that it has, each as often as it has it."""
-        return [each for block in self.blocks for each in block.holding(contents)]
+        return [content for block in self.blocks for content in block.holding(contents)]
 
 
-def _has_proof(block: Block) -> bool:
+def _has_proof(block: RawBlock) -> bool:
     return number_in(block["proof"]) is not None
 
 
-def _lists_in(value: object, form: Form) -> Iterator[Chain]:
-    """Each list of dicts in a value that stands in this form. A pool may be such a list too."""
+def _block_lists_in(value: object, form: Form) -> Iterator[RawChain]:
+    """Each list of dicts in a value that stands in this form. A mempool may be such a list too."""
     if isinstance(value, str):
         value, is_json = parsed(value)
         form = (json.dumps if is_json else str, *form)
     if isinstance(value, list) and 0 < len(value) <= BLOCKS_MAX:
-        items = [parsed(each)[0] if isinstance(each, str) else each for each in value]
-        blocks = tuple(Block(each) for each in items if isinstance(each, dict))
+        items = [parsed(item)[0] if isinstance(item, str) else item for item in value]
+        blocks = tuple(RawBlock(item) for item in items if isinstance(item, dict))
         if len(blocks) == len(items):
-            yield Chain(blocks, form, has_texts=isinstance(value[0], str))
+            yield RawChain(blocks, form, has_texts=isinstance(value[0], str))
             return
     if isinstance(value, dict | list | tuple) and len(form) < WRAPPERS_MAX:
-        places = value.items() if isinstance(value, dict) else enumerate(value)
-        for place, inner in islice(places, WRAPPED_MAX):
-            is_dialect = not form and place == PICKLE_WRAPPER.place and _has_flag(value)
-            wrapper = PICKLE_WRAPPER if is_dialect else Wrapper(value, place)
-            yield from _lists_in(inner, (wrapper, *form))
+        items_by_key = value.items() if isinstance(value, dict) else enumerate(value)
+        for key, inner in islice(items_by_key, WRAPPED_MAX):
+            is_dialect = not form and key == PICKLE_WRAPPER.key and _is_pickle_heartbeat(value)
+            wrapper = PICKLE_WRAPPER if is_dialect else Wrapper(value, key)
+            yield from _block_lists_in(inner, (wrapper, *form))
 
 
-def hides_chain(said: Said) -> bool:
-    """Whether this answer to `hb` has a pool, and None for the chain, as `pickle` allows."""
-    return _has_flag(said.value) and said.value[1] is None
+def hides_chain(answer: RawMessage) -> bool:
+    """Whether this answer to `hb` has a mempool, and None for the chain, as `pickle` allows."""
+    return _is_pickle_heartbeat(answer.value) and answer.value[1] is None
 
 
-def _has_flag(value: object) -> TypeGuard[Sequence[object]]:
+def _is_pickle_heartbeat(value: object) -> TypeGuard[Sequence[object]]:
     match value:
         case (_, _, bool()):
             return True

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from nonsuch.checking import Advice, Wrong
 from nonsuch.checking.links import shown
-from nonsuch.networks.peer.check.answer_parser import SENDER, Block, Chain
+from nonsuch.networks.peer.check.answer_parser import SENDER, RawBlock, RawChain
 from nonsuch.networks.peer.check.block_rules import rehashed, relinked
 from nonsuch.networks.peer.original import json_hash, next_proof, proves
 from nonsuch.work import presets
@@ -40,13 +40,13 @@ class Fault(Enum):
 class Forgery(NamedTuple):
     """A `chain` with a false `block`. The `fault` continues "You accept a neighbour's block"."""
 
-    chain: Chain
-    block: Block
+    chain: RawChain
+    block: RawBlock
     fault: str
 
 
 def check_refused(
-    forgeries: Iterable[Forgery], chain: Chain, finding: type[Wrong | Advice] = Wrong
+    forgeries: Iterable[Forgery], chain: RawChain, finding: type[Wrong | Advice] = Wrong
 ) -> None:
     """Raises the `finding` if the peer's chain has one of the false blocks."""
     marks = [block.marks for block in chain.blocks]
@@ -79,14 +79,14 @@ def false_proof(last: int, zeros: int) -> int:
     )
 
 
-def forged(chain: Chain, fault: Fault, number: int = 0, entry: int = -1) -> Forgery:
+def forged(chain: RawChain, fault: Fault, number: int = 0, entry: int = -1) -> Forgery:
     """The chain with a fault in block `number`, or else in the last. The genesis is block 1.
 
     The blocks after it are valid children of the false block. `entry` chooses the transaction.
     """
     number = number or len(chain.blocks)
     *blocks, right = chain.blocks[:number]
-    false, text = _false(blocks[-1], right, fault, entry)
+    false, text = _forge_block(blocks[-1], right, fault, entry)
     if false.marks == right.marks:  # The block lacks the field, so it is still right.
         return forged(chain, Fault.NO_ZERO, number)
     blocks.append(false)
@@ -98,7 +98,9 @@ def forged(chain: Chain, fault: Fault, number: int = 0, entry: int = -1) -> Forg
     return Forgery(replace(chain, blocks=tuple(blocks)), false, text + hint)
 
 
-def _false(parent: Block, block: Block, fault: Fault, entry: int) -> tuple[Block, str]:
+def _forge_block(
+    parent: RawBlock, block: RawBlock, fault: Fault, entry: int
+) -> tuple[RawBlock, str]:
     match fault:
         case Fault.NO_ZERO | Fault.ONE_ZERO | Fault.OLD_PROOF:
             last = parent.proof
@@ -113,7 +115,7 @@ def _false(parent: Block, block: Block, fault: Fault, entry: int) -> tuple[Block
             entries = block.entries
             if entries:
                 entries[entry % len(entries)] = _without_sender(entries[entry % len(entries)])
-            change = Block.changed if fault is Fault.EDITED else rehashed
+            change = RawBlock.changed if fault is Fault.EDITED else rehashed
             text = f"with a transaction that has no sender. {_SENDER_RULE}"
             return change(block, transaction=entries), text
         case Fault.HASH:
@@ -129,5 +131,5 @@ def _without_sender(entry: object) -> object:
     if isinstance(entry, list | tuple):
         return type(entry)(map(_without_sender, entry))
     if isinstance(entry, dict):
-        return {key: _without_sender(each) for key, each in entry.items()}
+        return {key: _without_sender(value) for key, value in entry.items()}
     return entry.replace(SENDER, "") if isinstance(entry, str) else entry

@@ -122,8 +122,8 @@ class Sends:
 
     def __str__(self) -> str:
         what = "a valid transaction" if self.count == 1 else f"{self.count} valid transactions"
-        known = f" that block {self.number} of chain {self.branch} has too" * bool(self.branch)
-        return f"Client {self.client} sends {what}{known}."
+        shared = f" that block {self.number} of chain {self.branch} has too" * bool(self.branch)
+        return f"Client {self.client} sends {what}{shared}."
 
 
 @dataclass(frozen=True)
@@ -176,22 +176,22 @@ Event = Change | Request
 
 def draw(random: Random) -> list[Event]:
     """A history of `ROUNDS` rounds."""
-    return list(_Drawing(random).events())
+    return list(_HistoryDrawer(random).events())
 
 
 def possible(history: Sequence[Event]) -> list[Event]:
     """Only one neighbour is stopped at a time, and only after the first request."""
-    kept: list[Event] = []
+    events: list[Event] = []
     stopped = ""
     for event in history:
         if isinstance(event, Stops):
-            if stopped or all(isinstance(earlier, Change) for earlier in kept):
+            if stopped or all(isinstance(earlier, Change) for earlier in events):
                 continue
             stopped = event.neighbour
         elif isinstance(event, Shows) and event.neighbour == stopped:
             stopped = ""
-        kept.append(event)
-    return kept
+        events.append(event)
+    return events
 
 
 def neighbour_count(history: Sequence[Event]) -> int:
@@ -201,7 +201,7 @@ def neighbour_count(history: Sequence[Event]) -> int:
     )
 
 
-class _Drawing:
+class _HistoryDrawer:
     """It follows the `length` of a usual peer's chain, so that most chains matter to the peer."""
 
     def __init__(self, random: Random) -> None:
@@ -219,47 +219,48 @@ class _Drawing:
         stop = random.randrange(1, 2 * ROUNDS - 5)  # Most histories have this round.
         names = NEIGHBOURS[: random.choice((2, 2, 3))]
         for number in range(is_late, ROUNDS):
-            one, other = random.sample(names, 2)
+            first, second = random.sample(names, 2)
             if number == is_late == 1:
-                yield StartsLate(one)
+                yield StartsLate(first)
             elif self._stopped:
-                one, other = self._stopped, random.choice(names.replace(self._stopped, ""))
+                first, second = self._stopped, random.choice(names.replace(self._stopped, ""))
             # Each later round may need a longer chain, and a forgery one more block.
             room = BRANCH_BLOCKS - 1 - self._length - (ROUNDS - number) // 2
-            yield from self._round(one, other, room, stops=is_late < number == stop < ROUNDS - 1)
-            yield from self._requests(may_mine=room > 2 or number == ROUNDS - 1)
+            stops = is_late < number == stop < ROUNDS - 1
+            yield from self._draw_round(first, second, room, stops=stops)
+            yield from self._draw_requests(may_mine=room > 2 or number == ROUNDS - 1)
 
-    def _round(self, one: str, other: str, room: int, *, stops: bool) -> Iterator[Event]:
+    def _draw_round(self, first: str, second: str, room: int, *, stops: bool) -> Iterator[Event]:
         random, length = self._random, self._length
         kind = self._kinds.pop()
         if stops or self._stopped or (kind == "two longer" and room < 2):
             kind = "longer"
-        self._stopped = other if stops else ""
+        self._stopped = second if stops else ""
         if kind in ("two false", "shorter"):
-            shorter = Shows(one, random.choice("XYZ"), max(length - random.randint(0, 2), 1))
-            false = self._false(other)
+            shorter = Shows(first, random.choice("XYZ"), max(length - random.randint(0, 2), 1))
+            false = self._draw_forgery(second)
             if self._waiting < BLOCK_TRANSACTIONS - 2:  # They must outlast the refused chain.
-                yield self._counted(Sends(self._client(), 2, false.branch, false.length), 2)
-            yield from (shorter if kind == "shorter" else self._false(one), false)
+                yield self._note_sent(Sends(self._any_client(), 2, false.branch, false.length), 2)
+            yield from (shorter if kind == "shorter" else self._draw_forgery(first), false)
             return
         step = 2 if kind == "two longer" else random.choice((1, 1, 2) if room > 2 else (1,))
         self._length = min(length + step, BRANCH_BLOCKS)
         # A neighbour often corrects its forgery: the peer has refused almost the same chain.
-        before = self._forged.pop(one, None)
+        before = self._forged.pop(first, None)
         branch = before.branch if before and random.random() < 0.5 else random.choice("XYZ")
         if self._length > length and random.random() < 0.5:
             count, number = random.randint(2, 4), random.randint(length + 1, self._length)
             if self._waiting + count < BLOCK_TRANSACTIONS:
-                yield Sends(self._client(), count, branch, number)
-        yield Shows(one, branch, self._length)
+                yield Sends(self._any_client(), count, branch, number)
+        yield Shows(first, branch, self._length)
         if stops:
-            yield Stops(other)
+            yield Stops(second)
         elif kind == "two longer":
-            yield Shows(other, random.choice("XYZ"), length + 1)
+            yield Shows(second, random.choice("XYZ"), length + 1)
         else:
-            yield self._false(other, branch)
+            yield self._draw_forgery(second, branch)
 
-    def _false(self, neighbour: str, branch: str = "") -> Shows:
+    def _draw_forgery(self, neighbour: str, branch: str = "") -> Shows:
         """The false block is the first, the last, one that the peer has, or the first new one."""
         random, own = self._random, self._length
         length = min(own + random.choice((1, 1, 2, 3, 8)), BRANCH_BLOCKS)
@@ -275,25 +276,25 @@ class _Drawing:
         )
         return shows
 
-    def _requests(self, *, may_mine: bool) -> Iterator[Request]:
+    def _draw_requests(self, *, may_mine: bool) -> Iterator[Request]:
         """A block often follows at once, while a proof for the old chain may be left."""
         random = self._random
         if may_mine and random.random() < 0.5:
             count = BLOCK_TRANSACTIONS - self._waiting + random.choice((0, 0, 1, 2, 6))
-            yield self._counted(Sends(self._client(), count), count)
+            yield self._note_sent(Sends(self._any_client(), count), count)
         for _ in range(4):
             self._forms.append(form := self._forms.pop(0))
             if not form.is_valid or may_mine or self._waiting < BLOCK_TRANSACTIONS - 1:
-                yield self._counted(Tries(self._client(), form), form.is_valid)
+                yield self._note_sent(Tries(self._any_client(), form), form.is_valid)
         if random.random() < 0.15 and self._waiting < BLOCK_TRANSACTIONS - 2:
-            yield self._counted(SendsTwins(self._client()), 2)
+            yield self._note_sent(SendsTwins(self._any_client()), 2)
         for proof in random.sample(list(Proof), 2):
-            yield Offers(self._client(), proof)
+            yield Offers(self._any_client(), proof)
 
-    def _counted(self, request: Request, count: int) -> Request:
+    def _note_sent(self, request: Request, count: int) -> Request:
         blocks, self._waiting = divmod(self._waiting + count, BLOCK_TRANSACTIONS)
         self._length += blocks
         return request
 
-    def _client(self) -> int:
+    def _any_client(self) -> int:
         return self._random.randint(1, CLIENTS)

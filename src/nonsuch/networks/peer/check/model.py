@@ -14,19 +14,19 @@ from nonsuch.checking import Wrong
 from nonsuch.checking.links import shown
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
 from nonsuch.networks.peer.check import block_rules
-from nonsuch.networks.peer.check.answer_parser import SENDER, Block, Chain
+from nonsuch.networks.peer.check.answer_parser import SENDER, RawBlock, RawChain
 from nonsuch.networks.peer.check.forgeries import Forgery, check_refused
 
 
-class Model:
+class ChainModel:
     """`chain` is the peer's last one. A `sample` of the program shows how it writes its blocks.
 
     It `is_plain` if they have the requests as they came. A transaction is known by the new word in
     its content.
     """
 
-    def __init__(self, sample: Chain) -> None:
-        self.chain = Chain(())
+    def __init__(self, sample: RawChain) -> None:
+        self.chain = RawChain(())
         self._is_linked = [block_rules.is_linked(*pair) for pair in pairwise(sample.blocks[:3])]
         self._is_hashed = bool(sample.blocks) and all(map(block_rules.is_hashed, sample.blocks[1:]))
         self.is_plain = any(
@@ -36,7 +36,7 @@ class Model:
         self._mined = Counter[str]()
         self._texts: dict[str, set[str]] = {}
         self._rejected: dict[str, str] = {}
-        self._offered: list[Chain] = []
+        self._offered: list[RawChain] = []
         self._forgeries: list[Forgery] = []
 
     @property
@@ -57,7 +57,7 @@ class Model:
         """The peer has rejected an invalid transaction."""
         self._rejected[word] = request
 
-    def offered(self, chain: Chain, forgery: Forgery | None = None) -> None:
+    def offered(self, chain: RawChain, forgery: Forgery | None = None) -> None:
         """A neighbour shows this valid chain, or a forgery of it.
 
         The peer may take the blocks before the false one, and their transactions then leave its
@@ -69,28 +69,29 @@ class Model:
         if (self._accepted - self._mined).total() >= BLOCK_TRANSACTIONS:
             self.release()  # The peer may make a block of them, and replace it before we look.
         if count >= len(self.chain.blocks):
-            self._released |= _words(chain.blocks[:count])
+            self._released |= _count_contents(chain.blocks[:count])
 
     def release(self) -> None:
         """The peer may lose the transactions that wait."""
         self._released |= self._accepted
 
-    def see(self, chain: Chain) -> None:
+    def see(self, chain: RawChain) -> None:
         """Judge the peer's chain."""
         if chain.blocks == self.chain.blocks:
             return
         check_refused(self._forgeries, chain)
-        self._check_change(chain)
+        self._check_chain_change(chain)
         block_rules.check_proofs(chain.pairs, chain)
-        words = _words(chain.blocks)
+        words = _count_contents(chain.blocks)
         for number, (parent, block) in enumerate(pairwise(chain.blocks), 2):
-            if fault := self._fault(chain, number, parent) or self._false_word(block, words):
+            fault = self._block_fault(chain, number, parent) or self._content_fault(block, words)
+            if fault:
                 raise Wrong(f"Your block {number} {fault}", sent="pb", came=shown(block.fields))
         self.chain = chain
         self._mined |= words
         self._released |= words
 
-    def _check_change(self, chain: Chain) -> None:
+    def _check_chain_change(self, chain: RawChain) -> None:
         """A chain only grows, or is replaced by one of a neighbour that is at least as long."""
         count = len(self.chain.blocks)
         if len(chain.blocks) < count:
@@ -98,14 +99,14 @@ class Model:
                 f"You replace your chain of {count} blocks by one of {len(chain.blocks)}. Compare"
                 " the numbers of blocks, and keep the longer chain."
             )
-        starts = [known.contents[:count] for known in (self.chain, *self._offered)]
+        starts = [other.contents[:count] for other in (self.chain, *self._offered)]
         if chain.contents[:count] not in starts:
             raise Wrong(
                 f"Your first {count} blocks have changed, and no neighbour has shown these blocks."
                 " A chain only grows, or is replaced by a neighbour's whole chain."
             )
 
-    def _fault(self, chain: Chain, number: int, parent: Block) -> str:
+    def _block_fault(self, chain: RawChain, number: int, parent: RawBlock) -> str:
         block = chain.blocks[number - 1]
         count = len(block.contents)  # A peer may add an entry of its own, such as a reward.
         if count > BLOCK_TRANSACTIONS or max(count, len(block.entries)) < BLOCK_TRANSACTIONS:
@@ -124,7 +125,7 @@ class Model:
             return f"has a `currentHash` of other data than its own fields. {block_rules.HASH_RULE}"
         return ""
 
-    def _false_word(self, block: Block, words: Counter[str]) -> str:
+    def _content_fault(self, block: RawBlock, words: Counter[str]) -> str:
         for word in block.contents:
             if word in self._rejected:
                 return f"has {shown(self._rejected[word])}, which you have rejected."
@@ -144,5 +145,5 @@ def plain_request(word: str) -> str:
     return f"tx|{SENDER}|{word}"
 
 
-def _words(chain: tuple[Block, ...]) -> Counter[str]:
+def _count_contents(chain: tuple[RawBlock, ...]) -> Counter[str]:
     return Counter(word for block in chain for word in block.contents)

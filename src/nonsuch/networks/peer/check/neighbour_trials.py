@@ -7,9 +7,9 @@ import re
 
 from nonsuch.checking import Advice, CannotTell, Trial, Wrong
 from nonsuch.checking.links import shown
-from nonsuch.networks.peer.check.answer_parser import SENDER, Chain, Said, new_content
-from nonsuch.networks.peer.check.block_rules import repeated
-from nonsuch.networks.peer.check.mock_nodes import HEARTBEAT_SECONDS, Neighbour, Running
+from nonsuch.networks.peer.check.answer_parser import SENDER, RawChain, RawMessage, new_content
+from nonsuch.networks.peer.check.block_rules import repeated_contents
+from nonsuch.networks.peer.check.mock_nodes import HEARTBEAT_SECONDS, MockNeighbour, RunningPeer
 from nonsuch.networks.peer.original import proves
 from nonsuch.system.clock import monotonic
 
@@ -17,15 +17,15 @@ GAP_SECONDS, GAP_REAL_SECONDS = 8.0, 9.6
 """Time between two heartbeats by the program's clock, which is a little slow, and in real time.
 Besides its 5 s, a peer may wait 2 s for the end of each answer."""
 
-LOOK_SECONDS = 0.05
+POLL_SECONDS = 0.05
 
 FLOOD_SECONDS, FLOOD_HEARTBEATS_SECOND = 0.3, 20
-"""A loop without a pause sends more, also on a busy machine. A published peer sends 2 a second."""
+"""A loop without a pause sends more, also on a busy machine. Third-party peers send 2 a second."""
 
 _RULE = "The task sends `hb` to each neighbour every 5 s."
 
 
-async def check_heartbeats(trial: Trial, peer: Running) -> None:
+async def check_heartbeats(trial: Trial, peer: RunningPeer) -> None:
     """Both neighbours get them, neither without a pause nor only every 10 s."""
     first = peer.neighbours[0]
     is_timely = False
@@ -34,52 +34,51 @@ async def check_heartbeats(trial: Trial, peer: Running) -> None:
         await trial.pause(FLOOD_SECONDS)
         if (rate := (first.heartbeats - count) / (monotonic() - began)) > FLOOD_HEARTBEATS_SECOND:
             raise Wrong(f"{_RULE} You send {rate:.0f} in a second. Let the loop sleep.")
-        is_timely = await _beats(trial, first, GAP_SECONDS)
-        await trial.wait(lambda: _fewest(peer) > 1, HEARTBEAT_SECONDS)
-    if _fewest(peer) <= 1:
-        counts = " and ".join(f"{each.name} gets {each.heartbeats}" for each in peer.neighbours)
+        is_timely = await _gets_heartbeat(trial, first, GAP_SECONDS)
+        await trial.wait(lambda: _fewest_heartbeats(peer) > 1, HEARTBEAT_SECONDS)
+    if _fewest_heartbeats(peer) <= 1:
+        counts = " and ".join(f"{node.name} gets {node.heartbeats}" for node in peer.neighbours)
         raise Wrong(
-            f"{_RULE} Of your heartbeats, {counts}.{_ended(trial)}",
+            f"{_RULE} Of your heartbeats, {counts}.{_exit_note(trial)}",
             came=f"{peer.heartbeats} times hb",
-            goes_on=any(each.heartbeats > 1 for each in peer.neighbours),
+            goes_on=any(node.heartbeats > 1 for node in peer.neighbours),
         )
-    if not is_timely and await _is_late(trial, first):  # The first gap may be a part of the start.
+    if not is_timely and await _is_heartbeat_late(trial, first):  # The start may delay the first.
         text = f"{_RULE} Yours are about 10 s apart, or more. Sleep once for all neighbours."
         raise Wrong(text, goes_on=True)
 
 
-def _fewest(peer: Running) -> int:
-    return min(each.heartbeats for each in peer.neighbours)
+def _fewest_heartbeats(peer: RunningPeer) -> int:
+    return min(neighbour.heartbeats for neighbour in peer.neighbours)
 
 
-def _ended(trial: Trial) -> str:
+def _exit_note(trial: Trial) -> str:
     return "" if trial.program.is_alive else " Your program has exited."
 
 
-async def _beats(trial: Trial, neighbour: Neighbour, seconds: float) -> bool:
-    """Whether the neighbour gets a further heartbeat in this time."""
+async def _gets_heartbeat(trial: Trial, neighbour: MockNeighbour, seconds: float) -> bool:
     count = neighbour.heartbeats
     return bool(await trial.wait(lambda: neighbour.heartbeats > count, seconds))
 
 
-async def _is_late(trial: Trial, neighbour: Neighbour) -> bool:
+async def _is_heartbeat_late(trial: Trial, neighbour: MockNeighbour) -> bool:
     """Whether the gap after the next heartbeat is too long by both clocks."""
-    await _beats(trial, neighbour, HEARTBEAT_SECONDS)
+    await _gets_heartbeat(trial, neighbour, HEARTBEAT_SECONDS)
     count, end = neighbour.heartbeats, monotonic() + GAP_REAL_SECONDS
-    await _beats(trial, neighbour, GAP_SECONDS)
+    await _gets_heartbeat(trial, neighbour, GAP_SECONDS)
     while neighbour.heartbeats == count and trial.program.is_alive and monotonic() < end:
-        await trial.pause(LOOK_SECONDS)
+        await trial.pause(POLL_SECONDS)
     return neighbour.heartbeats == count
 
 
-async def check_absence(trial: Trial, peer: Running) -> None:
+async def check_absence(trial: Trial, peer: RunningPeer) -> None:
     """Start the peer while B does not run. That happens to the first peer of each network."""
     absent, other = peer.neighbours
     with contextlib.suppress(Wrong):  # A peer may listen only after it has reached B.
         await peer.start(absent.name)
     if await trial.wait(lambda: other.heartbeats > 1, HEARTBEAT_SECONDS):
         return
-    text = f"While neighbour B does not run, C does not get its heartbeats.{_ended(trial)}"
+    text = f"While neighbour B does not run, C does not get its heartbeats.{_exit_note(trial)}"
     await peer.join(absent)
     if await trial.wait(lambda: other.heartbeats > 1, HEARTBEAT_SECONDS):
         raise Advice(f"{text} Do not wait for B.", sent="", came="")
@@ -87,7 +86,7 @@ async def check_absence(trial: Trial, peer: Running) -> None:
     raise Wrong(f"{text} {hint}", sent="", came="", goes_on=True)
 
 
-async def next_block_after(peer: Running, longer: Chain) -> Chain | None:
+async def next_block_after(peer: RunningPeer, longer: RawChain) -> RawChain | None:
     """The peer's chain after it has taken the longer one, and has made a block.
 
     Two transactions of the longer chain wait at the peer before. None if the trial does not fit the
@@ -106,11 +105,11 @@ async def next_block_after(peer: Running, longer: Chain) -> Chain | None:
     return None
 
 
-def check_next_block(chain: Chain, taken: Chain) -> None:
+def check_next_block(chain: RawChain, taken: RawChain) -> None:
     """The block that a peer has added to a neighbour's chain."""
     parent, block = chain.blocks[len(taken.blocks) - 1 :][:2]
     was_linked = parent["previousHash"] == taken.blocks[-2]["currentHash"]
-    if twice := repeated(chain, set(parent.contents)):
+    if twice := repeated_contents(chain, set(parent.contents)):
         fault = (
             f"has the content {twice[0]} again. Delete that chain's transactions from your mempool"
         )
@@ -126,13 +125,13 @@ def check_next_block(chain: Chain, taken: Chain) -> None:
     raise Wrong(text, sent="pb", came=shown(block.fields), goes_on=True)
 
 
-async def check_fork(peer: Running, longer: Chain) -> None:
+async def check_fork(peer: RunningPeer, longer: RawChain) -> None:
     """The peer must give up blocks of its own for a chain that has one more."""
     with contextlib.suppress(CannotTell):  # Its blocks do not come one by one.
         own = await peer.grow(len(longer.blocks) - 1)
         peer.show(longer)
         keeps = len(own.blocks) < len(longer.blocks) and not await peer.adopts(longer)
-        if keeps and not any(each.may_confuse for each in peer.neighbours):
+        if keeps and not any(neighbour.may_confuse for neighbour in peer.neighbours):
             raise Wrong(
                 f"Your peer has made {len(own.blocks)} blocks, and keeps them although both"
                 f" neighbours show {len(longer.blocks)} other ones. Adopt the whole longer chain.",
@@ -140,8 +139,10 @@ async def check_fork(peer: Running, longer: Chain) -> None:
             )
 
 
-async def check_broadcasts(trial: Trial, peer: Running, shared: Chain) -> tuple[Said, Chain] | None:
-    """A message in any form counts, and so does a pool in the answer to `hb`.
+async def check_broadcasts(
+    trial: Trial, peer: RunningPeer, shared: RawChain
+) -> tuple[RawMessage, RawChain] | None:
+    """A message in any form counts, and so does a mempool in the answer to `hb`.
 
     Returns the message for the block after `shared`, and the new chain; None if the peer's way to
     pass on a block is not one message that has a block in it.
@@ -156,24 +157,26 @@ async def check_broadcasts(trial: Trial, peer: Running, shared: Chain) -> tuple[
         text = "Your neighbours do not get new transactions. The task broadcasts them to all."
         raise Wrong(text, sent="", came="")
     chain = await peer.grow(len(shared.blocks) + 1)
-    if not await trial.wait(lambda: all(each.news for each in others), GAP_SECONDS):
+    if not await trial.wait(lambda: all(other.news for other in others), GAP_SECONDS):
         text = "Your neighbours get a new block only with `hb`. The task broadcasts it to all."
         raise Wrong(text, sent="", came="")
     await trial.pause(FLOOD_SECONDS)
-    said, *more = others[0].news
+    message, *more = others[0].news
     # A peer may ignore a message that has its own ID.
-    is_block = SENDER in said.text and not more and not re.search(r"\bA\b", said.text)
-    return (said, chain) if has_shared and is_block else None
+    is_block = SENDER in message.text and not more and not re.search(r"\bA\b", message.text)
+    return (message, chain) if has_shared and is_block else None
 
 
-async def check_receipt(peer: Running, shared: Chain, said: Said, longer: Chain) -> None:
+async def check_receipt(
+    peer: RunningPeer, shared: RawChain, message: RawMessage, longer: RawChain
+) -> None:
     """The task has no message for a block, so a second run gets that of the first."""
     if await peer.adopts(shared):
-        await peer.another("neighbour B").tell(said.value)
+        await peer.new_client("neighbour B").send(message.value)
         new = longer.blocks[len(shared.blocks)].contents
         if not (await peer.watch(lambda now: now.holding(new), GAP_SECONDS)).holding(new):
             raise Wrong(
                 "Your peer gets the message that your own program broadcasts for the next block,"
                 " but does not add this block to its chain.",
-                sent=str(said),
+                sent=str(message),
             )

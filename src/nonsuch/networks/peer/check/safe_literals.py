@@ -45,7 +45,7 @@ def unpickled(data: bytes) -> tuple[object] | None:
     stream, plain = io.BytesIO(data), bytearray()
     try:
         for opcode, argument, start in itertools.islice(pickletools.genops(stream), OPCODES_MAX):
-            plain += _tagged(opcode.name, argument) or data[start : stream.tell()]
+            plain += _tag_opcode(opcode.name, argument) or data[start : stream.tell()]
         taken = PickleReader().take(plain, ANSWER_BYTES_MAX)
     except ValueError as error:
         if stream.tell() == len(data):
@@ -54,12 +54,12 @@ def unpickled(data: bytes) -> tuple[object] | None:
     if taken is None:
         raise RemoteProtocolError("it is too large")
     try:
-        return (_untagged(_bounded(taken[0])),)
+        return (_restore_tagged(_validate_size(taken[0])),)
     except (ValueError, TypeError, OverflowError) as error:
         raise RemoteProtocolError(f"invalid pickle: {error}") from None
 
 
-def _tagged(opcode: str, argument: object) -> bytes:
+def _tag_opcode(opcode: str, argument: object) -> bytes:
     """Plain opcodes in place of this one; empty if it stays."""
 
     def text(value: str) -> bytes:
@@ -72,31 +72,30 @@ def _tagged(opcode: str, argument: object) -> bytes:
     return b""
 
 
-def _untagged(value: object) -> object:
+def _restore_tagged(value: object) -> object:
     match value:
         case (str(digits), "BINFLOAT"):
             return float.fromhex(digits)
         case (str(digits), "SHORT_BINBYTES"):
             return bytes.fromhex(digits)
         case ((module, name, "STACK_GLOBAL"), arguments, "REDUCE"):
-            return _time(f"{module}.{name}", _untagged(arguments))
+            return _build_datetime(f"{module}.{name}", _restore_tagged(arguments))
         case list() | tuple():
-            return type(value)(map(_untagged, value))
+            return type(value)(map(_restore_tagged, value))
         case dict():
-            return {key: _untagged(each) for key, each in value.items()}
+            return {key: _restore_tagged(item) for key, item in value.items()}
         case _:
             return value
 
 
-def _time(name: str, arguments: object) -> object:
-    """A `datetime`, or a part of one."""
+def _build_datetime(name: str, arguments: object) -> object:
     match name, arguments:
         case "datetime.datetime", (bytes(state), *zone):
             month, day, hour, minute, second = state[2:7]
             year, micro = int.from_bytes(state[:2]), int.from_bytes(state[7:])
             fold, month = divmod(month, 128)
-            known = zone[0] if zone and isinstance(zone[0], timezone) else None
-            return datetime(year, month, day, hour, minute, second, micro, known, fold=fold)
+            tzinfo = zone[0] if zone and isinstance(zone[0], timezone) else None
+            return datetime(year, month, day, hour, minute, second, micro, tzinfo, fold=fold)
         case "datetime.timezone", (timedelta() as offset, *names):
             return timezone(offset, *map(str, names))
         case "datetime.timedelta", (int(days), int(seconds), int(micro)):
@@ -105,15 +104,15 @@ def _time(name: str, arguments: object) -> object:
             raise RemoteProtocolError(f"it has an object of {name[:80]!r}")
 
 
-def _bounded(value: object) -> object:
+def _validate_size(value: object) -> object:
     """A value that can be printed. A short pickle can name the same list a billion times."""
     level, size = [value], 0
     for _ in range(LEVELS_MAX):
-        size += sum(len(each) for each in level if isinstance(each, Sized))
+        size += sum(len(item) for item in level if isinstance(item, Sized))
         if size > ANSWER_BYTES_MAX:
             break
-        groups = ([*each, *each.values()] if isinstance(each, dict) else each for each in level)
-        level = [each for group in groups if isinstance(group, list | tuple) for each in group]
+        groups = ([*item, *item.values()] if isinstance(item, dict) else item for item in level)
+        level = [item for group in groups if isinstance(group, list | tuple) for item in group]
         if not level:
             return value
     raise RemoteProtocolError("it is too large, or nested too deep")
@@ -123,14 +122,14 @@ def _bounded(value: object) -> object:
 def parsed(text: str) -> tuple[object, bool]:
     """The value in a text, or None; and whether the text is JSON. Do not change the value."""
     errors = ValueError, TypeError, SyntaxError, RecursionError, MemoryError, RemoteProtocolError
-    for read in (json.loads, value_of_text, _literal):
+    for read in (json.loads, value_of_text, _parse_python_literal):
         with contextlib.suppress(*errors):
-            return _bounded(read(text)), read is json.loads
+            return _validate_size(read(text)), read is json.loads
     return None, False
 
 
 @dataclass(frozen=True, repr=False)
-class _Call:
+class _PrintedCall:
     """A printed value such as `datetime.datetime(2022, 4, 11)`, which is only printed again."""
 
     source: str
@@ -139,22 +138,22 @@ class _Call:
         return self.source
 
 
-def _literal(text: str) -> object:
+def _parse_python_literal(text: str) -> object:
     if len(text) > LITERAL_CHARACTERS_MAX:
         return None
     with warnings.catch_warnings(action="ignore"):  # The parser warns of unknown escapes.
-        return _value_of(ast.parse(text, mode="eval").body)
+        return _node_value(ast.parse(text, mode="eval").body)
 
 
-def _value_of(node: ast.expr | None) -> object:
+def _node_value(node: ast.expr | None) -> object:
     match node:
         case ast.List(items):
-            return list(map(_value_of, items))
+            return list(map(_node_value, items))
         case ast.Tuple(items):
-            return tuple(map(_value_of, items))
+            return tuple(map(_node_value, items))
         case ast.Dict(keys, items):
-            return dict(zip(map(str, map(_value_of, keys)), map(_value_of, items), strict=True))
+            return dict(zip(map(str, map(_node_value, keys)), map(_node_value, items), strict=True))
         case ast.Call():
-            return _Call(ast.unparse(node))
+            return _PrintedCall(ast.unparse(node))
         case _:
             return node and ast.literal_eval(node)

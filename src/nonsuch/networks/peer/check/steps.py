@@ -19,18 +19,18 @@ from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, CONTENT_CHARACTERS_M
 from nonsuch.networks.peer.check import block_rules, neighbour_trials
 from nonsuch.networks.peer.check.answer_parser import (
     PICKLE_WRAPPER,
-    Block,
-    Chain,
-    Said,
+    RawBlock,
+    RawChain,
+    RawMessage,
     new_content,
 )
 from nonsuch.networks.peer.check.forgeries import Fault, Forgery, check_refused, false_proof, forged
 from nonsuch.networks.peer.check.histories import Event, draw, neighbour_count, possible
-from nonsuch.networks.peer.check.history_player import Player, Tree, grown_tree
-from nonsuch.networks.peer.check.mock_nodes import MINER_SECONDS, Running
+from nonsuch.networks.peer.check.history_player import PeerPlayer, SampleTree, grown_tree
+from nonsuch.networks.peer.check.mock_nodes import MINER_SECONDS, RunningPeer
 from nonsuch.networks.peer.check.prompt import check_prompt
 from nonsuch.networks.peer.dialects.pickle import PICKLE
-from nonsuch.networks.peer.dialects.plain_blocks import plain
+from nonsuch.networks.peer.dialects.plain_blocks import block_as_dict
 from nonsuch.networks.peer.dialects.proof_mistakes import FORMULAS, proofs_with
 from nonsuch.networks.peer.dialects.text import TEXT
 from nonsuch.networks.peer.original import genesis, next_proof, proves
@@ -72,7 +72,7 @@ CASES = {
 """Transactions at the edges of the rules, each with its answer."""
 
 
-class Peer(Role):
+class PeerRole(Role):
     """A peer of COMP3221 that speaks text or pickle. The checker is all other nodes."""
 
     arguments = ("A", "{port}", "{config}")
@@ -84,23 +84,23 @@ class Peer(Role):
         self._needs_neighbours = False
         self._prints = self._serves_several = False
         self._faulty: set[str] = set()  # Rules that a step has found broken. One message is enough.
-        self._first = Chain(())  # The answer of a new peer to `hb`.
-        self._sample = Chain(())  # That of a peer with one more block.
-        self._tree: Tree | None = None
+        self._first = RawChain(())  # The answer of a new peer to `hb`.
+        self._sample = RawChain(())  # That of a peer with one more block.
+        self._tree: SampleTree | None = None
         self._first_tree = asyncio.Lock()
         self._has_grown = False
 
-    async def _started(self, trial: Trial, *shows: Chain) -> Running:
+    async def _run_peer(self, trial: Trial, *shows: RawChain) -> RunningPeer:
         """A new peer. B `shows` the first chain, and C the last."""
-        return await self._peer(trial, shows).start()
+        return await self._create_peer(trial, shows).start()
 
-    def _peer(self, trial: Trial, shows: Sequence[Chain]) -> Running:
+    def _create_peer(self, trial: Trial, shows: Sequence[RawChain]) -> RunningPeer:
         if not shows and self._needs_neighbours:
-            shows = (self._stock(),)
-        return Running(trial, self._dialect, [*shows[:1], *shows[-1:]])
+            shows = (self._default_chain(),)
+        return RunningPeer(trial, self._dialect, [*shows[:1], *shows[-1:]])
 
     @contextlib.contextmanager
-    def _judging(self, rule: str) -> Iterator[None]:
+    def _noting_fault(self, rule: str) -> Iterator[None]:
         """Remember a mistake, so that later steps leave out their trials of the same rule."""
         self._faulty.discard(rule)
         try:
@@ -109,10 +109,10 @@ class Peer(Role):
             self._faulty.add(rule)
             raise
 
-    def _stock(self) -> Chain:
+    def _default_chain(self) -> RawChain:
         """A neighbour's chain, as long as the program's own form is unknown."""
-        first = Block(plain(genesis(self._dialect, "2022-04-11 15:30:55.778685")))
-        return Chain((first,), (PICKLE_WRAPPER if self._pickles else json.dumps,))
+        first = RawBlock(block_as_dict(genesis(self._dialect, "2022-04-11 15:30:55.778685")))
+        return RawChain((first,), (PICKLE_WRAPPER if self._is_pickle else json.dumps,))
 
     # Requests.
 
@@ -121,34 +121,35 @@ class Peer(Role):
         """It also recognises the dialect."""
         self._dialect = TEXT
         try:
-            peer = await self._started(trial)
+            peer = await self._run_peer(trial)
         except Wrong:
             if not trial.programs or trial.program.is_alive:
                 raise
             self._needs_neighbours = True
-            peer = await self._started(trial)
-        said = await _first_answer(peer)
-        if said is None or "accepted" not in said.text.lower():
+            peer = await self._run_peer(trial)
+        answer = await _try_first_request(peer)
+        if answer is None or "accepted" not in answer.text.lower():
             self._dialect = PICKLE
-            said = await _first_answer(await self._started(trial))
-        if said is None or not said.is_pickled:
+            answer = await _try_first_request(await self._run_peer(trial))
+        if answer is None or not answer.is_pickled:
             self._dialect = TEXT
-        if said is None or "accepted" not in said.text.lower() or said.is_pickled != self._pickles:
+        is_right_dialect = answer is not None and answer.is_pickled == self._is_pickle
+        if answer is None or "accepted" not in answer.text.lower() or not is_right_dialect:
             # Once more, so that the evidence and the output are those of the right dialect.
-            said = await (await self._started(trial)).client.ask(_HELLO)
-        if said.text != "Accepted":
+            answer = await (await self._run_peer(trial)).client.ask(_HELLO)
+        if answer.text != "Accepted":
             self._faulty.add("words")
             text = "Your answer to a valid transaction is not `Accepted`, as the task writes it."
-            raise Wrong(text, goes_on="accepted" in said.text.lower())
+            raise Wrong(text, goes_on="accepted" in answer.text.lower())
 
     @property
-    def _pickles(self) -> bool:
+    def _is_pickle(self) -> bool:
         return self._dialect == PICKLE
 
     @step("Senders and contents are checked by the task's rules", speaks)
     async def rules(self, trial: Trial) -> None:
         """Names the first cases that fail."""
-        peer, faults, sent, came = await self._started(trial), [], [], []
+        peer, faults, sent, came = await self._run_peer(trial), [], [], []
         for case, (text, right) in CASES.items():
             try:
                 answer = (await peer.client.ask(f"tx|{text}")).text
@@ -168,40 +169,40 @@ class Peer(Role):
     @step("`pb` gives the chain as JSON, with six fields in a block", speaks)
     async def print_(self, trial: Trial) -> None:
         """Later steps go on with a chain in any form that can be read."""
-        peer = await self._started(trial)
+        peer = await self._run_peer(trial)
         try:
-            said = await peer.client.hear("pb")
+            answer = await peer.client.ask_any_dialect("pb")
         except Wrong as silence:
             hint = "Send the chain to the client; to print it is not enough."
             text = f"{silence} {hint}" if silence.came == "nothing" else str(silence)
             raise Wrong(text, came=silence.came, goes_on=True) from None
-        if said.fault or said.is_pickled != self._pickles:
-            said = await peer.client.ask("pb")  # Other answers may be pickles too.
-        chain = Chain.of(said, "pb")
+        if answer.fault or answer.is_pickled != self._is_pickle:
+            answer = await peer.client.ask("pb")  # Other answers may be pickles too.
+        chain = RawChain.of(answer, "pb")
         self._prints = bool(chain.blocks[0].key("transaction"))
-        block_rules.check_form(chain, may_be_printed=self._pickles)
+        block_rules.check_form(chain, may_be_printed=self._is_pickle)
         _advise_on_wrapper(chain, "pb")
 
     @step("`gp` gives a proof, and `up` rewards only a valid one", print_)
     async def proof(self, trial: Trial) -> None:
         """Later steps go on unless the peer has a formula of its own."""
-        peer = await self._started(trial)
-        with self._judging("zeros"):
-            await _refusal(peer, 0, "does not begin with 00")
-            false, said = await _refusal(peer, 1, "begins with only one 0")
+        peer = await self._run_peer(trial)
+        with self._noting_fault("zeros"):
+            await _offer_false_proof(peer, 0, "does not begin with 00")
+            false, refusal = await _offer_false_proof(peer, 1, "begins with only one 0")
         last = await peer.last_proof()
         right = next_proof(last)
         reward = await peer.client.ask(f"up|{right}")
         wording = Advice if "words" in self._faulty else Wrong
-        if reward.text != said.text and not reward.text.startswith(("Reward", "No ")):
+        if reward.text != refusal.text and not reward.text.startswith(("Reward", "No ")):
             text = "The task answers a valid proof with exactly `Reward`."
             raise wording(text, sent=f"up|{right}", came=str(reward), goes_on=True)
         if is_refused := reward.text != "Reward" and await peer.last_proof() == last:
             await _check_formula(peer, last)
-        if said.text != "No reward" and not (self._pickles and said.text == "No Reward"):
-            kind = Advice if said.text == "No Reward" else wording
+        if refusal.text != "No reward" and not (self._is_pickle and refusal.text == "No Reward"):
+            kind = Advice if refusal.text == "No Reward" else wording
             text = "The task answers an invalid proof with exactly `No reward`."
-            raise kind(text, sent=f"up|{false}", came=str(said), goes_on=True)
+            raise kind(text, sent=f"up|{false}", came=str(refusal), goes_on=True)
         if is_refused:
             raise Advice(
                 f"The valid proof {right} does not get `Reward`. The task rewards each valid proof,"
@@ -213,8 +214,8 @@ class Peer(Role):
     @step("Eight clients are served at the same time", speaks)
     async def clients(self, trial: Trial) -> None:
         """The client that has connected last asks first."""
-        peer = await self._started(trial)
-        clients = [peer.another(f"client {number + 1}") for number in range(CLIENTS)]
+        peer = await self._run_peer(trial)
+        clients = [peer.new_client(f"client {number + 1}") for number in range(CLIENTS)]
         try:
             for client in clients:
                 await client.link()
@@ -236,22 +237,21 @@ class Peer(Role):
         """The only step in which the peer's own miner must find the proofs, of two blocks."""
         if not self._prints:
             raise Skipped("The step print must pass first.")
-        peer = await self._started(trial)
-        await self._mined(peer, "Five transactions")
+        peer = await self._run_peer(trial)
+        await self._mine_five_more(peer, "Five transactions")
         if self._serves_several:  # All clients must share one chain.
-            peer.client = peer.another("client 2")
-        chain = await self._mined(peer, "The next five transactions")
-        with self._judging("fields"):
+            peer.client = peer.new_client("client 2")
+        chain = await self._mine_five_more(peer, "The next five transactions")
+        with self._noting_fault("fields"):
             block_rules.check_fields(chain, peer.accepted)
         await _check_timestamps(trial, peer, chain)
         block_rules.advise_on_hashes(chain)
 
-    async def _mined(self, peer: Running, which: str) -> Chain:
-        """The chain after the peer's miner has put five more transactions into it."""
+    async def _mine_five_more(self, peer: RunningPeer, which: str) -> RawChain:
         count = len(peer.accepted) + BLOCK_TRANSACTIONS
         await peer.submit()
 
-        def is_done(chain: Chain) -> bool:
+        def is_done(chain: RawChain) -> bool:
             # A transaction that comes twice is the subject of the step burst.
             return len(chain.holding(peer.accepted)) >= count
 
@@ -277,28 +277,28 @@ class Peer(Role):
     @step("Fifteen transactions at once get into the chain, each once", block)
     async def burst(self, trial: Trial) -> None:
         """The transactions come faster than a miner that asks every second."""
-        with self._judging("pool"):
-            await self._burst(trial)
+        with self._noting_fault("mempool"):
+            await self._check_burst(trial)
 
-    async def _burst(self, trial: Trial) -> None:
-        peer, invalid = await self._started(trial), new_content()
+    async def _check_burst(self, trial: Trial) -> None:
+        peer, invalid = await self._run_peer(trial), new_content()
         with contextlib.suppress(Wrong):  # The answer is the subject of the step rules.
             await peer.accepts(invalid, "ab12")
         if not trial.program.is_alive:
-            peer = await self._started(trial)
+            peer = await self._run_peer(trial)
         await peer.submit(BURST - len(peer.accepted))
         refused = BURST - len(peer.accepted)
         if "zeros" not in self._faulty:  # A refused proof must not make a block.
             await peer.rewards(false_proof((await peer.chain()).blocks[-1].proof, 1))
 
-        def missing(chain: Chain) -> int:
+        def missing(chain: RawChain) -> int:
             if chain.holding({invalid} - peer.accepted):
                 raise Wrong(f"You reject tx|ab12|{invalid}, but put it into a block.")
             block_rules.check_proofs(chain.pairs, chain)
             block_rules.check_transactions(chain, peer.accepted)
             return len(peer.accepted) - len(chain.holding(peer.accepted))
 
-        def is_done(chain: Chain) -> bool:
+        def is_done(chain: RawChain) -> bool:
             return missing(chain) < BLOCK_TRANSACTIONS
 
         chain = await peer.watch(is_done, MINER_SECONDS, mines=True)
@@ -315,27 +315,27 @@ class Peer(Role):
     @step("`hb` gives the chain, and both neighbours get `hb` every 5 s", print_)
     async def heartbeat(self, trial: Trial) -> None:
         """Neighbours answer in the form that the peer itself uses."""
-        self._first = await (await self._started(trial)).chain("hb")
-        with self._judging("heartbeats"):
-            await neighbour_trials.check_heartbeats(trial, await self._started(trial, self._first))
+        self._first = await (await self._run_peer(trial)).chain("hb")
+        with self._noting_fault("heartbeats"):
+            await neighbour_trials.check_heartbeats(trial, await self._run_peer(trial, self._first))
         await neighbour_trials.check_absence(
-            trial, Running(trial, self._dialect, [self._first] * 2)
+            trial, RunningPeer(trial, self._dialect, [self._first] * 2)
         )
         _advise_on_wrapper(self._first, "hb")
 
     @step("A neighbour's longer chain replaces the peer's own", heartbeat, block, weight=2)
     async def longer(self, trial: Trial) -> None:
         """Its chain is the sample for the later steps."""
-        chain = self._sample = await self._made(trial, len(self._first.blocks) + 1)
-        if not await self._adopts(trial, chain):
+        chain = self._sample = await self._grow_sample_chain(trial, len(self._first.blocks) + 1)
+        if not await self._new_peer_adopts(trial, chain):
             raise Wrong(
                 "Both neighbours show a longer chain that your own program has made, but your peer"
                 " keeps its chain. The task replaces it by the longer one.",
                 sent=shown(chain.answer),
             )
-        peer = await self._started(trial, self._first)
+        peer = await self._run_peer(trial, self._first)
         after = await neighbour_trials.next_block_after(peer, chain)
-        if after and "pool" not in self._faulty:
+        if after and "mempool" not in self._faulty:
             neighbour_trials.check_next_block(after, chain)
 
     @step("A chain of twelve blocks is adopted too", longer)
@@ -343,22 +343,22 @@ class Peer(Role):
         """More than 4,096 bytes. In a second run, the peer has eleven blocks of its own."""
         # A server with one thread must get all requests on one connection.
         length = LONG_BLOCKS if self._serves_several else LONG_BLOCKS // 2
-        chain = await self._check_length(trial, length)
-        await neighbour_trials.check_fork(await self._started(trial, self._first), chain)
+        chain = await self._check_adopts_length(trial, length)
+        await neighbour_trials.check_fork(await self._run_peer(trial, self._first), chain)
 
     @step("A chain of forty blocks is adopted too", long, advice=True)
     async def very_long(self, trial: Trial) -> None:
         """More than 10,000 bytes."""
         if not self._serves_several:  # 300 requests take several connections.
             raise Skipped("The step clients must pass first.")
-        await self._check_length(trial, VERY_LONG_BLOCKS)
+        await self._check_adopts_length(trial, VERY_LONG_BLOCKS)
 
     @step("A neighbour's shorter chain is ignored", longer)
     async def shorter(self, trial: Trial) -> None:
         """The peer's chain must never lose a block."""
-        peer, longest = await self._started(trial, self._sample), 0
+        peer, longest = await self._run_peer(trial, self._sample), 0
 
-        def see(chain: Chain) -> None:
+        def see(chain: RawChain) -> None:
             nonlocal longest
             if len(chain.blocks) < longest:
                 raise Wrong(
@@ -374,7 +374,7 @@ class Peer(Role):
         if "heartbeats" in self._faulty:
             return
         for name, shows in (("B", (self._sample, self._first)), ("C", (self._first, self._sample))):
-            if not await (await self._started(trial, *shows)).adopts(self._sample):
+            if not await (await self._run_peer(trial, *shows)).adopts(self._sample):
                 raise Wrong(
                     f"If only {name} has a longer chain, your peer does not adopt it. Compare your"
                     " chain with that of each neighbour.",
@@ -392,33 +392,35 @@ class Peer(Role):
         offers = [forged(short, Fault.NO_ZERO if "zeros" in self._faulty else Fault.ONE_ZERO)]
         if "fields" not in self._faulty:
             offers.append(forged(short, Fault.LINK))
-        await self._offer(trial, Wrong, *offers)
-        if "pool" in self._faulty:
+        await self._show_forged(trial, Wrong, *offers)
+        if "mempool" in self._faulty:
             return
-        long = await self._made(trial, len(short.blocks) + 1)
+        long = await self._grow_sample_chain(trial, len(short.blocks) + 1)
         offers = [forged(long, Fault.NO_ZERO, len(long.blocks) - 1)]
         if "senders" not in self._faulty:
             offers.append(forged(long, Fault.SENDER))
-        await self._offer(trial, Wrong, *offers)
+        await self._show_forged(trial, Wrong, *offers)
         if "fields" not in self._faulty:
             unwise = forged(long, Fault.HASH), forged(long, Fault.SPENT)
-            await self._offer(trial, Advice, *unwise)
+            await self._show_forged(trial, Advice, *unwise)
 
-    async def _offer(self, trial: Trial, finding: type[Wrong | Advice], *offers: Forgery) -> None:
-        peer = await self._started(trial, *(each.chain for each in offers))
+    async def _show_forged(
+        self, trial: Trial, finding: type[Wrong | Advice], *offers: Forgery
+    ) -> None:
+        peer = await self._run_peer(trial, *(offer.chain for offer in offers))
         await peer.watch_heartbeats(lambda chain: check_refused(offers, chain, finding))
 
     @step("New transactions and blocks are broadcast, and accepted", shorter, advice=True)
     async def broadcast(self, trial: Trial) -> None:
-        """Advice, because a peer that works beside published ones must not broadcast."""
+        """Advice, because a peer that works beside third-party ones must not broadcast."""
         shared = self._sample
-        peer = await self._started(trial, shared)
+        peer = await self._run_peer(trial, shared)
         if sent := await neighbour_trials.check_broadcasts(trial, peer, shared):
-            await neighbour_trials.check_receipt(await self._started(trial, shared), shared, *sent)
+            await neighbour_trials.check_receipt(await self._run_peer(trial, shared), shared, *sent)
 
-    async def _made(self, trial: Trial, length: int) -> Chain:
+    async def _grow_sample_chain(self, trial: Trial, length: int) -> RawChain:
         """The answer to `hb` of a peer that has made this many blocks."""
-        peer = await self._started(trial)
+        peer = await self._run_peer(trial)
         await peer.grow(length)
         chain = await peer.chain("hb")
         if len(chain.blocks) < length:
@@ -428,12 +430,12 @@ class Peer(Role):
             raise Skipped("The step burst must pass first.")
         return chain
 
-    async def _adopts(self, trial: Trial, shows: Chain) -> bool:
-        return await (await self._started(trial, shows)).adopts(shows)
+    async def _new_peer_adopts(self, trial: Trial, shows: RawChain) -> bool:
+        return await (await self._run_peer(trial, shows)).adopts(shows)
 
-    async def _check_length(self, trial: Trial, length: int) -> Chain:
-        chain = await self._made(trial, length)
-        if not await self._adopts(trial, chain):
+    async def _check_adopts_length(self, trial: Trial, length: int) -> RawChain:
+        chain = await self._grow_sample_chain(trial, length)
+        if not await self._new_peer_adopts(trial, chain):
             raise Wrong(
                 f"You adopt a neighbour's short chain, but not one of {len(chain.blocks)} blocks"
                 f" ({len(str(chain.answer)):,} characters). Do you call `recv` only once? Read"
@@ -451,11 +453,11 @@ class Peer(Role):
         def has_ended() -> bool:
             return not trial.program.is_alive
 
-        peer = await self._started(trial)
+        peer = await self._run_peer(trial)
         await trial.wait(lambda: None, THREADS_SECONDS)
-        await peer.client.tell("cc")
+        await peer.client.send("cc")
         obeys = await trial.wait(has_ended, END_SECONDS)
-        await self._started(trial)
+        await self._run_peer(trial)
         await trial.wait(lambda: None, THREADS_SECONDS)
         await check_prompt(trial, shows_chain=self._prints)
         trial.type("cc")
@@ -485,19 +487,19 @@ class Peer(Role):
         async with self._first_tree:
             if not self._has_grown:
                 self._has_grown = True
-                await self._grown(trial)
-        tree = self._tree or await self._grown(trial)
-        peer = Running(trial, self._dialect, [tree.chain("X", 1)] * neighbour_count(history))
-        await Player(trial, peer, tree, has_clients=self._serves_several).play(history)
+                await self._grow_tree(trial)
+        tree = self._tree or await self._grow_tree(trial)
+        peer = RunningPeer(trial, self._dialect, [tree.chain("X", 1)] * neighbour_count(history))
+        await PeerPlayer(trial, peer, tree, has_clients=self._serves_several).play(history)
 
-    async def _grown(self, trial: Trial) -> Tree:
-        self._tree = await grown_tree(trial, lambda shows: self._peer(trial, shows))
+    async def _grow_tree(self, trial: Trial) -> SampleTree:
+        self._tree = await grown_tree(trial, lambda shows: self._create_peer(trial, shows))
         return self._tree
 
     @step("The peer is idle after a client disconnects", speaks, advice=True)
     async def hang_up(self, trial: Trial) -> None:
         """Compares the processor time before and after."""
-        peer = await self._started(trial)
+        peer = await self._run_peer(trial)
         await peer.client.ask(_HELLO)
         if not await trial.calms(BUSY_SECONDS):
             raise Advice("Your peer keeps a processor busy while it waits. Let its loops sleep.")
@@ -514,14 +516,14 @@ class Peer(Role):
 _HELLO = "tx|abcd1234|hello"
 
 
-async def _first_answer(peer: Running) -> Said | None:
+async def _try_first_request(peer: RunningPeer) -> RawMessage | None:
     try:
-        return await peer.client.hear(_HELLO)
+        return await peer.client.ask_any_dialect(_HELLO)
     except (Wrong, CannotTell):
         return None
 
 
-def _advise_on_wrapper(chain: Chain, request: str) -> None:
+def _advise_on_wrapper(chain: RawChain, request: str) -> None:
     if chain.is_wrapped:
         raise Advice(
             f"Your answer to `{request}` has the chain inside another value. Other programs may"
@@ -531,21 +533,21 @@ def _advise_on_wrapper(chain: Chain, request: str) -> None:
         )
 
 
-async def _refusal(peer: Running, zeros: int, fault: str) -> tuple[int, Said]:
+async def _offer_false_proof(peer: RunningPeer, zeros: int, fault: str) -> tuple[int, RawMessage]:
     """Offer a false proof. Returns it and the answer; raises `Wrong` if that is a reward."""
     last = await peer.last_proof()
     false = false_proof(last, zeros)
-    said = await peer.client.ask(f"up|{false}")
-    if said.text.lower().startswith("reward") and not proves(await peer.last_proof(), false):
+    answer = await peer.client.ask(f"up|{false}")
+    if answer.text.lower().startswith("reward") and not proves(await peer.last_proof(), false):
         text = f"You reward {false} after the proof {last}, but its hash {fault}."
-        raise Wrong(text, sent=f"up|{false}", came=str(said), goes_on=True)
-    return false, said
+        raise Wrong(text, sent=f"up|{false}", came=str(answer), goes_on=True)
+    return false, answer
 
 
-async def _check_formula(peer: Running, last: int) -> None:
+async def _check_formula(peer: RunningPeer, last: int) -> None:
     """Offer two proofs for each usual mistake, and name the mistake that is rewarded."""
     for mistake in FORMULAS:
-        offers = (each for each in proofs_with(mistake, last) if not proves(last, each))
+        offers = (proof for proof in proofs_with(mistake, last) if not proves(last, proof))
         pair = list(itertools.islice(offers, 2))
         if len(pair) > 1 and await peer.rewards(pair[0]) and await peer.rewards(pair[1]):
             raise Wrong(f"You reject a valid proof, and reward those that are valid only {mistake}")
@@ -555,14 +557,15 @@ async def _check_formula(peer: Running, last: int) -> None:
         raise Wrong("You reward a proof only if its hash begins with 000. The task asks for 00.")
 
 
-async def _check_last_proof(peer: Running, chain: Chain) -> None:
-    told, later = await peer.last_proof(), await peer.chain()
-    if told not in {each.proof for each in (chain.blocks[-1], *later.blocks[len(chain.blocks) :])}:
-        text = f"`gp` gives {told}, but your last block has the proof {chain.blocks[-1].proof}."
-        raise Wrong(text, sent="gp", came=str(told), goes_on=True)
+async def _check_last_proof(peer: RunningPeer, chain: RawChain) -> None:
+    proof, later = await peer.last_proof(), await peer.chain()
+    blocks = chain.blocks[-1], *later.blocks[len(chain.blocks) :]
+    if proof not in {block.proof for block in blocks}:
+        text = f"`gp` gives {proof}, but your last block has the proof {chain.blocks[-1].proof}."
+        raise Wrong(text, sent="gp", came=str(proof), goes_on=True)
 
 
-async def _check_timestamps(trial: Trial, peer: Running, chain: Chain) -> None:
+async def _check_timestamps(trial: Trial, peer: RunningPeer, chain: RawChain) -> None:
     """Two further blocks decide, since a peer may take the time before it mines."""
     stamp = chain.blocks[-2]["timestamp"]
     is_coarse = str(stamp).count(":") == 1  # Hours and minutes.

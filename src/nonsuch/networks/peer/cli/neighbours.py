@@ -19,8 +19,8 @@ from nonsuch import LocalError
 from nonsuch.basics.numerals import whole_numeral
 from nonsuch.cli.access import parse_address
 from nonsuch.networks.peer.settings import NEIGHBOURS_MAX, PEER_PORT
-from nonsuch.text.addresses import Place
-from nonsuch.text.encodings import read_text, saved_here
+from nonsuch.text.addresses import HostPort
+from nonsuch.text.encodings import ansi_guess, read_text
 
 CONFIG_BYTES_MAX = 2**16
 NUMBER_DIGITS_MAX = 18
@@ -32,14 +32,14 @@ class Neighbour(NamedTuple):
     """The ID and the address of a neighbour."""
 
     name: str
-    place: Place
+    address: HostPort
 
 
 def read_neighbours(path: Path) -> list[Neighbour]:
     """Read the neighbours in a configuration file. Raises `LocalError` if it is invalid."""
     if (single := _SINGLE.fullmatch(str(path))) and not os.path.exists(path):  # noqa: PTH110
-        return [_neighbour(" ".join(single.groups()), "CONFIG")]
-    lines = _config_lines(path)
+        return [_parse_neighbour(" ".join(single.groups()), "CONFIG")]
+    lines = _read_config_lines(path)
     if not lines:
         raise LocalError(
             f"{path} is empty: write the number of neighbours, then one line 'ID PORT' for each"
@@ -52,7 +52,7 @@ def read_neighbours(path: Path) -> list[Neighbour]:
         raise LocalError(
             f"{path}, line {number}: a peer has at most {NEIGHBOURS_MAX} neighbours, not {count}"
         )
-    neighbours = [_neighbour(line, f"{path}, line {number}") for number, line in rest]
+    neighbours = [_parse_neighbour(line, f"{path}, line {number}") for number, line in rest]
     if len(neighbours) != count:
         raise LocalError(
             f"{path}, line {number}: the number of neighbours is {count}, but the file names"
@@ -61,13 +61,12 @@ def read_neighbours(path: Path) -> list[Neighbour]:
     return neighbours
 
 
-def _config_lines(path: Path) -> list[tuple[int, str]]:
-    """The lines that are not blank, with their numbers."""
-    lines = read_text(path, CONFIG_BYTES_MAX, saved_here(str(path))).splitlines()
+def _read_config_lines(path: Path) -> list[tuple[int, str]]:
+    lines = read_text(path, CONFIG_BYTES_MAX, ansi_guess(str(path))).splitlines()
     return [(number, line.strip()) for number, line in enumerate(lines, 1) if line.strip()]
 
 
-def _neighbour(line: str, where: str) -> Neighbour:
+def _parse_neighbour(line: str, where: str) -> Neighbour:
     words = line.split()
     if len(words) != 2:
         raise LocalError(f"{where} must be 'ID PORT' or 'ID HOST:PORT', not {line!r}")

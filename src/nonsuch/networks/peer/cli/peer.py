@@ -15,9 +15,9 @@ from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options
 from nonsuch.cli.access import check_strangers, parse_address
 from nonsuch.cli.input_lines import read_lines
 from nonsuch.cli.inputs import chosen_target
-from nonsuch.cli.join_instructions import WITHOUT_TOKEN, Way, joined
+from nonsuch.cli.join_instructions import WITHOUT_TOKEN, JoinMethod, joinable
 from nonsuch.cli.logs import add_nonce_text, fact_logger
-from nonsuch.cli.node_dashboard import ChainView, Page, Watching, dashboard_token
+from nonsuch.cli.node_dashboard import ChainView, NodeDashboard, Page, dashboard_token
 from nonsuch.cli.options import argument, option
 from nonsuch.cli.serving import (
     NAME_CHARACTERS_MAX,
@@ -25,7 +25,7 @@ from nonsuch.cli.serving import (
     new_rng,
     open_journal,
     origin_seconds,
-    tell_time,
+    send_time,
 )
 from nonsuch.cli.terminal import errors, output, printable, printable_json
 from nonsuch.errors import check_text
@@ -44,26 +44,23 @@ from nonsuch.networks.peer.cli.requests import (
     parse_request,
     read_status,
 )
-from nonsuch.networks.peer.client import Answer, Client, Request
+from nonsuch.networks.peer.client import Answer, PeerClient, Request
 from nonsuch.networks.peer.dialects import ledger as dialect_records
 from nonsuch.networks.peer.dialects import messages as dialects
-from nonsuch.networks.peer.dialects.messages import ANSWER_BYTES_MAX
 from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.dialects.pickle import PICKLE, PickleClientWire, PickleServerWire
 from nonsuch.networks.peer.dialects.text import TEXT, TextClientWire, TextServerWire
-from nonsuch.networks.peer.facts import content_of
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.settings import PEER_PORT, PEER_TARGET, PeerSettings
 from nonsuch.networks.peer.wire import PeerWire
 from nonsuch.node import FIRST_CONTACT_SECONDS, LOCAL, Received, Wire
-from nonsuch.text.addresses import Place
+from nonsuch.text.addresses import HostPort
 from nonsuch.web.fleet import SENDER, Fleet
 from nonsuch.web.node_reports import NodeSeen, NodesSeen
 from nonsuch.web.rows import About
 
-WRITE_BYTES_MAX = 2 * ANSWER_BYTES_MAX
+WRITE_BYTES_MAX = 2 * dialects.ANSWER_BYTES_MAX
 """In a dialect one answer is a whole chain."""
-
 
 OURS = "nonsuch"
 _WIRES: dict[str, tuple[Callable[[], Wire], Callable[[], Wire]]] = {
@@ -78,8 +75,8 @@ Dialect = Annotated[str, option("NAME", "Protocol: nonsuch, or pickle or text fo
 SETTINGS = options.options_of(PeerSettings())
 
 
-@joined(
-    Way(
+@joinable(
+    JoinMethod(
         "peers",
         WITHOUT_TOKEN,
         "{program} peer NAME 6000 {name}@{place}",
@@ -120,52 +117,52 @@ def peer(
     token = dashboard_token(dashboard, token_file, control=control)
     check_text(name, "ID")
     check_strangers(host, "peers", insecure=insecure)
-    speech = _Speech(dialect)
-    if control and not speech.is_ours:
+    protocol = _Protocol(dialect)
+    if control and not protocol.is_ours:
         raise LocalError(f"--control needs the dialect {OURS}, not {dialect}")
     neighbours = read_neighbours(config)
     settings = PeerSettings(
         name=name[:NAME_CHARACTERS_MAX],
-        neighbours=tuple(str(each.place) for each in neighbours),
-        neighbour_names=tuple(each.name[:NAME_CHARACTERS_MAX] for each in neighbours),
+        neighbours=tuple(str(node.address) for node in neighbours),
+        neighbour_names=tuple(node.name[:NAME_CHARACTERS_MAX] for node in neighbours),
         network=network,
         target=chosen_target(target) or PEER_TARGET,
         mines=mine,
         heartbeat_seconds=heartbeat_seconds,
     )
-    kept = speech.journal(journal, name, port)
+    opened_journal = protocol.journal(journal, name, port)
     log = fact_logger(json=json, verbose=verbose or json)
-    prompt = _Prompt(speech, json=json)
-    core = speech.core(settings)
+    prompt = _Prompt(protocol, json=json)
+    core = protocol.core(settings)
     title = f"Peer {settings.name}"
     chain_view = ChainView()
-    watching = Watching(
+    watching = NodeDashboard(
         dashboard,
         Page("peer", settings.name, "peer", title, host, token, control=control, json=json),
         log,
-        look=lambda _now: _known(core, chain_view, settings.name),
-        fleet=_Transactions,
+        look=lambda _now: _dashboard_reports(core, chain_view),
+        fleet=_SinglePeerFleet,
     )
     return Service(
         core,
         log,
-        tell_time,
+        send_time,
         prompt.read,
         watching=watching,
-        listeners=[Listener(host, port, speech.server_wire, write_bytes_max=WRITE_BYTES_MAX)],
-        dial={str(each.place): Address(*each.place, speech.client_wire) for each in neighbours},
-        journal=kept,
+        listeners=[Listener(host, port, protocol.server_wire, write_bytes_max=WRITE_BYTES_MAX)],
+        dial={str(address): Address(*address, protocol.client_wire) for _, address in neighbours},
+        journal=opened_journal,
         threads=threads,
-        local=prompt.hear,
+        local=prompt.print_answer,
     ).run()
 
 
-class _Transactions(Fleet):
+class _SinglePeerFleet(Fleet):
     """A peer that takes transactions from its dashboard. It speaks our own protocol."""
 
-    def __init__(self, about: About, place: Place) -> None:
+    def __init__(self, about: About, address: HostPort) -> None:
         super().__init__(about)
-        self._place = place
+        self._address = address
 
     async def transact(self, text: str) -> str:
         """See `Fleet`."""
@@ -177,17 +174,16 @@ class _Transactions(Fleet):
 
         if name not in (None, self._about.reporter):
             raise self._unsupported(f"send a transaction to {name}")
-        await submit_transaction(sender, text, *self._place)
+        await submit_transaction(sender, text, *self._address)
         return f"The peer accepted the transaction. A block has {BLOCK_TRANSACTIONS}."
 
 
-def _known(core: Peer | DialectPeer, chain: ChainView, name: str) -> Iterator[object]:
-    """What this peer knows, for its dashboard: new blocks of its chain, and the other peers."""
+def _dashboard_reports(core: Peer | DialectPeer, chain: ChainView) -> Iterator[object]:
     if isinstance(core, Peer):
-        yield from chain.new(core.ledger.tree, content_of)
+        yield from chain.new(core.ledger.tree, facts.content_of)
     others = (
-        NodeSeen(each.name, "peer", each.address, each.reached, each.tip or None, each.height)
-        for each in core.neighbours()
+        NodeSeen(node.name, "peer", node.address, node.reached, node.tip or None, node.height)
+        for node in core.neighbours()
     )
     yield NodesSeen.by(others)
 
@@ -212,43 +208,43 @@ def ask(
 
     Example: nonsuch ask 6000 tx abcd1234 "a first transaction"
     """
-    place = parse_address(address, "PEER", PEER_PORT)
+    remote = parse_address(address, "PEER", PEER_PORT)
     timestamp = time.time_ns() * MICROSECONDS // 10**9
-    line = request[0] if len(request) == 1 else " ".join(request)
-    speech = _Speech(dialect)
-    question = speech.parse(line, timestamp=timestamp)
-    core = Client(question, new_rng(), contact_seconds=FIRST_CONTACT_SECONDS)
-    dial = Address(*place, speech.client_wire)
-    signal = run(lambda: Node(core, dial=dial, observe=lambda fact: _tell_waiting(fact, place)))
+    protocol = _Protocol(dialect)
+    question = protocol.parse(" ".join(request), timestamp=timestamp)
+    core = PeerClient(question, new_rng(), contact_seconds=FIRST_CONTACT_SECONDS)
+    dial = Address(*remote, protocol.client_wire)
+    signal = run(
+        lambda: Node(core, dial=dial, observe=lambda fact: _print_wait_reason(fact, remote))
+    )
     if signal:
         return EXIT_SIGNAL + signal
     if core.answer is None:
-        raise _no_answer(core, place)
-    output.print(_json_text(core.answer) if json else format_answer(core.answer))
-    return 0 if _is_yes(core.answer) else EXIT_NO
+        raise _no_answer_error(core, remote)
+    output.print(_answer_as_json(core.answer) if json else format_answer(core.answer))
+    return 0 if _is_success(core.answer) else EXIT_NO
 
 
-def _tell_waiting(fact: object, place: Place) -> None:
-    """Print why there is no answer yet."""
+def _print_wait_reason(fact: object, address: HostPort) -> None:
     match fact:
         case facts.PeerAwaited(seconds=None, why=why):
-            text = f"no answer from the peer at {place} yet ({why}); asking again"
+            text = f"no answer from the peer at {address} yet ({why}); asking again"
         case facts.PeerAwaited(seconds=seconds):
-            text = f"no peer at {place} yet; trying for {seconds:g} s"
+            text = f"no peer at {address} yet; trying for {seconds:g} s"
         case _:
             return
     errors.print(f"nonsuch: {printable(text)}", dim=True)
 
 
-def _no_answer(core: Client, place: Place) -> LocalError:
+def _no_answer_error(core: PeerClient, address: HostPort) -> LocalError:
     if core.reached:
-        return LocalError(f"no answer from the peer at {place}: {core.failure}")
+        return LocalError(f"no answer from the peer at {address}: {core.failure}")
     return LocalError(
-        f"no peer answered at {place} for {FIRST_CONTACT_SECONDS:g} s: {core.failure}"
+        f"no peer answered at {address} for {FIRST_CONTACT_SECONDS:g} s: {core.failure}"
     )
 
 
-def _is_yes(answer: Answer) -> bool:
+def _is_success(answer: Answer) -> bool:
     match answer:
         case messages.Verdict() | messages.Reward() | dialects.Verdict():
             return answer.accepted
@@ -260,37 +256,37 @@ def _is_yes(answer: Answer) -> bool:
             return True
 
 
-def _json_text(answer: Answer) -> str:
+def _answer_as_json(answer: Answer) -> str:
     """The fields of an answer as JSON; for a status, the fields of the statistics."""
-    found = read_status(answer.statistics) if isinstance(answer, messages.Status) else answer
-    fields = msgspec.structs.asdict(found)
-    plain = _plain({"event": "answer", "answer": type(answer).__name__.lower(), **fields})
+    source = read_status(answer.statistics) if isinstance(answer, messages.Status) else answer
+    fields = msgspec.structs.asdict(source)
+    plain = _to_json_value({"event": "answer", "answer": type(answer).__name__.lower(), **fields})
     return printable_json(msgspec.json.encode(plain).decode())
 
 
-def _plain(value: object) -> object:
+def _to_json_value(value: object) -> object:
     """Make values fit for JSON: bytes become hex digits."""
     match value:
         case bytes():
             return value.hex()
         case dict():
-            fields = {name: _plain(each) for name, each in value.items()}
+            fields = {name: _to_json_value(item) for name, item in value.items()}
             add_nonce_text(fields)
             return fields
         case list() | tuple():
-            return [_plain(each) for each in value]
+            return [_to_json_value(item) for item in value]
         case BlockForm():
             header = Header(value.header)
             names = ("id", "parent", "root", "timestamp", "bits", "nonce")
             parts = {name: getattr(header, name) for name in names}
-            return _plain({**parts, "transactions": value.transactions})
+            return _to_json_value({**parts, "transactions": value.transactions})
         case msgspec.Struct():
-            return {name: _plain(getattr(value, name)) for name in value.__struct_fields__}
+            return {name: _to_json_value(getattr(value, name)) for name in value.__struct_fields__}
         case _:
             return value
 
 
-class _Speech:
+class _Protocol:
     """The protocol of a peer: ours or a dialect. Raises `LocalError` if the name is unknown."""
 
     def __init__(self, dialect: str) -> None:
@@ -302,7 +298,6 @@ class _Speech:
         self.server_wire, self.client_wire = _WIRES[dialect]
 
     def core(self, settings: PeerSettings) -> Peer | DialectPeer:
-        """The core of a peer."""
         rng, origin = new_rng(), origin_seconds()
         if self.is_ours:
             return Peer(settings, rng, origin)
@@ -310,7 +305,6 @@ class _Speech:
         return DialectPeer(self._dialect, settings, rng, origin, zone=None)
 
     def journal(self, option: str | None, name: str, port: int) -> Journal | None:
-        """The journal of a peer."""
         if self.is_ours:
             return open_journal(option, records, "peer", "peer", name, port)
         owner = f"peer of the dialect {self._dialect}"
@@ -326,31 +320,30 @@ class _Speech:
 class _Prompt:
     """The prompt of a peer: it reads requests from standard input and prints the answers."""
 
-    def __init__(self, speech: _Speech, *, json: bool) -> None:
-        self._speech = speech
+    def __init__(self, protocol: _Protocol, *, json: bool) -> None:
+        self._protocol = protocol
         self._json = json
         self._template = 0
 
-    def hear(self, message: object) -> None:
-        """Print an answer."""
+    def print_answer(self, message: object) -> None:
         assert isinstance(message, Answer)
         if isinstance(message, messages.Template):
             self._template = message.number
-        output.print(_json_text(message) if self._json else format_answer(message))
+        output.print(_answer_as_json(message) if self._json else format_answer(message))
 
     async def read(self, node: Node) -> None:
         """Read requests until standard input ends."""
         if sys.stdin is not None and not sys.stdin.closed:
             if sys.stdin.isatty():
-                errors.print(f"requests: {self._speech.words}", dim=True)
+                errors.print(f"requests: {self._protocol.words}", dim=True)
             async for line in read_lines(sys.stdin.fileno()):
-                self._take(line.decode(errors="replace"), node)
+                self._submit_line(line.decode(errors="replace"), node)
 
-    def _take(self, line: str, node: Node) -> None:
+    def _submit_line(self, line: str, node: Node) -> None:
         if not line.strip():
             return
         try:
-            request = self._speech.parse(line, template=self._template)
+            request = self._protocol.parse(line, template=self._template)
         except LocalError as error:
             errors.print(str(error))
         else:

@@ -31,6 +31,7 @@ from nonsuch.networks.peer.block import (
 )
 from nonsuch.networks.peer.client import Answer
 from nonsuch.networks.peer.dialects import messages as dialect
+from nonsuch.networks.peer.messages import TEXT_MAX
 from nonsuch.networks.peer.statistics import NeighbourStatistics, PeerStatistics
 from nonsuch.text.formatting import format_count, format_duration, plural
 
@@ -40,8 +41,6 @@ DIALECT_WORDS = "tx SENDER CONTENT · pb · hb · gp · up NONCE · cc"
 BLOCKS_SHOWN = 20
 _CHARACTERS_MAX = 2**12
 _EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
-_TEXT_CHARACTERS = 128
-"""More than a transaction may have, so that the peer refuses it, but not too much to be sent."""
 
 _WITH_BARS = re.compile(r"\w+\s*\|")
 
@@ -52,48 +51,47 @@ def parse_request(text: str, *, timestamp: int = 0, template: int = 0) -> messag
     `timestamp` is for a transaction: Unix microseconds, or 0 for the time of the peer. `template`
     is the number of the last template that the peer has sent, or 0.
     """
-    word, *rest = _split(text.encode(errors="replace").decode())
+    word, *rest = _split_request(text.encode(errors="replace").decode())
     match word.lower(), rest:
         case "tx", [sender, content]:
-            return messages.SubmitTransaction(
-                sender[:_TEXT_CHARACTERS], content[:_TEXT_CHARACTERS], timestamp
-            )
+            # More than a transaction may have, so that the peer refuses it, but it can be sent.
+            return messages.SubmitTransaction(sender[:TEXT_MAX], content[:TEXT_MAX], timestamp)
         case "pb", []:
             return messages.AskChain(0, BLOCKS_SHOWN)
         case "pb", [start]:
-            return messages.AskChain(_number(start), BLOCKS_SHOWN)
+            return messages.AskChain(_parse_number(start), BLOCKS_SHOWN)
         case "hb", []:
             return messages.AskStatus()
         case "gp", []:
             return messages.AskTemplate()
         case "up", [nonce] if template:
-            return messages.OfferProof(template, _number(nonce))
+            return messages.OfferProof(template, _parse_number(nonce))
         case "up", [nonce]:
             raise LocalError(
-                f"up {_number(nonce)} names no template: send gp, which shows the number of one,"
-                " and then up TEMPLATE NONCE"
+                f"up {_parse_number(nonce)} names no template: send gp, which shows the number of"
+                " one, and then up TEMPLATE NONCE"
             )
         case "up", [number, nonce]:
-            return messages.OfferProof(_number(number), _number(nonce))
+            return messages.OfferProof(_parse_number(number), _parse_number(nonce))
         case "cc", []:
             return messages.Stop()
         case _:
-            raise _no_request(text, WORDS)
+            raise _not_a_request_error(text, WORDS)
 
 
 def parse_dialect_request(text: str) -> dialect.Request:
     """Read a request to a peer of a dialect. Raises `LocalError` if the text is not one."""
     try:
-        return dialect.parse_request("|".join(_split(text)))
+        return dialect.parse_request("|".join(_split_request(text)))
     except RemoteProtocolError:
-        raise _no_request(text, DIALECT_WORDS) from None
+        raise _not_a_request_error(text, DIALECT_WORDS) from None
 
 
-def _no_request(text: str, words: str) -> LocalError:
+def _not_a_request_error(text: str, words: str) -> LocalError:
     return LocalError(f"{text[:80]!r} is not a request; use one of: {words}")
 
 
-def _split(text: str) -> list[str]:
+def _split_request(text: str) -> list[str]:
     """Split a line at bars or at spaces, whichever follows its first word.
 
     The content of a transaction stays whole, so that the peer can say what is wrong with it.
@@ -105,7 +103,7 @@ def _split(text: str) -> list[str]:
     return line.split(None, cuts_max) or [""]
 
 
-def _number(text: str) -> int:
+def _parse_number(text: str) -> int:
     number = whole_numeral(text)
     if number is None or not 0 <= number < 2**64:
         raise LocalError(f"a height or nonce must be a whole number below 2**64, not {text[:40]!r}")
@@ -120,11 +118,11 @@ def format_answer(answer: Answer) -> str:
 def _answer_text(answer: Answer) -> str:
     match answer:
         case messages.Verdict(accepted=accepted, reason=reason):
-            return _with_reason("Accepted" if accepted else "Rejected", reason)
+            return _add_reason("Accepted" if accepted else "Rejected", reason)
         case messages.Reward(accepted=accepted, reason=reason):
-            return _with_reason("Reward" if accepted else "No reward", reason)
+            return _add_reason("Reward" if accepted else "No reward", reason)
         case messages.Stopped(reason=reason):
-            return _with_reason("still running" if reason else "connection closed", reason)
+            return _add_reason("still running" if reason else "connection closed", reason)
         case messages.Template():
             return _template_text(answer)
         case messages.Chain():
@@ -132,7 +130,24 @@ def _answer_text(answer: Answer) -> str:
         case messages.Status(statistics=statistics):
             return _status_text(read_status(statistics))
         case _:
-            return _dialect_text(answer)
+            return _dialect_answer_text(answer)
+
+
+def _dialect_answer_text(answer: dialect.Answer) -> str:
+    match answer:
+        case dialect.Verdict(accepted=accepted, reason=reason):
+            return _add_reason("Accepted" if accepted else "Rejected", reason)
+        case dialect.Reward(granted=granted):
+            return "Reward" if granted else "No reward"
+        case dialect.Proof(proof=proof):
+            return f"the last proof is {proof}"
+        case dialect.Chain(blocks=blocks):
+            return "\n".join(map(_dialect_block_text, blocks))
+        case dialect.Stopped(reason=reason):
+            return _add_reason("the peer still runs" if reason else "the peer has stopped", reason)
+        case dialect.HeartbeatAnswer(pool=mempool, chain=chain):
+            length = plural(len(chain), "block") if chain else "chain not shown"
+            return length if mempool is None else f"{length} · {_mempool_text(len(mempool))}"
 
 
 def read_status(statistics: bytes) -> PeerStatistics:
@@ -145,46 +160,25 @@ def read_status(statistics: bytes) -> PeerStatistics:
         ) from None
 
 
-def _dialect_text(answer: dialect.Answer) -> str:
-    match answer:
-        case dialect.Verdict(accepted=accepted, reason=reason):
-            return _with_reason("Accepted" if accepted else "Rejected", reason)
-        case dialect.Reward(granted=granted):
-            return "Reward" if granted else "No reward"
-        case dialect.Proof(proof=proof):
-            return f"the last proof is {proof}"
-        case dialect.Chain(blocks=blocks):
-            return "\n".join(map(_original_text, blocks))
-        case dialect.Stopped(reason=reason):
-            return _with_reason("the peer still runs" if reason else "the peer has stopped", reason)
-        case dialect.HeartbeatAnswer(pool=pool, chain=chain):
-            blocks_text = plural(len(chain), "block") if chain else "chain not shown"
-            return blocks_text if pool is None else f"{blocks_text} · {_waiting_text(len(pool))}"
-
-
-def _waiting_text(shown: int) -> str:
+def _mempool_text(shown: int) -> str:
     """A peer shows other peers at most one block's transactions, and its own user all."""
-    return (
-        f"{shown} or more in the mempool"
-        if shown == BLOCK_TRANSACTIONS
-        else f"{shown} in the mempool"
-    )
+    more = " or more" if shown == BLOCK_TRANSACTIONS else ""
+    return f"{shown}{more} in the mempool"
 
 
-def _original_text(block: dialect.Block) -> str:
+def _dialect_block_text(block: dialect.Block) -> str:
     first = f"{block.index:6}  {block.current_hash}  {block.timestamp}  proof {block.proof}"
     times = (f"{time}  " for time in block.times)
     lines = (time + text for time, text in zip_longest(times, block.transactions, fillvalue=""))
-    return _with_details(first, block.previous_hash, lines)
+    return _block_lines(first, block.previous_hash, lines)
 
 
-def _with_details(first: str, previous: str, transactions: Iterable[str]) -> str:
-    """The first line of a block, and below it the previous hash and the transactions."""
+def _block_lines(first: str, previous: str, transactions: Iterable[str]) -> str:
     details = f"previous hash {previous}", *transactions
     return "\n".join([first, *(f"        {line}" for line in details)])
 
 
-def _with_reason(text: str, reason: str) -> str:
+def _add_reason(text: str, reason: str) -> str:
     return f"{text}: {reason}" if reason else text
 
 
@@ -200,7 +194,7 @@ def _template_text(template: messages.Template) -> str:
 
 
 def _chain_text(chain: messages.Chain) -> str:
-    lines = [_block_text(chain.start + place, form) for place, form in enumerate(chain.blocks)]
+    lines = [_block_text(chain.start + index, form) for index, form in enumerate(chain.blocks)]
     stop = chain.start + len(chain.blocks)
     more = f"; pb {stop} for more" if stop <= chain.height else ""
     lines.append(plural(chain.height + 1, "block") + more)
@@ -211,7 +205,7 @@ def _block_text(height: int, form: BlockForm) -> str:
     header = Header(form.header)
     when = _time_text(header.timestamp * MICROSECONDS, "seconds")
     first = f"{height:6}  {header.id.hex()}  {when}  nonce {header.nonce}"
-    return _with_details(first, header.parent.hex(), map(_transaction_text, form.transactions))
+    return _block_lines(first, header.parent.hex(), map(_transaction_text, form.transactions))
 
 
 def _transaction_text(transaction: Transaction) -> str:
@@ -232,15 +226,16 @@ def _time_text(microseconds: int, precision: str = "microseconds") -> str:
     return local.replace(tzinfo=None).isoformat(" ", precision)
 
 
-def _status_text(now: PeerStatistics) -> str:
-    reached, neighbours = now.neighbours_reached + now.callers, now.neighbours + now.callers
+def _status_text(status: PeerStatistics) -> str:
+    reached = status.neighbours_reached + status.callers
+    neighbours = status.neighbours + status.callers
     summary = (
-        f"height {format_count(now.height)} · {now.tip[:16]}… · {now.waiting} in the mempool ·"
-        f" {reached} of {neighbours} neighbours · {now.mined} mined here ·"
-        f" up {format_duration(now.seconds)}"
+        f"height {format_count(status.height)} · {status.tip[:16]}… ·"
+        f" {status.waiting} in the mempool · {reached} of {neighbours} neighbours ·"
+        f" {status.mined} mined here · up {format_duration(status.seconds)}"
     )
-    lines = [summary, *map(_neighbour_text, now.neighbours_described)]
-    if now.neighbours_described and (more := neighbours - len(now.neighbours_described)):
+    lines = [summary, *map(_neighbour_text, status.neighbours_described)]
+    if status.neighbours_described and (more := neighbours - len(status.neighbours_described)):
         lines.append(f"  and {more} more")
     return "\n".join(lines)
 

@@ -6,8 +6,8 @@ chain, and so does one that only a neighbour's worse chain has.
 A block that replaces another in the chain also replaces it on disk. The chain never gets shorter,
 so no old block stays.
 
-`transaction_identity.py` says which transactions are the same. A `pickle` block of an old journal has no times.
-Each of its texts stands for one transaction that was accepted before the block was made.
+`transaction_identity.py` says which transactions are the same. A `pickle` block of an old journal
+has no times. Each of its texts stands for one transaction that was accepted before it was made.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
-from nonsuch.networks.peer.dialects.messages import POOL_MAX, Block, Entry, Number
+from nonsuch.networks.peer.dialects.messages import MEMPOOL_MAX, Block, Entry, Number
 from nonsuch.networks.peer.dialects.transaction_identity import NO_TIME, as_accepted, key_of
 from nonsuch.networks.peer.original import GENESIS_INDEX, is_transaction
 from nonsuch.networks.peer.original_chain import WAITING_BYTES_MAX, OriginalChain
@@ -76,7 +76,7 @@ class DialectLedger:
         self._peer = peer
         self.chain = OriginalChain(dialect, "")
         self.waiting: Mempool[str, Entry] = Mempool(
-            min(peer.settings.waiting_max, POOL_MAX), WAITING_BYTES_MAX
+            min(peer.settings.waiting_max, MEMPOOL_MAX), WAITING_BYTES_MAX
         )
 
     @property
@@ -86,22 +86,22 @@ class DialectLedger:
 
     # Start.
 
-    def restore(self, kept: Iterable[object], timestamp: str) -> None:
+    def restore(self, stored: Iterable[object], timestamp: str) -> None:
         """Read the records, or begin a new chain. Raises `LocalError` for an invalid chain."""
         self.chain = OriginalChain(self._dialect, timestamp)
-        kept = tuple(kept)
-        self._restore_chain([each.block for each in kept if isinstance(each, ChainBlock)])
-        records = (record for record in kept if isinstance(record, WaitingEntry))
-        self._wait_again([entry for record in records for entry in self._converted(record)])
+        stored = tuple(stored)
+        self._restore_chain([record.block for record in stored if isinstance(record, ChainBlock)])
+        records = (record for record in stored if isinstance(record, WaitingEntry))
+        self._return_to_mempool([entry for old in records for entry in self._migrate_entry(old)])
 
-    def _converted(self, record: WaitingEntry) -> Iterator[Entry]:
+    def _migrate_entry(self, record: WaitingEntry) -> Iterator[Entry]:
         """The entry of a record. That of an old journal gets its new subject first."""
         text, entry = record.entry[0], as_accepted(record.entry)
         if record.has_key or self.key(entry) == text:
             yield entry
             return
         if text not in self.chain.confirmed:
-            self._keep_entry(entry)
+            self._save_entry(entry)
             yield entry
         self._peer.replace(entry_subject(text), None)
 
@@ -137,7 +137,7 @@ class DialectLedger:
 
     def learn_text(self, text: str, address: str) -> bool:
         """The same for a peer that has each text once, whatever its time."""
-        if text in self.chain.confirmed or any(text == known for known, _ in self.waiting):
+        if text in self.chain.confirmed or any(text == waiting for waiting, _ in self.waiting):
             return False
         return self.learn((text, NO_TIME), address)
 
@@ -145,10 +145,10 @@ class DialectLedger:
         """Let a transaction wait that the chain lacks. False if it waits, or there is no room."""
         text = entry[0]
         try:
-            self.waiting.add(self.key(entry), entry, _size(entry))
+            self.waiting.add(self.key(entry), entry, _entry_bytes(entry))
         except TransactionRefused:
             return False
-        self._keep_entry(entry)
+        self._save_entry(entry)
         self._peer.counts["accepted"] += 1
         _, sender, content = text.split("|", 2)
         waiting = len(self.waiting)
@@ -177,16 +177,16 @@ class DialectLedger:
                 if text not in self.chain.confirmed and text not in waiting:
                     yield as_accepted((text, block.timestamp))
 
-    def _wait_again(self, entries: Iterable[Entry]) -> list[Entry]:
+    def _return_to_mempool(self, entries: Iterable[Entry]) -> list[Entry]:
         """Let accepted transactions wait, even if there are more than the limit.
 
         Returns them without those that are in the chain.
         """
         waiting = [entry for entry in entries if not self.chain.confirms(entry)]
-        self.waiting.restore((self.key(entry), entry, _size(entry)) for entry in waiting)
+        self.waiting.restore((self.key(entry), entry, _entry_bytes(entry)) for entry in waiting)
         return waiting
 
-    def _keep_entry(self, entry: Entry) -> None:
+    def _save_entry(self, entry: Entry) -> None:
         self._peer.replace(entry_subject(self.key(entry)), WaitingEntry(entry, has_key=True))
 
     # Blocks.
@@ -201,9 +201,9 @@ class DialectLedger:
         left, joined = self.chain.adopt(blocks)
         if self.chain.blocks[0] != genesis:
             self.keep_blocks(self.chain.blocks[:1])
-        returned = self._wait_again(self._entries_in(left))
+        returned = self._return_to_mempool(self._entries_in(left))
         for entry in returned:
-            self._keep_entry(entry)
+            self._save_entry(entry)
         self.keep_blocks(joined)
         return left, joined, [text for text, _ in returned]
 
@@ -213,15 +213,15 @@ class DialectLedger:
         self.keep_blocks([block])
 
     def keep_blocks(self, blocks: Iterable[Block]) -> None:
-        """Write blocks of the chain to disk, and delete their transactions from the pool."""
+        """Write blocks of the chain to disk, and delete their transactions from the mempool."""
         for block in blocks:
             self._peer.replace(block_subject(block.index), ChainBlock(block))
-            for key in self.chain.keys_in(block) or self._oldest_for(block):
+            for key in self.chain.keys_in(block) or self._untimed_keys_in(block):
                 if key in self.waiting:
                     self._peer.replace(entry_subject(key), None)
                     self.waiting.confirm([key])
 
-    def _oldest_for(self, block: Block) -> list[str]:
+    def _untimed_keys_in(self, block: Block) -> list[str]:
         """The keys of the waiting transactions that a block without times stands for."""
         wanted, keys = list(block.transactions), []
         for text, time in self.waiting:
@@ -236,6 +236,6 @@ class DialectLedger:
         assert not any(map(self.chain.confirms, self.waiting))
 
 
-def _size(entry: Entry) -> int:
+def _entry_bytes(entry: Entry) -> int:
     text, timestamp = entry
     return len(text.encode()) + len(timestamp)

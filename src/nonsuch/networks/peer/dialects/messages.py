@@ -1,11 +1,11 @@
 """The messages between independent programs of the peer network, in all dialects.
 
-    tx|sender|content   Transaction        Verdict            is it in the pool now?
+    tx|sender|content   Transaction        Verdict            is it in the mempool now?
     (tx|…, time)        Relayed            Verdict            only between our `pickle` peers
     gp                  GetProof           Proof              of the last block
     up|proof            UpdateProof        Reward             is it the next one?
     pb                  GetChain           Chain
-    hb                  Heartbeat          HeartbeatAnswer    pool and chain
+    hb                  Heartbeat          HeartbeatAnswer    mempool and chain
     cc                  CloseConnection    (none)
 
 All requests but `Relayed` are texts. Some programs write blanks around the bars (`up | 33`), and
@@ -40,7 +40,7 @@ ANSWER_BYTES_MAX = 4 * 2**20
 BLOCKS_MAX = 4096
 """Longest chain that is accepted from a peer, in blocks: some 20,000 transactions."""
 
-POOL_MAX = 1024
+MEMPOOL_MAX = 1024
 """Most mempool transactions that are accepted from a peer at once."""
 
 BLOCK_TRANSACTIONS_MAX = 128
@@ -148,7 +148,7 @@ class Block(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
 
 
 Entry = tuple[Text, Text]
-"""A transaction in a pool, `tx|sender|content`, and its timestamp."""
+"""A transaction in a mempool, `tx|sender|content`, and its timestamp."""
 
 
 class Verdict(msgspec.Struct, frozen=True):

@@ -38,19 +38,19 @@ from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
-from nonsuch.networks.peer.client_requests import TOO_FAST, is_near
+from nonsuch.networks.peer.client_requests import TOO_FAST, is_local
 from nonsuch.networks.peer.dialects import messages
 from nonsuch.networks.peer.dialects.ledger import DialectLedger
-from nonsuch.networks.peer.dialects.proof_mistakes import explained
+from nonsuch.networks.peer.dialects.proof_mistakes import explain_proofs
 from nonsuch.networks.peer.dialects.proofs import Proofs
 from nonsuch.networks.peer.dialects.text import TEXT
-from nonsuch.networks.peer.dialects.third_party import PublishedPeers
-from nonsuch.networks.peer.dialects.timestamps import Dates
+from nonsuch.networks.peer.dialects.third_party import ThirdPartyPeers
+from nonsuch.networks.peer.dialects.timestamps import Timestamps
 from nonsuch.networks.peer.dialects.transaction_identity import postdated
 from nonsuch.networks.peer.original import GENESIS_INDEX, proves
 from nonsuch.networks.peer.original_chain import OriginalChain
 from nonsuch.networks.peer.settings import PeerSettings
-from nonsuch.networks.peer.shared_state import REFUSAL_COST, BasePeer, Session
+from nonsuch.networks.peer.shared_state import REFUSAL_COST, BasePeer, PeerSession
 from nonsuch.networks.peer.statistics import Standing
 from nonsuch.node import LOCAL, Disconnected, Finish, Searched, Started, Stopping
 
@@ -77,7 +77,7 @@ REPEATED = "the peer has this transaction already; change its content for anothe
 class DialectPeer(BasePeer):
     """The core of a peer that speaks `dialect`, "pickle" or "text".
 
-    `zone` is the time zone of the times in blocks and pools; None is the system's. The other
+    `zone` is the time zone of the times in blocks and mempools; None is the system's. The other
     arguments are those of `Peer`. The settings for the network's name and target have no effect
     here.
     """
@@ -92,12 +92,12 @@ class DialectPeer(BasePeer):
     ) -> None:
         super().__init__(settings, rng, origin_seconds)
         self._dialect = dialect
-        self._dates = Dates(self, zone, dialect)
-        self._published = PublishedPeers(self, dialect)
+        self._timestamps = Timestamps(self, zone, dialect)
+        self._third_party = ThirdPartyPeers(self, dialect)
         self._ledger = DialectLedger(dialect, self)
         self._proofs = Proofs(self)
-        self._alone: str | None = None  # The last block, if no third-party peer has seen it.
-        self._user = Session(LOCAL, "local", 0.0)
+        self._unseen_tip: str | None = None  # The last block, if no third-party peer has seen it.
+        self._user = PeerSession(LOCAL, "local", 0.0)
 
     @property
     def chain(self) -> OriginalChain:
@@ -111,16 +111,16 @@ class DialectPeer(BasePeer):
 
     def on_started(self, event: Started) -> None:
         """Restore the chain, and what waits for a block."""
-        kept = event.records
-        self._ledger.restore(kept, self._dates.written())
-        self._published.tell(text for text, _ in self.waiting)
-        self._proofs.restore(kept)
-        if kept:
+        records = event.records
+        self._ledger.restore(records, self._timestamps.date_now())
+        self._third_party.share(text for text, _ in self.waiting)
+        self._proofs.restore(records)
+        if records:
             tip, blocks_count = self.chain.tip, len(self.chain.blocks)
             height, waiting = self.chain.height, len(self.waiting)
             self.emit(facts.Restored(blocks_count, height, waiting, tip.current_hash))
-        self._report_tip(())
-        self.at(self.now + self.settings.heartbeat_seconds, self._beat)
+        self._emit_tip(())
+        self.at(self.now + self.settings.heartbeat_seconds, self._send_heartbeats)
         self.began = self.now
 
     def on_stopping(self, event: Stopping) -> None:
@@ -132,50 +132,49 @@ class DialectPeer(BasePeer):
 
     def settle(self) -> None:
         """Make the next block if that is possible, and answer the heartbeats that have waited."""
-        self._mine()
-        for session in self._published.take_ready():
-            self.send(session.number, self._heartbeat(session))
+        self._make_block_or_search()
+        for session in self._third_party.take_ready():
+            self.send(session.number, self._state_answer(session))
 
     # Connections.
 
-    def opened(self, session: Session) -> None:
+    def opened(self, session: PeerSession) -> None:
         """There is no hello: a peer that we call is a neighbour, one that calls us is a client."""
         if session.link is None:
             self.greeted(session, "client")
         else:
             session.name = session.link.configured_id or session.address
             self.reached(session)
-            self._published.met(session.place)
-            self._ask(session)
+            self._third_party.on_connected(session.known_address)
+            self._ask_for_state(session)
 
     def last_word(self, reason: str, *, final: bool) -> object:
         """The dialects cannot give a reason."""
         return messages.GetProof()
 
-    def left(self, session: Session, why: str) -> None:
+    def left(self, session: PeerSession, why: str) -> None:
         """No answer waits for this connection any more."""
         super().left(session, why)
         self.cancel(session)
-        self._published.release(session)
-        self._published.end_reading(session.place)
+        self._third_party.release(session)
+        self._third_party.end_reading(session.known_address)
 
     def on_disconnected(self, event: Disconnected) -> None:
         """A connection has ended, or a neighbour did not answer."""
         super().on_disconnected(event)
-        self._published.end_reading(event.address)
+        self._third_party.end_reading(event.address)
 
-    def _beat(self) -> None:
-        self.at(self.now + self.settings.heartbeat_seconds, self._beat)
+    def _send_heartbeats(self) -> None:
+        self.at(self.now + self.settings.heartbeat_seconds, self._send_heartbeats)
         for session in self.peers():
-            self._ask(session)
+            self._ask_for_state(session)
 
-    def _ask(self, session: Session) -> None:
-        """Ask a neighbour for its state, unless its last answer is still missing."""
-        if not session.asked:
-            session.asked = True
+    def _ask_for_state(self, session: PeerSession) -> None:
+        if not session.is_asked:
+            session.is_asked = True
             self.send(session.number, messages.Heartbeat())
 
-    def take(self, session: Session, message: object) -> None:
+    def take(self, session: PeerSession, message: object) -> None:
         """Take a neighbour's answer, or another caller's request."""
         if session.role == "peer":
             self._on_answer(session, message)
@@ -187,37 +186,35 @@ class DialectPeer(BasePeer):
     def on_local(self, message: object) -> None:
         """Answer the node's own user."""
         if isinstance(message, messages.Request):
-            self._answer(self._user, message)
+            self._answer_request(self._user, message)
 
-    def _on_request(self, session: Session, message: object) -> None:
-        if session.told is None and not isinstance(message, messages.Heartbeat):
+    def _on_request(self, session: PeerSession, message: object) -> None:
+        if session.shown_tip is None and not isinstance(message, messages.Heartbeat):
             session.is_client = True
-        if session.late is not None:  # The answers must keep their order.
+        if session.late_request is not None:  # The answers must keep their order.
             self._answer_late(session)
             self.charge(session, REFUSAL_COST, TOO_FAST)
         if session.number not in self.sessions:
             return  # That was one error too many.
-        if session.may_ask(self.now, self._shown_bytes(message)):
-            self._answer(session, message)
+        if session.may_ask(self.now, self._chain_bytes_for(message)):
+            self._answer_request(session, message)
         elif isinstance(message, messages.GetProof | messages.UpdateProof):
-            session.late = message
+            session.late_request = message
             self.at(self.now + LATE_SECONDS, partial(self._answer_late, session), key=session)
         else:
-            self._refuse(session, message)
+            self._refuse_request(session, message)
             self.charge(session, REFUSAL_COST, TOO_FAST)
 
-    def _answer_late(self, session: Session) -> None:
-        """Answer a miner program that asks too fast."""
+    def _answer_late(self, session: PeerSession) -> None:
         self.cancel(session)
-        message, session.late = session.late, None
-        self._answer(session, message)
+        message, session.late_request = session.late_request, None
+        self._answer_request(session, message)
 
-    def _shown_bytes(self, message: object) -> int:
-        """How many bytes of the chain the answer may contain."""
+    def _chain_bytes_for(self, message: object) -> int:
         shows = isinstance(message, messages.GetChain | messages.Heartbeat)
         return self.chain.size if shows else 0
 
-    def _refuse(self, session: Session, message: object) -> None:
+    def _refuse_request(self, session: PeerSession, message: object) -> None:
         """Refuse a request. The dialects cannot give a reason, only a no or an empty chain."""
         match message:
             case messages.Transaction() | messages.Unacceptable() | messages.Relayed():
@@ -228,19 +225,19 @@ class DialectPeer(BasePeer):
             case messages.Heartbeat():
                 self.send(session.number, messages.HeartbeatAnswer((), None, flag=False))
             case _:  # A goodbye costs no more than a refusal.
-                self._answer(session, message)
+                self._answer_request(session, message)
 
-    def _answer(self, session: Session, message: object) -> None:
-        if self._published.release(session):  # The answers must keep their order.
-            self.send(session.number, self._heartbeat(session))
-        answer = self._reply(session, message)
+    def _answer_request(self, session: PeerSession, message: object) -> None:
+        if self._third_party.release(session):  # The answers must keep their order.
+            self.send(session.number, self._state_answer(session))
+        answer = self._carry_out_request(session, message)
         if answer is not None:
             self.send(session.number, answer)
-        typed = self._published.typed(session, message)
+        typed = self._third_party.typed_by_user(session, message)
         if typed is not None and typed in self.waiting:
-            self._published.tell([typed])
+            self._third_party.share([typed])
 
-    def _reply(self, session: Session, message: object) -> messages.Answer | None:
+    def _carry_out_request(self, session: PeerSession, message: object) -> messages.Answer | None:
         """The answer to a request; None if it has no answer, or gets it later."""
         match message:
             case messages.KEEPS_TIMES if self._dialect != TEXT and self._is_peer(session):
@@ -248,7 +245,7 @@ class DialectPeer(BasePeer):
             case messages.Transaction(text=text) if self._is_earlier_release(session):
                 return messages.Verdict(self._ledger.learn_text(text, session.address))
             case messages.Transaction() | messages.Unacceptable():
-                verdict = self._submit(message, session)
+                verdict = self._submit_transaction(message, session)
                 return verdict if session is self._user else messages.Verdict(verdict.accepted)
             case messages.Relayed(text=text, time=time):
                 self._ledger.learn((text, time), session.address)
@@ -256,32 +253,32 @@ class DialectPeer(BasePeer):
             case messages.GetProof():
                 return messages.Proof(self.chain.tip.proof)
             case messages.UpdateProof(proof=proof):
-                return messages.Reward(self._offer(session, proof))
+                return messages.Reward(self._on_proof_offered(session, proof))
             case messages.GetChain():
                 return messages.Chain(self.chain.shown)
             case messages.Heartbeat():
-                return None if self._postpone(session) else self._heartbeat(session)
+                return None if self._try_postpone(session) else self._state_answer(session)
             case messages.CloseConnection():
-                self._close(session)
+                self._on_close_request(session)
                 return None
             case _:
                 raise RemoteProtocolError(f"{type(message).__name__} is not a request")
 
-    def _is_peer(self, caller: Session) -> bool:
+    def _is_peer(self, caller: PeerSession) -> bool:
         """Whether a caller has begun with a heartbeat, as peers do."""
         return not caller.is_client and caller is not self._user
 
-    def _is_earlier_release(self, caller: Session) -> bool:
-        """Whether a caller may be a neighbour that relays transactions without their times."""
+    def _is_earlier_release(self, caller: PeerSession) -> bool:
+        """Whether a caller may be a neighbour that forwards transactions without their times."""
         return self._is_peer(caller) and any(peer.keeps_times is False for peer in self.peers())
 
-    def _submit(
-        self, request: messages.Transaction | messages.Unacceptable, session: Session
+    def _submit_transaction(
+        self, request: messages.Transaction | messages.Unacceptable, session: PeerSession
     ) -> messages.Verdict:
         if isinstance(request, messages.Unacceptable):
             self.counts["refused"] += 1
             return messages.Verdict(False, request.reason)
-        entry = self._dated(request.text)
+        entry = self._timestamped_entry(request.text)
         if self._ledger.has(entry):
             # Peers pass known transactions on all the time, which is no refusal of a client.
             self.counts["refused"] += not self._is_peer(session)
@@ -290,23 +287,24 @@ class DialectPeer(BasePeer):
         self.counts["refused"] += not accepted
         return messages.Verdict(accepted, "" if accepted else "the mempool is full")
 
-    def _dated(self, text: str) -> messages.Entry:
+    def _timestamped_entry(self, text: str) -> messages.Entry:
         """A client's transaction. In `pickle` it gets a time that no equal one has."""
-        entry, steps = (text, self._dates.written()), 0
+        entry, steps = (text, self._timestamps.date_now()), 0
         while self._dialect != TEXT and self._ledger.has(entry):  # Each step passes a known one.
             steps += 1
-            entry = text, self._dates.written(steps=steps)
+            entry = text, self._timestamps.date_now(steps=steps)
         return entry
 
-    def _postpone(self, session: Session) -> bool:
+    def _try_postpone(self, session: PeerSession) -> bool:
         """Whether neighbours must be read before this caller sees the chain."""
-        if session is self._user or session.told == self.chain.tip.current_hash:
+        if session is self._user or session.shown_tip == self.chain.tip.current_hash:
             return False
-        for neighbour in self._published.read(self.chain.tip, is_new=session.told is None):
-            self._ask(neighbour)
-        return self._published.postpone(session)
+        is_new = session.shown_tip is None
+        for neighbour in self._third_party.begin_reading(self.chain.tip, is_new=is_new):
+            self._ask_for_state(neighbour)
+        return self._third_party.postpone(session)
 
-    def _heartbeat(self, session: Session) -> messages.HeartbeatAnswer:
+    def _state_answer(self, session: PeerSession) -> messages.HeartbeatAnswer:
         """What waits, and the chain if this connection has not been sent it yet.
 
         Our own user sees all that waits, and others what fits into a block. A caller that may be a
@@ -314,44 +312,45 @@ class DialectPeer(BasePeer):
         """
         tip = self.chain.tip.current_hash
         # The text dialect cannot say that the chain is unchanged.
-        tells = self._dialect == TEXT or session.is_client or session.told != tip
-        chain = self.chain.shown if tells else None
+        shows_chain = self._dialect == TEXT or session.is_client or session.shown_tip != tip
+        chain = self.chain.shown if shows_chain else None
         if session is self._user:
             return messages.HeartbeatAnswer(tuple(self.waiting), self.chain.shown, flag=False)
-        session.told = tip
-        return messages.HeartbeatAnswer(self._pool(session), chain, flag=False, nonsuch=True)
+        session.shown_tip = tip
+        mempool = self._shown_mempool(session)
+        return messages.HeartbeatAnswer(mempool, chain, flag=False, nonsuch=True)
 
-    def _pool(self, session: Session) -> tuple[messages.Entry, ...] | None:
+    def _shown_mempool(self, session: PeerSession) -> tuple[messages.Entry, ...] | None:
         first = tuple(self.waiting.first(BLOCK_TRANSACTIONS))
-        if self._makes_blocks():
-            return (first or None) if session.is_client or not self._published.names else None
+        if self._can_make_blocks():
+            return (first or None) if session.is_client or not self._third_party.names else None
         since = self.chain.tip.timestamp
-        pool = tuple(postdated(entry, since) for entry in first)
-        self._dates.show(pool)
-        return pool
+        mempool = tuple(postdated(entry, since) for entry in first)
+        self._timestamps.show(mempool)
+        return mempool
 
-    def _close(self, session: Session) -> None:
+    def _on_close_request(self, session: PeerSession) -> None:
         """`cc` ends the connection; from the same machine it also stops the peer."""
         if session is not self._user:
             self.close(session.number, "it says cc")
-        if session is self._user or is_near(session.address):
+        if session is self._user or is_local(session.address):
             self.emit(facts.StopAsked(session.address))
             self.do(Finish())
 
     # Answers of neighbours.
 
-    def _on_answer(self, session: Session, message: object) -> None:
+    def _on_answer(self, session: PeerSession, message: object) -> None:
         self.settled(session)
         request: messages.Request | messages.Relayed | None = None
         match message:
-            case messages.HeartbeatAnswer(pool=pool, chain=chain, nonsuch=nonsuch):
+            case messages.HeartbeatAnswer(pool=mempool, chain=chain, nonsuch=nonsuch):
                 session.nonsuch = nonsuch
                 if nonsuch:
-                    self._published.names.discard(session.place)
+                    self._third_party.names.discard(session.known_address)
                 self._on_chain(session, chain)
-                if pool is not None:
-                    self._on_pool(session, pool)
-                if self.now >= session.asks_at or self._published.is_unread(session):
+                if mempool is not None:
+                    self._on_mempool(session, mempool)
+                if self.now >= session.asks_at or self._third_party.is_unread(session):
                     request = messages.GetChain()
             case messages.Chain(blocks=chain):
                 self._on_chain(session, chain)
@@ -360,87 +359,85 @@ class DialectPeer(BasePeer):
                     session.keeps_times = accepted
             case _:
                 raise RemoteProtocolError(f"{type(message).__name__} was not asked for")
-        request = request or self._next_for(session)
+        request = request or self._next_request(session)
         if request is None:
-            session.asked = False
+            session.is_asked = False
         else:
             self.send(session.number, request)
 
-    def _next_for(self, neighbour: Session) -> messages.Request | messages.Relayed | None:
-        """The next request that passes transactions on to a neighbour."""
+    def _next_request(self, neighbour: PeerSession) -> messages.Request | messages.Relayed | None:
         if self._is_release_unknown(neighbour):
             return messages.KEEPS_TIMES
-        # Published neighbours are sent transactions only if this peer cannot make blocks.
-        hands_over = self._dialect == TEXT and not self._makes_blocks()
+        # Third-party neighbours are sent transactions only if this peer cannot make blocks.
+        hands_over = self._dialect == TEXT and not self._can_make_blocks()
         if neighbour.nonsuch or hands_over:
-            return self._published.next_for(neighbour, self.waiting)
+            return self._third_party.next_for(neighbour, self.waiting)
         return None
 
-    def _is_release_unknown(self, neighbour: Session) -> bool:
+    def _is_release_unknown(self, neighbour: PeerSession) -> bool:
         """Whether one of our peers must still answer `KEEPS_TIMES`."""
         return self._dialect != TEXT and neighbour.nonsuch and neighbour.keeps_times is None
 
-    def _makes_blocks(self) -> bool:
+    def _can_make_blocks(self) -> bool:
         """Whether this peer can make blocks. A miner program needs some time to find it."""
         awaits = self.now < self.began + MINER_HEARTBEATS * self.settings.heartbeat_seconds
         return self.settings.mines or self._proofs.has_miner or awaits
 
-    def _on_pool(self, session: Session, pool: Iterable[messages.Entry]) -> None:
+    def _on_mempool(self, session: PeerSession, mempool: Iterable[messages.Entry]) -> None:
         if self._is_release_unknown(session):
-            return  # Its next heartbeat shows the pool again.
-        for entry in pool:
+            return  # Its next heartbeat shows the mempool again.
+        for entry in mempool:
             if session.keeps_times is False:
                 self._ledger.learn_text(entry[0], session.address)
                 continue
             is_new = self._ledger.learn(entry, session.address)
             if self._ledger.key(entry) in self.waiting:
-                self._dates.heard_entry(session, entry, is_new=is_new)
-        self._dates.heard_pool(session, self.waiting)
-        self._correct_date()
+                self._timestamps.on_entry(session, entry, is_new=is_new)
+        self._timestamps.on_mempool(session, self.waiting)
+        self._correct_tip_date()
 
-    def _on_chain(self, session: Session, blocks: tuple[messages.Block, ...] | None) -> None:
+    def _on_chain(self, session: PeerSession, blocks: tuple[messages.Block, ...] | None) -> None:
         """Take a neighbour's chain if it is better. Without `blocks` it did not show one."""
         if blocks is not None:
             session.asks_at = self.now + CHAIN_HEARTBEATS * self.settings.heartbeat_seconds
         if blocks:
             session.tip = blocks[-1]
-            self._published.end_reading(session.place)
-            self._on_dates(session, blocks)
+            self._third_party.end_reading(session.known_address)
+            self._learn_time_from(session, blocks)
         if blocks and self.chain.is_better(blocks):
-            self._adopt(session, blocks)
+            self._adopt_chain(session, blocks)
         elif blocks:
-            self._published.tell(self._ledger.rescue(blocks, session.address))
+            self._third_party.share(self._ledger.rescue(blocks, session.address))
 
-    def _on_dates(self, session: Session, blocks: tuple[messages.Block, ...]) -> None:
-        """Learn the time at a neighbour from the dates of blocks that are new to us."""
+    def _learn_time_from(self, session: PeerSession, blocks: tuple[messages.Block, ...]) -> None:
         for block in blocks[-DATED_BLOCKS:]:
             if not self.chain.has(block):
-                self._dates.heard(session, block.timestamp)
-        self._correct_date()
+                self._timestamps.on_date(session, block.timestamp)
+        self._correct_tip_date()
 
-    def _correct_date(self) -> None:
+    def _correct_tip_date(self) -> None:
         """Correct the date of our last block when the first neighbour has shown the time there.
 
         If our clock is ahead, that neighbour would forget its transactions until then.
         """
-        if self._alone is None or self._dates.is_alone:
+        if self._unseen_tip is None or self._timestamps.is_alone:
             return
-        date = self._dates.written()
-        if self._alone == self.chain.tip.current_hash and date < self.chain.tip.timestamp:
+        date = self._timestamps.date_now()
+        if self._unseen_tip == self.chain.tip.current_hash and date < self.chain.tip.timestamp:
             self.chain.date_tip(date)
             self._ledger.keep_blocks(self.chain.blocks[-1:])
-        self._alone = None
+        self._unseen_tip = None
 
-    def _adopt(self, session: Session, blocks: tuple[messages.Block, ...]) -> None:
+    def _adopt_chain(self, session: PeerSession, blocks: tuple[messages.Block, ...]) -> None:
         try:
             left, joined, returned = self._ledger.adopt(blocks)
         except InvalidBlock as error:
-            mistake = explained((old.proof, new.proof) for old, new in pairwise(blocks))
+            mistake = explain_proofs((old.proof, new.proof) for old, new in pairwise(blocks))
             reason = f"{error}. {mistake}".removesuffix(".") if mistake else str(error)
             self.emit(facts.ChainRefused(reason, session.address))
             self.charge(session, CHAIN_COST, str(error))
             return
-        self._published.tell(returned)
+        self._third_party.share(returned)
         height, tip = self.chain.height, self.chain.tip.current_hash
         if left:
             self.counts["reorgs"] += 1
@@ -449,10 +446,9 @@ class DialectPeer(BasePeer):
         else:
             parent = self.chain.blocks[-2].current_hash
             self.emit(facts.BlockAccepted(tip, parent, height, session.address))
-        self._report_tip(joined)
+        self._emit_tip(joined)
 
-    def _report_tip(self, joined: Sequence[messages.Block]) -> None:
-        """Report the tip, and the content of the blocks that have joined the chain."""
+    def _emit_tip(self, joined: Sequence[messages.Block]) -> None:
         for block in joined[-facts.CONTENTS_MAX :]:
             height = block.index - GENESIS_INDEX
             parent = self.chain.blocks[height - 1].current_hash
@@ -462,45 +458,43 @@ class DialectPeer(BasePeer):
 
     # The next block.
 
-    def _mine(self) -> None:
-        """Make the next block if there is a proof for it, or search for one."""
-        proof = self._proofs.kept(self.chain.tip.proof)
+    def _make_block_or_search(self) -> None:
+        proof = self._proofs.kept_proof(self.chain.tip.proof)
         if proof is not None and self._ledger.could_mine:
-            self._make(proof)
+            self._make_block(proof)
         searches = self.settings.mines and self._ledger.could_mine
         self._proofs.search(self.chain.tip.proof if searches else None)
 
     def on_searched(self, event: Searched) -> None:
         """Make the next block with the proof."""
-        proof = self._proofs.found(event)
+        proof = self._proofs.on_searched(event)
         if proof is None:
             return
         if not proves(self.chain.tip.proof, proof):
             raise LocalError(f"the search returned {proof}, which is not a proof")
-        self._make(proof)
+        self._make_block(proof)
 
-    def _offer(self, session: Session, proof: int) -> bool:
+    def _on_proof_offered(self, session: PeerSession, proof: int) -> bool:
         """Take a client's proof: for a block now, or when five transactions wait."""
         last = self.chain.tip.proof
         if not self.chain.has_room or not self._proofs.accepts(last, proof):
             self._proofs.explain(session, self.chain.blocks, proof)
             return False
         if self._ledger.could_mine:
-            self._make(proof)
+            self._make_block(proof)
         else:
             self._proofs.keep(last, proof)
         return True
 
-    def _make(self, proof: int) -> None:
-        """Make the next block with this valid proof."""
+    def _make_block(self, proof: int) -> None:
         entries = self.waiting.first(BLOCK_TRANSACTIONS)
-        block = self.chain.next_block(entries, proof, self._dates.of_block(entries))
+        block = self.chain.next_block(entries, proof, self._timestamps.of_block(entries))
         self._ledger.append(block)
-        self._alone = block.current_hash if self._dates.is_alone else None
+        self._unseen_tip = block.current_hash if self._timestamps.is_alone else None
         self.counts["mined"] += 1
-        name, parent = block.current_hash, self.chain.blocks[-2].current_hash
-        self.emit(facts.BlockMined(name, parent, self.chain.height, proof))
-        self._report_tip([block])
+        block_id, parent = block.current_hash, self.chain.blocks[-2].current_hash
+        self.emit(facts.BlockMined(block_id, parent, self.chain.height, proof))
+        self._emit_tip([block])
 
     # For users of the peer.
 

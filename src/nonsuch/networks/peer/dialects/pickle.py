@@ -1,10 +1,10 @@
 """The dialect of pickles: each request is a pickled text, each answer a pickled value.
 
     tx …   "Accepted", "Rejected"       gp   int           pb   str(list of dicts)
-    up …   "Reward", "No Reward"        cc   nothing       hb   (pool, chain or None, flag)
+    up …   "Reward", "No Reward"        cc   nothing       hb   (mempool, chain or None, flag)
 
 There are no frames, and none are needed: a pickle is a program that ends with its STOP opcode. So
-two pickles that arrive together can be told apart, and a partial one can be recognised.
+two pickles that arrive together can be separated, and a partial one can be recognised.
 
 **This peer never passes received data to `pickle`.** A pickle can call any function by name. One
 can prevent that by overriding `find_class`, but other dangers remain. With a standard unpickler, 13
@@ -26,10 +26,10 @@ from nonsuch.networks.peer.dialects import messages
 from nonsuch.networks.peer.dialects.plain_blocks import (
     NESTING_MAX,
     VALUES_MAX,
+    block_as_dict,
     chain_of_text,
     chain_text,
     heartbeat_of,
-    plain,
 )
 from nonsuch.networks.peer.dialects.wires import ClientWire, DialectWire
 from nonsuch.networks.peer.encoding_cache import EncodedOnce
@@ -71,21 +71,21 @@ class PickleServerWire(DialectWire):
             case messages.Reward(granted=granted):
                 return _pickled("Reward" if granted else "No Reward")
             case messages.Chain(blocks=blocks):
-                return _printed(blocks)
-            case messages.HeartbeatAnswer(pool=pool, chain=chain, flag=flag, nonsuch=nonsuch):
-                dicts = None if chain is None else [plain(block) for block in chain]
-                answer = list(pool or ()), dicts, flag
+                return _pickled_chain(blocks)
+            case messages.HeartbeatAnswer(pool=mempool, chain=chain, flag=flag, nonsuch=nonsuch):
+                dicts = None if chain is None else [block_as_dict(block) for block in chain]
+                answer = list(mempool or ()), dicts, flag
                 return _pickled(list(answer) if nonsuch else answer)
             case _:
                 return b""
 
-    def _messages(self) -> Iterator[object]:
+    def _take_messages(self) -> Iterator[object]:
         while taken := self._reader.take(self._buffer, messages.REQUEST_BYTES_MAX):
             match taken[0]:
                 case tuple((str(text), str(time))):
                     yield messages.Relayed(text, time)
                 case value:
-                    yield messages.parse_request(_text(value))
+                    yield messages.parse_request(_expect_text(value))
 
 
 class PickleClientWire(ClientWire):
@@ -102,56 +102,56 @@ class PickleClientWire(ClientWire):
     def encode(self, message: object) -> bytes:
         """See `ClientWire`. Only this dialect can relay a transaction with its time."""
         if isinstance(message, messages.Relayed):
-            return self._ask(message, _pickled((message.text, message.time)))
+            return self._note_request(message, _pickled((message.text, message.time)))
         return super().encode(message)
 
-    def _written(self, text: str) -> bytes:
+    def _encode_request(self, text: str) -> bytes:
         return _pickled(text)
 
-    def _answer(self, request: messages.Request | messages.Relayed) -> messages.Answer | None:
+    def _take_answer(self, request: messages.Request | messages.Relayed) -> messages.Answer | None:
         is_long = isinstance(request, messages.GetChain | messages.Heartbeat)
         bytes_max = messages.ANSWER_BYTES_MAX if is_long else messages.REQUEST_BYTES_MAX
         taken = self._reader.take(self._buffer, bytes_max)
-        return _answer_of(taken[0], request) if taken else None
+        return _parse_answer(taken[0], request) if taken else None
 
 
 def _pickled(value: object) -> bytes:
     return pickle.dumps(value, protocol=PROTOCOL)
 
 
-_printed: EncodedOnce[tuple[messages.Block, ...]] = EncodedOnce(
+_pickled_chain: EncodedOnce[tuple[messages.Block, ...]] = EncodedOnce(
     lambda blocks: _pickled(chain_text(blocks))
 )
 
 
-def _answer_of(value: object, request: messages.Request | messages.Relayed) -> messages.Answer:
+def _parse_answer(value: object, request: messages.Request | messages.Relayed) -> messages.Answer:
     match request:
         case messages.GetProof():
-            return messages.Proof(_proof(value))
+            return messages.Proof(_expect_proof(value))
         case messages.UpdateProof():
-            return messages.Reward(_one_of(_REWARDS, value))
+            return messages.Reward(_expect_word(_REWARDS, value))
         case messages.GetChain():
-            return messages.Chain(chain_of_text(_text(value)))
+            return messages.Chain(chain_of_text(_expect_text(value)))
         case messages.Heartbeat():
             return heartbeat_of(value)
         case _:
-            return messages.Verdict(_one_of(_VERDICTS, value))
+            return messages.Verdict(_expect_word(_VERDICTS, value))
 
 
-def _text(value: object) -> str:
+def _expect_text(value: object) -> str:
     if not isinstance(value, str):
         raise RemoteProtocolError(f"expected a text, not {type(value).__name__}")
     return value
 
 
-def _one_of(words: dict[str, bool], value: object) -> bool:
-    text = _text(value)
+def _expect_word(words: dict[str, bool], value: object) -> bool:
+    text = _expect_text(value)
     if text not in words:
         raise RemoteProtocolError(f"expected {' or '.join(words)}, not {text[:40]!r}")
     return words[text]
 
 
-def _proof(value: object) -> int:
+def _expect_proof(value: object) -> int:
     if isinstance(value, bool) or not isinstance(value, int) or value < 0:
         raise RemoteProtocolError("a proof must be a whole number of at least 0")
     return value
@@ -163,9 +163,9 @@ class PickleReader:
     __slots__ = ("_below", "_memo", "_read", "_stack", "_values")
 
     def __init__(self) -> None:
-        self._begin()
+        self._reset()
 
-    def _begin(self) -> None:
+    def _reset(self) -> None:
         self._read = 0
         self._values = 0
         self._stack: list[object] = []
@@ -179,24 +179,24 @@ class PickleReader:
         for a pickle of more than `bytes_max` bytes, or with anything but plain values.
         """
         at = 0
-        while (found := _instruction(buffer, at, bytes_max - self._read)) is not None:
-            opcode, argument, end = found
+        while (instruction := _read_instruction(buffer, at, bytes_max - self._read)) is not None:
+            opcode, argument, end = instruction
             if (self._read + at == 0) != (opcode == _PROTO):
                 raise RemoteProtocolError("invalid pickle: its protocol must come first, and once")
             at = end
             if opcode == _STOP:
                 del buffer[:at]
-                return (self._finish(),)
+                return (self._take_final_value(),)
             _ACTIONS[opcode](self, argument)
         del buffer[:at]
         self._read += at
         return None
 
-    def _finish(self) -> object:
+    def _take_final_value(self) -> object:
         value = self._pop()
         if self._stack or self._below:
             raise RemoteProtocolError("invalid pickle: more than one value")
-        self._begin()
+        self._reset()
         return value
 
     # Opcodes.
@@ -212,46 +212,46 @@ class PickleReader:
             raise RemoteProtocolError("invalid pickle: it takes a value from an empty stack")
         return self._stack.pop()
 
-    def _mark(self, _: bytes) -> None:
+    def _on_mark(self, _: bytes) -> None:
         if len(self._below) >= NESTING_MAX:
             raise RemoteProtocolError(f"invalid pickle: nested more than {NESTING_MAX} deep")
         self._below.append(self._stack)
         self._stack = []
 
-    def _since_mark(self) -> list[object]:
+    def _pop_to_mark(self) -> list[object]:
         if not self._below:
             raise RemoteProtocolError("invalid pickle: a mark is missing")
         values, self._stack = self._stack, self._below.pop()
         return values
 
-    def _protocol(self, argument: bytes) -> None:
+    def _check_protocol(self, argument: bytes) -> None:
         if argument[0] not in PROTOCOLS_READ:
             raise RemoteProtocolError(
                 f"a pickle of protocol {argument[0]}; this peer reads 4 and 5"
             )
 
-    def _unicode(self, argument: bytes) -> None:
+    def _push_text(self, argument: bytes) -> None:
         try:
             self._push(argument.decode())
         except UnicodeDecodeError:
             raise RemoteProtocolError("invalid pickle: a text is not UTF-8") from None
 
-    def _unsigned(self, argument: bytes) -> None:
+    def _push_unsigned(self, argument: bytes) -> None:
         self._push(int.from_bytes(argument, "little"))
 
-    def _signed(self, argument: bytes) -> None:
+    def _push_signed(self, argument: bytes) -> None:
         value = int.from_bytes(argument, "little", signed=True)
         if len(argument) > INTEGER_BYTES_MAX or abs(value) > messages.NUMBER_MAX:
             raise RemoteProtocolError("invalid pickle: a number has more than 64 bits")
         self._push(value)
 
-    def _append(self, values: list[object]) -> None:
+    def _append_to_list(self, values: list[object]) -> None:
         target = self._stack[-1] if self._stack else None
         if not isinstance(target, list):
             raise RemoteProtocolError("invalid pickle: it appends to something other than a list")
         target.extend(values)
 
-    def _set(self, values: list[object]) -> None:
+    def _set_dict_items(self, values: list[object]) -> None:
         target = self._stack[-1] if self._stack else None
         keys = values[::2]
         if not isinstance(target, dict) or len(values) % 2:
@@ -268,7 +268,7 @@ class PickleReader:
         self._memo.append(self._pop())
         self._stack.append(self._memo[-1])
 
-    def _get(self, argument: bytes) -> None:
+    def _push_from_memo(self, argument: bytes) -> None:
         index = int.from_bytes(argument, "little")
         if index >= len(self._memo):
             raise RemoteProtocolError(f"invalid pickle: its memo has no value {index}")
@@ -281,7 +281,7 @@ class PickleReader:
 _Action = Callable[[PickleReader, bytes], None]
 
 
-def _tuple_of(count: int) -> _Action:
+def _tuple_action(count: int) -> _Action:
     return lambda reader, _: reader._push(tuple(reader._pop_last(count)))
 
 
@@ -291,33 +291,33 @@ _STOP = pickle.STOP[0]
 _ACTIONS: dict[int, _Action] = {
     opcode[0]: action
     for opcode, action in {
-        pickle.PROTO: PickleReader._protocol,
+        pickle.PROTO: PickleReader._check_protocol,
         pickle.FRAME: lambda _reader, _: None,
-        pickle.SHORT_BINUNICODE: PickleReader._unicode,
-        pickle.BINUNICODE: PickleReader._unicode,
-        pickle.BINUNICODE8: PickleReader._unicode,
-        pickle.BININT: PickleReader._signed,
-        pickle.BININT1: PickleReader._unsigned,
-        pickle.BININT2: PickleReader._unsigned,
-        pickle.LONG1: PickleReader._signed,
+        pickle.SHORT_BINUNICODE: PickleReader._push_text,
+        pickle.BINUNICODE: PickleReader._push_text,
+        pickle.BINUNICODE8: PickleReader._push_text,
+        pickle.BININT: PickleReader._push_signed,
+        pickle.BININT1: PickleReader._push_unsigned,
+        pickle.BININT2: PickleReader._push_unsigned,
+        pickle.LONG1: PickleReader._push_signed,
         pickle.NONE: lambda reader, _: reader._push(None),
         pickle.NEWTRUE: lambda reader, _: reader._push(True),
         pickle.NEWFALSE: lambda reader, _: reader._push(False),
         pickle.EMPTY_LIST: lambda reader, _: reader._push([]),
         pickle.EMPTY_DICT: lambda reader, _: reader._push({}),
-        pickle.EMPTY_TUPLE: _tuple_of(0),
-        pickle.TUPLE1: _tuple_of(1),
-        pickle.TUPLE2: _tuple_of(2),
-        pickle.TUPLE3: _tuple_of(3),
-        pickle.TUPLE: lambda reader, _: reader._push(tuple(reader._since_mark())),
-        pickle.MARK: PickleReader._mark,
-        pickle.APPEND: lambda reader, _: reader._append(reader._pop_last(1)),
-        pickle.APPENDS: lambda reader, _: reader._append(reader._since_mark()),
-        pickle.SETITEM: lambda reader, _: reader._set(reader._pop_last(2)),
-        pickle.SETITEMS: lambda reader, _: reader._set(reader._since_mark()),
+        pickle.EMPTY_TUPLE: _tuple_action(0),
+        pickle.TUPLE1: _tuple_action(1),
+        pickle.TUPLE2: _tuple_action(2),
+        pickle.TUPLE3: _tuple_action(3),
+        pickle.TUPLE: lambda reader, _: reader._push(tuple(reader._pop_to_mark())),
+        pickle.MARK: PickleReader._on_mark,
+        pickle.APPEND: lambda reader, _: reader._append_to_list(reader._pop_last(1)),
+        pickle.APPENDS: lambda reader, _: reader._append_to_list(reader._pop_to_mark()),
+        pickle.SETITEM: lambda reader, _: reader._set_dict_items(reader._pop_last(2)),
+        pickle.SETITEMS: lambda reader, _: reader._set_dict_items(reader._pop_to_mark()),
         pickle.MEMOIZE: PickleReader._memoize,
-        pickle.BINGET: PickleReader._get,
-        pickle.LONG_BINGET: PickleReader._get,
+        pickle.BINGET: PickleReader._push_from_memo,
+        pickle.LONG_BINGET: PickleReader._push_from_memo,
     }.items()
 }
 
@@ -341,7 +341,7 @@ _LENGTHS = {
 """Bytes of the length that precedes an argument, little-endian."""
 
 
-def _instruction(buffer: bytearray, at: int, bytes_max: int) -> tuple[int, bytes, int] | None:
+def _read_instruction(buffer: bytearray, at: int, bytes_max: int) -> tuple[int, bytes, int] | None:
     """The opcode at `at`, its argument, and where it ends; None if it is not complete."""
     if at >= len(buffer):
         return None

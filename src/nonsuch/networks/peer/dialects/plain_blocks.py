@@ -25,8 +25,8 @@ from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.peer.dialects.messages import (
     BLOCK_TRANSACTIONS_MAX,
     BLOCKS_MAX,
+    MEMPOOL_MAX,
     NUMBER_MAX,
-    POOL_MAX,
     TEXT_CHARACTERS_MAX,
     Block,
     Entry,
@@ -45,7 +45,7 @@ QUOTED_CHARACTERS_MAX = 10 * TEXT_CHARACTERS_MAX
 """Characters of a text as it is printed: the longest escape has ten characters."""
 
 
-class _Shown(msgspec.Struct, rename="camel"):
+class _PlainBlock(msgspec.Struct, rename="camel"):
     """A block as its dict shows it."""
 
     index: Number
@@ -60,8 +60,8 @@ class _Shown(msgspec.Struct, rename="camel"):
 
     def block(self) -> Block:
         """The block. Raises `RemoteProtocolError` if a text is too long or a time is missing."""
-        texts = tuple(each if isinstance(each, str) else each[0] for each in self.transaction)
-        times = tuple(each[1] for each in self.transaction if not isinstance(each, str))
+        texts = tuple(entry if isinstance(entry, str) else entry[0] for entry in self.transaction)
+        times = tuple(entry[1] for entry in self.transaction if not isinstance(entry, str))
         if len(times) not in (0, len(texts)):
             raise RemoteProtocolError(
                 "invalid chain: only some transactions of a block have a time"
@@ -74,12 +74,12 @@ class _Shown(msgspec.Struct, rename="camel"):
         return Block(self.index, self.timestamp, texts, self.proof, *links, times)
 
 
-_Chain = Annotated[tuple[_Shown, ...], Meta(max_length=BLOCKS_MAX)]
-_Pool = Annotated[tuple[Entry, ...], Meta(max_length=POOL_MAX)]
-_Heartbeat = tuple[_Pool, _Chain | None, bool]
+_Chain = Annotated[tuple[_PlainBlock, ...], Meta(max_length=BLOCKS_MAX)]
+_Mempool = Annotated[tuple[Entry, ...], Meta(max_length=MEMPOOL_MAX)]
+_Heartbeat = tuple[_Mempool, _Chain | None, bool]
 
 
-def plain(block: Block) -> dict[str, object]:
+def block_as_dict(block: Block) -> dict[str, object]:
     """The dict that other programs use, with its keys in their order."""
     pairs = zip(block.transactions, block.times, strict=True) if block.times else block.transactions
     return {
@@ -94,7 +94,7 @@ def plain(block: Block) -> dict[str, object]:
 
 def chain_text(blocks: Iterable[Block]) -> str:
     """A chain as Python prints it."""
-    return str([plain(block) for block in blocks])
+    return str([block_as_dict(block) for block in blocks])
 
 
 def json_chain_text(blocks: Iterable[Block]) -> str:
@@ -102,20 +102,20 @@ def json_chain_text(blocks: Iterable[Block]) -> str:
 
     Python has no `null` and JSON no `None`, so a hash that a block lacks is an empty text.
     """
-    return _printed([plain(block) for block in blocks])
+    return _to_literal([block_as_dict(block) for block in blocks])
 
 
 _ESCAPED = re.compile(r"""[\x00-\x1f\x7f"'\\]|None""")
 
 
-def _printed(value: object) -> str:
+def _to_literal(value: object) -> str:
     match value:
         case str():
-            return f'"{_ESCAPED.sub(_escaped, value)}"'
+            return f'"{_ESCAPED.sub(_unicode_escape, value)}"'
         case list() | tuple():
-            return f"[{', '.join(map(_printed, value))}]"
+            return f"[{', '.join(map(_to_literal, value))}]"
         case dict():
-            items = (f"{_printed(key)}: {_printed(item)}" for key, item in value.items())
+            items = (f"{_to_literal(key)}: {_to_literal(item)}" for key, item in value.items())
             return f"{{{', '.join(items)}}}"
         case None:
             return '""'
@@ -123,28 +123,28 @@ def _printed(value: object) -> str:
             return str(value)
 
 
-def _escaped(match: re.Match[str]) -> str:
+def _unicode_escape(match: re.Match[str]) -> str:
     """Write the first character as its number, which means the same in Python and JSON."""
     return f"\\u{ord(match[0][0]):04x}{match[0][1:]}"
 
 
 def value_of_text(text: str) -> object:
     """The value that Python or JSON prints as this text. Raises `RemoteProtocolError`."""
-    return _Literal(text).read()
+    return _LiteralParser(text).read()
 
 
 def chain_of_text(text: str) -> tuple[Block, ...]:
     """The chain in a text. Raises `RemoteProtocolError` if it is invalid."""
     value = value_of_text(text)
     try:
-        shown: tuple[_Shown, ...] = msgspec.convert(value, _Chain)
+        shown: tuple[_PlainBlock, ...] = msgspec.convert(value, _Chain)
     except msgspec.ValidationError as error:
         raise RemoteProtocolError(f"invalid chain: {error}") from None
-    return tuple(each.block() for each in shown)
+    return tuple(fields.block() for fields in shown)
 
 
 def heartbeat_of(value: object) -> HeartbeatAnswer:
-    """The answer in a tuple of pool, chain or None, and flag.
+    """The answer in a tuple of mempool, chain or None, and flag.
 
     Our own peers write a list, which third-party programs read in the same way, and may hide what
     waits.
@@ -152,12 +152,12 @@ def heartbeat_of(value: object) -> HeartbeatAnswer:
     Raises `RemoteProtocolError` if the tuple is invalid.
     """
     try:
-        pool, chain, flag = msgspec.convert(value, _Heartbeat)
+        mempool, chain, flag = msgspec.convert(value, _Heartbeat)
     except msgspec.ValidationError as error:
         raise RemoteProtocolError(f"invalid heartbeat: {error}") from None
-    blocks = None if chain is None else tuple(each.block() for each in chain)
+    blocks = None if chain is None else tuple(fields.block() for fields in chain)
     nonsuch = isinstance(value, list)
-    return HeartbeatAnswer((pool or None) if nonsuch else pool, blocks, flag, nonsuch)
+    return HeartbeatAnswer((mempool or None) if nonsuch else mempool, blocks, flag, nonsuch)
 
 
 _TOKEN = re.compile(
@@ -193,7 +193,7 @@ _SHORT = {
 _DIGITS_MAX = len(str(NUMBER_MAX))
 
 
-class _Literal:
+class _LiteralParser:
     """A position in a text. Every error is a `RemoteProtocolError`."""
 
     __slots__ = ("_at", "_text", "_values")
@@ -204,13 +204,12 @@ class _Literal:
         self._values = 0
 
     def read(self) -> object:
-        """The one value in the text."""
-        value = self._value(self._token(), NESTING_MAX)
-        if self._token():
+        value = self._parse_value(self._next_token(), NESTING_MAX)
+        if self._next_token():
             raise RemoteProtocolError("invalid list: text follows its end")
         return value
 
-    def _token(self) -> str:
+    def _next_token(self) -> str:
         """The next token; an empty text at the end."""
         match = _TOKEN.match(self._text, self._at)
         if match is None:
@@ -218,7 +217,7 @@ class _Literal:
         self._at = match.end()
         return match[1]
 
-    def _value(self, token: str, nesting: int) -> object:
+    def _parse_value(self, token: str, nesting: int) -> object:
         self._values += 1
         if self._values > VALUES_MAX:
             raise RemoteProtocolError(f"invalid list: more than {VALUES_MAX} values")
@@ -226,52 +225,52 @@ class _Literal:
             raise RemoteProtocolError(f"invalid list: nested more than {NESTING_MAX} deep")
         match token[:1]:
             case "[":
-                return [self._value(item, nesting - 1) for item in self._items("]")]
+                return [self._parse_value(item, nesting - 1) for item in self._next_items("]")]
             case "(":
-                return tuple(self._value(item, nesting - 1) for item in self._items(")"))
+                return tuple(self._parse_value(item, nesting - 1) for item in self._next_items(")"))
             case "{":
-                return dict(self._pair(key, nesting - 1) for key in self._items("}"))
+                return dict(self._parse_pair(key, nesting - 1) for key in self._next_items("}"))
             case "'" | '"':
-                return _unquoted(token)
+                return _parse_string(token)
             case "N" | "n":
                 return None
             case "" | "]" | ")" | "}" | "," | ":":
                 raise RemoteProtocolError("invalid list: a value is missing")
             case _:
-                return _number(token)
+                return _parse_number(token)
 
-    def _items(self, closing: str) -> Iterator[str]:
+    def _next_items(self, closing: str) -> Iterator[str]:
         """The first token of each item. The caller reads the rest before it asks for the next."""
-        token = self._token()
+        token = self._next_token()
         while token != closing:
             yield token
-            token = self._token()
+            token = self._next_token()
             if token == ",":
-                token = self._token()
+                token = self._next_token()
             elif token != closing:
                 raise RemoteProtocolError("invalid list: a comma is missing")
 
-    def _pair(self, key: str, nesting: int) -> tuple[str, object]:
-        if key[:1] not in ("'", '"') or self._token() != ":":
+    def _parse_pair(self, key: str, nesting: int) -> tuple[str, object]:
+        if key[:1] not in ("'", '"') or self._next_token() != ":":
             raise RemoteProtocolError("invalid list: a dict without a key")
-        return _unquoted(key), self._value(self._token(), nesting)
+        return _parse_string(key), self._parse_value(self._next_token(), nesting)
 
 
-def _number(token: str) -> int:
+def _parse_number(token: str) -> int:
     if len(token) > _DIGITS_MAX or int(token) > NUMBER_MAX:
         raise RemoteProtocolError("invalid list: a number has more than 64 bits")
     return int(token)
 
 
-def _unquoted(token: str) -> str:
+def _parse_string(token: str) -> str:
     text = token[1:-1]
     if len(text) > QUOTED_CHARACTERS_MAX:
         raise RemoteProtocolError(f"invalid list: a text has over {TEXT_CHARACTERS_MAX} characters")
-    return _ESCAPE.sub(lambda match: _unescaped(match[0]), text) if "\\" in text else text
+    return _ESCAPE.sub(lambda match: _decode_escape(match[0]), text) if "\\" in text else text
 
 
 @functools.lru_cache(maxsize=1024)
-def _unescaped(escape: str) -> str:
+def _decode_escape(escape: str) -> str:
     if escape in _SHORT:
         return _SHORT[escape]
     if len(escape) == _PAIR_CHARACTERS:

@@ -22,16 +22,16 @@ SEARCHED_MAX = 2048
 _RULE = "The task hashes the decimal digits of newProof**2 - previousProof**2."
 
 
-def _formula(text: str) -> Mistake:
+def _formula_mistake(text: str) -> Mistake:
     return Mistake(f"{text} is hashed", _RULE)
 
 
 FORMULAS: dict[Mistake, Callable[[int, int], object]] = {
-    _formula("newProof - previousProof"): lambda old, new: new - old,
-    _formula("newProof**2 + previousProof**2"): lambda old, new: new**2 + old**2,
-    _formula("previousProof**2 - newProof**2"): lambda old, new: old**2 - new**2,
-    _formula("(newProof - previousProof)**2"): lambda old, new: (new - old) ** 2,
-    _formula("previousProof followed by newProof"): lambda old, new: f"{old}{new}",
+    _formula_mistake("newProof - previousProof"): lambda old, new: new - old,
+    _formula_mistake("newProof**2 + previousProof**2"): lambda old, new: new**2 + old**2,
+    _formula_mistake("previousProof**2 - newProof**2"): lambda old, new: old**2 - new**2,
+    _formula_mistake("(newProof - previousProof)**2"): lambda old, new: (new - old) ** 2,
+    _formula_mistake("previousProof followed by newProof"): lambda old, new: f"{old}{new}",
     Mistake("^ stands for **", "In Python, ^ is not a power."): lambda old, new: new ^ 2 - old ^ 2,
     Mistake("the number is hashed in quotes, as json.dumps writes a text", _RULE): (
         lambda old, new: f'"{new**2 - old**2}"'
@@ -52,7 +52,7 @@ def proofs_with(mistake: Mistake, previous: int, last: int = SEARCHED_MAX) -> It
             yield proof
 
 
-def explained(pairs: Iterable[tuple[int, int]]) -> str:
+def explain_proofs(pairs: Iterable[tuple[int, int]]) -> str:
     """Sentences that name the mistake in pairs of previous proof and proof; empty if none is sure.
 
     Valid pairs say nothing, and neither does a proof that only repeats the previous one.
@@ -60,23 +60,25 @@ def explained(pairs: Iterable[tuple[int, int]]) -> str:
     last = list(dict.fromkeys(pairs))[-PROOFS_EXAMINED_MAX:]
     invalid = [(old, new) for old, new in last if old != new and not proves(old, new)]
     if len(invalid) == 1:
-        return _as_smallest(*invalid[0])
-    mistake = mistake_in_work([_attempt(*pair) for pair in invalid], PEER_TARGET)
+        return _explain_single_proof(*invalid[0])
+    mistake = mistake_in_work([_proof_attempt(*pair) for pair in invalid], PEER_TARGET)
     return f"The proofs are valid only {mistake}" if mistake else ""
 
 
-def _attempt(previous: int, proof: int) -> Attempt:
-    others = {each: str(formula(previous, proof)).encode() for each, formula in FORMULAS.items()}
-    return Attempt(peer(previous), proof, {}, "the number", others)
+def _proof_attempt(previous: int, proof: int) -> Attempt:
+    variants = {
+        mistake: str(formula(previous, proof)).encode() for mistake, formula in FORMULAS.items()
+    }
+    return Attempt(peer(previous), proof, {}, "the number", variants)
 
 
-def _as_smallest(previous: int, proof: int) -> str:
-    digests, puzzle = _attempt(previous, proof).digests(), peer(previous)
+def _explain_single_proof(previous: int, proof: int) -> str:
+    digests, puzzle = _proof_attempt(previous, proof).digests(), peer(previous)
     fitting = [
-        each
-        for each in FORMULAS
-        if each in digests and PEER_TARGET.admits(puzzle.rank(digests[each]))
-        if next(proofs_with(each, previous, proof), None) == proof
+        mistake
+        for mistake in FORMULAS
+        if mistake in digests and PEER_TARGET.admits(puzzle.rank(digests[mistake]))
+        if next(proofs_with(mistake, previous, proof), None) == proof
     ]
     if len(fitting) != 1:
         return ""

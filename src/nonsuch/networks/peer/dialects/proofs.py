@@ -16,9 +16,9 @@ from nonsuch.basics.token_buckets import Reports
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.dialects.ledger import PROOF_SUBJECT, NextProof
 from nonsuch.networks.peer.dialects.messages import Block
-from nonsuch.networks.peer.dialects.proof_mistakes import explained
+from nonsuch.networks.peer.dialects.proof_mistakes import explain_proofs
 from nonsuch.networks.peer.original import proves
-from nonsuch.networks.peer.shared_state import BasePeer, Session
+from nonsuch.networks.peer.shared_state import BasePeer, PeerSession
 from nonsuch.node import Cancel, Search, Searched
 from nonsuch.work import presets
 from nonsuch.work.goals import First
@@ -50,15 +50,16 @@ class Proofs:
 
     def restore(self, records: Sequence[object]) -> None:
         """Take the kept proof from disk."""
-        self._kept = next((each for each in records[::-1] if isinstance(each, NextProof)), None)
+        proofs = (record for record in records[::-1] if isinstance(record, NextProof))
+        self._kept = next(proofs, None)
 
     def accepts(self, last: int, proof: int) -> bool:
         """Whether a proof is valid, and the first one for the next block."""
         is_valid = proves(last, proof)
         self.has_miner |= is_valid
-        return is_valid and self.kept(last) is None
+        return is_valid and self.kept_proof(last) is None
 
-    def explain(self, session: Session, blocks: Sequence[Block], proof: int) -> None:
+    def explain(self, session: PeerSession, blocks: Sequence[Block], proof: int) -> None:
         """Report the mistake behind a refused proof, if one is sure.
 
         Only a proof that could be reported is examined, so clients cannot cause many hashes.
@@ -69,7 +70,7 @@ class Proofs:
             return
         if self._reports.is_news(self._peer.now, pair):
             before, session.refused = session.refused, pair
-            if mistake := (before and explained([before, pair])) or explained([pair]):
+            if mistake := (before and explain_proofs([before, pair])) or explain_proofs([pair]):
                 self._peer.emit(facts.ProofRefused(proof, mistake, session.address))
 
     def keep(self, last: int, proof: int) -> None:
@@ -77,7 +78,7 @@ class Proofs:
         self._kept = NextProof(last, proof)
         self._peer.replace(PROOF_SUBJECT, self._kept)
 
-    def kept(self, last: int) -> int | None:
+    def kept_proof(self, last: int) -> int | None:
         """The kept proof for the next block. Forgets one that another block has made useless."""
         if self._kept is not None and self._kept.last != last:
             self._kept = None
@@ -99,7 +100,7 @@ class Proofs:
             nonces, goal = range(1, puzzle.nonce.count), First(presets.PEER_TARGET)
             self._peer.do(Search(self._task, puzzle, nonces, goal))
 
-    def found(self, event: Searched) -> int | None:
+    def on_searched(self, event: Searched) -> int | None:
         """The proof that our search has found; None for an outdated search."""
         if self._searched is None or event.task != self._task:
             return None

@@ -38,18 +38,18 @@ TEXT = "text"
 _BARE = (b"hb", b"gp", b"pb", b"cc")
 
 
-def _with_blanks(pattern: bytes) -> re.Pattern[bytes]:
+def _compile_with_blanks(pattern: bytes) -> re.Pattern[bytes]:
     """A pattern in which each blank stands for up to eight, or for none."""
     return re.compile(pattern.replace(b" ", rb"[ \t]{0,8}"))
 
 
 _BETWEEN = re.compile(rb"\s+")
-_BEGUN = _with_blanks(rb"[hgpctu]|(?:tx|up) (?:\| )?")
-_TRANSACTION = _with_blanks(rb"tx \|")
-_HEADER = _with_blanks(rb"tx \| [a-zA-Z]{4}[0-9]{4} \|")
-_HEADER_CUT = _with_blanks(rb"tx \| (?:[a-zA-Z]{0,4}|[a-zA-Z]{4}[0-9]{1,4} )")
-_UPDATE = _with_blanks(rb"up \| [0-9]+")
-_NEXT = _with_blanks(rb"tx \| [a-zA-Z]{4}[0-9]{4} \||up \| [0-9]")
+_BEGUN = _compile_with_blanks(rb"[hgpctu]|(?:tx|up) (?:\| )?")
+_TRANSACTION = _compile_with_blanks(rb"tx \|")
+_HEADER = _compile_with_blanks(rb"tx \| [a-zA-Z]{4}[0-9]{4} \|")
+_HEADER_CUT = _compile_with_blanks(rb"tx \| (?:[a-zA-Z]{0,4}|[a-zA-Z]{4}[0-9]{1,4} )")
+_UPDATE = _compile_with_blanks(rb"up \| [0-9]+")
+_NEXT = _compile_with_blanks(rb"tx \| [a-zA-Z]{4}[0-9]{4} \||up \| [0-9]")
 """Where a new request surely begins after a content."""
 
 _DIGITS = re.compile(rb"[0-9]*")
@@ -61,11 +61,11 @@ _MARK = b"[ "
 _VERDICTS = {b"Accepted": True, b"Rejected": False}
 _REWARDS = {b"Reward": True, b"No reward": False, b"No Reward": False}
 
-_printed: EncodedOnce[tuple[messages.Block, ...]] = EncodedOnce(
+_encode_chain: EncodedOnce[tuple[messages.Block, ...]] = EncodedOnce(
     lambda blocks: json_chain_text(blocks).encode()
 )
-_marked: EncodedOnce[tuple[messages.Block, ...]] = EncodedOnce(
-    lambda blocks: _printed(blocks).replace(b"[", _MARK, 1)
+_encode_marked_chain: EncodedOnce[tuple[messages.Block, ...]] = EncodedOnce(
+    lambda blocks: _encode_chain(blocks).replace(b"[", _MARK, 1)
 )
 
 
@@ -87,19 +87,19 @@ class TextServerWire(DialectWire):
             case messages.Reward(granted=granted):
                 return b"Reward" if granted else b"No reward"
             case messages.Chain(blocks=blocks):
-                return _printed(blocks)
+                return _encode_chain(blocks)
             case messages.HeartbeatAnswer(chain=chain, nonsuch=nonsuch):
-                return _marked(chain or ()) if nonsuch else _printed(chain or ())
+                return _encode_marked_chain(chain or ()) if nonsuch else _encode_chain(chain or ())
             case _:
                 return b""
 
-    def _messages(self) -> Iterator[object]:
-        while end := self._end():
+    def _take_messages(self) -> Iterator[object]:
+        while end := self._end_of_request():
             if end > messages.REQUEST_BYTES_MAX:
                 raise RemoteProtocolError(
                     f"a request of more than {messages.REQUEST_BYTES_MAX} bytes"
                 )
-            text = _decoded(self._buffer[:end], may_be_cut=end == len(self._buffer))
+            text = _decode_utf8(self._buffer[:end], may_be_cut=end == len(self._buffer))
             if text is None:
                 return
             if self._goes_on and end == len(self._buffer) and self._buffer not in _BARE:
@@ -107,7 +107,7 @@ class TextServerWire(DialectWire):
             del self._buffer[:end]
             yield messages.parse_request(text)
 
-    def _end(self) -> int:
+    def _end_of_request(self) -> int:
         """Where the first request ends; 0 if that is not known yet."""
         buffer = self._buffer
         if blanks := _BETWEEN.match(buffer):
@@ -140,26 +140,26 @@ class TextClientWire(ClientWire):
 
     def __init__(self) -> None:
         super().__init__()
-        self._list = _ListEnd()
+        self._list = _ListEndFinder()
 
-    def _written(self, text: str) -> bytes:
+    def _encode_request(self, text: str) -> bytes:
         return text.encode()
 
-    def _answer(self, request: messages.Request | messages.Relayed) -> messages.Answer | None:
+    def _take_answer(self, request: messages.Request | messages.Relayed) -> messages.Answer | None:
         match request:
             case messages.GetProof():
-                proof = self._number()
+                proof = self._take_number()
                 return None if proof is None else messages.Proof(proof)
             case messages.UpdateProof():
-                granted = self._word(_REWARDS)
+                granted = self._take_word(_REWARDS)
                 return None if granted is None else messages.Reward(granted)
             case messages.GetChain() | messages.Heartbeat():
-                return self._chain(request)
+                return self._take_chain(request)
             case _:
-                accepted = self._word(_VERDICTS)
+                accepted = self._take_word(_VERDICTS)
                 return None if accepted is None else messages.Verdict(accepted)
 
-    def _word(self, words: dict[bytes, bool]) -> bool | None:
+    def _take_word(self, words: dict[bytes, bool]) -> bool | None:
         for word, meaning in words.items():
             if self._buffer.startswith(word):
                 del self._buffer[: len(word)]
@@ -169,7 +169,7 @@ class TextClientWire(ClientWire):
             raise RemoteProtocolError(f"expected {b' or '.join(words).decode()}, not {begun!r}")
         return None
 
-    def _number(self) -> int | None:
+    def _take_number(self) -> int | None:
         if not self._buffer:
             return None
         match = _DIGITS.match(self._buffer)
@@ -181,7 +181,9 @@ class TextClientWire(ClientWire):
         del self._buffer[: len(digits)]
         return int(digits)
 
-    def _chain(self, request: messages.Request) -> messages.Chain | messages.HeartbeatAnswer | None:
+    def _take_chain(
+        self, request: messages.Request
+    ) -> messages.Chain | messages.HeartbeatAnswer | None:
         end = self._list.find(self._buffer)
         if end > messages.ANSWER_BYTES_MAX or (
             not end and len(self._buffer) >= messages.ANSWER_BYTES_MAX
@@ -189,7 +191,7 @@ class TextClientWire(ClientWire):
             raise RemoteProtocolError(f"an answer of more than {messages.ANSWER_BYTES_MAX} bytes")
         if not end:
             return None
-        text = _decoded(self._buffer[:end], may_be_cut=False)
+        text = _decode_utf8(self._buffer[:end], may_be_cut=False)
         assert text is not None, "without a cut, a text is decoded or refused"
         del self._buffer[:end]
         blocks = chain_of_text(text)
@@ -199,7 +201,7 @@ class TextClientWire(ClientWire):
         return messages.Chain(blocks)
 
 
-def _decoded(data: bytearray, *, may_be_cut: bool) -> str | None:
+def _decode_utf8(data: bytearray, *, may_be_cut: bool) -> str | None:
     """The text in these bytes; None if their last character is incomplete."""
     try:
         return data.decode()
@@ -220,15 +222,15 @@ _MARKS_MAX = 4 * VALUES_MAX
 """Brackets and quotes in a list: at most two for each value, and two for each key of a dict."""
 
 
-class _ListEnd:
+class _ListEndFinder:
     """Finds the end of a printed list. It reads each byte once, however small the segments are."""
 
     __slots__ = ("_at", "_depth", "_marks", "_quote")
 
     def __init__(self) -> None:
-        self._begin()
+        self._reset()
 
-    def _begin(self) -> None:
+    def _reset(self) -> None:
         self._at = 0
         self._depth = 0
         self._marks = 0
@@ -238,31 +240,31 @@ class _ListEnd:
         """The end of the list at the start of `buffer`; 0 if it is not complete."""
         if buffer and not buffer.startswith(b"["):
             raise RemoteProtocolError(f"expected a list, not {bytes(buffer[:20])!r}")
-        while found := self._mark(buffer):
+        while mark := self._next_bracket_or_quote(buffer):
             self._marks += 1
             if self._marks > _MARKS_MAX:
                 raise RemoteProtocolError(f"invalid list: more than {VALUES_MAX} values")
-            if found in _QUOTED:
-                self._quote = b"" if self._quote else found
+            if mark in _QUOTED:
+                self._quote = b"" if self._quote else mark
             else:
-                self._depth += 1 if found == b"[" else -1
+                self._depth += 1 if mark == b"[" else -1
             if not self._depth:
                 end = self._at
-                self._begin()
+                self._reset()
                 return end
         return 0
 
-    def _mark(self, buffer: bytearray) -> bytes:
+    def _next_bracket_or_quote(self, buffer: bytearray) -> bytes:
         """The next quote, or bracket outside of quotes; empty if it has not arrived."""
         if self._quote:
             quoted = _QUOTED[self._quote].match(buffer, self._at)
             # A backslash at the end is read again when the character after it has arrived.
             self._at = quoted.end() if quoted else self._at
-            found = bytes(buffer[self._at : self._at + 1])
-            if found != self._quote:
+            mark = bytes(buffer[self._at : self._at + 1])
+            if mark != self._quote:
                 return b""
             self._at += 1
-            return found
+            return mark
         match = _BRACKET_OR_QUOTE.search(buffer, self._at)
         self._at = match.end() if match else len(buffer)
         return match[0] if match else b""

@@ -31,17 +31,17 @@ from nonsuch.networks.peer.dialects.messages import (
     parse_request,
 )
 from nonsuch.networks.peer.dialects.transaction_identity import key_of
-from nonsuch.networks.peer.shared_state import BasePeer, Session
+from nonsuch.networks.peer.shared_state import BasePeer, PeerSession
 from nonsuch.node import LOCAL
 
 WAIT_SECONDS = 1.0
 """The longest time for which a heartbeat waits: much longer than one question and its answer."""
 
 
-class PublishedPeers:
+class ThirdPartyPeers:
     """What neighbours were sent, which of them are being read, and which callers wait for that.
 
-    Only accepted transactions are listed, so their number is limited by the pool and the chain.
+    Only accepted transactions are listed, so their number is limited by the mempool and the chain.
     `names` are the addresses of the neighbours that have not shown the mark of ours.
     """
 
@@ -49,34 +49,36 @@ class PublishedPeers:
         self._peer = peer
         self._dialect = dialect
         self._unread: dict[str, None] = {}
-        self._callers: dict[int, Session] = {}
+        self._callers: dict[int, PeerSession] = {}
         self.names: set[str] = set()
         self._typed: set[str] = set()
         self._sent_keys: dict[str, set[str]] = {}
 
     # Transactions for neighbours.
 
-    def typed(self, session: Session, request: object) -> str | None:
+    def typed_by_user(self, session: PeerSession, request: object) -> str | None:
         """The transaction that a user gave to this peer, if this request proves one."""
-        given, session.given = session.given, None
+        previous, session.last_transaction = session.last_transaction, None
         if isinstance(request, Transaction):
             if session.number == LOCAL:
                 return request.text
-            session.given = request.text
-        return given if isinstance(request, GetProof) else None
+            session.last_transaction = request.text
+        return previous if isinstance(request, GetProof) else None
 
-    def tell(self, texts: Iterable[str]) -> None:
-        """Send these transactions to published neighbours too, as if a user had typed them here."""
+    def share(self, texts: Iterable[str]) -> None:
+        """Send these transactions to third-party neighbours too, as if a user had typed them."""
         self._typed.update(texts)
 
-    def met(self, neighbour: str) -> None:
+    def on_connected(self, neighbour: str) -> None:
         """A neighbour has connected. A third-party peer forgets everything when it restarts."""
         self.names.add(neighbour)
         self._sent_keys.pop(neighbour, None)
 
-    def next_for(self, session: Session, waiting: Iterable[Entry]) -> Transaction | Relayed | None:
+    def next_for(
+        self, session: PeerSession, waiting: Iterable[Entry]
+    ) -> Transaction | Relayed | None:
         """The next waiting transaction to send to a neighbour."""
-        sent_keys = self._sent_keys.setdefault(session.place, set())
+        sent_keys = self._sent_keys.setdefault(session.known_address, set())
         for text, time in waiting:
             key = key_of((text, time), self._dialect)
             if key in sent_keys or not (session.nonsuch or text in self._typed):
@@ -91,7 +93,7 @@ class PublishedPeers:
 
     # The chains of neighbours.
 
-    def read(self, tip: Block, *, is_new: bool) -> list[Session]:
+    def begin_reading(self, tip: Block, *, is_new: bool) -> list[PeerSession]:
         """Begin to read the neighbours that may have another last block than `tip`.
 
         Returns those that must be asked. For a new caller, lost neighbours are called at once: the
@@ -99,19 +101,19 @@ class PublishedPeers:
         """
         peer = self._peer
         behind = [
-            each for each in peer.peers() if each.link and not each.nonsuch and each.tip != tip
+            other for other in peer.peers() if other.link and not other.nonsuch and other.tip != tip
         ]
         lost = [link for link in peer.links.values() if is_new and not link.peer]
         for link in lost:
             if peer.planned_at(link.dial) < math.inf:
                 link.dial()
-        self._unread.update(dict.fromkeys(each.place for each in behind))
+        self._unread.update(dict.fromkeys(session.known_address for session in behind))
         self._unread.update(dict.fromkeys(link.name for link in lost))
         return behind
 
-    def is_unread(self, session: Session) -> bool:
+    def is_unread(self, session: PeerSession) -> bool:
         """Whether a neighbour must still show its chain."""
-        return session.place in self._unread
+        return session.known_address in self._unread
 
     def end_reading(self, address: str) -> None:
         """A neighbour has shown its chain, or cannot be read."""
@@ -119,25 +121,25 @@ class PublishedPeers:
 
     # Callers.
 
-    def postpone(self, session: Session) -> bool:
+    def postpone(self, session: PeerSession) -> bool:
         """Let a caller's heartbeat wait, unless all neighbours are read."""
         if self._unread:
             self._callers[session.number] = session
-            if self._peer.planned_at(self._give_up) == math.inf:
-                self._peer.at(self._peer.now + WAIT_SECONDS, self._give_up)
+            if self._peer.planned_at(self._give_up_reading) == math.inf:
+                self._peer.at(self._peer.now + WAIT_SECONDS, self._give_up_reading)
         return bool(self._unread)
 
-    def _give_up(self) -> None:
+    def _give_up_reading(self) -> None:
         self._unread.clear()
 
-    def release(self, session: Session) -> bool:
+    def release(self, session: PeerSession) -> bool:
         """Whether this caller's heartbeat waits. It must be answered now."""
         return self._callers.pop(session.number, None) is not None
 
-    def take_ready(self) -> Iterable[Session]:
+    def take_ready(self) -> Iterable[PeerSession]:
         """The callers whose heartbeats can be answered now."""
         if self._unread:
             return ()
-        self._peer.cancel(self._give_up)
+        self._peer.cancel(self._give_up_reading)
         ready, self._callers = self._callers, {}
         return ready.values()

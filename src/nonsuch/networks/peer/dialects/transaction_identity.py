@@ -1,12 +1,12 @@
 """When two transactions of a dialect are the same one.
 
 In `pickle`, an *entry* is a transaction's text and the time at which a peer accepted it. Blocks and
-pools contain both, so the same payment may be made again. In `text`, blocks have no times, and
+mempools contain both, so the same payment may be made again. In `text`, blocks have no times, and
 peers pass a transaction on as a client sends it. So equal texts are one transaction there.
 
 Third-party `pickle` peers compare times as text, and forget an entry that is older than their last
 block. So they are shown such an entry with that block's time in front (`postdated`). It is still
-the same transaction when it comes back in their pool or in their block.
+the same transaction when it comes back in their mempool or in their block.
 """
 
 from __future__ import annotations

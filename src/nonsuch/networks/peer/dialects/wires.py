@@ -18,7 +18,7 @@ from nonsuch.networks.peer.dialects.messages import (
     request_text,
 )
 
-ASKED_MAX = 16
+UNANSWERED_MAX = 16
 """Requests that may wait for answers. A client should send them one by one."""
 
 
@@ -37,7 +37,7 @@ class DialectWire:
         Raises `RemoteProtocolError` if the data is invalid. The connection must then end.
         """
         self._buffer += data
-        return list(self._messages())
+        return list(self._take_messages())
 
     def feed_part(self, data: bytes) -> list[object]:
         """Take bytes like `feed`, when more bytes of the same segment follow."""
@@ -47,7 +47,7 @@ class DialectWire:
         finally:
             self._goes_on = False
 
-    def _messages(self) -> Iterator[object]:
+    def _take_messages(self) -> Iterator[object]:
         """Take the complete messages out of the buffer."""
         raise NotImplementedError
 
@@ -55,39 +55,39 @@ class DialectWire:
 class ClientWire(DialectWire):
     """The client's end. It knows the type of each answer from the order of its requests."""
 
-    __slots__ = ("_asked", "_has_left")
+    __slots__ = ("_has_left", "_unanswered")
 
     def __init__(self) -> None:
         super().__init__()
-        self._asked: deque[Request | Relayed] = deque()
+        self._unanswered: deque[Request | Relayed] = deque()
         self._has_left = False
 
     def encode(self, message: object) -> bytes:
         """The bytes of a request; empty for anything else.
 
-        Raises `LocalError` if the peer would read it as another request, or if `ASKED_MAX` requests
-        already wait for answers.
+        Raises `LocalError` if the peer would read it as another request, or if `UNANSWERED_MAX`
+        requests already wait for answers.
         """
         if not isinstance(message, Request):
             return b""
-        return self._ask(message, self._written(request_text(message)))
+        return self._note_request(message, self._encode_request(request_text(message)))
 
-    def _ask(self, message: Request | Relayed, written: bytes) -> bytes:
+    def _note_request(self, message: Request | Relayed, written: bytes) -> bytes:
         """Remember that a request waits for its answer. Returns `written`, its bytes."""
         if isinstance(message, CloseConnection):
             self._has_left = True
-        elif len(self._asked) >= ASKED_MAX:
-            raise LocalError(f"{ASKED_MAX} requests already wait for their answers")
+        elif len(self._unanswered) >= UNANSWERED_MAX:
+            raise LocalError(f"{UNANSWERED_MAX} requests already wait for their answers")
         else:
-            self._asked.append(message)
+            self._unanswered.append(message)
         return written
 
-    def _messages(self) -> Iterator[object]:
-        while self._asked:
-            answer = self._answer(self._asked[0])
+    def _take_messages(self) -> Iterator[object]:
+        while self._unanswered:
+            answer = self._take_answer(self._unanswered[0])
             if answer is None:
                 return
-            self._asked.popleft()
+            self._unanswered.popleft()
             yield answer
         if self._has_left:
             # Some programs send a goodbye, each its own text.
@@ -95,9 +95,9 @@ class ClientWire(DialectWire):
         elif self._buffer:
             raise RemoteProtocolError("an answer without a request")
 
-    def _written(self, text: str) -> bytes:
+    def _encode_request(self, text: str) -> bytes:
         raise NotImplementedError
 
-    def _answer(self, request: Request | Relayed) -> Answer | None:
+    def _take_answer(self, request: Request | Relayed) -> Answer | None:
         """Take the answer to a request out of the buffer; None if it is not complete."""
         raise NotImplementedError

@@ -11,7 +11,7 @@ from nonsuch.networks.peer.submitting import submit_transaction
 from nonsuch.scenarios.plans import Member
 
 
-class Processes(ProcessFleet):
+class PeerProcesses(ProcessFleet):
     """Each peer is a process."""
 
     plan = PLAN
@@ -19,12 +19,12 @@ class Processes(ProcessFleet):
     def arguments(self, member: Member, ports: Ports) -> Arguments:
         """See `ProcessFleet`."""
         name = member.name
-        known = zip(member.calls, map(at, ports), strict=True)
-        lines = [str(len(ports)), *(f"{other} {address}" for other, address in known)]
+        neighbours = zip(member.calls, map(at, ports), strict=True)
+        lines = [str(len(ports)), *(f"{other} {address}" for other, address in neighbours)]
         config = self.host.write(f"{name}.conf", ("\n".join(lines) + "\n").encode())
-        where = (name, str(self.host.port(name)), str(config), "--host", HOST)
+        identity = (name, str(self.host.port(name)), str(config), "--host", HOST)
         rules = ("--target", self.target, "--network", "dashboard")
-        return "peer", *where, *rules, *self.kept("--journal", f"{name}.journal"), *self.threads
+        return "peer", *identity, *rules, *self.kept("--journal", f"{name}.journal"), *self.threads
 
     async def pay(self, payment: Payment) -> str:
         """Send it to one peer, once that listens."""

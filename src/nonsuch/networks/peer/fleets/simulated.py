@@ -10,7 +10,7 @@ from nonsuch.networks.peer.consensus_rules import transaction_fault
 from nonsuch.networks.peer.messages import SubmitTransaction
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.plan import PLAN
-from nonsuch.networks.peer.scenarios.cheats import Cheat
+from nonsuch.networks.peer.scenarios.cheats import PeerCheat
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import LOCAL, Core, Received
 from nonsuch.scenarios.plans import ORIGIN_SECONDS, Member
@@ -22,7 +22,7 @@ WAITING_ENOUGH = 25
 """Transactions for five blocks. If each mempool has them, the traffic pauses."""
 
 
-class Simulated(SimulatedFleet):
+class PeerSimulation(SimulatedFleet):
     """Each peer is a simulated machine."""
 
     plan = PLAN
@@ -50,24 +50,24 @@ class Simulated(SimulatedFleet):
         self._peers[member.name] = honest = Peer(settings, self.world.new_rng(), ORIGIN_SECONDS)
         if member.name not in self.liars:
             return honest
-        return Cheat(honest, "forges", self.world.new_rng(), 0.0)
+        return PeerCheat(honest, "forges", self.world.new_rng(), 0.0)
 
     def is_busy(self) -> bool:
-        """See `Controlled`."""
+        """See `ControlledFleet`."""
         return all(len(self._peers[name].ledger.waiting) >= WAITING_ENOUGH for name in self.running)
 
     def send(self, payment: Payment) -> str:
         """Send it to one peer."""
-        return self._give(self.world.rng.choice(self.receivers()), payment)
+        return self._submit_payment(self.world.rng.choice(self.receivers()), payment)
 
     async def transact_at(self, name: str | None, sender: str, text: str) -> str:
         """See `Fleet`."""
         if name is None:
             return self.send(Payment(sender, text))
         self._check_awake(name)
-        return self._give(name, Payment(sender, text))
+        return self._submit_payment(name, Payment(sender, text))
 
-    def _give(self, name: str, payment: Payment) -> str:
+    def _submit_payment(self, name: str, payment: Payment) -> str:
         now = int((ORIGIN_SECONDS + self.world.seconds) * MICROSECONDS)
         self._timestamp = max(now, self._timestamp + 1)  # Two equal payments are both meant.
         # The peer's answer may wait for its disk, and no time passes here.

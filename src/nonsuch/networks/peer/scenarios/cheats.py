@@ -10,8 +10,8 @@
 
 Each meets a different defence. Blocks without work are not read. A body that does not belong to its
 header is dropped. Claims without headers, and headers without bodies, expire. A flood of
-transactions can only fill the pool. A liar that withholds a longer branch, or sends two different
-blocks of equal work, breaks no rule: then the peers must change branches without losing a
+transactions can only fill the mempool. A liar that withholds a longer branch, or sends two
+different blocks of equal work, breaks no rule: then the peers must change branches without losing a
 transaction.
 """
 
@@ -33,7 +33,7 @@ from nonsuch.networks.peer.block import (
     target_of_bits,
 )
 from nonsuch.node import Core, Effect, Event, Send, Started
-from nonsuch.scenarios.cores import Edited
+from nonsuch.scenarios.cores import TamperingCore
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target
 
@@ -49,7 +49,7 @@ HASHED_TOGETHER = 256
 """A second block takes some thousands of nonces."""
 
 
-class Cheat(Edited):
+class PeerCheat(TamperingCore):
     """One of `CHEATS`. It withholds blocks until `release_seconds` after its start."""
 
     def __init__(
@@ -71,9 +71,9 @@ class Cheat(Edited):
 
     def edit(self, send: Send) -> Sequence[Effect]:
         """Change a message."""
-        says = messages.AnnounceBlock | messages.Heartbeat | messages.Headers | messages.Blocks
+        news = messages.AnnounceBlock | messages.Heartbeat | messages.Headers | messages.Blocks
         match self._kind, send.message:
-            case "withholds", message if isinstance(message, says):
+            case "withholds", message if isinstance(message, news):
                 return [] if self._now < self._release_at else [send]
             case "boasts", messages.Headers():
                 return []
@@ -84,22 +84,21 @@ class Cheat(Edited):
                 more = messages.Heartbeat(beat.height, b"\xff" * 16, tip, beat.waiting, beat.digest)
                 return [Send(send.peer, more)]
             case "floods", messages.Heartbeat():
-                return [send, Send(send.peer, messages.Transactions(self._flood()))]
+                return [send, Send(send.peer, messages.Transactions(self._flood_transactions()))]
             case "equivocates", messages.AnnounceBlock(block=form) if not send.peer % 2:
-                return [Send(send.peer, messages.AnnounceBlock(_variant(form)))]
+                return [Send(send.peer, messages.AnnounceBlock(_rival_block(form)))]
             case "pretends" | "forges", messages.AnnounceBlock(block=form):
-                return [Send(send.peer, messages.AnnounceBlock(self._false(form)))]
+                return [Send(send.peer, messages.AnnounceBlock(self._forge_block(form)))]
             case "pretends" | "forges", messages.Blocks(blocks=forms):
-                return [Send(send.peer, messages.Blocks(tuple(map(self._false, forms))))]
+                return [Send(send.peer, messages.Blocks(tuple(map(self._forge_block, forms))))]
             case _:
                 return [send]
 
-    def _flood(self) -> tuple[Transaction, ...]:
+    def _flood_transactions(self) -> tuple[Transaction, ...]:
         contents = (f"flood {self._rng.getrandbits(64)}" for _ in range(FLOOD_TRANSACTIONS))
         return tuple(Transaction("evil0000", content, 1) for content in contents)
 
-    def _false(self, form: BlockForm) -> BlockForm:
-        """A block without work, or with other transactions."""
+    def _forge_block(self, form: BlockForm) -> BlockForm:
         if self._kind == "forges":
             return BlockForm(form.header, form.transactions[::-1])
         nonce = self._rng.randbytes(8)
@@ -107,16 +106,16 @@ class Cheat(Edited):
 
 
 @functools.lru_cache
-def _variant(form: BlockForm) -> BlockForm:
+def _rival_block(form: BlockForm) -> BlockForm:
     """The same block, one second later; or the block itself if none is found."""
     header = Header(form.header)
     template = Template(header.parent, form.transactions, header.timestamp + 1, header.bits)
-    nonce = next(_proofs(template.puzzle, target_of_bits(header.bits)), None)
-    found = header if nonce is None else template.header(nonce)
-    return BlockForm(found.data, form.transactions)
+    nonce = next(_valid_nonces(template.puzzle, target_of_bits(header.bits)), None)
+    variant = header if nonce is None else template.header(nonce)
+    return BlockForm(variant.data, form.transactions)
 
 
-def _proofs(puzzle: Puzzle, target: Target) -> Iterator[int]:
+def _valid_nonces(puzzle: Puzzle, target: Target) -> Iterator[int]:
     """The nonces below `VARIANTS_MAX` that the target admits. Many at once are hashed faster."""
     for start in range(0, VARIANTS_MAX, HASHED_TOGETHER):
         nonces = range(start, min(start + HASHED_TOGETHER, VARIANTS_MAX))

@@ -10,8 +10,8 @@ keep coming for a while, and these must hold:
 * no block of ours repeats a transaction;
 * the miners of one of the peers share its next blocks as their speeds say.
 
-During the whole run, the chains of ours must grow if they can (`_waits`). All connections carry the
-bytes of the dialect.
+During the whole run, the chains of ours must grow if they can (`_stalled_peers`). All connections
+carry the bytes of the dialect.
 
 Proofs do not depend on blocks, and repeat in a cycle. All miners search for the same number n, from
 0 or 1 up, and n is below 400. So a faster processor saves less than a second, and no miner is ahead
@@ -40,17 +40,17 @@ from nonsuch.networks.peer.dialects.text import TEXT, TextClientWire, TextServer
 from nonsuch.networks.peer.plan import PLAN
 from nonsuch.networks.peer.scenarios.third_party_models import (
     PROGRAMS,
-    PublishedClient,
-    PublishedMiner,
-    PublishedPeer,
-    PublishedPicklePeer,
+    ThirdPartyClient,
+    ThirdPartyMiner,
+    ThirdPartyPicklePeer,
+    ThirdPartyTextPeer,
     next_proof,
 )
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import LOCAL, Core, Received, Wire
 from nonsuch.scenarios.base import BaseStory, Broken, Scenario
-from nonsuch.scenarios.block_shares import Share, is_likely
-from nonsuch.scenarios.cores import Plain
+from nonsuch.scenarios.block_shares import Share, is_share_likely
+from nonsuch.scenarios.cores import RawBytesWire
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.sim.connection import Wires
 from nonsuch.sim.network import LAN
@@ -97,7 +97,7 @@ WIRES: Mapping[str, Wires] = {
 """The wires of our peers, by dialect: at the end that calls, and at the end that is called."""
 
 
-class Story(BaseStory, frozen=True):
+class MixedPeerStory(BaseStory, frozen=True):
     """The result of a successful run."""
 
     dialect: str
@@ -106,7 +106,7 @@ class Story(BaseStory, frozen=True):
     shares: tuple[Share, ...]
 
 
-class Play(Scenario[Story]):
+class MixedPeerScenario(Scenario[MixedPeerStory]):
     """One run of the scenario."""
 
     network = "peer-published"
@@ -123,31 +123,31 @@ class Play(Scenario[Story]):
         self._sent: Counter[str] = Counter()
         self._add_nodes()
 
-    def play(self) -> Story:
+    def play(self) -> MixedPeerStory:
         """See `Scenario`."""
         world = self.world
-        self.bound_waits(self._waits, WAIT_SECONDS_MAX)
+        self.bound_waits(self._stalled_peers, WAIT_SECONDS_MAX)
         self.run_faults()
         self.end_faults((*self._theirs, *self._ours, *self._clients, *self._miners))
         world.run(world.seconds + RESTORED_SECONDS)
-        self._check_kept()
-        self._due = self._accepted(*self._ours)
+        self._check_nothing_lost()
+        self._due = self._accepted_counts(*self._ours)
         for number in range(ROUNDS_MAX):
             until = world.seconds + ROUND_SECONDS * (1 + number / 2)
-            while not self._agree() and world.seconds < until:
+            while not self._have_same_chain() and world.seconds < until:
                 world.run(world.seconds + 1.0)
-            if self._agree():
+            if self._have_same_chain():
                 break
             # One peer gets them, so that no two make a block at once.
             for _ in range(5):
-                self._send(f"client-{self._ours[number % len(self._ours)]}")
+                self._send_transaction(f"client-{self._ours[number % len(self._ours)]}")
         else:
             raise Broken(f"the peers do not agree: {self.progress()}")
-        self._judge()
-        height = len(self._contents(self._ours[0])) - 1
-        accepted = self._accepted(*self._ours).total()
-        shares = self._race()
-        return Story(*self.story_fields(), self._dialect, height, accepted, shares)
+        self._check_final_chain()
+        height = len(self._block_contents(self._ours[0])) - 1
+        accepted = self._accepted_counts(*self._ours).total()
+        shares = self._race_miners()
+        return MixedPeerStory(*self.story_fields(), self._dialect, height, accepted, shares)
 
     # Nodes.
 
@@ -166,43 +166,42 @@ class Play(Scenario[Story]):
         self._rates: dict[str, float] = {}
         self._mines: dict[str, bool] = {}
         for name in self._theirs:
-            self._add_published(name, sorted(links[name]))
+            self._add_third_party_peer(name, sorted(links[name]))
         for name in self._ours:
-            self._add_ours(name, sorted(links[name]))
+            self._add_our_peer(name, sorted(links[name]))
         for name in names:
             for says_gp in (True, False):
                 self._add_client(name, says_gp=says_gp)
         for number in range(rng.randint(0, 80)):
             client = rng.choice(list(self._clients))
             repeats = self._clients[client] in self._ours and number % REPEATED_EVERY == 0
-            send = self._repeat if repeats else self._send
+            send = self._repeat_payment if repeats else self._send_transaction
             world.at(rng.uniform(0, self.trouble_seconds), partial(send, client))
 
-    def _clock(self) -> Callable[[], float]:
-        """A clock for a third-party program."""
+    def _draw_clock(self) -> Callable[[], float]:
         ahead_seconds = self.rng.choice(WRONG_SECONDS)
         return lambda: ORIGIN_SECONDS + ahead_seconds + self.world.seconds
 
-    def _add_published(self, name: str, neighbours: list[str]) -> None:
-        clock = self._clock()
+    def _add_third_party_peer(self, name: str, neighbours: list[str]) -> None:
+        clock = self._draw_clock()
 
-        def made() -> Core:
+        def create() -> Core:
             if self._dialect == PICKLE:
-                return PublishedPicklePeer(neighbours, clock, self.world.new_rng())
-            return PublishedPeer(self._program, neighbours, clock, self.world.new_rng())
+                return ThirdPartyPicklePeer(neighbours, clock, self.world.new_rng())
+            return ThirdPartyTextPeer(self._program, neighbours, clock, self.world.new_rng())
 
-        self._add(name, made, neighbours)
+        self._add_node(name, create, neighbours)
         for number in range(self.rng.randint(1, 2) if self._dialect == TEXT else 0):
             self._add_miner(f"miner-{name}-{number + 1}", name)
 
-    def _add_ours(self, name: str, neighbours: list[str]) -> None:
+    def _add_our_peer(self, name: str, neighbours: list[str]) -> None:
         rng = self.rng
         miners = rng.choice([0, 0, 1, 2])
         self._mines[name] = not miners or rng.random() < 0.5
         settings = PeerSettings(name=name, neighbours=tuple(neighbours), mines=self._mines[name])
         origin = ORIGIN_SECONDS + rng.choice(WRONG_SECONDS)
         make = partial(DialectPeer, self._dialect, settings, origin_seconds=origin)
-        self._add(name, lambda: make(self.world.new_rng()), neighbours)
+        self._add_node(name, lambda: make(self.world.new_rng()), neighbours)
         self.world.at(0, partial(self.world.crash, name))
         joins = rng.uniform(0, JOINED_SECONDS)
         self.world.at(joins, partial(self.restart, name))
@@ -213,41 +212,41 @@ class Play(Scenario[Story]):
         rng = self.rng
         rate, blank = HASH_RATE * 2 ** rng.uniform(-0.5, 3), rng.choice(["", "", " "])
         self._miners[name], self._rates[name] = peer, rate
-        make = partial(PublishedMiner, peer, self._dialect, rate, blank=blank)
-        self._add(name, lambda: make(self.world.new_rng()), [peer])
+        make = partial(ThirdPartyMiner, peer, self._dialect, rate, blank=blank)
+        self._add_node(name, lambda: make(self.world.new_rng()), [peer])
 
     def _add_client(self, peer: str, *, says_gp: bool) -> None:
         name = f"client-{peer}" + "-gp" * says_gp
         self._clients[name] = peer
-        make = partial(PublishedClient, peer, self._dialect, says_gp=says_gp)
-        self._add(name, make, [peer])
+        make = partial(ThirdPartyClient, peer, self._dialect, says_gp=says_gp)
+        self._add_node(name, make, [peer])
 
-    def _add(self, name: str, factory: Callable[[], Core], calls: list[str]) -> None:
+    def _add_node(self, name: str, factory: Callable[[], Core], calls: list[str]) -> None:
         self.world.add(
             name,
             factory,
             hash_rate=HASH_RATE,
             listens=name in (*self._ours, *self._theirs),
-            dials={each: each for each in calls},
-            wires={each: self._wires(name, each) for each in calls},
+            dials={peer: peer for peer in calls},
+            wires={peer: self._wires_between(name, peer) for peer in calls},
             storage=name in self._ours,
         )
 
-    def _wires(self, dialler: str, listener: str) -> Wires:
+    def _wires_between(self, dialler: str, listener: str) -> Wires:
         def end(name: str, number: int) -> Callable[[], Wire]:
-            return WIRES[self._dialect][number] if name in self._ours else Plain
+            return WIRES[self._dialect][number] if name in self._ours else RawBytesWire
 
         return end(dialler, 0), end(listener, 1)
 
-    def _send(self, client: str, text: str = "") -> None:
+    def _send_transaction(self, client: str, text: str = "") -> None:
         text = text or f"tx|abcd{self._sent.total() + 1:04}|hello"
         self._sent[text] += 1
         self.world.deliver(client, Received(LOCAL, text))
 
-    def _repeat(self, client: str) -> None:
+    def _repeat_payment(self, client: str) -> None:
         """Send the same payment again. In `text`, equal requests to two peers are one payment."""
         payee = self._clients[client] if self._dialect == TEXT else "all"
-        self._send(client, f"tx|same0000|one coffee for {payee}")
+        self._send_transaction(client, f"tx|same0000|one coffee for {payee}")
 
     # Faults.
 
@@ -258,14 +257,14 @@ class Play(Scenario[Story]):
         victim, other = rng.choice(peers), rng.choice(peers)
         seconds = rng.uniform(0.1, 20)
         side = {name for name in peers if rng.random() < 0.5} | {victim}
-        acts: list[Callable[[], object]] = [
+        faults: list[Callable[[], object]] = [
             partial(self.crash, victim, seconds, silent=seconds > 15),
             partial(self.freeze, victim, seconds),
             partial(self.partition, side, peers, seconds, silent=seconds > 5),
             partial(world.cut, victim, other),
             partial(self._crash_all, seconds),
         ]
-        return rng.choice(acts)
+        return rng.choice(faults)
 
     def _crash_all(self, seconds: float) -> None:
         for name in (*self._theirs, *self._ours):
@@ -273,7 +272,7 @@ class Play(Scenario[Story]):
 
     # The shares of miners.
 
-    def _race(self) -> tuple[Share, ...]:
+    def _race_miners(self) -> tuple[Share, ...]:
         """Let the miners of one peer race, without all other nodes. Returns their shares."""
         rng, world = self.rng, self.world
         racers = {
@@ -299,7 +298,7 @@ class Play(Scenario[Story]):
             expected.append(fair)
         shares = tuple(map(Share, blocks, blocks.values(), zip(*expected, strict=True)))
         for share in shares:
-            if not is_likely(share):
+            if not is_share_likely(share):
                 raise Broken(f"{share.miner} has made {share.blocks} of {RACES} blocks: {shares}")
         return shares
 
@@ -325,12 +324,11 @@ class Play(Scenario[Story]):
         return (winner if first[winner] < math.inf else peer), fair
 
     def _await_block(self, peer: str, client: str) -> None:
-        """Send five transactions, and wait for their block."""
-        height = len(self._contents(peer))
+        height = len(self._block_contents(peer))
         for _ in range(5):
-            self._send(client)
+            self._send_transaction(client)
         self.wait_until(
-            lambda: len(self._contents(peer)) > height,
+            lambda: len(self._block_contents(peer)) > height,
             ROUND_SECONDS,
             f"{peer} makes no block of five transactions",
         )
@@ -339,17 +337,16 @@ class Play(Scenario[Story]):
         core = self.world.core(peer)
         if isinstance(core, DialectPeer):
             return core.chain.tip.proof
-        assert isinstance(core, PublishedPeer)
+        assert isinstance(core, ThirdPartyTextPeer)
         return core.last_proof
 
     def _rewarded_at(self, miner: str, begun: float, proof: int) -> float:
-        """When this miner program was rewarded for this proof since then."""
-        rewards = self.world.core_of(miner, PublishedMiner).rewards
-        return min((at for at, found in rewards if at > begun and found == proof), default=math.inf)
+        rewards = self.world.core_of(miner, ThirdPartyMiner).rewards
+        return min((at for at, paid in rewards if at > begun and paid == proof), default=math.inf)
 
     # Checks.
 
-    def _waits(self) -> Iterator[str]:
+    def _stalled_peers(self) -> Iterator[str]:
         """Those of ours whose chain could grow: by a block of their own, or from a neighbour."""
         for name in self._ours:
             peer = self.world.core_of(name, DialectPeer)
@@ -357,66 +354,64 @@ class Play(Scenario[Story]):
             if self.world.in_touch(name) and len(peer.waiting) >= BLOCK_TRANSACTIONS:
                 yield f"{stays}, although transactions wait"
             for other in peer.links:
-                is_longer = len(self._contents(other)) > len(peer.chain.blocks)
+                is_longer = len(self._block_contents(other)) > len(peer.chain.blocks)
                 if is_longer and self.world.in_touch(name, other):
                     yield f"{stays}, behind {other}"
 
-    def _contents(self, name: str) -> list[tuple[str, ...]]:
-        """The transactions of each block, as this peer has them."""
+    def _block_contents(self, name: str) -> list[tuple[str, ...]]:
         core = self.world.core(name)
         if isinstance(core, DialectPeer):
             return [block.transactions for block in core.chain.blocks]
-        assert isinstance(core, PublishedPeer | PublishedPicklePeer)
+        assert isinstance(core, ThirdPartyTextPeer | ThirdPartyPicklePeer)
         return core.contents
 
-    def _confirmed(self, name: str) -> Counter[str]:
-        """How often each transaction is in the chain of this peer."""
-        return Counter(text for block in self._contents(name) for text in block)
+    def _confirmed_counts(self, name: str) -> Counter[str]:
+        return Counter(text for block in self._block_contents(name) for text in block)
 
-    def _accepted(self, *peers: str) -> Counter[str]:
+    def _accepted_counts(self, *peers: str) -> Counter[str]:
         """How often these peers have answered `Accepted` to each transaction of a client."""
         return Counter(
             text
             for name, peer in self._clients.items()
             if peer in peers
-            for text in self.world.core_of(name, PublishedClient).accepted
+            for text in self.world.core_of(name, ThirdPartyClient).accepted
         )
 
-    def _check_kept(self) -> None:
-        """Each of our peers has all that it has accepted, in its chain or in its mempool."""
+    def _check_nothing_lost(self) -> None:
         for name in self._ours:
             waiting = self.world.core_of(name, DialectPeer).waiting
-            kept = self._confirmed(name) + Counter(text for text, _ in waiting)
-            for text, count in self._accepted(name).items():
-                if kept[text] < count:
-                    raise Broken(f"{name} has accepted {text} {count} times, and kept {kept[text]}")
+            held = self._confirmed_counts(name) + Counter(text for text, _ in waiting)
+            for text, count in self._accepted_counts(name).items():
+                if held[text] < count:
+                    raise Broken(f"{name} has accepted {text} {count} times, and kept {held[text]}")
 
-    def _agree(self) -> bool:
-        first, *others = (self._contents(name) for name in (*self._ours, *self._theirs))
+    def _have_same_chain(self) -> bool:
+        first, *others = (self._block_contents(name) for name in (*self._ours, *self._theirs))
         if any(other != first for other in others):
             return False
-        return self._confirmed(self._ours[0]) >= self._due
+        return self._confirmed_counts(self._ours[0]) >= self._due
 
     def progress(self) -> str:
         """See `Scenario`."""
-        stands = {name: len(self._contents(name)) for name in (*self._ours, *self._theirs)}
-        return f"{stands}, missing: {sorted(self._due - self._confirmed(self._ours[0]))[:10]}"
+        stands = {name: len(self._block_contents(name)) for name in (*self._ours, *self._theirs)}
+        missing = sorted(self._due - self._confirmed_counts(self._ours[0]))
+        return f"{stands}, missing: {missing[:10]}"
 
-    def _judge(self) -> None:
-        self._check_kept()
+    def _check_final_chain(self) -> None:
+        self._check_nothing_lost()
         chain = self.world.core_of(self._ours[0], DialectPeer).chain.blocks
-        count = self._confirmed(self._ours[0])
-        for text in self._accepted(*self._ours):
+        count = self._confirmed_counts(self._ours[0])
+        for text in self._accepted_counts(*self._ours):
             # A crash may lose the answer to a transaction that the peer has kept.
             if count[text] > (1 if self._dialect == TEXT else self._sent[text]):
                 raise Broken(f"{text} was accepted, and is in the chain {count[text]} times")
         ours = {fact.block for _, fact in self.facts_of(facts.BlockMined)}
-        said: set[tuple[str, str | None]] = set()
+        earlier: set[tuple[str, str | None]] = set()
         for block in chain:
             entries = set(zip_longest(block.transactions, block.times))
-            if block.current_hash in ours and not said.isdisjoint(entries):
+            if block.current_hash in ours and not earlier.isdisjoint(entries):
                 raise Broken(f"block {block.index} of ours repeats a transaction")
-            said |= entries
+            earlier |= entries
 
 
 def chances(programs: Sequence[float], own_seconds: float) -> tuple[float, ...]:
@@ -424,7 +419,7 @@ def chances(programs: Sequence[float], own_seconds: float) -> tuple[float, ...]:
 
     `programs` are the seconds that the programs search. `own_seconds` is when our search ends.
     """
-    found = [0.0] * len(programs)
+    wins = [0.0] * len(programs)
     for step in range(STEPS):
         for number, searches in enumerate(programs):
             at = (step + 0.5) / STEPS + searches
@@ -432,5 +427,5 @@ def chances(programs: Sequence[float], own_seconds: float) -> tuple[float, ...]:
                 chance = 1.0 / STEPS
                 for other in (*programs[:number], *programs[number + 1 :]):
                     chance *= min(1.0, max(0.0, 1.0 - (at - other)))
-                found[number] += chance
-    return (*found, max(0.0, 1.0 - sum(found)))
+                wins[number] += chance
+    return (*wins, max(0.0, 1.0 - sum(wins)))

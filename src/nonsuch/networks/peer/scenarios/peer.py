@@ -5,12 +5,12 @@ crashes, frozen processes, cut links, partitions, and clocks that are hours or y
 faults end, and these must hold:
 
 * all honest peers have the same tip, and the same waiting transactions;
-* each transaction that a client was told is `Accepted` is in the chain or waits, exactly once,
+* each transaction that was `Accepted` is in the chain or waits, exactly once,
   also if the same payment is sent again;
 * no honest peer was treated as a liar, and no correct ID was called wrong;
 * every core's own `check_invariants` held after every event.
 
-During the whole run, clients must get answers, and peers must mine and catch up (`_waits`).
+During the whole run, clients must get answers, and peers must mine and catch up (`_stalled_nodes`).
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ from functools import partial
 
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import MICROSECONDS, Transaction
-from nonsuch.networks.peer.client import Client
-from nonsuch.networks.peer.ledger import Ledger
+from nonsuch.networks.peer.client import PeerClient
+from nonsuch.networks.peer.ledger import PeerLedger
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.plan import PLAN
-from nonsuch.networks.peer.scenarios.cheats import CHEATS, Cheat
+from nonsuch.networks.peer.scenarios.cheats import CHEATS, PeerCheat
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import LOCAL, Clock, Core, Received
-from nonsuch.scenarios.base import BaseStory, Broken, Scenario, some_clock
+from nonsuch.scenarios.base import BaseStory, Broken, Scenario, random_clock
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.work.target import Target
 
@@ -60,7 +60,7 @@ BLAMELESS = ("silent for", "no hello", "it says", "stopped")
 """Reasons for which an honest peer may be disconnected, after it or a link was frozen."""
 
 
-class Story(BaseStory, frozen=True):
+class PeerStory(BaseStory, frozen=True):
     """The result of a successful run."""
 
     accepted: int
@@ -68,7 +68,7 @@ class Story(BaseStory, frozen=True):
     reorgs: int
 
 
-class Play(Scenario[Story]):
+class PeerScenario(Scenario[PeerStory]):
     """One run of the scenario."""
 
     network = "peer"
@@ -83,10 +83,10 @@ class Play(Scenario[Story]):
         self._clients: dict[str, tuple[str, Transaction]] = {}
         self._add_nodes()
 
-    def play(self) -> Story:
+    def play(self) -> PeerStory:
         """See `Scenario`."""
         world = self.world
-        self.bound_waits(self._waits, WAIT_SECONDS_MAX)
+        self.bound_waits(self._stalled_nodes, WAIT_SECONDS_MAX)
         self.run_faults()
         self.end_faults((*self._honest, *self.cheats))
         for name in self._honest:
@@ -94,15 +94,17 @@ class Play(Scenario[Story]):
         if "floods" in self.cheats:
             world.crash("floods")
         world.run(world.seconds + HEARTBEATS_SECONDS)
-        self.wait_until(self._agree, MENDED_SECONDS, "the peers do not agree")
+        self.wait_until(self._have_same_ledger, MENDED_SECONDS, "the peers do not agree")
         for number in range(REPEATS):
-            self._client(f"payer-{number}", ("same0000", "one coffee"))
+            self._add_client(f"payer-{number}", ("same0000", "one coffee"))
             world.run(world.seconds + 1.0)
-        self.wait_until(self._agree, MENDED_SECONDS, "the peers do not agree on repeated payments")
-        accepted = self._judge()
-        reorgs = max(self._ledger(name).reorgs for name in self._honest)
-        height = self._ledger(self._honest[0]).tip.height
-        return Story(*self.story_fields(), accepted, height, reorgs)
+        self.wait_until(
+            self._have_same_ledger, MENDED_SECONDS, "the peers do not agree on repeated payments"
+        )
+        accepted = self._check_outcome()
+        reorgs = max(self._ledger_of(name).reorgs for name in self._honest)
+        height = self._ledger_of(self._honest[0]).tip.height
+        return PeerStory(*self.story_fields(), accepted, height, reorgs)
 
     def _add_nodes(self) -> None:
         rng, world = self.rng, self.world
@@ -110,18 +112,18 @@ class Play(Scenario[Story]):
         for number, name in enumerate(self._honest):
             # A line through all peers connects them; some further links are drawn.
             sure = set(self._honest[:number][-1:])
-            extra = {each for each in names if each != name and rng.random() < 0.4}
-            self._add(name, sorted(sure | extra), self._peer)
+            extra = {other for other in names if other != name and rng.random() < 0.4}
+            self._add_peer(name, sorted(sure | extra), self._create_peer)
             if rng.random() < 0.3:
                 world.at(0, partial(world.crash, name))
                 world.at(rng.uniform(0, 10), partial(self.restart, name))
         for kind in self.cheats:
-            self._add(kind, self._honest, self._cheat)
+            self._add_peer(kind, self._honest, self._create_cheat)
         for number in range(rng.randint(0, 60)):
             begins = rng.uniform(0, self.trouble_seconds)
-            world.at(begins, partial(self._client, f"client-{number}"))
+            world.at(begins, partial(self._add_client, f"client-{number}"))
 
-    def _add(
+    def _add_peer(
         self, name: str, neighbours: list[str], factory: Callable[[PeerSettings], Core]
     ) -> None:
         settings = PeerSettings(
@@ -132,27 +134,27 @@ class Play(Scenario[Story]):
             waiting_max=WAITING_MAX,
         )
         rate = LIAR_HASH_RATE if name in self.cheats else HASH_RATE
-        links, clock = self.plan.links(neighbours), some_clock(self.world.rng)
+        links, clock = self.plan.links(neighbours), random_clock(self.world.rng)
         self.world.add(name, partial(factory, settings), hash_rate=rate, **links, **clock)
 
-    def _peer(self, settings: PeerSettings) -> Peer:
+    def _create_peer(self, settings: PeerSettings) -> Peer:
         return Peer(settings, self.world.new_rng(), ORIGIN_SECONDS)
 
-    def _cheat(self, settings: PeerSettings) -> Core:
+    def _create_cheat(self, settings: PeerSettings) -> Core:
         release = self.rng.uniform(5, self.trouble_seconds)
-        return Cheat(self._peer(settings), settings.name, self.world.new_rng(), release)
+        return PeerCheat(self._create_peer(settings), settings.name, self.world.new_rng(), release)
 
-    def _client(self, name: str, payment: tuple[str, str] | None = None) -> None:
+    def _add_client(self, name: str, payment: tuple[str, str] | None = None) -> None:
         """Add a client that sends a `payment` (sender, content) or a greeting to an honest peer."""
         rng = self.rng
         sender = "".join(rng.choices("abcXYZ", k=4)) + "".join(rng.choices(DIGITS, k=4))
         timestamp = int((ORIGIN_SECONDS + self.world.seconds) * MICROSECONDS)
         sender, content = payment or (sender, f"{name} says hello")
         request = messages.SubmitTransaction(sender, content, timestamp)
-        whom = rng.choice(self._honest)
-        self._clients[name] = whom, Transaction(sender, request.content, timestamp)
-        client = partial(Client, request, patient=True)
-        self.world.add(name, lambda: client(self.world.new_rng()), dials=whom)
+        peer = rng.choice(self._honest)
+        self._clients[name] = peer, Transaction(sender, request.content, timestamp)
+        client = partial(PeerClient, request, patient=True)
+        self.world.add(name, lambda: client(self.world.new_rng()), dials=peer)
 
     def draw_fault(self) -> Callable[[], object]:
         """See `Scenario`."""
@@ -171,25 +173,24 @@ class Play(Scenario[Story]):
             self._set_clock(victim, ahead_seconds)
             self.after(seconds, partial(self._set_clock, victim))
 
-        acts: list[Callable[[], object]] = [
+        faults: list[Callable[[], object]] = [
             partial(self.crash, victim, seconds, silent=seconds > 15),
             partial(self.freeze, victim, seconds),
             part,
             put_clock_wrong,
         ]
-        return rng.choice(acts)
+        return rng.choice(faults)
 
     def _set_clock(self, name: str, ahead_seconds: float = 0.0) -> None:
-        """Set a node's clock to the right time, or to a wrong one."""
         unix = ORIGIN_SECONDS + self.world.seconds + ahead_seconds
         self.world.deliver(name, Received(LOCAL, Clock(unix)))
 
     # Checks.
 
-    def _waits(self) -> Iterator[str]:
+    def _stalled_nodes(self) -> Iterator[str]:
         """Clients without an answer, peers that do not mine, and peers behind a neighbour."""
         for name, (whom, _) in self._clients.items():
-            if self._verdict(name) is None and self.world.in_touch(name, whom):
+            if self._verdict_of(name) is None and self.world.in_touch(name, whom):
                 yield f"{name} has no answer"
         peers = {name: self.world.core_of(name, Peer) for name in self._honest}
         for name, peer in peers.items():
@@ -201,45 +202,45 @@ class Play(Scenario[Story]):
                 is_due = self.world.in_touch(name, other) and not theirs.is_ahead_of(peer.unix)
                 if is_due and ours.is_better(theirs.tip.chainwork, theirs.tip.block.id):
                     chain = filter(theirs.tree.on_best, theirs.tree)
-                    known = sum(each.block.id in ours.tree for each in chain)
-                    yield f"{name} lacks the blocks of {other} after the first {known}"
+                    count = sum(entry.block.id in ours.tree for entry in chain)
+                    yield f"{name} lacks the blocks of {other} after the first {count}"
 
-    def _ledger(self, name: str) -> Ledger:
+    def _ledger_of(self, name: str) -> PeerLedger:
         return self.world.core_of(name, Peer).ledger
 
-    def _verdict(self, name: str) -> messages.Verdict | None:
-        core = self.world.core_of(name, Client)
+    def _verdict_of(self, name: str) -> messages.Verdict | None:
+        core = self.world.core_of(name, PeerClient)
         assert core.failure is None, core.failure
         assert core.answer is None or isinstance(core.answer, messages.Verdict)
         return core.answer
 
-    def _agree(self) -> bool:
-        ledgers = [self._ledger(name) for name in self._honest]
+    def _have_same_ledger(self) -> bool:
+        ledgers = [self._ledger_of(name) for name in self._honest]
         first = ledgers[0]
         return (
-            all(each.tip.block.id == first.tip.block.id for each in ledgers)
-            and all(each.digest == first.digest for each in ledgers)
+            all(ledger.tip.block.id == first.tip.block.id for ledger in ledgers)
+            and all(ledger.digest == first.digest for ledger in ledgers)
             and not first.could_mine
-            and all(self._verdict(name) is not None for name in self._clients)
+            and all(self._verdict_of(name) is not None for name in self._clients)
         )
 
     def progress(self) -> str:
         """See `Scenario`."""
-        ledgers = [self._ledger(name) for name in self._honest]
+        ledgers = [self._ledger_of(name) for name in self._honest]
         stands = [(e.tip.height, e.tip.block.id.hex()[:8], len(e.waiting)) for e in ledgers]
-        answers = [name for name in self._clients if self._verdict(name) is None]
+        answers = [name for name in self._clients if self._verdict_of(name) is None]
         return f"{stands}, unanswered: {answers}"
 
-    def _judge(self) -> int:
-        ledger = self._ledger(self._honest[0])
+    def _check_outcome(self) -> int:
+        ledger = self._ledger_of(self._honest[0])
         accepted: list[bytes] = []
         for name, (_, transaction) in self._clients.items():
-            verdict = self._verdict(name)
+            verdict = self._verdict_of(name)
             assert verdict is not None
             if not verdict.accepted:
                 continue
             key = transaction.key
-            # `Ledger.check` has made sure that it is in only one of them, once.
+            # `PeerLedger.check` has made sure that it is in only one of them, once.
             if key in accepted or not (key in ledger.waiting or ledger.is_confirmed(key)):
                 raise Broken(f"{name}'s transaction was accepted, but is lost")
             accepted.append(key)

@@ -4,10 +4,10 @@ They were written from what these programs send and do. They share no code with 
 read and write bytes with `json`, `pickle` and Python's literals. A third-party program reads one
 request with each segment, never compares clocks, keeps nothing on disk, and checks no chain.
 
-* `PublishedPeer` speaks `text`. A miner program searches for it.
-* `PublishedPicklePeer` speaks `pickle`, and mines by itself.
-* `PublishedMiner` is a separate program that searches for any peer, also for one of ours.
-* `PublishedClient` sends transactions to one peer.
+* `ThirdPartyTextPeer` speaks `text`. A miner program searches for it.
+* `ThirdPartyPicklePeer` speaks `pickle`, and mines by itself.
+* `ThirdPartyMiner` is a separate program that searches for any peer, also for one of ours.
+* `ThirdPartyClient` sends transactions to one peer.
 """
 
 from __future__ import annotations
@@ -31,8 +31,8 @@ from nonsuch.node import Connected, Dial, Disconnected, Received, Started
 
 SENTENCE = "The Times 03/Jan/2009 Chancellor on brink of second bailout for banks."
 
-POOL_MAX = 5
-"""A pool accepts further transactions too, and drops them."""
+MEMPOOL_MAX = 5
+"""A mempool accepts further transactions too, and drops them."""
 
 BEAT_SECONDS = 5.0
 PICKLE_BEAT_SECONDS = 0.5
@@ -47,7 +47,7 @@ Clock = Callable[[], float]
 """Returns Unix time, right or wrong."""
 
 
-class Block(TypedDict):
+class BlockDict(TypedDict):
     """A block as these programs keep it."""
 
     index: int
@@ -72,11 +72,11 @@ def _sha256(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()
 
 
-def _whole_hash(block: Block) -> str:
+def _whole_hash(block: BlockDict) -> str:
     return _sha256(json.dumps(block, sort_keys=True))
 
 
-def _replaced_json(text: str) -> object:
+def _parse_repr_as_json(text: str) -> object:
     return json.loads(text.replace("'", '"').replace("None", "null"))
 
 
@@ -89,12 +89,11 @@ class Program(NamedTuple):
     reads: Callable[[str], object]
     writes: Callable[[object], str]
     forgets: bool
-    """Whether transactions of a chain that it takes leave its pool. Otherwise it mines them again.
-    """
+    """Whether transactions of a chain that it takes leave its mempool, or are mined again."""
 
 
 PROGRAMS = (
-    Program("genesis", _replaced_json, str, forgets=False),
+    Program("genesis", _parse_repr_as_json, str, forgets=False),
     Program(SENTENCE, json.loads, json.dumps, forgets=True),
     Program(SENTENCE, ast.literal_eval, str, forgets=True),
 )
@@ -136,29 +135,29 @@ class _Caller(BaseCore):
         """Take an answer or a request."""
         assert isinstance(event.message, bytes)
         if event.peer in self._calls:
-            self._answered(self._open.pop(event.peer, ""), event.message)
-            self._next(event.peer)
+            self._on_answer(self._open.pop(event.peer, ""), event.message)
+            self._send_next_request(event.peer)
         else:
-            self.send(event.peer, self._reply(event.peer, event.message))
+            self.send(event.peer, self._on_request(event.peer, event.message))
 
-    def _answered(self, request: str, data: bytes) -> None:
+    def _on_answer(self, request: str, data: bytes) -> None:
         """A request is answered."""
 
-    def _reply(self, peer: int, data: bytes) -> bytes:
+    def _on_request(self, peer: int, data: bytes) -> bytes:
         """The answer to a request of another program."""
         raise NotImplementedError
 
-    def _ask(self, peer: int, request: str) -> None:
+    def _queue_request(self, peer: int, request: str) -> None:
         """Send a request after the answers to all earlier ones."""
         self._queues[peer].append(request)
-        self._next(peer)
+        self._send_next_request(peer)
 
-    def _next(self, peer: int) -> None:
+    def _send_next_request(self, peer: int) -> None:
         if peer not in self._open and self._queues.get(peer):
             self._open[peer] = self._queues[peer].popleft()
-            self.send(peer, self._written(self._open[peer]))
+            self.send(peer, self._encode_request(self._open[peer]))
 
-    def _written(self, request: str) -> bytes:
+    def _encode_request(self, request: str) -> bytes:
         return request.encode()
 
     def check_invariants(self) -> None:
@@ -167,7 +166,7 @@ class _Caller(BaseCore):
 
 
 class _Peer(_Caller):
-    """What the peers of both dialects do. `clock` tells them the time, which may be wrong."""
+    """What the peers of both dialects do. `clock` gives them the time, which may be wrong."""
 
     beat_seconds: ClassVar[float]
 
@@ -175,39 +174,38 @@ class _Peer(_Caller):
         super().__init__(neighbours)
         self._clock = clock
         self._rng = rng
-        self.chain: list[Block] = []
+        self.chain: list[BlockDict] = []
 
     @property
-    def _time(self) -> datetime:
+    def _local_time(self) -> datetime:
         return datetime.fromtimestamp(self._clock(), UTC).replace(tzinfo=None)
 
     @property
     def last_proof(self) -> int:
-        """The proof of the last block."""
         return self.chain[-1]["proof"]
 
     @property
     def contents(self) -> list[tuple[str, ...]]:
         """The transactions of each block."""
         return [
-            tuple(each if isinstance(each, str) else each[0] for each in block["transaction"])
+            tuple(entry if isinstance(entry, str) else entry[0] for entry in block["transaction"])
             for block in self.chain
         ]
 
     def on_started(self, event: Started) -> None:
         """Connect to all, and ask them for their state again and again."""
         super().on_started(event)
-        self.at(self.now, self._beat)
+        self.at(self.now, self._send_heartbeats)
 
-    def _beat(self) -> None:
+    def _send_heartbeats(self) -> None:
         # Each round takes some time. Without that, two peers could ask in step for ever.
-        self.at(self.now + self.beat_seconds * self._rng.uniform(1.0, 1.2), self._beat)
+        self.at(self.now + self.beat_seconds * self._rng.uniform(1.0, 1.2), self._send_heartbeats)
         for peer in self._calls:
             if peer not in self._open:
-                self._ask(peer, "hb")
+                self._queue_request(peer, "hb")
 
 
-class PublishedPeer(_Peer):
+class ThirdPartyTextPeer(_Peer):
     """A third-party peer that speaks `text`."""
 
     beat_seconds = BEAT_SECONDS
@@ -217,18 +215,18 @@ class PublishedPeer(_Peer):
     ) -> None:
         super().__init__(neighbours, clock, rng)
         self._program = program
-        self._pool: list[str] = []
+        self._mempool: list[str] = []
         self._proof = 0
         self._last: dict[int, str] = {}
         self._add_block(100, program.previous_hash)
 
     def _add_block(self, proof: int, previous_hash: str) -> None:
-        transactions, self._pool = self._pool, []
+        transactions, self._mempool = self._mempool, []
         digest = _sha256(previous_hash + "".join(transactions)) if transactions else None
         self.chain.append(
             {
                 "index": len(self.chain) + 1,
-                "timestamp": self._time.ctime(),
+                "timestamp": self._local_time.ctime(),
                 "transaction": transactions,
                 "proof": proof,
                 "previousHash": previous_hash,
@@ -236,25 +234,25 @@ class PublishedPeer(_Peer):
             }
         )
 
-    def _reply(self, peer: int, data: bytes) -> bytes:
+    def _on_request(self, peer: int, data: bytes) -> bytes:
         request = data.decode()
         before, self._last[peer] = self._last.get(peer, ""), request
-        answer = self._answer(request, before)
-        if len(self._pool) >= POOL_MAX and _proves(self.last_proof, self._proof):
+        answer = self._answer_request(request, before)
+        if len(self._mempool) >= MEMPOOL_MAX and _proves(self.last_proof, self._proof):
             self._add_block(self._proof, _whole_hash(self.chain[-1]))
         return answer.encode()
 
-    def _answer(self, request: str, before: str) -> str:
+    def _answer_request(self, request: str, before: str) -> str:
         match request[:2]:
             case "tx":
                 if not re.fullmatch(r"tx\|[a-zA-Z]{4}[0-9]{4}\|[^|]{0,70}", request):
                     return "Rejected"
-                self._take(request)
+                self._add_to_mempool(request)
                 return "Accepted"
             case "gp":
                 if before.startswith("tx"):
                     for call in self._calls:
-                        self._ask(call, before)
+                        self._queue_request(call, before)
                 return str(self.last_proof)
             case "up":
                 proof = int(request.split("|")[1])
@@ -265,11 +263,11 @@ class PublishedPeer(_Peer):
             case _:
                 return self._program.writes(self.chain)
 
-    def _take(self, transaction: str) -> None:
-        if len(self._pool) < POOL_MAX:
-            self._pool.append(transaction)
+    def _add_to_mempool(self, transaction: str) -> None:
+        if len(self._mempool) < MEMPOOL_MAX:
+            self._mempool.append(transaction)
 
-    def _answered(self, request: str, data: bytes) -> None:
+    def _on_answer(self, request: str, data: bytes) -> None:
         if request != "hb":
             return
         chain = self._program.reads(data.decode())
@@ -277,23 +275,23 @@ class PublishedPeer(_Peer):
         if len(chain) > len(self.chain):
             self.chain = chain
             if self._program.forgets:
-                known = {text for block in chain for text in block["transaction"]}
-                self._pool = [text for text in self._pool if text not in known]
+                confirmed = {text for block in chain for text in block["transaction"]}
+                self._mempool = [text for text in self._mempool if text not in confirmed]
 
 
-class PublishedPicklePeer(_Peer):
+class ThirdPartyPicklePeer(_Peer):
     """A third-party peer that speaks `pickle`.
 
-    It copies the pool of a neighbour that has more transactions, and forgets what is older than its
-    last block. Of two chains of one length it takes the one whose last block has the earlier date.
-    When a caller has left, it repeats the last request for ever.
+    It copies the mempool of a neighbour that has more transactions, and forgets what is older than
+    its last block. Of two chains of one length it takes the one whose last block has the earlier
+    date. When a caller has left, it repeats the last request for ever.
     """
 
     beat_seconds = PICKLE_BEAT_SECONDS
 
     def __init__(self, neighbours: Sequence[str], clock: Clock, rng: random.Random) -> None:
         super().__init__(neighbours, clock, rng)
-        self._pool: list[tuple[str, str]] = []
+        self._mempool: list[tuple[str, str]] = []
         self._beats = 0
         self._last: dict[int, str] = {}
         self._repeated: list[str] = []
@@ -301,27 +299,27 @@ class PublishedPicklePeer(_Peer):
         self._is_new = False
 
     def _add_block(self, proof: int, previous_hash: str) -> None:
-        joined = previous_hash + "".join(map(str, self._pool)) + str(proof)
+        joined = previous_hash + "".join(map(str, self._mempool)) + str(proof)
         self.chain.append(
             {
                 "index": len(self.chain) + 1,
-                "timestamp": self._date,
-                "transaction": self._pool,
+                "timestamp": self._local_time_text,
+                "transaction": self._mempool,
                 "proof": proof,
                 "previousHash": previous_hash,
                 "currentHash": _sha256(json.dumps(joined)),
             }
         )
-        self._pool, self._is_new = [], True
+        self._mempool, self._is_new = [], True
 
     @property
-    def _date(self) -> str:
-        return self._time.strftime("%Y-%m-%d %H:%M:%S.%f")
+    def _local_time_text(self) -> str:
+        return self._local_time.strftime("%Y-%m-%d %H:%M:%S.%f")
 
     def on_started(self, event: Started) -> None:
         """Begin to mine."""
         super().on_started(event)
-        self.at(self.now + PICKLE_MINE_SECONDS, self._mine)
+        self.at(self.now + PICKLE_MINE_SECONDS, self._on_mining_timer)
 
     def on_disconnected(self, event: Disconnected) -> None:
         """Connect again, or repeat the last request of a caller from now on."""
@@ -329,30 +327,30 @@ class PublishedPicklePeer(_Peer):
         if event.peer in self._last:
             self._repeated.append(self._last.pop(event.peer))
 
-    def _written(self, request: str) -> bytes:
+    def _encode_request(self, request: str) -> bytes:
         return pickle.dumps(request, 4)
 
-    def _mine(self) -> None:
-        self.at(self.now + PICKLE_MINE_SECONDS, self._mine)
+    def _on_mining_timer(self) -> None:
+        self.at(self.now + PICKLE_MINE_SECONDS, self._on_mining_timer)
         for request in self._repeated:
-            self._answer(request)
-        self._use(next_proof(self.last_proof))
+            self._answer_request(request)
+        self._add_block_if_full(next_proof(self.last_proof))
 
-    def _use(self, proof: int) -> None:
-        if len(self._pool) == POOL_MAX:
+    def _add_block_if_full(self, proof: int) -> None:
+        if len(self._mempool) == MEMPOOL_MAX:
             self._add_block(proof, str(self.chain[-1]["currentHash"]))
 
-    def _reply(self, peer: int, data: bytes) -> bytes:
+    def _on_request(self, peer: int, data: bytes) -> bytes:
         self._last[peer] = pickle.loads(data)
-        return pickle.dumps(self._answer(self._last[peer]), 4)
+        return pickle.dumps(self._answer_request(self._last[peer]), 4)
 
-    def _answer(self, request: str) -> object:
+    def _answer_request(self, request: str) -> object:
         match request[:2]:
             case "tx":
                 if not re.fullmatch(r"tx\|[a-z]{4}[0-9]{4}\|[^|]{0,70}", request):
                     return "Rejected"
-                if len(self._pool) < POOL_MAX:
-                    self._pool.append((request, self._date))
+                if len(self._mempool) < MEMPOOL_MAX:
+                    self._mempool.append((request, self._local_time_text))
                 return "Accepted"
             case "gp":
                 return self.last_proof
@@ -360,56 +358,55 @@ class PublishedPicklePeer(_Peer):
                 proof = int(request.split("|")[1])
                 if not _proves(self.last_proof, proof):
                     return "No Reward"
-                self._use(proof)
+                self._add_block_if_full(proof)
                 return "Reward"
             case "hb":
-                return self._state()
+                return self._heartbeat_answer()
             case _:
                 return str(self.chain)
 
-    def _state(self) -> object:
+    def _heartbeat_answer(self) -> object:
         self._beats += 1
-        answer = self._pool, None if self._beats % 10 else self.chain, self._is_new
+        answer = self._mempool, None if self._beats % 10 else self.chain, self._is_new
         if self._is_new:
-            self._pool, self._is_new = [], False
+            self._mempool, self._is_new = [], False
         return answer
 
-    def _answered(self, request: str, data: bytes) -> None:
-        pool, chain, is_new = pickle.loads(data)
+    def _on_answer(self, request: str, data: bytes) -> None:
+        mempool, chain, is_new = pickle.loads(data)
         if chain is None:
             if is_new:
-                self._pool = []
-            elif len(pool) > len(self._pool):
-                self._pool = list(pool)
+                self._mempool = []
+            elif len(mempool) > len(self._mempool):
+                self._mempool = list(mempool)
         elif len(chain) > len(self.chain) or (
             len(chain) == len(self.chain) and chain[-1]["timestamp"] < self.chain[-1]["timestamp"]
         ):
             self.chain = list(chain)
         last = str(self.chain[-1]["timestamp"])
-        self._pool = [entry for entry in self._pool if entry[1] >= last]
+        self._mempool = [entry for entry in self._mempool if entry[1] >= last]
 
 
-class _User(_Caller):
+class _PeerUser(_Caller):
     """A program that uses one peer."""
 
     def __init__(self, peer: str, dialect: str) -> None:
         super().__init__((peer,))
         self._dialect = dialect
 
-    def _written(self, request: str) -> bytes:
+    def _encode_request(self, request: str) -> bytes:
         return pickle.dumps(request, 4) if self._dialect == "pickle" else request.encode()
 
-    def _read(self, data: bytes) -> str:
+    def _decode_answer(self, data: bytes) -> str:
         return str(pickle.loads(data)) if self._dialect == "pickle" else data.decode()
 
-    def _ask_it(self, *requests: str) -> None:
-        """Send requests, if the peer is there."""
+    def _send_requests(self, *requests: str) -> None:
         for peer in self._calls:
             for request in requests:
-                self._ask(peer, request)
+                self._queue_request(peer, request)
 
 
-class PublishedMiner(_User):
+class ThirdPartyMiner(_PeerUser):
     """A separate miner program: it asks `gp`, searches, and sends each proof once.
 
     `blank` is written around the bar. `rewards` has the time and proof of each reward.
@@ -429,26 +426,26 @@ class PublishedMiner(_User):
         """Ask for the last proof soon."""
         super().on_connected(event)
         self._previous = 0
-        self.at(self.now + self._rng.uniform(0, POLL_SECONDS), self._poll)
+        self.at(self.now + self._rng.uniform(0, POLL_SECONDS), self._ask_last_proof)
 
-    def _poll(self) -> None:
-        self._ask_it("gp")
+    def _ask_last_proof(self) -> None:
+        self._send_requests("gp")
 
-    def _offer(self) -> None:
-        self._ask_it(f"up{self._blank}|{self._blank}{next_proof(self._previous)}")
+    def _offer_proof(self) -> None:
+        self._send_requests(f"up{self._blank}|{self._blank}{next_proof(self._previous)}")
 
-    def _answered(self, request: str, data: bytes) -> None:
-        answer = self._read(data)
+    def _on_answer(self, request: str, data: bytes) -> None:
+        answer = self._decode_answer(data)
         if request == "gp" and int(answer) != self._previous:
             self._previous = int(answer)
-            self.at(self.now + next_proof(self._previous) / self._hash_rate, self._offer)
+            self.at(self.now + next_proof(self._previous) / self._hash_rate, self._offer_proof)
             return
         if answer == "Reward":
             self.rewards.append((self.now, next_proof(self._previous)))
-        self.at(self.now + POLL_SECONDS, self._poll)
+        self.at(self.now + POLL_SECONDS, self._ask_last_proof)
 
 
-class PublishedClient(_User):
+class ThirdPartyClient(_PeerUser):
     """A client program: it sends transactions one by one, and `gp` after each if `says_gp`.
 
     `accepted` has those that the peer has accepted, as far as the client knows.
@@ -462,8 +459,8 @@ class PublishedClient(_User):
     def on_local(self, message: object) -> None:
         """Send a transaction."""
         assert isinstance(message, str)
-        self._ask_it(message, *["gp"] * self._says_gp)
+        self._send_requests(message, *["gp"] * self._says_gp)
 
-    def _answered(self, request: str, data: bytes) -> None:
-        if request.startswith("tx") and self._read(data) == "Accepted":
+    def _on_answer(self, request: str, data: bytes) -> None:
+        if request.startswith("tx") and self._decode_answer(data) == "Accepted":
             self.accepted.append(request)

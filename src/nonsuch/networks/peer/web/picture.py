@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.chain.facts import BlockContent
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
@@ -38,8 +38,8 @@ class PeerPart(ChainPart):
 
     def __init__(self, board: Board) -> None:
         super().__init__(board)
-        self._trails = Recent[str, Trail](TRAILS_MAX)
-        self._keys = Recent[str, None](KEYS_MAX)
+        self._trails = BoundedDict[str, Trail](TRAILS_MAX)
+        self._keys = BoundedDict[str, None](KEYS_MAX)
         self._sent = 0
         self._have_trails_changed = False
         self.mempools = Table("mempools", Mempool, NODES_MAX)
@@ -47,7 +47,7 @@ class PeerPart(ChainPart):
 
     def no_block(self) -> str:
         """See `Part`. No peer searches before it has the transactions for a block."""
-        running = self._running()
+        running = self._running_peers()
         counts = [row.waiting for row in self.mempools.rows.values() if row.node in running]
         most = max(counts, default=0)
         if most >= BLOCK_TRANSACTIONS:
@@ -55,42 +55,41 @@ class PeerPart(ChainPart):
         needs = f"No block yet. A block needs {BLOCK_TRANSACTIONS} transactions"
         return f"{needs}, and the fullest mempool has {most}." if counts else f"{needs}."
 
-    def _running(self) -> set[str]:
-        """The peers that run and report their mempools."""
+    def _running_peers(self) -> set[str]:
         nodes = self._board.nodes.rows
         return {name for name in self.mempools.rows.keys() & nodes if nodes[name].state not in GONE}
 
     # Mempools, and the user's transactions.
 
-    def _transaction_accepted(self, now: Observation, fact: facts.TransactionAccepted) -> None:
-        self._came(now, fact.peer, "message")
+    def _on_transaction_accepted(self, now: Observation, fact: facts.TransactionAccepted) -> None:
+        self._show_arrival(now, fact.peer, "message")
         # Old recordings have no keys, and do not say what a block leaves in a mempool.
         if fact.key or now.node in self.mempools.rows:
-            self._count(now.node, fact.waiting)
+            self._set_mempool_size(now.node, fact.waiting)
         is_own = fact.from_client if self._board.about.row.reporter else fact.sender == SENDER
         if is_own and fact.key and fact.key not in self._keys:
             self._keys[fact.key] = None
-            self._follow(now, fact.key, fact.content)
+            self._start_trail(now, fact.key, fact.content)
         if trail := self._trails.get(fact.key):
             trail.arrive(now.node)
             self._have_trails_changed = True
             if fact.from_client:
-                self._tell(now, trail, f"waits in the mempool of {now.node}.")
+                self._announce(now, trail, f"waits in the mempool of {now.node}.")
 
-    def _transaction_refused(self, now: Observation, fact: facts.TransactionRefused) -> None:
+    def _on_transaction_refused(self, now: Observation, fact: facts.TransactionRefused) -> None:
         if self._board.about.row.reporter or fact.sender == SENDER:
             why = f"refused by {now.node}: {fact.reason[:REASON_MAX]}."
-            trail = self._follow(now, f"refused {self._sent}", fact.content, f"It was {why}")
-            self._tell(now, trail, f"was {why}", "bad")
+            trail = self._start_trail(now, f"refused {self._sent}", fact.content, f"It was {why}")
+            self._announce(now, trail, f"was {why}", "bad")
 
-    def _follow(self, now: Observation, key: str, content: str, refusal: str = "") -> Trail:
+    def _start_trail(self, now: Observation, key: str, content: str, refusal: str = "") -> Trail:
         self._sent += 1
         self._trails[key] = trail = Trail(self._sent, content[:TEXT_MAX], now.at, refusal)
         self._have_trails_changed = True
         return trail
 
-    def _content(self, now: Observation, fact: BlockContent) -> None:
-        block = self._described(now, fact)
+    def _on_block_content(self, now: Observation, fact: BlockContent) -> None:
+        block = self._update_block_row(now, fact)
         if block is None:
             return
         keys = fact.keys[:BLOCK_TRANSACTIONS]
@@ -98,29 +97,29 @@ class PeerPart(ChainPart):
         for trail in filter(None, map(self._trails.get, keys)):
             self._have_trails_changed = True
             if trail.include(block):
-                self._tell(now, trail, f"is in block {block.height:,} of {now.node}.", "good")
+                self._announce(now, trail, f"is in block {block.height:,} of {now.node}.", "good")
 
-    def _tip_moved(self, now: Observation, fact: facts.TipMoved) -> None:
-        self._count(now.node, fact.waiting)
+    def _on_tip_moved(self, now: Observation, fact: facts.TipMoved) -> None:
+        self._set_mempool_size(now.node, fact.waiting)
         if fact.height > 0:
-            self._move(now, fact.tip, fact.height)
+            self._move_tip(now, fact.tip, fact.height)
         else:  # No peer has mined the genesis, so it gets no row.
             self._set_tip(now, fact.tip, fact.height)
         for trail in self._trails.values():
             if left := trail.move(now.node, fact.tip, self.blocks.rows):
                 why = f"block {left.height:,} has left its chain"
-                self._tell(now, trail, f"is back in the mempool of {now.node}: {why}.", "bad")
+                self._announce(now, trail, f"is back in the mempool of {now.node}: {why}.", "bad")
             if not fact.waiting and trail.locations.get(now.node) == MEMPOOL:
                 del trail.locations[now.node]  # The peer has crashed before it was on disk.
 
-    def _count(self, node: str, waiting: int) -> None:
+    def _set_mempool_size(self, node: str, waiting: int) -> None:
         row = self.mempools.get(node) or Mempool(node, 0)
         row.waiting = waiting
         self.mempools.put(node, row)
 
-    def _tell(self, now: Observation, trail: Trail, after: str, kind: Kind = "info") -> None:
+    def _announce(self, now: Observation, trail: Trail, after: str, kind: Kind = "info") -> None:
         text = f"Your transaction {trail.number:,} {after}"
-        self._board.tell(now.at, now.node, text, kind, Weight.NOTABLE)
+        self._board.notify(now.at, now.node, text, kind, Weight.NOTABLE)
 
     def state_changed(self, name: str, state: NodeState, at: float) -> None:
         """See `ChainPart`. The mempool of a dead peer does not count either."""
@@ -134,7 +133,7 @@ class PeerPart(ChainPart):
         super().settle()
         if not has_changed or not self._trails:
             return
-        running, trails = self._running(), self._trails.values()
+        running, trails = self._running_peers(), self._trails.values()
         height = self._best_height()
         rows = {str(trail.number): trail.row(running, height) for trail in trails}
         self.transactions.replace(rows)
@@ -150,50 +149,50 @@ class PeerPart(ChainPart):
 
     # Neighbours.
 
-    def _neighbour_reached(self, now: Observation, fact: facts.NeighbourReached) -> None:
+    def _on_neighbour_reached(self, now: Observation, fact: facts.NeighbourReached) -> None:
         if fact.attempts > 1:
-            self._board.tell_of(now, " connected to a neighbour, after some attempts.")
+            self._board.notify_of(now, " connected to a neighbour, after some attempts.")
 
-    def _is_alone(self, now: Observation) -> bool:
-        """Whether the node is cut off. Then it loses all neighbours, which is told once."""
+    def _announce_if_cut_off(self, now: Observation) -> bool:
+        """Whether the node is cut off. Then it loses all neighbours, which is announced once."""
         row = self._board.nodes.get(now.node)
         if row is None or not row.cut:
             return False
         after = " has lost its neighbours, because it is cut off."
-        self._board.tell_of(now, after, "bad", cause="cut")
+        self._board.notify_of(now, after, "bad", cause="cut")
         return True
 
-    def _neighbour_lost(self, now: Observation, fact: facts.NeighbourLost) -> None:
-        if self._is_alone(now):
+    def _on_neighbour_lost(self, now: Observation, fact: facts.NeighbourLost) -> None:
+        if self._announce_if_cut_off(now):
             return
         # In a controlled network, a neighbour has a different address for each node.
         neighbour = self._board.named(fact.address) or "a neighbour"
-        self._board.tell_of(now, f" lost {neighbour}: {fact.why}.", "bad")
+        self._board.notify_of(now, f" lost {neighbour}: {fact.why}.", "bad")
 
-    def _clocks_differ(self, now: Observation, fact: facts.ClocksDiffer) -> None:
-        found = f" compared its clock with others ({fact.peer})"
-        self._board.tell_of(now, f"{found}: {fact.advice}.", "bad", cause=fact.peer)
+    def _on_clocks_differ(self, now: Observation, fact: facts.ClocksDiffer) -> None:
+        compared = f" compared its clock with others ({fact.peer})"
+        self._board.notify_of(now, f"{compared}: {fact.advice}.", "bad", cause=fact.peer)
 
-    def _peer_joined(self, now: Observation, fact: facts.PeerJoined) -> None:
+    def _on_peer_joined(self, now: Observation, fact: facts.PeerJoined) -> None:
         if fact.name in self._board.nodes.rows:
             self._board.learn_address(fact.name, fact.address)
         name = fact.name or f"A peer at {fact.address}"
         reporter = self._board.about.row.reporter
         after = f" connected to {reporter}." if reporter else " found a neighbour."
-        self._board.tell_of(now, after, of=name)
+        self._board.notify_of(now, after, of=name)
 
-    def _peer_dropped(self, now: Observation, fact: facts.PeerDropped) -> None:
-        if self._is_alone(now):
+    def _on_peer_dropped(self, now: Observation, fact: facts.PeerDropped) -> None:
+        if self._announce_if_cut_off(now):
             return
         whose = self._board.named(fact.address) or "a neighbour"
         after = f" closed the connection of {whose}: {fact.reason}."
-        self._refused(now, whose, after, fact.reason)
+        self._announce_refusal(now, whose, after, fact.reason)
 
-    def _chain_refused(self, now: Observation, fact: facts.ChainRefused) -> None:
+    def _on_chain_refused(self, now: Observation, fact: facts.ChainRefused) -> None:
         whose = self._board.named(fact.peer) or fact.peer
         after = f" refused the chain of {whose}: {fact.reason}."
-        self._refused(now, whose, after, fact.reason)
+        self._announce_refusal(now, whose, after, fact.reason)
 
-    def _refused(self, now: Observation, whose: str, after: str, reason: str) -> None:
-        self._board.tell_of(now, after, "bad", cause=f"{whose}: {general(reason)}")
-        self._board.tell_caught(now, whose, "the other peers refuse its blocks")
+    def _announce_refusal(self, now: Observation, whose: str, after: str, reason: str) -> None:
+        self._board.notify_of(now, after, "bad", cause=f"{whose}: {general(reason)}")
+        self._board.notify_caught(now, whose, "the other peers refuse its blocks")

@@ -8,7 +8,9 @@ import msgspec
 
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
 
-State = Literal["refused", "waiting", "passed on", "in a block", "confirmed", "back in the mempool"]
+TrailState = Literal[
+    "refused", "waiting", "passed on", "in a block", "confirmed", "back in the mempool"
+]
 
 
 class Mempool(msgspec.Struct):
@@ -33,7 +35,7 @@ class OwnTransaction(msgspec.Struct):
     number: int
     content: str
     at: float
-    state: State
+    state: TrailState
     text: str
     steps: tuple[str, ...]
     block: str = ""

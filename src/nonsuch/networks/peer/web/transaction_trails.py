@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections import Counter, deque
 from collections.abc import Collection, Mapping
 
-from nonsuch.basics.bounded_dict import Recent
-from nonsuch.networks.peer.web.rows import OwnTransaction, State
+from nonsuch.basics.bounded_dict import BoundedDict
+from nonsuch.networks.peer.web.rows import OwnTransaction, TrailState
 from nonsuch.text.formatting import plural
 from nonsuch.web.pictures.board import NODES_MAX
 from nonsuch.web.rows import Block
@@ -34,15 +34,15 @@ class Trail:
 
     def __init__(self, number: int, content: str, at: float, refusal: str = "") -> None:
         self.number = number
-        self.locations = Recent[str, str](NODES_MAX)
+        self.locations = BoundedDict[str, str](NODES_MAX)
         self._content = content
         self._at = at
         self._refusal = refusal
-        self._state: State = "refused" if refusal else "waiting"
+        self._state: TrailState = "refused" if refusal else "waiting"
         self._steps = deque[str | Block]([self._state], STEPS_MAX)
-        self._blocks = Recent[str, Block](BLOCKS_MAX)
-        self._left = Recent[str, None](BLOCKS_MAX)
-        self._found = Recent[str, str](TIPS_MAX)
+        self._blocks = BoundedDict[str, Block](BLOCKS_MAX)
+        self._left = BoundedDict[str, None](BLOCKS_MAX)
+        self._location_by_tip = BoundedDict[str, str](TIPS_MAX)
 
     def arrive(self, node: str) -> None:
         """Note that a peer has put the transaction into its mempool."""
@@ -56,7 +56,7 @@ class Trail:
         is_new = block.id not in self._blocks
         self._blocks[block.id] = block
         if is_new:
-            self._found.clear()
+            self._location_by_tip.clear()
             self._steps.append(block)
         return is_new
 
@@ -65,7 +65,7 @@ class Trail:
 
         Returns the block that the transaction has left for the mempool, for the first such peer.
         """
-        location, before = self._search(tip, blocks), self.locations.get(node, MEMPOOL)
+        location, before = self._locate_from_tip(tip, blocks), self.locations.get(node, MEMPOOL)
         if location is None or location == before:
             return None
         self.locations[node] = location
@@ -76,24 +76,24 @@ class Trail:
         self._steps.append(self._state)
         return self._blocks.get(before)
 
-    def _search(self, tip: str, blocks: Mapping[str, Block]) -> str | None:
+    def _locate_from_tip(self, tip: str, blocks: Mapping[str, Block]) -> str | None:
         """The location of the transaction for a peer with this tip; None if a block is unknown."""
         if not self._blocks:
             return MEMPOOL
         lowest = min(block.height for block in self._blocks.values())
         block = blocks.get(tip)
         while block is not None:
-            block_id = block.id if block.id in self._blocks else self._found.get(block.id)
+            block_id = block.id if block.id in self._blocks else self._location_by_tip.get(block.id)
             if block_id is not None or block.height <= lowest:
-                self._found[tip] = block_id or MEMPOOL
-                return self._found[tip]
+                self._location_by_tip[tip] = block_id or MEMPOOL
+                return self._location_by_tip[tip]
             parent = blocks.get(block.parent)
             block = parent if parent is not None and parent.height == block.height - 1 else None
         return None
 
     def row(self, running: Collection[str], best_height: int) -> OwnTransaction:
         """The present state, if these peers run and the best chain has this height."""
-        steps = tuple(map(_worded, self._steps))
+        steps = tuple(map(_format_step, self._steps))
         row = OwnTransaction(
             self.number, self._content, self._at, self._state, self._refusal, steps
         )
@@ -109,23 +109,24 @@ class Trail:
         elif chains:
             block = self._blocks[chains.most_common(1)[0][0]]
             row.state, row.block, row.height = "in a block", block.id, block.height
-            peers = _some([node for node in locations if locations[node] == block.id], running)
+            holders = [node for node in locations if locations[node] == block.id]
+            peers = _format_peers(holders, running)
             row.text = f"In block {block.height:,} of {peers}, which is not on the best chain."
         elif locations:
-            row.text = f"In the mempool of {_some(locations, running)}."
+            row.text = f"In the mempool of {_format_peers(locations, running)}."
         else:
             row.text = "No running peer has it."
         return row
 
 
-def _worded(step: str | Block) -> str:
+def _format_step(step: str | Block) -> str:
     """A miner reports its block when that is on disk, so other peers may report it earlier."""
     if isinstance(step, str):
         return step
     return f"block {step.height:,} by {step.miner}" if step.miner else f"block {step.height:,}"
 
 
-def _some(names: Collection[str], running: Collection[str]) -> str:
+def _format_peers(names: Collection[str], running: Collection[str]) -> str:
     """The name of one peer, or the number of several."""
     if len(names) == 1:
         return next(iter(names))
