@@ -190,16 +190,22 @@ Change: TypeAlias = (
 )
 
 
+def _has_more_work(entry: Entry[B], tip: Entry[B], prefer: bool) -> bool:
+    return entry.chainwork > tip.chainwork or (entry.chainwork == tip.chainwork and prefer)
+
+
 class BlockTree(Generic[B]):
     """All blocks that lead to `root`, an id that no block has.
 
     `validate(block, parent)` raises an `InvalidBlock` if the block breaks a rule; `parent` is None
     for a child of the root. It is called just before the block is connected, when its parent is in
     the tree. `forget` is called with each entry that is evicted, a parent before its children.
-    Raises `LocalError` if `siblings_max` is less than 2.
+    `beats_tip(entry, tip, prefer)` says whether a new entry of another branch becomes the tip; more
+    work must win, so it is free only in a tie. Raises `LocalError` if `siblings_max` is below 2.
     """
 
     __slots__ = (
+        "_beats_tip",
         "_best",
         "_entries",
         "_leaves",
@@ -225,6 +231,7 @@ class BlockTree(Generic[B]):
         orphans: OrphanLimits = ORPHAN_LIMITS,
         siblings_max: int = SIBLINGS_MAX,
         forget: Callable[[Entry[B]], None] | None = None,
+        beats_tip: Callable[[Entry[B], Entry[B], bool], bool] = _has_more_work,
     ) -> None:
         if siblings_max < 2:
             raise LocalError(f"siblings_max is {siblings_max}, but must be 2 or more")
@@ -235,7 +242,7 @@ class BlockTree(Generic[B]):
         self.lowest = 0
         self.tip: Entry[B] | None = None
         """The last entry of the best chain, or None if the tree is empty. Do not set it."""
-        self._validate = validate
+        self._validate, self._beats_tip = validate, beats_tip
         self._on_evicted = forget
         self._siblings_max = siblings_max
         self._entries: dict[bytes, Entry[B]] = {}
@@ -408,7 +415,7 @@ class BlockTree(Generic[B]):
             self._best.append(entry)
             self.lowest, self.tip = entry.height, entry
             return Extended(entry.block)
-        if entry.chainwork < tip.chainwork or (entry.chainwork == tip.chainwork and not prefer):
+        if not self._beats_tip(entry, tip, prefer):
             return SideBranch(entry.block)
         return self._switch_to_branch(entry)
 

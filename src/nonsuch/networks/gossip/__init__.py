@@ -5,7 +5,7 @@ Read first:
 1. `miner.py`: the longest-chain rule.
 2. `propagation.py`: how blocks spread, and how a miner gets those that were lost.
 
-`third_party.py` and `missed_blocks.py` have the exceptions for other people's miners.
+`miner.py` calls `third_party.py` and `missed_blocks.py` for the exceptions for third-party miners.
 """
 
 from nonsuch.registry import Command, Network
@@ -15,12 +15,12 @@ NETWORK = Network(
     {"gossip": Command(".cli.gossip:gossip", "Run a miner that broadcasts blocks over UDP")},
     section="Other networks",
     plan=".plan:PLAN",
-    processes=".fleets.processes:Processes",
-    simulated=".fleets.simulated:Simulated",
+    processes=".fleets.processes:GossipProcesses",
+    simulated=".fleets.simulated:GossipSimulation",
     scenarios={
-        "gossip": ".scenarios.gossip:Play",
-        "gossip-published": ".scenarios.mixed:Play",
-        "gossip-gaps": ".scenarios.missed_blocks:Play",
+        "gossip": ".scenarios.gossip:GossipScenario",
+        "gossip-published": ".scenarios.mixed:MixedGossipScenario",
+        "gossip-gaps": ".scenarios.missed_blocks:GapScenario",
     },
     roles={"gossip": ".check.role:GossipMiner"},
     picture=".web.picture:GossipPart",

@@ -25,7 +25,7 @@ NONCE_SIZE = 8
 FORM_BYTES = 206
 """Bytes of a datagram besides the data, with both names of the parent's field."""
 
-KNOWN_MAX = 256
+CACHED_BLOCKS_MAX = 256
 """Number of latest blocks that need not be hashed again. They take a megabyte at most.
 
 Every peer sends the same blocks, several times. In the simulator, all miners share this cache.
@@ -49,7 +49,7 @@ class Payload(msgspec.Struct, frozen=True):
     data: bytes
 
 
-class Block:
+class GossipBlock:
     """A block that was hashed: `id` is SHA-256(data, parent, p_o_w), `work` what it took."""
 
     __slots__ = ("data", "id", "p_o_w", "parent", "work")
@@ -62,10 +62,10 @@ class Block:
         self.id = hashlib.sha256(data + parent + p_o_w).digest()
 
     @staticmethod
-    @functools.lru_cache(KNOWN_MAX)
-    def of(announcement: Announcement, work: int) -> Block:
+    @functools.lru_cache(CACHED_BLOCKS_MAX)
+    def of(announcement: Announcement, work: int) -> GossipBlock:
         """The block that was announced; the same one if it has come lately. Do not change it."""
-        return Block(announcement.data, announcement.previous, announcement.p_o_w, work)
+        return GossipBlock(announcement.data, announcement.previous, announcement.p_o_w, work)
 
     @property
     def announcement(self) -> Announcement:
@@ -100,13 +100,13 @@ class Block:
     @property
     def attempt(self) -> Attempt:
         """Its proof, for the search of a mistake."""
-        others = {}
+        variants = {}
         with contextlib.suppress(ValueError):  # Hex digits are often valid base64 too.
             meant = bytes.fromhex(base64.b64encode(self.data).decode())
             mistake = Mistake("the field data is read as hex digits", "The task sends base64.")
-            others[mistake] = meant + self.parent + self.p_o_w
+            variants[mistake] = meant + self.parent + self.p_o_w
         fields = {"the data": self.data, "the parent's hash": self.parent}
-        return Attempt(gossip(self.data, self.parent), self.nonce, fields, "p_o_w", others)
+        return Attempt(gossip(self.data, self.parent), self.nonce, fields, "p_o_w", variants)
 
     def __repr__(self) -> str:
         return f"Block({self.id.hex()[:12]} on {self.parent.hex()[:12]})"

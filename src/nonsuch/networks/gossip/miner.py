@@ -1,20 +1,19 @@
 """A gossip miner, and the longest-chain rule.
 
 1. **Mine** on the tip: find a nonce for which SHA-256(data, parent, nonce) meets the target.
-2. **Check** each block that comes. Without valid work it is dropped. Otherwise it joins the tree of
-   blocks, or waits there for its parent as an *orphan*. The wire has checked its form before.
-3. **Choose** the branch with most work as the chain (`BlockTree.connect`). The target is fixed, so
-   this is the longest one. Of equal branches the one seen first stays, but an own block wins a tie.
-4. **Follow**: pass each new block on (`propagation.py`), and store it. If the tip has changed, the search
-   on the old one stops at once. The miner's payloads wait in a queue; those that a reorganisation
-   removes from the chain return to it.
+2. **Validate** each block that comes; the wire has validated its form. Without work it is dropped.
+   Otherwise it joins the tree of blocks, or waits there for its parent as an *orphan*.
+3. **Compare** its branch with the chain: the tree makes it the tip if `_beats_tip` says so.
+4. **Switch**: if the tip has changed, stop the search at once, and mine on the new tip. Payloads
+   wait in a queue; those that a reorganisation removes from the chain return to it.
+5. **Pass on** each new block (`propagation.py`), and store it.
 
 The root of the tree is an id that no block has, 32 zero bytes, which a genesis block names as its
 parent. So a genesis needs work like any other block, and of several the branch with most work wins.
 If the settings pin a genesis, no other is accepted.
 
-Other people's miners cannot repeat a lost block. The exceptions for them are in `missed_blocks.py`: on a
-first reading, skip the lines with `_gaps`.
+Third-party miners repeat no lost block, and stop at a known one. The lines with `_third_party`
+(`third_party.py`) and `_gaps` (`missed_blocks.py`) are exceptions for them: skip these at first.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ from typing import TypeAlias
 import msgspec
 
 from nonsuch import node
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.chain.mempool import Mempool, TransactionRefused
 from nonsuch.chain.tree import (
     BlockTree,
@@ -48,15 +47,15 @@ from nonsuch.networks.gossip.messages import (
     NONCE_SIZE,
     ROOT,
     Announcement,
-    Block,
+    GossipBlock,
     Payload,
 )
-from nonsuch.networks.gossip.missed_blocks import ORPHANS, Gaps
-from nonsuch.networks.gossip.propagation import Peer
+from nonsuch.networks.gossip.missed_blocks import ORPHANS, GapWatcher
+from nonsuch.networks.gossip.propagation import Peer, Propagation
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.networks.gossip.statistics import GossipStatistics, NeighbourStatistics
-from nonsuch.networks.gossip.tcp_fallback import Links
-from nonsuch.networks.gossip.third_party import MixedRelay
+from nonsuch.networks.gossip.tcp_fallback import PeerConnections
+from nonsuch.networks.gossip.third_party import ThirdPartyMiners
 from nonsuch.work.goals import First
 from nonsuch.work.miner_mistakes import mistake_in_work
 from nonsuch.work.nonce import NONCE_COUNT_MAX
@@ -69,14 +68,21 @@ PAYLOAD_BYTES_MAX = 2**24
 OWN_BLOCKS_MAX = 10_000
 """Own blocks that are remembered, so that their payloads return if they leave the chain."""
 
-TOLD_SECONDS = 10.0
+REPORT_SECONDS = 10.0
 """Least time between two reports about the same misbehaving peer."""
 
 CHECKED_BLOCKS, CHECKED_EVERY = 32, 64
 
 CHAIN_SUBJECT = "chain"
 
-_Growth: TypeAlias = Extended[Block] | Reorged[Block] | SideBranch[Block]
+_BlockAdded: TypeAlias = Extended[GossipBlock] | Reorged[GossipBlock] | SideBranch[GossipBlock]
+
+
+def _beats_tip(entry: Entry[GossipBlock], tip: Entry[GossipBlock], is_own: bool) -> bool:
+    """Whether a branch replaces the chain. The target is fixed, so more work means more blocks."""
+    if entry.chainwork == tip.chainwork:
+        return is_own  # In a tie the branch seen first stays, unless this miner found the block.
+    return entry.chainwork > tip.chainwork
 
 
 class Miner(BaseCore):
@@ -86,27 +92,27 @@ class Miner(BaseCore):
         super().__init__()
         self._settings = settings
         self._work = settings.target.work
-        self._goal = First(settings.target)
-        self.tree: BlockTree[Block] = BlockTree(ROOT, self._validate, orphans=ORPHANS)
-        self._relay = relay = MixedRelay(self, self.tree, settings)
-        self._links = Links(self, relay, calls=settings.calls)
-        self._gaps = Gaps(self, self.tree, relay, settings, mine=self._mine, follow=self._follow)
+        self.tree = BlockTree(ROOT, self._validate_genesis, orphans=ORPHANS, beats_tip=_beats_tip)
+        self._propagation = Propagation(self, self.tree, settings)
+        self._connections = PeerConnections(self._propagation, calls=settings.calls)
+        self._third_party = ThirdPartyMiners(self._propagation, settings)
+        self._gaps = GapWatcher(self._third_party, settings, self._mine_on_tip, self._apply_changes)
         # Payloads have numbers from 1, since two may be equal. `_own` has that of each own block.
         self._payloads: Mempool[int, tuple[int, bytes]] = Mempool(PAYLOADS_MAX, PAYLOAD_BYTES_MAX)
         self._payload_number = 0
-        self._own: Recent[bytes, int] = Recent(OWN_BLOCKS_MAX)
-        self._counted = 0
+        self._own: BoundedDict[bytes, int] = BoundedDict(OWN_BLOCKS_MAX)
+        self._counter_blocks = 0
         self._task = 0
-        self._template: _Template | None = None
-        self._base: bytes | None = None
-        self._checks = 0
+        self._template: _BlockTemplate | None = None
+        self._forced_parent: bytes | None = None
+        self._check_count = 0
 
     # The rule.
 
-    def _mine(self) -> None:
+    def _mine_on_tip(self) -> None:
         """Stop the current search, and begin one for the block after the tip."""
         self._stop_search()
-        waits = self._gaps.is_paused or self.planned_at(self._mine) < math.inf
+        waits = self._gaps.is_paused or self.planned_at(self._mine_on_tip) < math.inf
         if waits or not self._settings.mines:
             return
         self._template = template = self._next_template()
@@ -115,7 +121,7 @@ class Miner(BaseCore):
         self._task += 1
         puzzle = gossip(template.data, template.parent)
         nonces = range(self._settings.first_nonce, NONCE_COUNT_MAX)
-        self.do(node.Search(self._task, puzzle, nonces, self._goal))
+        self.do(node.Search(self._task, puzzle, nonces, First(self._settings.target)))
 
     def on_searched(self, event: node.Searched) -> None:
         """Publish the block."""
@@ -126,19 +132,19 @@ class Miner(BaseCore):
         if not event.nonces:
             return  # More than 2**63 nonces were tried: this does not happen in practice.
         p_o_w = event.nonces[0].to_bytes(NONCE_SIZE, "big")
-        block = Block(template.data, template.parent, p_o_w, self._work)
+        block = GossipBlock(template.data, template.parent, p_o_w, self._work)
         check_work(block.rank, self._settings.target)
         if self._settings.block_seconds:
-            self.at(self.now + self._settings.block_seconds, self._mine)
-        self._publish(block, template)
+            self.at(self.now + self._settings.block_seconds, self._mine_on_tip)
+        self._add_own_block(block, template)
 
-    def _publish(self, block: Block, template: _Template) -> None:
-        """Add an own block to the tree, send and store it, and mine the next."""
+    def _add_own_block(self, block: GossipBlock, template: _BlockTemplate) -> None:
+        """The block wins a tie: the tree passes `prefer` to `_beats_tip` as `is_own`."""
         self._own[block.id] = template.payload
         if template.payload:
             self._payloads.confirm([template.payload])
         else:
-            self._counted += 1
+            self._counter_blocks += 1
         self.counts["mined"] += 1
         before = self.tree.tip
         changes = self.tree.connect(block, source=node.LOCAL, now=self.now, prefer=True)
@@ -148,117 +154,126 @@ class Miner(BaseCore):
                 f"this miner's genesis {block.id.hex()} is not the pinned one:"
                 " unset genesis or genesis_hash"
             )
-        name, parent = block.id.hex(), block.parent.hex()
-        self.emit(facts.BlockMined(name, parent, entry.height, block.text, block.nonce))
-        self._follow(changes, before, _OWN)
+        block_id, parent = block.id.hex(), block.parent.hex()
+        self.emit(facts.BlockMined(block_id, parent, entry.height, block.text, block.nonce))
+        self._apply_changes(changes, before, _OWN)
 
     def on_received(self, event: node.Received) -> None:
         """Take a block."""
         if isinstance(event.message, Announcement):
-            self._take(event.message, self._relay.peer(event.peer))
+            self._on_block_received(event.message, self._propagation.peer(event.peer))
 
-    def _take(self, announcement: Announcement, peer: Peer) -> None:
-        """Check a block of another miner, and add it to the tree, which chooses the tip."""
+    def _on_block_received(self, announcement: Announcement, peer: Peer) -> None:
+        """Validate a block of another miner, and add it to the tree, which applies `_beats_tip`."""
         self.counts["received"] += 1
-        block = Block.of(announcement, self._work)
+        block = GossipBlock.of(announcement, self._work)
         try:
             check_work(block.rank, self._settings.target)
         except InvalidBlock as error:
-            self._charge(peer, str(error), block)
+            self._count_offence(peer, str(error), block)
             return
-        self._relay.heard(peer, block)
+        self._propagation.note_sender(peer, block)
+        self._third_party.note_sender(peer, block)
         if (entry := self.tree.entry(block.id)) is not None:
-            self._gaps.known(peer)
-            self._relay.answer(peer, entry, lags=not self.tree.on_best(entry) and self._lags(entry))
+            self._gaps.on_known_block(peer)
+            lags = not self.tree.on_best(entry) and self._has_less_work(entry)
+            self._answer_peer(peer, entry, lags=lags)
             return
         before = self.tree.tip
         changes = self.tree.connect(block, source=peer.number, now=self.now)
-        self._follow(changes, before, peer, block)
+        self._apply_changes(changes, before, peer, block)
 
-    def _validate(self, block: Block, parent: Entry[Block] | None) -> None:
-        """Check that a genesis is the pinned one, if there is one. Other rules need no parent."""
+    def _validate_genesis(self, block: GossipBlock, parent: Entry[GossipBlock] | None) -> None:
+        """A genesis must be the pinned one, if there is one. Other rules need no parent."""
         pinned = self._settings.genesis_hash
         if parent is None and pinned is not None:
             check_genesis(block.id, pinned)
 
-    def _follow(
+    def _apply_changes(
         self,
-        changes: list[Change[Block]],
-        before: Entry[Block] | None,
+        changes: list[Change[GossipBlock]],
+        before: Entry[GossipBlock] | None,
         peer: Peer,
-        sent: Block | None = None,
+        sent: GossipBlock | None = None,
     ) -> None:
-        """Do what follows from changes of the tree, whose tip was `before`.
+        """Pass on and store the new blocks, and mine on the tip if it is not that from `before`.
 
         The peer has just `sent` one of their blocks; the others have waited for it.
         """
-        kept: list[Announcement] = []
+        records: list[Announcement] = []
         for change in changes:
             match change:
                 case Joined():
-                    self._gaps.joined(change.block)
-                    self._exchange_payloads(change)
+                    self._gaps.on_beginning_found(change.block)
+                    self._requeue_payloads(change)
                 case Extended() | Reorged() | SideBranch():
-                    self._on_growth(change, peer, is_fresh=change.block is sent)
+                    self._on_block_added(change, peer, is_fresh=change.block is sent)
                     # An evicted block is on disk already, from the first time that it came.
                     if change.block.id not in self.tree.evicted:
-                        kept.append(change.block.announcement)
+                        records.append(change.block.announcement)
                 case Orphaned():
-                    self._gaps.orphaned(change.block, peer)
-                    self._relay.ask(peer)
+                    self._gaps.on_orphan(change.block, peer)
+                    self._propagation.ask_for_parents(peer)
                 case Invalid():
-                    self._charge(self._relay.peer(change.source), str(change.error))
+                    self._count_offence(self._propagation.peer(change.source), str(change.error))
                 case Duplicate() if change.block.id in self.tree.orphans:
-                    self._relay.ask(peer)  # The first question for its parent may have been lost.
+                    self._propagation.ask_for_parents(peer)  # Our question may be lost.
                 case _:
                     pass
         if self.tree.tip is not before or peer is _OWN:
-            self._mine()
+            self._mine_on_tip()
         # Records go last: effects behind them wait for the disk.
-        for record in kept:
+        for record in records:
             self.keep(CHAIN_SUBJECT, record)
 
-    def _on_growth(self, change: _Growth, peer: Peer, *, is_fresh: bool) -> None:
-        """Relay a block that has joined the tree, and report it."""
+    def _on_block_added(self, change: _BlockAdded, peer: Peer, *, is_fresh: bool) -> None:
+        """Pass on a block that has joined the tree, and report it."""
         block = change.block
         entry = self.tree.entry(block.id)
         if entry is None:
             return  # It was evicted at once, by a sibling that waited with it.
-        self._gaps.grown(block, peer, is_fresh=is_fresh)
-        self._relay.relay(entry, peer)
-        self._relay.progressed(peer, block)
-        behind = is_fresh and isinstance(change, SideBranch) and self._lags(entry)
-        if behind and not self._relay.is_syncing(peer):
-            self._relay.answer(peer, entry, lags=True)
+        self._gaps.on_block_added(block, peer, is_fresh=is_fresh)
+        self._third_party.forward(entry, peer)
+        self._propagation.forward(entry, peer)
+        self._propagation.note_sync_progress(peer, block)
+        lags = is_fresh and isinstance(change, SideBranch) and self._has_less_work(entry)
+        if lags and not self._propagation.is_syncing(peer):
+            self._answer_peer(peer, entry, lags=True)
         if isinstance(change, Reorged):
-            self._exchange_payloads(change)
-        self._tell(change, entry, peer)
+            self._requeue_payloads(change)
+        self._emit_block_facts(change, entry, peer)
 
-    def _lags(self, entry: Entry[Block]) -> bool:
+    def _answer_peer(self, peer: Peer, entry: Entry[GossipBlock], *, lags: bool) -> None:
+        """Send a peer what follows its block. It `lags` if it has built on a shorter branch."""
+        if lags and self._third_party.is_ours_to_answer:
+            self._third_party.answer(peer, entry)
+        else:
+            self._propagation.answer(peer, entry)
+
+    def _has_less_work(self, entry: Entry[GossipBlock]) -> bool:
         assert self.tree.tip is not None
         return entry.chainwork < self.tree.tip.chainwork
 
     # What is mined.
 
-    def _parent(self) -> bytes:
-        """The id of the block that the next one follows."""
-        if self._base is not None and self._base in self.tree:
-            return self._base
+    def _next_parent_id(self) -> bytes:
+        if self._forced_parent is not None and self._forced_parent in self.tree:
+            return self._forced_parent
         return ROOT if self.tree.tip is None else self.tree.tip.block.id
 
-    def _next_template(self) -> _Template | None:
-        parent = self._parent()
+    def _next_template(self) -> _BlockTemplate | None:
+        parent = self._next_parent_id()
         settings = self._settings
         if parent == ROOT:
-            return _Template(settings.genesis_data, ROOT) if settings.genesis else None
+            return _BlockTemplate(settings.genesis_data, ROOT) if settings.genesis else None
         if self._payloads:
             [(number, data)] = self._payloads.first(1)
-            return _Template(data, parent, number)
+            return _BlockTemplate(data, parent, number)
         if not settings.counts:
             return None
         # All numbers have the same width, so that the search kernel can be reused.
-        data = f"{settings.name} {self._counted + 1:08d}".encode()
-        return _Template(data[:DATA_BYTES_MAX], parent)
+        data = f"{settings.name} {self._counter_blocks + 1:08d}".encode()
+        return _BlockTemplate(data[:DATA_BYTES_MAX], parent)
 
     def _add_payload(self, data: bytes) -> None:
         if len(data) > DATA_BYTES_MAX:
@@ -273,11 +288,11 @@ class Miner(BaseCore):
             return
         template = self._template
         if template is None or (not template.payload and template.parent != ROOT):
-            self._mine()  # Otherwise the payload waits for its turn.
+            self._mine_on_tip()  # Otherwise the payload waits for its turn.
 
-    def _exchange_payloads(self, change: Reorged[Block]) -> None:
+    def _requeue_payloads(self, change: Reorged[GossipBlock]) -> None:
         """Return payloads of blocks that left the chain to the queue; remove those that joined."""
-        disconnected = [*self._gaps.replaced(change, self.is_own)]
+        disconnected = self._gaps.blocks_left(change, self._own)
         # Disconnected blocks come tip first, but payloads must return in their original order.
         left = [(self._own.get(block.id, 0), block.data) for block in reversed(disconnected)]
         joined = [self._own.get(block.id, 0) for block in change.connected]
@@ -295,10 +310,10 @@ class Miner(BaseCore):
         """Build the tree from the store, with the same checks as for received blocks."""
         for number, record in enumerate(event.records):
             assert isinstance(record, Announcement)
-            block = Block.of(record, self._work)
+            block = GossipBlock.of(record, self._work)
             try:
                 check_work(block.rank, self._settings.target)
-                self._gaps.restoring(block)
+                self._gaps.readopt_branch(block)
                 for change in self.tree.connect(block):
                     if isinstance(change, Invalid):
                         raise change.error
@@ -308,31 +323,34 @@ class Miner(BaseCore):
         if (tip := self.tree.tip) is not None:
             self.emit(facts.Restored(len(self.tree), tip.height, tip.block.id.hex()))
         self._gaps.start()
-        self._mine()
+        self._mine_on_tip()
 
     def on_connected(self, event: node.Connected) -> None:
         """A peer is there."""
-        self._links.connected(event)
+        is_first = not self._propagation.is_echoing
+        self._connections.on_connected(event)
+        if is_first and event.peer in self._propagation.peers:
+            self._third_party.start()
 
     def on_disconnected(self, event: node.Disconnected) -> None:
         """A connection has ended, or a call has failed."""
-        self._links.disconnected(event)
+        self._connections.on_disconnected(event)
 
     def on_local(self, message: object) -> None:
         """Take a payload or a block from the node's own user."""
         if isinstance(message, Payload):
             self._add_payload(message.data)
         elif isinstance(message, Announcement):
-            self._take(message, self._relay.strangers)
+            self._on_block_received(message, self._propagation.strangers)
 
     def on_erred(self, event: node.Erred) -> None:
         """A peer has sent invalid bytes."""
-        self._charge(self._relay.peer(event.peer), event.reason)
+        self._count_offence(self._propagation.peer(event.peer), event.reason)
 
     def on_stopping(self, event: node.Stopping) -> None:
         """End the search, and send what still waits."""
         self._stop_search()
-        self._relay.end()
+        self._third_party.flush()
         self.end()
 
     def settle(self) -> None:
@@ -341,23 +359,22 @@ class Miner(BaseCore):
 
     # Reports.
 
-    def _tell(self, change: _Growth, entry: Entry[Block], peer: Peer) -> None:
-        """Report a new block."""
+    def _emit_block_facts(self, change: _BlockAdded, entry: Entry[GossipBlock], peer: Peer) -> None:
         block = entry.block
-        parent, name = block.parent.hex(), block.id.hex()
+        parent, block_id = block.parent.hex(), block.id.hex()
         best = not isinstance(change, SideBranch)
         if block.parent == ROOT:
-            self.emit(facts.GenesisSeen(name))
+            self.emit(facts.GenesisSeen(block_id))
         if block.id not in self._own:
-            described = name, parent, entry.height, block.text
-            self.emit(facts.BlockAccepted(*described, peer.address, best, block.nonce))
+            fields = block_id, parent, entry.height, block.text
+            self.emit(facts.BlockAccepted(*fields, peer.address, best, block.nonce))
         if isinstance(change, Reorged):
             self.counts["reorgs"] += 1
             left, joined = len(change.disconnected), len(change.connected)
             fork = -1 if change.fork is None else change.fork.height
-            self.emit(facts.Reorganised(left, joined, fork, name, entry.height))
+            self.emit(facts.Reorganised(left, joined, fork, block_id, entry.height))
 
-    def _charge(self, peer: Peer, reason: str, unworked: Block | None = None) -> None:
+    def _count_offence(self, peer: Peer, reason: str, unworked: GossipBlock | None = None) -> None:
         """Count an offence, and report some. No peer is banned, since sources can be forged.
 
         Only a report looks for the mistake in an `unworked` block, which takes some 30 hashes.
@@ -365,11 +382,11 @@ class Miner(BaseCore):
         self.counts["invalid"] += 1
         peer.offences += 1
         # One host can open many connections, so all connections share a limit.
-        limit = self._relay.strangers if peer.connected else peer
-        if self.now >= limit.told_at + TOLD_SECONDS:
-            limit.told_at = self.now
-            if unworked and (found := mistake_in_work([unworked.attempt], self._settings.target)):
-                reason += f"; it meets the target only if {found.condition}"
+        limit = self._propagation.strangers if peer.connected else peer
+        if self.now >= limit.reported_at + REPORT_SECONDS:
+            limit.reported_at = self.now
+            if unworked and (mistake := mistake_in_work([unworked.attempt], self._settings.target)):
+                reason += f"; it meets the target only if {mistake.condition}"
             self.emit(facts.PeerMisbehaves(peer.address, reason, peer.offences))
 
     # For experiments, statistics and the simulator.
@@ -379,8 +396,8 @@ class Miner(BaseCore):
 
         This is for experiments with miners that do not follow the rules.
         """
-        self.now, self._base = now, block_id
-        self._mine()
+        self.now, self._forced_parent = now, block_id
+        self._mine_on_tip()
         effects, self._effects = self._effects, []
         return effects
 
@@ -389,7 +406,7 @@ class Miner(BaseCore):
         """Whether a search is running."""
         return self._template is not None
 
-    def is_own(self, block: Block) -> bool:
+    def is_own(self, block: GossipBlock) -> bool:
         """Whether this miner found the block since it was started."""
         return block.id in self._own
 
@@ -406,27 +423,27 @@ class Miner(BaseCore):
             received=self.counts["received"],
             invalid=self.counts["invalid"],
             payloads=len(self._payloads),
-            peers=len(self._links),
+            peers=len(self._connections),
         )
 
     def neighbours(self, now: float) -> list[NeighbourStatistics]:
         """The other miners, as this one knows them."""
-        return [self._links.described(peer, self.tree, now) for peer in self._relay.peers.values()]
+        return self._connections.neighbours(now)
 
     def check_invariants(self) -> None:
         """Assert every invariant."""
         # A check of many blocks takes long, so do it only now and then.
-        self._checks += 1
+        self._check_count += 1
         blocks = len(self.tree) + len(self.tree.orphans)
-        if blocks < CHECKED_BLOCKS or not self._checks % CHECKED_EVERY:
+        if blocks < CHECKED_BLOCKS or not self._check_count % CHECKED_EVERY:
             self.tree.check()
-        self._links.check()
+        self._connections.check()
         template = self._template
-        assert template is None or template.parent == self._parent(), "a stale search"
+        assert template is None or template.parent == self._next_parent_id(), "a stale search"
         assert self._settings.mines or template is None
 
 
-class _Template(msgspec.Struct, frozen=True):
+class _BlockTemplate(msgspec.Struct, frozen=True):
     """The block being mined: data, parent, and the number of its payload, or 0."""
 
     data: bytes

@@ -48,18 +48,17 @@ from __future__ import annotations
 import math
 from bisect import bisect_right
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container
 
 import msgspec
 
 from nonsuch.chain.orphans import Awaiting, OrphanLimits
-from nonsuch.chain.tree import BlockTree, Change, Entry, Reorged
-from nonsuch.core import BaseCore
+from nonsuch.chain.tree import Change, Entry, Reorged
 from nonsuch.networks.gossip import facts
-from nonsuch.networks.gossip.messages import ROOT, Block
+from nonsuch.networks.gossip.messages import ROOT, GossipBlock
 from nonsuch.networks.gossip.propagation import Peer
 from nonsuch.networks.gossip.settings import GossipSettings
-from nonsuch.networks.gossip.third_party import GREETED_SECONDS, PUBLISHED_SECONDS, MixedRelay
+from nonsuch.networks.gossip.third_party import ABSENT_SECONDS, GREETED_SECONDS, ThirdPartyMiners
 from nonsuch.node import LOCAL, STRANGER
 
 UNSURE_BLOCKS = 3
@@ -68,7 +67,7 @@ UNSURE_BLOCKS = 3
 CONFIRMED_BLOCKS = 6
 """Confirmations after which a block counts as final. Users of Bitcoin also wait for six."""
 
-PUBLISHED_HASH_RATE = 400_000
+SLOW_HASH_RATE = 400_000
 """Hashes a second of a slow miner in Python. It is silent if it has not sent a block in the time
 for `QUIET_BLOCKS`: about a minute with the homework's target."""
 
@@ -95,8 +94,8 @@ JOINED_BLOCKS, QUIET_BLOCKS = 64, 12
 """Blocks of others by which their pace is measured, and how many they would find in the quiet time.
 The probability that they find none is e^-12."""
 
-LOOK_SECONDS = 1.0
-"""Time between two looks at the blocks that wait."""
+REVIEW_SECONDS = 1.0
+"""Time between two reviews of the blocks that wait."""
 
 TIPS_MAX = 1024
 """Tips of our chain that are remembered, to know how it has grown."""
@@ -120,32 +119,31 @@ class _Gap(msgspec.Struct):
     latest: bytes = b""
     at: float = 0.0
     senders: set[int] = set()
-    is_told: bool = False
+    is_reported: bool = False
 
 
-class Gaps:
+class GapWatcher:
     """Watches the tree of one miner, which does not search while `is_paused`.
 
-    It calls `mine` when a pause begins or ends, and `follow` when it has changed the tree.
+    It calls `restart_search` when a pause begins or ends, and `on_changes` after an adoption.
     """
 
     def __init__(
         self,
-        core: BaseCore,
-        tree: BlockTree[Block],
-        relay: MixedRelay,
+        third_party: ThirdPartyMiners,
         settings: GossipSettings,
-        *,
-        mine: Callable[[], None],
-        follow: Callable[[list[Change[Block]], Entry[Block] | None, Peer], None],
+        restart_search: Callable[[], None],
+        on_changes: Callable[[list[Change[GossipBlock]], Entry[GossipBlock] | None, Peer], None],
     ) -> None:
-        self._core, self._tree, self._relay, self._settings = core, tree, relay, settings
-        self._mine, self._follow = mine, follow
-        relay.withholds = self._withholds
+        self._third_party, self._settings = third_party, settings
+        self._propagation = propagation = third_party.propagation
+        self._core, self._tree = propagation.core, propagation.tree
+        self._restart_search, self._on_changes = restart_search, on_changes
+        third_party.withholds = self._must_withhold_from
         self._work = settings.target.work
         self._adopts = settings.genesis_hash is None
-        silent = QUIET_BLOCKS * self._work / PUBLISHED_HASH_RATE
-        self._silent_seconds = min(max(silent, GREETED_SECONDS), PUBLISHED_SECONDS)
+        silent = QUIET_BLOCKS * self._work / SLOW_HASH_RATE
+        self._silent_seconds = min(max(silent, GREETED_SECONDS), ABSENT_SECONDS)
         self._gap: _Gap | None = None
         self._lead = 0
         self._helped_at = -math.inf
@@ -153,32 +151,32 @@ class Gaps:
         # The work of each tip and when it came. Pairs would take 48 more bytes for each block.
         self._tips: deque[int] = deque(maxlen=TIPS_MAX)
         self._tips_at: deque[float] = deque(maxlen=TIPS_MAX)
-        self._joined: deque[float] = deque(maxlen=JOINED_BLOCKS + 1)
-        self._balance = 0
+        self._foreign_at: deque[float] = deque(maxlen=JOINED_BLOCKS + 1)  # Times of others' blocks.
+        self._work_balance = 0
 
     # What the miner reports.
 
-    def restoring(self, block: Block) -> None:
+    def readopt_branch(self, block: GossipBlock) -> None:
         """If this block of the store begins a branch that was adopted, adopt it again."""
         tree = self._tree
-        known = (tree, (ROOT,), tree.adopted, tree.orphans, tree.evicted)
-        if not any(block.parent in each for each in known):
+        id_sets = (tree, (ROOT,), tree.adopted, tree.orphans, tree.evicted)
+        if not any(block.parent in ids for ids in id_sets):
             tree.adopt(block.parent)
 
     def start(self) -> None:
         """Note that the miner has started."""
-        self._ask_later()
+        self._schedule_gap_request()
         self._was_away = self._listens = True
         self._core.at(self._core.now + LISTENING_SECONDS, self._end_listening)
-        self._core.at(self._core.now + self._silent_seconds, self._end_in_silence)
+        self._core.at(self._core.now + self._silent_seconds, self._end_gap_in_silence)
 
     def _end_listening(self) -> None:
         self._listens = False
 
-    def orphaned(self, block: Block, peer: Peer) -> None:
+    def on_orphan(self, block: GossipBlock, peer: Peer) -> None:
         """Note a block without a known parent, which may begin or continue a gap."""
-        self._look_later()
-        if peer.repeats and peer is not self._relay.strangers:
+        self._schedule_review()
+        if peer.repeats and peer is not self._propagation.strangers:
             return
         now, follows_loss = self._core.now, block.parent not in self._tree.orphans
         if self._gap is None and follows_loss:
@@ -187,34 +185,34 @@ class Gaps:
             gap.blocks += 1 + follows_loss
             gap.latest, gap.at = block.id, now
             gap.senders.add(peer.number)
-            self._core.at(now + self._silent_seconds, self._end_in_silence)
+            self._core.at(now + self._silent_seconds, self._end_gap_in_silence)
 
-    def grown(self, block: Block, peer: Peer, *, is_fresh: bool) -> None:
+    def on_block_added(self, block: GossipBlock, peer: Peer, *, is_fresh: bool) -> None:
         """Note that a block has joined the tree. If it `is_fresh`, the peer has just sent it."""
-        own, published = peer.number == LOCAL, is_fresh and not peer.repeats
-        self._count_work(own=own)
-        self._lead += -1 if published else 1
-        if not own and not published:
+        own, third_party = peer.number == LOCAL, is_fresh and not peer.repeats
+        self._count_block_work(own=own)
+        self._lead += -1 if third_party else 1
+        if not own and not third_party:
             self._helped_at = self._core.now
         begins = block.parent == ROOT and len(self._tree) == 1 and (own or not self._tree.orphans)
         # While the miner listens, the sender may be a node of our kind that was away too.
-        if begins or self._is_closed() or (published and not self._is_listening()):
-            self._end()
+        if begins or self._is_gap_closed() or (third_party and not self._is_listening()):
+            self._end_gap()
 
-    def known(self, peer: Peer) -> None:
-        """Note a known block. If it comes from a third-party miner, a relayed copy was faster."""
+    def on_known_block(self, peer: Peer) -> None:
+        """Note a known block. If it comes from a third-party miner, a forwarded copy was faster."""
         # After a start, it may be the first echo of a node of our kind that was away too.
         if not peer.repeats and not self._was_away:
-            self._end()
+            self._end_gap()
 
-    def joined(self, tip: Block) -> None:
+    def on_beginning_found(self, tip: GossipBlock) -> None:
         """Note that the beginning of an adopted branch has come."""
-        self._recount()
+        self._forget_chain_growth()
         self._core.emit(facts.BeginningFound(tip.id.hex(), self._tree.height))
 
     # Withholding and pausing.
 
-    def _is_closed(self) -> bool:
+    def _is_gap_closed(self) -> bool:
         """Whether there was a gap, and our chain now has their branch or is longer."""
         gap, tree = self._gap, self._tree
         if gap is None:
@@ -222,32 +220,32 @@ class Gaps:
         is_longer = gap.height is not None and tree.height > gap.height + gap.blocks
         return gap.latest in tree or is_longer
 
-    def _end(self) -> None:
+    def _end_gap(self) -> None:
         self._was_away, self._gap = False, None
-        self._core.cancel(self._end_in_silence)
+        self._core.cancel(self._end_gap_in_silence)
 
-    def _end_in_silence(self) -> None:
-        self._end()
-        self._relay.release()
+    def _end_gap_in_silence(self) -> None:
+        self._end_gap()
+        self._third_party.send_withheld()
 
-    def _withholds(self, peer: Peer) -> bool:
+    def _must_withhold_from(self, peer: Peer) -> bool:
         """Whether this peer, which does not repeat, must not get our blocks now."""
         if self._was_away or self._gap is None:
             return self._was_away
         # Without calls, nodes of our kind know each other only after some blocks. Before that, an
         # attacker could make them all keep their blocks from each other.
-        is_published = self._settings.calls or peer.fresh >= UNSURE_BLOCKS
-        return is_published or not self._gap.senders.isdisjoint((peer.number, STRANGER))
+        is_third_party = self._settings.calls or peer.fresh_count >= UNSURE_BLOCKS
+        return is_third_party or not self._gap.senders.isdisjoint((peer.number, STRANGER))
 
     def settle(self) -> None:
         """Pause or continue the search, if that has changed."""
-        gap, gives_way = self._gap, self._gives_way()
-        is_paused = (gives_way or self._is_listening()) and bool(self._relay.others())
+        gap, gives_way = self._gap, self._must_pause_for_gap()
+        is_paused = (gives_way or self._is_listening()) and bool(self._third_party.miners())
         if is_paused != self.is_paused:
             self.is_paused = is_paused
-            self._mine()
-        if is_paused and gives_way and self._settings.mines and gap and not gap.is_told:
-            gap.is_told = True
+            self._restart_search()
+        if is_paused and gives_way and self._settings.mines and gap and not gap.is_reported:
+            gap.is_reported = True
             reason = "other miners build on a block that this one has missed"
             self._core.emit(facts.MiningPaused(reason))
 
@@ -255,7 +253,7 @@ class Gaps:
         """Whether the miner pauses because it has just started, with a chain that may be old."""
         return self._listens and self._was_away and self._tree.tip is not None
 
-    def _gives_way(self) -> bool:
+    def _must_pause_for_gap(self) -> bool:
         """Whether the miner pauses because the branch of third-party miners is to be adopted."""
         gap = self._gap
         if gap is None or self._tree.tip is None or not self._adopts:
@@ -271,94 +269,91 @@ class Gaps:
 
     # Adoption.
 
-    def _count_work(self, *, own: bool) -> None:
-        """Note that a block of ours, or of another miner, has joined the tree."""
+    def _count_block_work(self, *, own: bool) -> None:
         assert self._tree.tip is not None
         chainwork = self._tree.tip.chainwork
         if not self._tips or self._tips[-1] != chainwork:
             self._tips.append(chainwork)
             self._tips_at.append(self._core.now)
         if not own:
-            self._balance += self._work
-            self._joined.append(self._core.now)
+            self._work_balance += self._work
+            self._foreign_at.append(self._core.now)
         elif not self._was_away:
-            self._balance -= self._work
+            self._work_balance -= self._work
 
-    def _recount(self) -> None:
+    def _forget_chain_growth(self) -> None:
         """Note that a branch was adopted, or has got its beginning: its work is not growth."""
         self._tips.clear()
         self._tips_at.clear()
 
-    def _look_later(self) -> None:
-        if self._core.planned_at(self._look) == math.inf:
-            self._core.at(self._core.now + LOOK_SECONDS, self._look)
+    def _schedule_review(self) -> None:
+        if self._core.planned_at(self._review_orphans) == math.inf:
+            self._core.at(self._core.now + REVIEW_SECONDS, self._review_orphans)
 
-    def _look(self) -> None:
+    def _review_orphans(self) -> None:
         """Forget blocks that have waited too long, and accept a branch if that is due."""
         orphans = self._tree.orphans
         orphans.expire(self._core.now)
         if orphans:
-            self._look_later()
+            self._schedule_review()
         for parent in orphans.missing(len(orphans)):
-            if self._adopts and (branch := orphans.awaiting(parent)) and self._is_due(branch):
-                self._adopt(parent)
+            if self._adopts and (branch := orphans.awaiting(parent)) and self._may_adopt(branch):
+                self._adopt_branch(parent)
                 return
 
-    def _growth(self, since: float) -> int:
-        """The work that was added to our chain since then."""
+    def _work_added_since(self, since: float) -> int:
         if self._tree.tip is None or not self._tips:
             return 0
         earlier = bisect_right(self._tips_at, since)
         before = self._tips[earlier - 1] if earlier else self._tips[0] - self._work
         return self._tree.tip.chainwork - before
 
-    def _is_due(self, branch: Awaiting) -> bool:
+    def _may_adopt(self, branch: Awaiting) -> bool:
         """Whether the four rules for an adoption hold."""
         now = self._core.now
         # If blocks come fast, the first ones of the branch were evicted meanwhile.
         since = min(branch.since, self._gap.since if self._gap else math.inf)
         quiet_since, pace = since, 0.0
-        if len(self._joined) > 1:
-            pace = (self._joined[-1] - self._joined[0]) / (len(self._joined) - 1)
-        if self._joined:
-            quiet_since = self._joined[-1]
+        if len(self._foreign_at) > 1:
+            pace = (self._foreign_at[-1] - self._foreign_at[0]) / (len(self._foreign_at) - 1)
+        if self._foreign_at:
+            quiet_since = self._foreign_at[-1]
         enough = ADOPTED_BLOCKS if self._tree.tip is None else REPLACING_BLOCKS
         return (
             branch.blocks >= enough
             and now >= since + ADOPTED_SECONDS
-            and branch.work > self._growth(branch.since)
+            and branch.work > self._work_added_since(branch.since)
             and now >= quiet_since + max(ADOPTED_SECONDS, QUIET_BLOCKS * pace)
-            and self._balance + branch.work > 0
+            and self._work_balance + branch.work > 0
         )
 
-    def _adopt(self, parent: bytes) -> None:
-        """Accept a branch without its beginning."""
+    def _adopt_branch(self, parent: bytes) -> None:
         before = self._tree.tip
         changes = self._tree.adopt(parent)
         tip = self._tree.tip
         assert tip is not None
-        self._ask_later()
+        self._schedule_gap_request()
         self._core.emit(facts.BeginningMissing(parent.hex(), len(changes), tip.block.id.hex()))
         if self._gap is not None:
             self._gap.height = None  # If the gap remains, its height means nothing now.
-        self._follow(changes, before, self._relay.strangers)
-        self._recount()
+        self._on_changes(changes, before, self._propagation.strangers)
+        self._forget_chain_growth()
 
-    def _ask_later(self) -> bool:
+    def _schedule_gap_request(self) -> bool:
         """Plan to ask for the beginning of our chain. Returns whether it is missing."""
         tree = self._tree
         lacks = tree.tip is not None and tree.best(tree.lowest).block.parent != ROOT
         if lacks:
-            self._core.at(self._core.now + QUESTION_SECONDS, self._ask)
+            self._core.at(self._core.now + QUESTION_SECONDS, self._ask_for_beginning)
         else:
-            self._core.cancel(self._ask)
+            self._core.cancel(self._ask_for_beginning)
         return lacks
 
-    def _ask(self) -> None:
-        if self._ask_later():
-            self._relay.ask_for_beginning()
+    def _ask_for_beginning(self) -> None:
+        if self._schedule_gap_request():
+            self._propagation.ask_for_beginning()
 
-    def replaced(self, change: Reorged[Block], is_own: Callable[[Block], bool]) -> Iterator[Block]:
+    def blocks_left(self, change: Reorged[GossipBlock], own: Container[bytes]) -> list[GossipBlock]:
         """The blocks that have left the chain, tip first, but not those of a missing beginning.
 
         That has the same blocks as our old chain up to an unknown point. If a block is uncertain,
@@ -366,8 +361,8 @@ class Gaps:
         """
         is_adopted = change.connected and change.connected[0].parent in self._tree.adopted
         others = 0
-        for block in change.disconnected:
-            others += not is_own(block)
+        for index, block in enumerate(change.disconnected):
+            others += block.id not in own
             if is_adopted and others == CONFIRMED_BLOCKS:
-                return
-            yield block
+                return [*change.disconnected[:index]]
+        return [*change.disconnected]

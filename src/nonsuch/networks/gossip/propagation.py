@@ -5,7 +5,7 @@ is sent the blocks that follow it. A peer that sends a block whose parent we lac
 and some of its ancestors, at doubling distances; it answers with the blocks that follow the highest
 one it knows. Such a list of blocks is what Bitcoin calls a *locator*.
 
-* **Relay.** A new block goes to all peers but its sender. If blocks come too fast, only the last
+* **Forward.** A new block goes to all peers but its sender. If blocks come too fast, only the last
   one does.
 * **Echo.** The tip is sent again from time to time, so that peers notice what was lost.
 * **Ask.** For an orphan, its sender gets the locator.
@@ -13,8 +13,8 @@ one it knows. Such a list of blocks is what Bitcoin calls a *locator*.
   sender gets the blocks that follow on our best chain, one batch at a time.
 
 These messages go only to peers that *repeat*: those that have sent an old block themselves, or were
-reached over TCP (`tcp_fallback.py`). Other programs would stop mining; they get our own blocks, and a
-subclass in `third_party.py` decides what else.
+reached over TCP (`tcp_fallback.py`). Third-party miners would stop mining, so this file sends them
+nothing: `miner.py` calls `third_party.py` for them.
 
 **Silent peers.** A peer that repeats gets an echo each second while it is heard. Afterwards it gets
 echoes after pauses that double, up to a minute, and only while there is no new block to send. It
@@ -28,16 +28,17 @@ strangers: the answer to a stranger goes to all peers, from one small budget.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from functools import partial
+from itertools import accumulate
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.basics.token_buckets import Budget
 from nonsuch.chain.tree import BlockTree, Entry, branch
 from nonsuch.core import BaseCore
-from nonsuch.networks.gossip.messages import Block
+from nonsuch.networks.gossip.messages import GossipBlock
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.node import DEADLINE_SECONDS_MAX, STRANGER, Send
 
@@ -52,7 +53,7 @@ ASK_SECONDS = 0.1
 """Least time between two questions to a peer while the tip stays the same."""
 
 SYNC_SECONDS = 0.05
-"""If a peer that sends us missing blocks is silent for this long, it is told how far we are."""
+"""If a peer that sends us missing blocks is silent for this long, it gets its last block back."""
 
 SYNC_SECONDS_MAX = 1.0
 """After this long without a missing block, the peer has no more, or its blocks were lost."""
@@ -83,74 +84,78 @@ An attacker that forges the peer's address can cause that much traffic to it, wh
 STRANGER_RATE, STRANGER_BURST = 2.0**16, 2 * BATCH_BYTES
 """The same for each peer, if a stranger's block was the reason."""
 
-RELAY_RATE, RELAY_BURST = 100.0, 32
-"""New blocks a second that are relayed one by one. If more come, only the last is relayed."""
+FORWARD_RATE, FORWARD_BURST = 100.0, 32
+"""New blocks a second that are forwarded one by one. If more come, only the last one is."""
 
-RELAY_SECONDS = 0.05
-"""Delay before the last block of a burst is relayed."""
+FORWARD_SECONDS = 0.05
+"""Delay before the last block of a burst is forwarded."""
 
 
 class Peer(msgspec.Struct, eq=False):
     """The state of one peer, or of all strangers together (number below 0).
 
-    A peer that is `connected` is reached over TCP, all others by datagrams. `said` is the last
-    block that it has sent; `built` is the last new one with a known parent.
+    A peer that is `connected` is reached over TCP, all others by datagrams. Answers spend its
+    `budget`. `last_sent` is its last block, `last_built` the last new one with a known parent.
     """
 
     number: int
     address: str
     connected: bool = False
     repeats: bool = False
-    fresh: int = 0
-    answers: Budget = msgspec.field(default_factory=lambda: Budget(ANSWER_RATE, ANSWER_BURST))
+    fresh_count: int = 0
+    budget: Budget = msgspec.field(default_factory=lambda: Budget(ANSWER_RATE, ANSWER_BURST))
     answered_at: float = -math.inf
     answered_to: int = -1
     asked_at: float = -math.inf
     asked_tip: bytes = b""
     progress: int = 0
-    latest: Block | None = None
+    latest: GossipBlock | None = None
     heard_at: float = -math.inf
-    said: bytes = b""
-    built: bytes = b""
+    last_sent: bytes = b""
+    last_built: bytes = b""
     echoed_at: float = -math.inf
     offences: int = 0
-    told_at: float = -math.inf
+    reported_at: float = -math.inf
 
 
-class Relay:
+class Propagation:
     """Decides which blocks of one tree the peers that repeat get, and when."""
 
-    def __init__(self, core: BaseCore, tree: BlockTree[Block], settings: GossipSettings) -> None:
-        self._core = core
-        self._tree = tree
+    def __init__(
+        self, core: BaseCore, tree: BlockTree[GossipBlock], settings: GossipSettings
+    ) -> None:
+        self.core, self.tree = core, tree
         self._uniform = settings.uniform
-        self._echo_seconds = self._pause = settings.echo_seconds
+        self._echo_seconds = self._silent_echo_seconds = settings.echo_seconds
         self._answer_seconds = settings.answer_seconds
-        self._budget = Budget(RELAY_RATE, RELAY_BURST)
+        self._forward_budget = Budget(FORWARD_RATE, FORWARD_BURST)
         self.peers: dict[int, Peer] = {}
-        self.strangers = Peer(STRANGER, "strangers", answers=Budget(STRANGER_RATE, STRANGER_BURST))
+        self.strangers = Peer(STRANGER, "strangers", budget=Budget(STRANGER_RATE, STRANGER_BURST))
         self._genesis_at = -math.inf
-        self._came_at: Recent[bytes, float] = Recent(RECENT_BLOCKS)
+        self._came_at: BoundedDict[bytes, float] = BoundedDict(RECENT_BLOCKS)
         self._last_came_at = -math.inf
 
     def peer(self, number: int) -> Peer:
         """The peer with this number of the driver, or else `strangers`."""
         return self.peers.get(number, self.strangers)
 
-    def _later(self, seconds: float, act: Callable[[], None]) -> None:
+    def schedule(self, seconds: float, act: Callable[[], None]) -> None:
+        """Call `act` after this time, unless it is too long for a timer."""
         if seconds <= DEADLINE_SECONDS_MAX:
-            self._core.at(self._core.now + seconds, act)
+            self.core.at(self.core.now + seconds, act)
 
-    def join(self, peer: Peer) -> None:
+    @property
+    def is_echoing(self) -> bool:
+        """Whether echoes are planned. They begin with the first peer."""
+        return self.core.planned_at(self._echo_to_active_peers) < math.inf
+
+    def add_peer(self, peer: Peer) -> None:
         """Add a peer."""
         self.peers[peer.number] = peer
         peer.repeats = peer.repeats or peer.connected or self._uniform
-        if self._core.planned_at(self._echo) == math.inf:
-            self._start()
-
-    def _start(self) -> None:
-        self._later(self._echo_seconds, self._echo)
-        self._later(self._pause, self._echo_rarely)
+        if not self.is_echoing:
+            self.schedule(self._echo_seconds, self._echo_to_active_peers)
+            self.schedule(self._silent_echo_seconds, self._echo_to_silent_peers)
 
     def greet(self, peer: Peer) -> None:
         """Add a peer that has connected, and show it our tip.
@@ -158,203 +163,194 @@ class Relay:
         If it has a chain, it sends a block back. If it is still silent at the second echo, it also
         gets the genesis.
         """
-        peer.heard_at = self._core.now - (SILENT_ECHOES - 1) * self._echo_seconds
-        self.join(peer)
-        self._tell([peer], self._tip_blocks())
+        peer.heard_at = self.core.now - (SILENT_ECHOES - 1) * self._echo_seconds
+        self.add_peer(peer)
+        self.send_blocks([peer], self.tip_blocks())
 
-    def leave(self, peer: Peer) -> None:
+    def remove_peer(self, peer: Peer) -> None:
         """Remove a peer whose connection has ended."""
         self.peers.pop(peer.number, None)
-        self._core.cancel(peer)
+        self.core.cancel(peer)
 
-    def heard(self, peer: Peer, block: Block) -> None:
+    def note_sender(self, peer: Peer, block: GossipBlock) -> None:
         """Note that a peer has sent a block with valid work, and whether it repeats blocks."""
-        now = self._core.now
-        if block.id == peer.said:
+        now = self.core.now
+        if block.id == peer.last_sent:
             peer.echoed_at = now
-        if self._is_old(block):
-            self.repeated(peer)
+        if self._is_old_block(block):
+            self.mark_repeating(peer)
         elif now >= peer.echoed_at + ECHO_SECONDS_MAX:
             peer.repeats = peer.connected or self._uniform
-            peer.fresh += 1
-        peer.heard_at, peer.said = now, block.id
+            peer.fresh_count += 1
+        peer.heard_at, peer.last_sent = now, block.id
 
-    def repeated(self, peer: Peer) -> None:
+    def mark_repeating(self, peer: Peer) -> None:
         """Note that a peer runs a program like this one. A silent peer still counts as such."""
-        peer.repeats, peer.echoed_at, peer.fresh = True, self._core.now, 0
+        peer.repeats, peer.echoed_at, peer.fresh_count = True, self.core.now, 0
 
-    def _is_old(self, block: Block) -> bool:
-        since = self._tree.orphans.since(block.id)
-        if block.id in self._tree:
+    def _is_old_block(self, block: GossipBlock) -> bool:
+        since = self.tree.orphans.since(block.id)
+        if block.id in self.tree:
             since = self._came_at.get(block.id, -math.inf)
-        return since is not None and self._core.now >= since + REPEATED_SECONDS
+        return since is not None and self.core.now >= since + REPEATED_SECONDS
 
-    def _repeating(self) -> list[Peer]:
+    def _repeating_peers(self) -> list[Peer]:
         return [peer for peer in self.peers.values() if peer.repeats]
 
-    def _relay_last(self) -> None:
-        """Pass on the last block of a burst."""
-        self._tell(self._repeating(), self._tip_blocks())
+    def _forward_last_block(self) -> None:
+        self.send_blocks(self._repeating_peers(), self.tip_blocks())
 
-    def _echo(self) -> None:
-        """Send our tip to peers that echo."""
-        self._later(self._echo_seconds, self._echo)
-        now = self._core.now
-        self._send_echo([each for each in self._repeating() if _echoes(each, now)])
+    def _echo_to_active_peers(self) -> None:
+        self.schedule(self._echo_seconds, self._echo_to_active_peers)
+        now = self.core.now
+        self._send_echo([peer for peer in self._repeating_peers() if _has_echoed(peer, now)])
 
-    def _echo_rarely(self) -> None:
-        """Send it to those that are silent, after longer and longer pauses."""
-        others = [each for each in self._repeating() if not _echoes(each, self._core.now)]
-        if others and self._tree.tip is not None:
-            self._pause = min(2 * self._pause, ECHO_SECONDS_MAX)
+    def _echo_to_silent_peers(self) -> None:
+        """The pauses between these echoes get longer and longer."""
+        now = self.core.now
+        silent = [peer for peer in self._repeating_peers() if not _has_echoed(peer, now)]
+        if silent and self.tree.tip is not None:
+            self._silent_echo_seconds = min(2 * self._silent_echo_seconds, ECHO_SECONDS_MAX)
             for _ in range(RARE_COPIES):
-                self._send_echo(others)
-        self._later(self._pause, self._echo_rarely)
+                self._send_echo(silent)
+        self.schedule(self._silent_echo_seconds, self._echo_to_silent_peers)
 
     def _send_echo(self, peers: list[Peer]) -> None:
-        """Send our tip, and the genesis to peers that may have no chain."""
-        self._tell(peers, self._tip_blocks())
-        self._begin(peers)
+        self.send_blocks(peers, self.tip_blocks())
+        self._send_genesis_if_silent(peers)
 
-    def _begin(self, peers: Iterable[Peer]) -> None:
-        """Send the genesis to those of these peers that have been silent."""
-        if self._tree.height >= 1:
-            silent = self._core.now - SILENT_ECHOES * self._echo_seconds
-            self._tell([peer for peer in peers if peer.heard_at <= silent], [self._first()])
+    def _send_genesis_if_silent(self, peers: Iterable[Peer]) -> None:
+        if self.tree.height >= 1:
+            since = self.core.now - SILENT_ECHOES * self._echo_seconds
+            silent = [peer for peer in peers if peer.heard_at <= since]
+            self.send_blocks(silent, [self.tree.best(self.tree.lowest).block])
 
-    def _first(self) -> Block:
-        return self._tree.best(self._tree.lowest).block
-
-    def relay(self, entry: Entry[Block], sender: Peer) -> None:
+    def forward(self, entry: Entry[GossipBlock], sender: Peer) -> None:
         """Pass on a new block."""
-        now, block = self._core.now, entry.block
+        now, block = self.core.now, entry.block
         if now >= self._last_came_at + REPEATED_SECONDS:
             self._came_at.clear()  # All are old now, and a simulation has hundreds of miners.
         self._came_at[block.id] = self._last_came_at = now
-        if entry is self._tree.tip:
-            self._later(self._pause, self._echo_rarely)
-        if self._budget.spend(now):
-            peers = [each for each in self.peers.values() if each.repeats and each is not sender]
-            self._tell(peers, [block])
+        if entry is self.tree.tip:
+            self.schedule(self._silent_echo_seconds, self._echo_to_silent_peers)
+        if self._forward_budget.spend(now):
+            peers = [peer for peer in self.peers.values() if peer.repeats and peer is not sender]
+            self.send_blocks(peers, [block])
             if now >= self._genesis_at:
                 self._genesis_at = now + self._echo_seconds
-                self._begin(peers)
-        elif self._core.planned_at(self._relay_last) == math.inf:
-            self._later(RELAY_SECONDS, self._relay_last)
+                self._send_genesis_if_silent(peers)
+        elif self.core.planned_at(self._forward_last_block) == math.inf:
+            self.schedule(FORWARD_SECONDS, self._forward_last_block)
 
-    def progressed(self, peer: Peer, block: Block) -> None:
+    def note_sync_progress(self, peer: Peer, block: GossipBlock) -> None:
         """Note that a peer sent a missing block. After a whole batch, ask for more."""
         if self.is_syncing(peer):
             peer.progress += 1
             peer.latest = block
             if peer.progress >= BATCH_BLOCKS:
-                self._step(peer)
+                self._ask_for_next_batch(peer)
             else:
-                self._await(peer, SYNC_SECONDS)
+                self._schedule_sync_step(peer, SYNC_SECONDS)
 
-    def ask(self, peer: Peer) -> None:
+    def ask_for_parents(self, peer: Peer) -> None:
         """Ask a peer for the missing parents of its block, by sending it our locator."""
-        now, tip, receivers = self._core.now, self._tree.tip, self._receivers(peer)
+        now, tip, receivers = self.core.now, self.tree.tip, self._repeating_senders(peer)
         tip_id = tip.block.id if tip else b""
         is_new = tip_id != peer.asked_tip and not peer.progress
         if not receivers or (now < peer.asked_at + ASK_SECONDS and not is_new):
             return
         peer.asked_at, peer.asked_tip = now, tip_id
-        self._sync(peer)
-        known = (self._tree.entry(each) for each in self._tree.locator(LOCATOR_BLOCKS))
-        blocks = [entry.block for entry in known if entry]
-        if peer.answers.spend(now, _bytes(blocks)):
-            self._tell(receivers, blocks)
+        self._start_sync(peer)
+        entries = (self.tree.entry(block_id) for block_id in self.tree.locator(LOCATOR_BLOCKS))
+        blocks = [entry.block for entry in entries if entry]
+        if peer.budget.spend(now, _datagram_bytes(blocks)):
+            self.send_blocks(receivers, blocks)
 
-    def _sync(self, peer: Peer) -> None:
-        """Expect missing blocks from a peer."""
+    def _start_sync(self, peer: Peer) -> None:
         if peer.number in self.peers:
             peer.progress, peer.latest = 0, None
-            self._await(peer, SYNC_SECONDS_MAX)
+            self._schedule_sync_step(peer, SYNC_SECONDS_MAX)
 
-    def _await(self, peer: Peer, seconds: float) -> None:
-        self._core.at(self._core.now + seconds, partial(self._step, peer), key=peer)
+    def _schedule_sync_step(self, peer: Peer, seconds: float) -> None:
+        self.core.at(self.core.now + seconds, partial(self._ask_for_next_batch, peer), key=peer)
 
     def ask_for_beginning(self) -> None:
         """Ask the peers that repeat for the blocks between our chain and the branch that it left.
 
         The locator is that of the branch. Without any genesis there is nothing to ask with.
         """
-        known = [entry.block for entry in branch(self._tree.whole_tip())]
-        steps = [0, *(2**power for power in range(LOCATOR_BLOCKS)), len(known) - 1]
-        blocks = [known[step] for step in sorted({*steps}) if 0 <= step < len(known)]
-        for peer in self._repeating():
-            if peer.answers.spend(self._core.now, _bytes(blocks)):
-                self._sync(peer)
-                self._tell([peer], blocks)
+        ancestors = [entry.block for entry in branch(self.tree.whole_tip())]
+        steps = [0, *(2**power for power in range(LOCATOR_BLOCKS)), len(ancestors) - 1]
+        blocks = [ancestors[step] for step in sorted({*steps}) if 0 <= step < len(ancestors)]
+        for peer in self._repeating_peers():
+            if peer.budget.spend(self.core.now, _datagram_bytes(blocks)):
+                self._start_sync(peer)
+                self.send_blocks([peer], blocks)
 
-    def answer(self, peer: Peer, entry: Entry[Block]) -> None:
+    def answer(self, peer: Peer, entry: Entry[GossipBlock]) -> None:
         """Send a peer the blocks of our chain that follow its block, or the fork before it."""
-        if receivers := self._receivers(peer):
-            self._tell(receivers, self._next_batch(peer, entry))
+        if receivers := self._repeating_senders(peer):
+            self.send_blocks(receivers, self.next_batch(peer, entry))
 
-    def _next_batch(self, peer: Peer, entry: Entry[Block]) -> list[Block]:
+    def next_batch(self, peer: Peer, entry: Entry[GossipBlock]) -> list[GossipBlock]:
         """The blocks of an answer, which are charged to the peer's budget; perhaps none."""
-        now, tree = self._core.now, self._tree
+        now, tree = self.core.now, self.tree
         if entry is tree.tip:
             return []
         fork = entry if tree.on_best(entry) else tree.fork(entry)
         height = -1 if fork is None else fork.height
         if height < peer.answered_to and now < peer.answered_at + self._answer_seconds:
             return []  # What follows is on its way: this is the same question again, or an echo.
-        blocks = _bounded(tree.successors(entry.block.id, BATCH_BLOCKS))
-        if not peer.answers.spend(now, _bytes(blocks)):
+        blocks = _trim_to_batch(tree.successors(entry.block.id, BATCH_BLOCKS))
+        if not peer.budget.spend(now, _datagram_bytes(blocks)):
             return []
         peer.answered_at, peer.answered_to = now, height + len(blocks)
         return blocks
 
-    def _step(self, peer: Peer) -> None:
-        """Tell a peer how far we are, so that it sends more. If it has no more, it stays silent."""
+    def _ask_for_next_batch(self, peer: Peer) -> None:
+        """Show a peer how far we are, so that it sends more. If it has no more, it stays silent."""
         latest, peer.latest = peer.latest, None
         if latest is not None:
-            self._sync(peer)
+            self._start_sync(peer)
             # Not the tip: the peer's branch may still have less work than ours until it is whole.
-            self._tell([peer], [latest])
+            self.send_blocks([peer], [latest])
 
     def is_syncing(self, peer: Peer) -> bool:
         """Whether the peer was asked for missing blocks and may still send some."""
-        return self._core.planned_at(peer) < math.inf
+        return self.core.planned_at(peer) < math.inf
 
-    def _among(self, peer: Peer) -> Iterable[Peer]:
+    def possible_senders(self, peer: Peer) -> Collection[Peer]:
         """The peer, or all peers if a stranger asked: it may be one of them on a temporary port."""
         return (peer,) if peer.number in self.peers else self.peers.values()
 
-    def _receivers(self, peer: Peer) -> list[Peer]:
-        """Those of `_among` that repeat."""
-        return [each for each in self._among(peer) if each.repeats]
+    def _repeating_senders(self, peer: Peer) -> list[Peer]:
+        return [candidate for candidate in self.possible_senders(peer) if candidate.repeats]
 
-    def _tip_blocks(self) -> list[Block]:
-        return [] if self._tree.tip is None else [self._tree.tip.block]
+    def tip_blocks(self) -> list[GossipBlock]:
+        """The tip, if there is one."""
+        return [] if self.tree.tip is None else [self.tree.tip.block]
 
-    def _tell(self, peers: Iterable[Peer], blocks: list[Block]) -> None:
+    def send_blocks(self, peers: Iterable[Peer], blocks: list[GossipBlock]) -> None:
+        """Send each block to each peer."""
         announcements = [block.announcement for block in blocks]
-        self._core.do(*[Send(peer.number, each) for peer in peers for each in announcements])
+        self.core.do(*[Send(peer.number, message) for peer in peers for message in announcements])
 
 
-def _echoes(peer: Peer, now: float) -> bool:
+def _has_echoed(peer: Peer, now: float) -> bool:
     """Whether the peer has repeated a block lately, or is connected."""
     return peer.connected or now < peer.echoed_at + ECHO_SECONDS_MAX
 
 
-def is_heard(peer: Peer, now: float) -> bool:
+def is_heard_lately(peer: Peer, now: float) -> bool:
     """Whether the peer has sent something as lately as its program does while it runs."""
-    return now < peer.heard_at + (HEARD_SECONDS if _echoes(peer, now) else ECHO_SECONDS_MAX)
+    return now < peer.heard_at + (HEARD_SECONDS if _has_echoed(peer, now) else ECHO_SECONDS_MAX)
 
 
-def _bytes(blocks: Iterable[Block]) -> int:
+def _datagram_bytes(blocks: Iterable[GossipBlock]) -> int:
     return sum(block.datagram_bytes for block in blocks)
 
 
-def _bounded(blocks: list[Block]) -> list[Block]:
+def _trim_to_batch(blocks: list[GossipBlock]) -> list[GossipBlock]:
     """The first of these blocks, as many as fit one answer; at least one."""
-    total = 0
-    for number, block in enumerate(blocks):
-        total += block.datagram_bytes
-        if total > BATCH_BYTES and number:
-            return blocks[:number]
-    return blocks
+    totals = accumulate(block.datagram_bytes for block in blocks)
+    return blocks[: max(1, sum(total <= BATCH_BYTES for total in totals))]

@@ -50,7 +50,7 @@ class GossipSettings(Settings, frozen=True):
     """If no payload waits, generate a numbered one. If False, wait for the next payload."""
 
     mines: Annotated[bool, Setting("Mine, or only relay blocks")] = True
-    """If False, the miner searches nothing; it only stores and relays blocks."""
+    """If False, the miner searches nothing; it only stores and forwards blocks."""
 
     first_nonce: Annotated[int, Setting(least=0, most=FIRST_NONCE_MAX - 1)] = 0
     """Where its searches begin. Miners with equal names mine equal payloads: with different

@@ -5,8 +5,8 @@ datagrams still reach the others, but theirs go to the old address. So a miner t
 datagram of a peer calls it, over TCP at the same host and port. Both then send each other blocks
 through this connection too. The caller ends it when the peer's datagrams arrive again.
 
-A miner also calls each peer that has not repeated a block yet (`propagation.py`). If it sends a block
-over the connection, it runs this program, and is then sent old blocks in datagrams too. Third-party
+A miner also calls each peer that has not repeated a block yet (`propagation.py`). If a block comes
+over the connection, the peer runs this program, and gets old blocks in datagrams too. Third-party
 miners cannot be called. Such a call ends within seconds, so only longer connections are reported.
 
 **Why a connection.** A miner could also answer the address that an unknown datagram comes from. But
@@ -18,8 +18,8 @@ new kind of datagram could harm other programs: some take the first datagram tha
 genesis block. A TCP call does not concern them. A machine that was started again without a chain
 can call too, although it has no block to send.
 
-**What a caller gets.** It is sent blocks like any peer, for as long as it is heard. It takes the
-place of no peer: datagrams still go to all configured addresses. The number of callers is limited,
+**What a caller gets.** It is sent blocks like any peer, for as long as it is heard. It replaces
+no peer: datagrams still go to all configured addresses. The number of callers is limited,
 in total and for each host.
 """
 
@@ -30,12 +30,9 @@ import math
 import msgspec
 
 from nonsuch.basics.token_buckets import REPORTS_BURST, REPORTS_RATE, Budget
-from nonsuch.chain.tree import BlockTree
-from nonsuch.core import BaseCore
 from nonsuch.errors import LocalError
 from nonsuch.networks.gossip import facts
-from nonsuch.networks.gossip.messages import Block
-from nonsuch.networks.gossip.propagation import Peer, Relay, is_heard
+from nonsuch.networks.gossip.propagation import Peer, Propagation, is_heard_lately
 from nonsuch.networks.gossip.statistics import NeighbourStatistics
 from nonsuch.networks.gossip.wire import GossipLines
 from nonsuch.node import Backoff, Connected, Dial, Disconnected
@@ -53,7 +50,7 @@ CALLERS_MAX = 128
 CALLERS_PER_HOST_MAX = 16
 """Connections from others, in total and from one host. Several machines may share an address."""
 
-LOOK_SECONDS = 1.0
+REVIEW_SECONDS = 1.0
 """Time between two checks of who is silent."""
 
 SILENT_SECONDS = 5.0
@@ -71,19 +68,18 @@ PAUSE_SECONDS_MAX = 30.0
 """Longest pause between two attempts to connect to the same peer."""
 
 
-class _Configured(msgspec.Struct, eq=False):
+class _ConfiguredPeer(msgspec.Struct, eq=False):
     """A configured peer, and when it may be called: never while a call to it lasts."""
 
     peer: Peer
     call_at: float
     pauses: Backoff = msgspec.field(default_factory=lambda: Backoff(1.0, PAUSE_SECONDS_MAX))
 
-    def end(self, now: float) -> None:
-        """The call has ended."""
+    def on_call_ended(self, now: float) -> None:
         self.call_at = now + self.pauses.next_seconds(0.0)
 
 
-class _Link(msgspec.Struct, eq=False):
+class _TcpLink(msgspec.Struct, eq=False):
     """A connection. `called` is the configured peer at its other end, or None for a caller.
 
     Its first block was noticed at `works_since`.
@@ -91,133 +87,131 @@ class _Link(msgspec.Struct, eq=False):
 
     peer: Peer
     since: float
-    called: _Configured | None
+    called: _ConfiguredPeer | None
     works_since: float = math.inf
     is_reported: bool = False
 
 
-class Links:
+class PeerConnections:
     """The configured peers, and all connections. With `calls`, silent peers are called."""
 
-    def __init__(self, core: BaseCore, relay: Relay, *, calls: bool) -> None:
-        self._core = core
-        self._relay = relay
+    def __init__(self, propagation: Propagation, *, calls: bool) -> None:
+        self._propagation, self._core = propagation, propagation.core
         self._calls = calls
-        self._configured: dict[str, _Configured] = {}
-        self._links: dict[int, _Link] = {}
+        self._configured: dict[str, _ConfiguredPeer] = {}
+        self._links: dict[int, _TcpLink] = {}
         self._reports = Budget(REPORTS_RATE, REPORTS_BURST)
 
     def __len__(self) -> int:
         """The number of configured peers."""
         return len(self._configured)
 
-    def described(self, peer: Peer, tree: BlockTree[Block], now: float) -> NeighbourStatistics:
-        """Another miner, as this one knows it."""
-        link, entry = self._links.get(peer.number), tree.entry(peer.said)
-        height = None if entry is None else entry.height
-        said, has_called = peer.said.hex(), link is not None and link.called is None
-        return NeighbourStatistics(peer.address, is_heard(peer, now), said, height, has_called)
+    def neighbours(self, now: float) -> list[NeighbourStatistics]:
+        """The other miners, as this one knows them."""
+        rows, tree = [], self._propagation.tree
+        for peer in self._propagation.peers.values():
+            link, entry = self._links.get(peer.number), tree.entry(peer.last_sent)
+            tip, height = peer.last_sent.hex(), None if entry is None else entry.height
+            heard, has_called = is_heard_lately(peer, now), link is not None and link.called is None
+            rows.append(NeighbourStatistics(peer.address, heard, tip, height, has_called))
+        return rows
 
-    def connected(self, event: Connected) -> None:
+    def on_connected(self, event: Connected) -> None:
         """A peer is there. Raises `LocalError` if too many are configured."""
         if event.wire == GossipLines.name:
-            self._open(event)
+            self._on_link_opened(event)
         else:
-            self._add(Peer(event.peer, event.address))
+            self._add_configured_peer(Peer(event.peer, event.address))
 
-    def _add(self, peer: Peer) -> None:
-        """Add a configured peer, which datagrams reach."""
+    def _add_configured_peer(self, peer: Peer) -> None:
         if len(self) >= PEERS_MAX:
             raise LocalError(f"more than {PEERS_MAX} peers")
-        self._relay.join(peer)
-        wait = SILENT_SECONDS if peer.repeats else LOOK_SECONDS
-        self._configured[peer.address] = _Configured(peer, self._core.now + wait)
-        self._look_later()
+        self._propagation.add_peer(peer)
+        wait = SILENT_SECONDS if peer.repeats else REVIEW_SECONDS
+        self._configured[peer.address] = _ConfiguredPeer(peer, self._core.now + wait)
+        self._schedule_review()
 
-    def _look_later(self) -> None:
-        if (self._links or self._calls) and self._core.planned_at(self._look) == math.inf:
-            self._core.at(self._core.now + LOOK_SECONDS, self._look)
+    def _schedule_review(self) -> None:
+        if (self._links or self._calls) and self._core.planned_at(self._review_links) == math.inf:
+            self._core.at(self._core.now + REVIEW_SECONDS, self._review_links)
 
-    def _look(self) -> None:
-        """Call silent peers, and end connections that are silent or not needed."""
-        self._look_later()
+    def _review_links(self) -> None:
+        self._schedule_review()
         for link in self._links.values():
-            self._check_on(link)
+            self._close_or_report_link(link)
         if self._calls:
-            self._call()
+            self._dial_silent_peers()
 
-    def _check_on(self, link: _Link) -> None:
-        """End a connection if it is of no use, and report one that lasts."""
+    def _close_or_report_link(self, link: _TcpLink) -> None:
         peer, called = link.peer, link.called
         if link.works_since == math.inf and peer.heard_at >= link.since:
             link.works_since = self._core.now
             if called is not None:
                 called.pauses.reset()
-                self._relay.repeated(called.peer)
+                self._propagation.mark_repeating(called.peer)
         elif called is not None and called.peer.heard_at > link.since:
             self._core.close(peer.number, "its datagrams arrive again")
         elif self._core.now >= max(peer.heard_at, link.since) + QUIET_SECONDS:
             self._core.close(peer.number, f"silent for {QUIET_SECONDS:g} s")
         elif not link.is_reported and self._core.now >= link.works_since + REPORTED_SECONDS:
             link.is_reported = True
-            self._report(facts.PeerConnected(peer.address, called is not None))
+            self._emit_rate_limited(facts.PeerConnected(peer.address, called is not None))
 
-    def _call(self) -> None:
+    def _dial_silent_peers(self) -> None:
         """Call peers that are silent or do not repeat: first those that have waited longest."""
         now = self._core.now
-        free = CALLS_MAX - sum(each.call_at == math.inf for each in self._configured.values())
+        free = CALLS_MAX - sum(entry.call_at == math.inf for entry in self._configured.values())
         silent = [
-            each
-            for each in self._configured.values()
-            if now >= each.call_at
-            and (not each.peer.repeats or now >= each.peer.heard_at + SILENT_SECONDS)
+            entry
+            for entry in self._configured.values()
+            if now >= entry.call_at
+            and (not entry.peer.repeats or now >= entry.peer.heard_at + SILENT_SECONDS)
         ]
-        silent.sort(key=lambda each: each.call_at)
-        for each in silent[: max(0, free)]:
-            each.call_at = math.inf
-            self._core.do(Dial(each.peer.address))
+        silent.sort(key=lambda entry: entry.call_at)
+        for entry in silent[: max(0, free)]:
+            entry.call_at = math.inf
+            self._core.do(Dial(entry.peer.address))
 
-    def _open(self, event: Connected) -> None:
-        """A connection is open, by a call of this miner or of another."""
+    def _on_link_opened(self, event: Connected) -> None:
         called = None if event.dialled is None else self._configured.get(event.dialled)
-        if called is None and (reason := self._objection(event.address)):
+        if called is None and (reason := self._refusal_reason(event.address)):
             self._core.close(event.peer, reason)
-            self._report(facts.PeerDisconnected(event.address, reason))
+            self._emit_rate_limited(facts.PeerDisconnected(event.address, reason))
             return
         peer = Peer(event.peer, event.address, connected=True)
-        self._links[event.peer] = _Link(peer, self._core.now, called)
-        self._look_later()
-        self._relay.greet(peer)
+        self._links[event.peer] = _TcpLink(peer, self._core.now, called)
+        self._schedule_review()
+        self._propagation.greet(peer)
 
-    def _objection(self, address: str) -> str:
+    def _refusal_reason(self, address: str) -> str:
         """Why there is no room for a caller; empty if there is."""
-        hosts = [host_of(each.peer.address) for each in self._links.values() if each.called is None]
+        hosts = [host_of(link.peer.address) for link in self._links.values() if link.called is None]
         if len(hosts) >= CALLERS_MAX:
             return f"limit reached ({CALLERS_MAX} incoming connections)"
         if hosts.count(host_of(address)) >= CALLERS_PER_HOST_MAX:
             return f"limit reached ({CALLERS_PER_HOST_MAX} incoming connections from one host)"
         return ""
 
-    def disconnected(self, event: Disconnected) -> None:
+    def on_disconnected(self, event: Disconnected) -> None:
         """A connection has ended, or a call has failed."""
         if not event.peer and (called := self._configured.get(event.address)) is not None:
-            called.end(self._core.now)
+            called.on_call_ended(self._core.now)
         if (link := self._links.pop(event.peer, None)) is not None:
-            self._relay.leave(link.peer)
+            self._propagation.remove_peer(link.peer)
             if link.called is not None:
-                link.called.end(self._core.now)
+                link.called.on_call_ended(self._core.now)
             if link.is_reported:
-                self._report(facts.PeerDisconnected(link.peer.address, event.why))
+                self._emit_rate_limited(facts.PeerDisconnected(link.peer.address, event.why))
 
-    def _report(self, fact: Fact) -> None:
+    def _emit_rate_limited(self, fact: Fact) -> None:
         if self._reports.spend(self._core.now):
             self._core.emit(fact)
 
     def check(self) -> None:
         """Assert every invariant."""
-        peers = self._relay.peers
+        peers = self._propagation.peers
         assert len(peers) == len(self._configured) + len(self._links)
         assert all(peers[number] is link.peer for number, link in self._links.items())
-        callers = sum(each.called is None for each in self._links.values())
+        callers = sum(link.called is None for link in self._links.values())
         assert callers <= CALLERS_MAX
         assert len(self._links) - callers <= CALLS_MAX

@@ -1,14 +1,14 @@
 """Which blocks are sent to third-party miners, such as students' published homework solutions.
 
-They follow none of the rules of `propagation.py`. They send each of their own blocks once, to all others.
+They follow no rule of `propagation.py`. They send each of their own blocks once, to all others.
 At every valid block that they receive they end their search, even if they know the block, and they
 search again only when their longest branch has changed. So a known block stops such a miner until
 another one finds a block. Therefore a peer that does not repeat gets only:
 
-* **Our own new blocks**, unless they may be ahead of us (`missed_blocks.py`). The blocks that they have not
-  built on yet go first, and older ones from time to time. These cost little there, since the new
-  block begins another search. They replace lost datagrams: these programs cannot ask for a missing
-  block, and drop all that follow it. They also show other nodes of our kind that we repeat.
+* **Our own new blocks**, unless they may be ahead of us (`missed_blocks.py`). Blocks that they have
+  not built on yet go first, and older ones from time to time. These cost little there, since the
+  new block begins another search. They replace lost datagrams: these programs cannot ask for a
+  missing block, and drop all that follow it. They also show other nodes of our kind that we repeat.
 * **An answer**, if they have built on a branch with less work than ours. That work is lost anyway.
 * **Our tip**, after each minute without a block of ours, if no third-party miner has sent a block
   for ten minutes. Such a miner may have started, and waits for its first block.
@@ -24,10 +24,9 @@ from collections import deque
 from collections.abc import Callable
 
 from nonsuch.basics.token_buckets import Budget
-from nonsuch.chain.tree import BlockTree, Entry, branch
-from nonsuch.core import BaseCore
-from nonsuch.networks.gossip.messages import Block
-from nonsuch.networks.gossip.propagation import Peer, Relay
+from nonsuch.chain.tree import Entry, branch
+from nonsuch.networks.gossip.messages import GossipBlock
+from nonsuch.networks.gossip.propagation import Peer, Propagation
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.node import DEADLINE_SECONDS_MAX, LOCAL
 
@@ -42,7 +41,7 @@ UNCONFIRMED_RATE, UNCONFIRMED_BURST = 5.0, 10
 """How often in a second that is done. A third-party miner does not search while they come."""
 
 GREETED_SECONDS = 60.0
-PUBLISHED_SECONDS = 600.0
+ABSENT_SECONDS = 600.0
 """How often a peer that has sent nothing gets our tip, and how long no third-party miner may have
 sent a block before that."""
 
@@ -56,106 +55,104 @@ PACED_MAX = 4096
 oldest are left out."""
 
 
-class MixedRelay(Relay):
-    """A `Relay` that also serves the peers that do not repeat.
+class ThirdPartyMiners:
+    """Sends blocks to those peers of a `propagation` that do not repeat.
 
-    Such a peer gets no block of ours while `withholds`, which `Gaps` sets, is true for it.
-    `_withheld` is the height of the first such block (1 for the genesis), or 0.
+    Such a peer gets no block of ours while `withholds`, which `GapWatcher` sets, is true for it.
+    `_withheld_from` is the height of the first such block (1 for the genesis), or 0. Only one node
+    may answer them: `is_ours_to_answer` is false if a peer of our kind has sent us the tip.
     """
 
     withholds: Callable[[Peer], bool]
 
-    def __init__(self, core: BaseCore, tree: BlockTree[Block], settings: GossipSettings) -> None:
-        super().__init__(core, tree, settings)
-        self._withheld = 0
+    def __init__(self, propagation: Propagation, settings: GossipSettings) -> None:
+        self.propagation, self._core, self._tree = propagation, propagation.core, propagation.tree
+        # In a study without echoes, the greetings would wake each miner in vain every minute.
+        self._greets = not settings.uniform or settings.echo_seconds <= DEADLINE_SECONDS_MAX
+        self._withheld_from = 0
         self._unconfirmed_budget = Budget(UNCONFIRMED_RATE, UNCONFIRMED_BURST)
         self._confirmed = self._stranger_built = b""
-        self._is_tip_relayed = False
-        self._published_at = -math.inf
+        self.is_ours_to_answer = True
+        self._heard_at = -math.inf
         self._reminders = self._reminded_to = 0
-        self._paced: deque[tuple[list[Peer], Block]] = deque(maxlen=PACED_MAX)
+        self._paced: deque[tuple[list[Peer], GossipBlock]] = deque(maxlen=PACED_MAX)
         self._paced_at = -math.inf
 
-    def _start(self) -> None:
-        super()._start()
-        # In a study without echoes, this timer would wake each miner in vain every minute.
-        if not self._uniform or self._echo_seconds <= DEADLINE_SECONDS_MAX:
-            self._later(GREETED_SECONDS, self._introduce)
-        if self._withheld:
-            self._later(0.0, self.release)  # The other peers join in the same moment.
+    def start(self) -> None:
+        """The first peer is there."""
+        if self._greets:
+            self.propagation.schedule(GREETED_SECONDS, self._greet_silent_peers)
+        if self._withheld_from:
+            self.propagation.schedule(0.0, self.send_withheld)  # The others join at this moment.
 
-    def others(self) -> list[Peer]:
+    def miners(self) -> list[Peer]:
         """The peers that may be third-party miners."""
-        return [peer for peer in self.peers.values() if not peer.repeats]
+        return [peer for peer in self.propagation.peers.values() if not peer.repeats]
 
-    def heard(self, peer: Peer, block: Block) -> None:
-        """Also note how much of our tree a third-party miner has."""
-        super().heard(peer, block)
+    def note_sender(self, peer: Peer, block: GossipBlock) -> None:
+        """Note how much of our tree a third-party miner has."""
         if peer.repeats:
             return
-        self._published_at = self._core.now
+        self._heard_at = self._core.now
         if block.parent in self._tree or block.parent == self._tree.root:
-            self._confirmed = peer.built = block.id
-            if peer.number not in self.peers:
+            self._confirmed = peer.last_built = block.id
+            if peer.number not in self.propagation.peers:
                 self._stranger_built = block.id
 
-    def relay(self, entry: Entry[Block], sender: Peer) -> None:
-        """Also send a block of our own to third-party miners."""
+    def forward(self, entry: Entry[GossipBlock], sender: Peer) -> None:
+        """Send a new block to third-party miners, but only if it is our own."""
         if entry is self._tree.tip:
-            self._is_tip_relayed = sender.repeats and not sender.connected
+            self.is_ours_to_answer = sender.connected or not sender.repeats
         if sender.number == LOCAL:
-            self._offer(entry)
-        super().relay(entry, sender)
+            self._send_own_block(entry)
 
-    def answer(self, peer: Peer, entry: Entry[Block], *, lags: bool = False) -> None:
-        """Also answer a third-party miner if it `lags`: it has built on a branch with less work.
+    def answer(self, peer: Peer, entry: Entry[GossipBlock]) -> None:
+        """Like `Propagation.answer` for a branch with less work, but also to third-party miners."""
+        if blocks := self.propagation.next_batch(peer, entry):
+            senders = self.propagation.possible_senders(peer)
+            self.propagation.send_blocks([sender for sender in senders if sender.repeats], blocks)
+            self._send_paced([sender for sender in senders if not sender.repeats], blocks)
 
-        It must get our blocks only once: if a peer of our kind has sent us the tip, that peer
-        answers.
-        """
-        if not lags or self._is_tip_relayed:
-            super().answer(peer, entry)
-        elif blocks := self._next_batch(peer, entry):
-            self._tell(self._receivers(peer), blocks)
-            self._tell_slowly([each for each in self._among(peer) if not each.repeats], blocks)
-
-    def _introduce(self) -> None:
+    def _greet_silent_peers(self) -> None:
         """Send our tip to peers that have never sent a block, if no third-party miner is heard."""
-        self._later(GREETED_SECONDS, self._introduce)
-        if self._core.now >= self._published_at + PUBLISHED_SECONDS:
-            silent = [each for each in self.others() if not (each.said or self.withholds(each))]
-            self._tell(silent, self._tip_blocks())
+        self.propagation.schedule(GREETED_SECONDS, self._greet_silent_peers)
+        if self._core.now >= self._heard_at + ABSENT_SECONDS:
+            silent = [peer for peer in self.miners() if not peer.last_sent]
+            ready = [peer for peer in silent if not self.withholds(peer)]
+            self.propagation.send_blocks(ready, self.propagation.tip_blocks())
 
-    def release(self) -> None:
+    def send_withheld(self) -> None:
         """Send the blocks that were withheld."""
-        if self._withheld and self._tree.tip is not None:
-            self._offer(self._tree.tip)
+        if self._withheld_from and self._tree.tip is not None:
+            self._send_own_block(self._tree.tip)
 
-    def _offer(self, entry: Entry[Block]) -> None:
+    def _send_own_block(self, entry: Entry[GossipBlock]) -> None:
         """Send a new block to peers that do not repeat, after the old ones that they may lack."""
-        others = self.others()
-        ready = [peer for peer in others if not self.withholds(peer)]
-        if len(ready) < len(others) or not self.peers:  # The search begins before the port opens.
-            self._withheld = self._withheld or max(1, entry.height)
+        miners = self.miners()
+        ready = [peer for peer in miners if not self.withholds(peer)]
+        # The search begins before the port opens, so there may be no peers yet.
+        if len(ready) < len(miners) or not self.propagation.peers:
+            self._withheld_from = self._withheld_from or max(1, entry.height)
         if not ready:
             return
-        self._later(GREETED_SECONDS, self._introduce)
+        self.propagation.schedule(GREETED_SECONDS, self._greet_silent_peers)
         # A stranger's block may come from any peer that has sent nothing.
-        stranger = self._stranger_built if len(others) == 1 else b""
-        has = {peer: self._shared(peer.built or stranger) for peer in ready}
-        reminded = self._reminded(entry)
-        old = [*branch(entry.parent, max(reminded, self._unconfirmed(entry)))][::-1]
-        for each in old:
-            lacking = [peer for peer in ready if has[peer] < each.height]
-            self._queue(lacking, each.block)
-            if reminded and each is old[0] and each.parent is not None:
+        stranger = self._stranger_built if len(miners) == 1 else b""
+        shared_height = {peer: self._shared_height(peer.last_built or stranger) for peer in ready}
+        reminder_count = self._due_reminder_count(entry)
+        old = [*branch(entry.parent, max(reminder_count, self._unconfirmed_count(entry)))][::-1]
+        for ancestor in old:
+            lacking = [peer for peer in ready if shared_height[peer] < ancestor.height]
+            self._queue_block(lacking, ancestor.block)
+            if reminder_count and ancestor is old[0] and ancestor.parent is not None:
                 # Not first: a third-party miner that starts takes the first one for the genesis.
-                self._queue([peer for peer in lacking if not peer.said], self._first())
-        self._tell_slowly(ready, [entry.block])
-        if len(ready) == len(others):
-            self._withheld = 0
+                genesis = self._tree.best(self._tree.lowest).block
+                self._queue_block([peer for peer in lacking if not peer.last_sent], genesis)
+        self._send_paced(ready, [entry.block])
+        if len(ready) == len(miners):
+            self._withheld_from = 0
 
-    def _reminded(self, entry: Entry[Block]) -> int:
+    def _due_reminder_count(self, entry: Entry[GossipBlock]) -> int:
         """The number of old blocks that are due before this one, from time to time.
 
         These are the blocks since the last such time; every second time also those before, every
@@ -169,31 +166,29 @@ class MixedRelay(Relay):
         self._reminders += 1
         return min((self._reminders & -self._reminders) * grown, REMINDED_BLOCKS)
 
-    def _unconfirmed(self, entry: Entry[Block]) -> int:
+    def _unconfirmed_count(self, entry: Entry[GossipBlock]) -> int:
         """The number of old blocks that are due because no third-party miner has built on them."""
         most = UNCONFIRMED_BLOCKS if self._unconfirmed_budget.spend(self._core.now) else 0
-        if self._withheld:
-            most = min(entry.height - self._withheld + REMINDED_BLOCKS, PACED_MAX - 2)
-        return min(entry.height - 1 - self._shared(self._confirmed), most)
+        if self._withheld_from:
+            most = min(entry.height - self._withheld_from + REMINDED_BLOCKS, PACED_MAX - 2)
+        return min(entry.height - 1 - self._shared_height(self._confirmed), most)
 
-    def _shared(self, block_id: bytes) -> int:
+    def _shared_height(self, block_id: bytes) -> int:
         """The height up to which a miner with this block has our chain; -1 if that is unknown."""
         entry = self._tree.entry(block_id)
         fork = None if entry is None else self._tree.fork(entry)
         return -1 if fork is None else fork.height
 
-    def _queue(self, peers: list[Peer], block: Block) -> None:
+    def _queue_block(self, peers: list[Peer], block: GossipBlock) -> None:
         if peers:
             self._paced.append((peers, block))
 
-    def _tell_slowly(self, peers: list[Peer], blocks: list[Block]) -> None:
-        """Send blocks to peers that do not repeat, one after the other."""
+    def _send_paced(self, peers: list[Peer], blocks: list[GossipBlock]) -> None:
         for block in blocks:
-            self._queue(peers, block)
-        self._continue()
+            self._queue_block(peers, block)
+        self._send_next_paced()
 
-    def _continue(self) -> None:
-        """Send the next of these blocks if it is time."""
+    def _send_next_paced(self) -> None:
         if self._paced and self._core.now >= self._paced_at:
             peers, block = self._paced.popleft()
             pause = LAST_PACE_SECONDS if len(self._paced) == 1 else PACE_SECONDS
@@ -202,10 +197,10 @@ class MixedRelay(Relay):
                 # Datagrams that wait for the disk would leave together.
                 self._core.send(peer.number, block.announcement, at_once=True)
         if self._paced:
-            self._core.at(self._paced_at, self._continue)
+            self._core.at(self._paced_at, self._send_next_paced)
 
-    def end(self) -> None:
+    def flush(self) -> None:
         """Send what still waits: this node stops."""
         for peers, block in self._paced:
-            self._tell(peers, [block])
+            self.propagation.send_blocks(peers, [block])
         self._paced.clear()

@@ -36,14 +36,14 @@ PARENT_FIELD = "both"
 BASE64_CHARACTERS_MAX = (DATA_BYTES_MAX + 2) // 3 * 4
 
 
-class _Form(msgspec.Struct, gc=False):
+class _JsonBlock(msgspec.Struct, gc=False):
     data: str
     p_o_w: str | None = None
     previous: str | None = None
     previous_hash: str | None = None
 
 
-_decoder = msgspec.json.Decoder(_Form)
+_decoder = msgspec.json.Decoder(_JsonBlock)
 
 
 class GossipWire:
@@ -59,8 +59,8 @@ class GossipWire:
 
     def __init__(self, parent_field: str = PARENT_FIELD, *, needs_work: bool = True) -> None:
         if parent_field not in PARENT_FIELDS:
-            known = ", ".join(PARENT_FIELDS)
-            raise LocalError(f"the parent's field must be {known}, not {parent_field[:80]!r}")
+            choices = ", ".join(PARENT_FIELDS)
+            raise LocalError(f"the parent's field must be {choices}, not {parent_field[:80]!r}")
         names = PARENT_FIELDS[parent_field]
         self._parent = "".join(f', "{name}": "{{0}}"' for name in names)
         self._needs_work = needs_work
@@ -90,9 +90,9 @@ class GossipWire:
             raise RemoteProtocolError(f"the data has more than {DATA_BYTES_MAX} bytes")
         return [
             Announcement(
-                _unwrapped(form.data),
-                _hexadecimal(previous, PARENT_SIZE, "a parent"),
-                b"" if form.p_o_w is None else _hexadecimal(form.p_o_w, NONCE_SIZE, "a p_o_w"),
+                _decode_base64(form.data),
+                _decode_hex(previous, PARENT_SIZE, "a parent"),
+                b"" if form.p_o_w is None else _decode_hex(form.p_o_w, NONCE_SIZE, "a p_o_w"),
             )
         ]
 
@@ -120,7 +120,7 @@ class GossipLines:
         return [message for line in lines for message in self._wire.feed(line)]
 
 
-def _unwrapped(text: str) -> bytes:
+def _decode_base64(text: str) -> bytes:
     try:
         data = binascii.a2b_base64(text, strict_mode=True)
     except ValueError as error:  # also for what is not ASCII
@@ -130,7 +130,7 @@ def _unwrapped(text: str) -> bytes:
     return data
 
 
-def _hexadecimal(text: str, size: int, what: str) -> bytes:
+def _decode_hex(text: str, size: int, what: str) -> bytes:
     try:
         # `unhexlify`, unlike `bytes.fromhex`, takes no white space.
         value = binascii.unhexlify(text)

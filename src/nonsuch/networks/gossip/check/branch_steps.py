@@ -14,10 +14,10 @@ from dataclasses import dataclass
 
 from nonsuch.checking import CannotTell, Trial, Wrong
 from nonsuch.checking.links import shown
-from nonsuch.networks.gossip.check.mock_peers import READ_SECONDS, Peers, decoded
+from nonsuch.networks.gossip.check.mock_peers import READ_SECONDS, MockPeers, decode_block
 from nonsuch.networks.gossip.check.prepared_blocks import GENESIS
 from nonsuch.networks.gossip.check.search_steps import STRAY_BLOCKS
-from nonsuch.networks.gossip.messages import ROOT, Block
+from nonsuch.networks.gossip.messages import ROOT, GossipBlock
 from nonsuch.networks.gossip.wire import GossipWire
 from nonsuch.work.target import Target
 
@@ -36,10 +36,10 @@ class Choice:
 
     sent: str
     complaint: str
-    chain: Sequence[Block]
-    blocks: Sequence[Block | bytes]
-    refused: Sequence[Block] = ()
-    following: Block | None = None
+    chain: Sequence[GossipBlock]
+    blocks: Sequence[GossipBlock | bytes]
+    refused: Sequence[GossipBlock] = ()
+    following: GossipBlock | None = None
     is_late: bool = False
 
 
@@ -47,20 +47,20 @@ class Overtaken(CannotTell):
     """The miner was too fast in each try."""
 
 
-class Watch:
+class BranchWatch:
     """One start of the miner, and the branches of its blocks.
 
     `has_stopped` is true if the miner has mined only after the `following` block of the choice.
     """
 
-    def __init__(self, peers: Peers, choice: Choice, wire: GossipWire) -> None:
+    def __init__(self, peers: MockPeers, choice: Choice, wire: GossipWire) -> None:
         self._trial, self._peers, self._choice, self._wire = peers.trial, peers, choice, wire
         self._heights: dict[bytes, float] = {ROOT: -1}
-        for each in (GENESIS, *choice.chain, *choice.blocks):
-            if isinstance(each, Block):
-                self._heights.setdefault(each.id, self._heights.get(each.parent, math.inf) + 1)
+        for block in (GENESIS, *choice.chain, *choice.blocks):
+            if isinstance(block, GossipBlock):
+                self._heights.setdefault(block.id, self._heights.get(block.parent, math.inf) + 1)
         self._tips = {choice.chain[-1].id}
-        self._refused = {each.id for each in choice.refused}
+        self._refused = {block.id for block in choice.refused}
         self._read = [0, 0]
         self._strays: list[bytes] = []
         self._has_followed = self._has_overtaken = self.has_stopped = False
@@ -71,65 +71,65 @@ class Watch:
         blocks = [GENESIS, *choice.blocks]
         if choice.is_late:
             await self._peers.send(self._wire, [blocks.pop(0)])
-            await self._next_block()
+            await self._await_next_block()
         await self._peers.send(self._wire, blocks, is_frozen=is_frozen)
         watched = trial.program.clock + WATCH_SECONDS * bool(choice.refused)
-        await trial.wait(self._is_decided, READ_SECONDS)
+        await trial.wait(self._has_chosen_branch, READ_SECONDS)
         enough = len(self._strays) + STRAY_BLOCKS
-        while not self._is_decided():
+        while not self._has_chosen_branch():
             if len(self._strays) >= enough:
-                raise self._wrong("", self._strays[-1])
-            await self._next_block()
+                raise self._complaint("", self._strays[-1])
+            await self._await_next_block()
         await trial.pause(watched - trial.program.clock)
-        self._is_decided()
+        self._has_chosen_branch()
         return self._has_followed
 
-    async def _next_block(self) -> None:
+    async def _await_next_block(self) -> None:
         count, following = len(self._strays), self._choice.following
         try:
-            await self._peers.expect(lambda: self._is_decided() or len(self._strays) > count)
+            await self._peers.expect(lambda: self._has_chosen_branch() or len(self._strays) > count)
         except Wrong as error:
             if error.came != "nothing":
                 raise
             if following is None or self.has_stopped or not self._trial.program.is_alive:
-                raise self._wrong(f" {error}", b"nothing") from None
+                raise self._complaint(f" {error}", b"nothing") from None
             self.has_stopped = True
             self._tips.add(following.id)
             self._heights[following.id] = len(self._choice.chain) + 1
             await self._peers.send(self._wire, [following])
 
-    def _is_decided(self) -> bool:
-        for number, peer in enumerate(self._peers.sockets):
-            for datagram in peer.received[self._read[number] :]:
-                self._take(decoded(datagram), datagram)
-            self._read[number] = len(peer.received)
+    def _has_chosen_branch(self) -> bool:
+        for index, peer in enumerate(self._peers.sockets):
+            for datagram in peer.received[self._read[index] :]:
+                self._judge_block(decode_block(datagram), datagram)
+            self._read[index] = len(peer.received)
         return self._has_followed or self._has_overtaken
 
-    def _take(self, block: Block, datagram: bytes) -> None:
+    def _judge_block(self, block: GossipBlock, datagram: bytes) -> None:
         if block.id in self._heights:
             return
         # After a lost datagram, the length of a branch is unknown.
         height = self._heights[block.id] = self._heights.get(block.parent, math.inf) + 1
         if block.parent in self._refused:
-            raise self._wrong("", datagram)
+            raise self._complaint("", datagram)
         if block.parent in self._tips:
             self._has_followed = True
         else:
             self._strays.append(datagram)
             self._has_overtaken |= height >= len(self._choice.chain)
 
-    def _wrong(self, more: str, came: bytes) -> Wrong:
+    def _complaint(self, more: str, came: bytes) -> Wrong:
         choice = self._choice
         sent = f"a genesis block, {choice.sent}; the chain ends with {choice.chain[-1].id.hex()}"
         return Wrong(choice.complaint + more, sent=sent, came=shown(came))
 
 
-async def chosen(
+async def watch_tries(
     trial: Trial, wire: GossipWire, hash_rate: float, tries: Sequence[tuple[Choice, Target]]
-) -> Watch:
+) -> BranchWatch:
     """The first of these tries in which the miner builds on the chain. Raises a finding."""
     for number, (choice, target) in enumerate(tries):
-        watch = Watch(await Peers.started(trial, target, hash_rate), choice, wire)
+        watch = BranchWatch(await MockPeers.started(trial, target, hash_rate), choice, wire)
         # A block of the miner just before a refused one would hide that the miner takes it.
         if await watch.follows(is_frozen=number > 0 or bool(choice.refused)):
             return watch

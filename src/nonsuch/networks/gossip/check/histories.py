@@ -24,7 +24,7 @@ LEAD_LONG = 10
 TURNS_MAX = 5
 
 
-class Order(enum.Enum):
+class Arrival(enum.Enum):
     """How the new blocks of a branch come."""
 
     FORWARD = ""
@@ -56,7 +56,7 @@ class Grows:
 
     branch: str
     lead: int
-    order: Order = Order.FORWARD
+    order: Arrival = Arrival.FORWARD
     forged: int = 0
 
     def __str__(self) -> str:
@@ -109,44 +109,44 @@ def draw(random: Random) -> list[Event]:
     extends, names = random.random() < 0.5, random.sample(VALID, 2)
     if extends:
         changes.append([Extends(), Grows(random.choice(names), -1)])
-    changes.append(_overtaking(random, names, random.randint(LEAD_LONG, LEAD_LONG + 4)))
+    changes.append(_draw_overtaking(random, names, random.randint(LEAD_LONG, LEAD_LONG + 4)))
     changes.append([Grows(random.choice(names), 0)])
     random.shuffle(changes)
-    decoys = random.sample(_decoys(random, names), 6) + random.sample(_decoys(random, names), 3)
+    decoys = [decoy for n in (6, 3) for decoy in random.sample(_draw_decoys(random, names), n)]
     early: list[Event] = [Sender(), FalseStart(), decoys.pop(), Grows(OTHER_GENESIS, 3)]
     events = [event for event in early if random.random() < 0.5]
-    for change in (_overtaking(random, names, random.randint(3, 12)), *changes):
+    for change in (_draw_overtaking(random, names, random.randint(3, 12)), *changes):
         events += [*change, decoys.pop(0), decoys.pop(0), random.choice([*Repeats]), Look()]
     return events
 
 
-def _overtaking(random: Random, pair: Sequence[str], lead: int) -> list[Event]:
+def _draw_overtaking(random: Random, pair: Sequence[str], lead: int) -> list[Event]:
     """Two branches overtake each other. A miner that misses a turn takes the last, shorter one."""
     names = random.sample(pair, 2)
     events: list[Event] = []
     for turn in range(random.randint(1, TURNS_MAX)):
         name, length = names[turn % 2], 2 if turn else lead
         if random.random() < 0.25:  # A miner that drops these orphans gets them again.
-            events.append(Grows(name, length, random.choice((Order.BACKWARD, Order.MIXED))))
-        order = random.choice((Order.FORWARD, Order.FORWARD, Order.FORWARD, Order.TWICE))
+            events.append(Grows(name, length, random.choice((Arrival.BACKWARD, Arrival.MIXED))))
+        order = random.choice((Arrival.FORWARD, Arrival.FORWARD, Arrival.FORWARD, Arrival.TWICE))
         events.append(Grows(name, length, order))
     return [*events, Grows(names[(turn + 1) % 2], -1)]
 
 
-def _decoys(random: Random, valid: Sequence[str]) -> list[Grows]:
+def _draw_decoys(random: Random, valid: Sequence[str]) -> list[Grows]:
     """Branches that the miner must not follow."""
 
-    def longer(names: Sequence[str], *orders: Order, is_forged: bool = False) -> Grows:
+    def longer(names: Sequence[str], *orders: Arrival, is_forged: bool = False) -> Grows:
         lead = random.randint(3, 6)
         forged = lead + random.randint(0, 2) if is_forged else 0
         return Grows(random.choice(names), lead, random.choice(orders), forged)
 
-    in_order, late = (Order.FORWARD, Order.TWICE), (Order.BACKWARD, Order.MIXED)
+    in_order, late = (Arrival.FORWARD, Arrival.TWICE), (Arrival.BACKWARD, Arrival.MIXED)
     return [
         longer(FLAWED, *in_order),
-        longer(FLAWED, Order.FORWARD, *late),
+        longer(FLAWED, Arrival.FORWARD, *late),
         longer(valid, *in_order, is_forged=True),
         longer(valid, *late, is_forged=True),
-        longer(valid, Order.GAP),
+        longer(valid, Arrival.GAP),
         Grows(OTHER_GENESIS, random.choice((-3, -2))),
     ]

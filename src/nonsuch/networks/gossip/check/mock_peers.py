@@ -11,7 +11,7 @@ from nonsuch.checking import Datagrams, Trial, Wrong
 from nonsuch.checking.links import shown
 from nonsuch.checking.trial import COMPUTING_SECONDS, HASH_RATE_MIN, HOST, START_SECONDS
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.gossip.messages import Announcement, Block
+from nonsuch.networks.gossip.messages import Announcement, GossipBlock
 from nonsuch.networks.gossip.wire import GossipWire
 from nonsuch.work.target import Target
 
@@ -34,21 +34,21 @@ _MISREAD = {
 }
 
 
-def decoded(datagram: bytes) -> Block:
+def decode_block(datagram: bytes) -> GossipBlock:
     """The block in a datagram of the miner. Raises `Wrong` if it is invalid."""
     try:
-        (found,) = GossipWire().feed(datagram)
+        (message,) = GossipWire().feed(datagram)
     except RemoteProtocolError as error:
         form = "The task asks for a JSON object with the strings data, previous and p_o_w."
         hint = next((text for sign, text in _MISREAD.items() if datagram.startswith(sign)), form)
         why = str(error)
         raise Wrong(f"{why[0].upper()}{why[1:]}. {hint}", came=shown(datagram)) from None
-    assert isinstance(found, Announcement)
-    return Block.of(found, 1)
+    assert isinstance(message, Announcement)
+    return GossipBlock.of(message, 1)
 
 
 @dataclass
-class Peers:
+class MockPeers:
     """The `sockets` of all, for one start of a miner at this `port` and with this `target`.
 
     The miner has at least the `hash_rate`, per second of processor time.
@@ -70,30 +70,31 @@ class Peers:
         *,
         genesis: bool = False,
         count: int = 2,
-    ) -> Peers:
+    ) -> MockPeers:
         """Start the miner anew, with `count` peers."""
         port = trial.port()
         sockets = [await trial.datagrams(f"peer {number + 1}") for number in range(count)]
-        addresses = ",".join(f"{HOST}:{each.port}" for each in sockets)
+        addresses = ",".join(f"{HOST}:{peer.port}" for peer in sockets)
         await trial.start(port, peers=addresses, genesis="genesis" * genesis, target=target.value)
         return cls(trial, target, port, sockets, max(hash_rate, HASH_RATE_MIN))
 
     @property
     def received(self) -> list[bytes]:
         """The datagrams of the peer that has got the most."""
-        return max((each.received for each in self.sockets), key=len)
+        return max((peer.received for peer in self.sockets), key=len)
 
     async def send(
-        self, wire: GossipWire, blocks: Iterable[Block | bytes], *, is_frozen: bool = False
+        self, wire: GossipWire, blocks: Iterable[GossipBlock | bytes], *, is_frozen: bool = False
     ) -> None:
         """Send blocks when the miner listens. A frozen miner gets them all at once."""
         self._address = self._address or await self.trial.listening(self.port, "udp")
         with self.trial.program.frozen() if is_frozen else contextlib.nullcontext():
-            for each in blocks:
-                if isinstance(each, bytes):
-                    self.sockets[0].send(each, self._address)
+            for block in blocks:
+                if isinstance(block, bytes):
+                    self.sockets[0].send(block, self._address)
                 else:
-                    self.sockets[0].send(wire.encode(each.announcement), self._address, _told(each))
+                    datagram = wire.encode(block.announcement)
+                    self.sockets[0].send(datagram, self._address, _describe_block(block))
 
     async def expect(
         self, condition: Callable[[], T | None], missing: str = "Your miner sends no further block."
@@ -105,11 +106,11 @@ class Peers:
             condition, missing, idle=START_SECONDS, seconds=seconds, searches=True, hashes=hashes
         )
 
-    async def get(self, count: int) -> None:
+    async def await_count(self, count: int) -> None:
         """Wait until a peer has this number of datagrams."""
         missing = f"Your miner sends no block number {count}."
         await self.expect(lambda: len(self.received) >= count, missing)
 
 
-def _told(block: Block) -> str:
+def _describe_block(block: GossipBlock) -> str:
     return f"block {block.id.hex()[:12]} on {block.parent.hex()[:12]}: {shown(block.data[:16])}"

@@ -11,10 +11,10 @@ import enum
 from collections import defaultdict
 
 from nonsuch.networks.gossip.check.prepared_blocks import GENESIS
-from nonsuch.networks.gossip.messages import ROOT, Block
+from nonsuch.networks.gossip.messages import ROOT, GossipBlock
 
 
-class Fault(enum.Enum):
+class ParentFault(enum.Enum):
     """Why a block is no parent for the miner."""
 
     NO_WORK = "has no proof of work"
@@ -26,7 +26,7 @@ class Fault(enum.Enum):
     """Threads that take the datagrams in another order may cause this, but only rarely."""
 
 
-class Tree:
+class ModelTree:
     """All blocks of a history. With `keeps_ties`, a miner must stay on its chain in a tie.
 
     `heights` has the blocks that a miner may accept, and `certain` those that it must accept.
@@ -41,36 +41,36 @@ class Tree:
         self._keeps_ties = keeps_ties
         self._parents: dict[bytes, bytes] = {}
         self._orphans: defaultdict[bytes, list[bytes]] = defaultdict(list)
-        self._faults: dict[bytes, Fault] = {}
+        self._faults: dict[bytes, ParentFault] = {}
         self._own: set[bytes] = set()
-        self._shown = -1
+        self._proven_height = -1
         """The miner's chain has at least this height, as its own blocks show."""
 
-    def sent(self, block: Block, *, has_work: bool) -> None:
+    def sent(self, block: GossipBlock, *, has_work: bool) -> None:
         """A peer has sent this block."""
         if not has_work:
-            self._faults[block.id] = Fault.NO_WORK
+            self._faults[block.id] = ParentFault.NO_WORK
             return
-        self._add(block)
+        self._add_block(block)
         if block.parent in self.certain or block.id == GENESIS.id:
-            self._require(block.id)
+            self._mark_certain(block.id)
 
-    def found(self, block: Block) -> Fault | None:
+    def found(self, block: GossipBlock) -> ParentFault | None:
         """The miner has sent a block of its own. Returns what is wrong with its parent."""
         fault = self.fault(block.parent)
         self._own.add(block.id)
-        self._add(block)
+        self._add_block(block)
         if block.id in self.heights:
             self.length = max(self.length, self.heights[block.id])
-            self._had(block.parent)
+            self._note_miner_had(block.parent)
         return fault
 
     def settle(self) -> None:
         """The miner has had the time to add its own blocks to its tree."""
         for own in self._own & self.heights.keys():
-            self._had(own)
+            self._note_miner_had(own)
 
-    def fault(self, parent: bytes) -> Fault | None:
+    def fault(self, parent: bytes) -> ParentFault | None:
         """Why the miner must not build on this block; None if it may, or if it is unknown."""
         if parent in self.heights or parent in self._faults:
             return self._faults.get(parent)
@@ -78,9 +78,9 @@ class Tree:
             return None  # Threads may send the miner's own blocks in another order.
         while parent in self._parents:
             parent = self._parents[parent]
-        return Fault.AFTER_NO_WORK if parent in self._faults else Fault.ORPHAN
+        return ParentFault.AFTER_NO_WORK if parent in self._faults else ParentFault.ORPHAN
 
-    def _add(self, block: Block) -> None:
+    def _add_block(self, block: GossipBlock) -> None:
         if block.id in self._parents:
             return
         self._parents[block.id] = block.parent
@@ -89,26 +89,26 @@ class Tree:
         while parents:
             parent = parents.pop()
             for child in self._orphans.pop(parent, ()):
-                self._connect(child, self.heights[parent] + 1)
+                self._connect_child(child, self.heights[parent] + 1)
                 parents.append(child)
 
-    def _connect(self, child: bytes, height: int) -> None:
+    def _connect_child(self, child: bytes, height: int) -> None:
         self.heights[child] = height
         if child in self._own:
             return  # The miner may have sent it long after it had found it.
-        if height < self._shown:
-            self._faults[child] = Fault.SHORTER
-        elif height == self._shown and self._keeps_ties:
-            self._faults[child] = Fault.TIE
+        if height < self._proven_height:
+            self._faults[child] = ParentFault.SHORTER
+        elif height == self._proven_height and self._keeps_ties:
+            self._faults[child] = ParentFault.TIE
         elif height < self.heights[self.tip]:
-            self._faults[child] = Fault.PASSED
+            self._faults[child] = ParentFault.PASSED
 
-    def _had(self, block_id: bytes) -> None:
-        self._shown = max(self._shown, self.heights[block_id])
+    def _note_miner_had(self, block_id: bytes) -> None:
+        self._proven_height = max(self._proven_height, self.heights[block_id])
         if block_id != ROOT:
-            self._require(block_id)
+            self._mark_certain(block_id)
 
-    def _require(self, block_id: bytes) -> None:
+    def _mark_certain(self, block_id: bytes) -> None:
         self.certain.add(block_id)
         self.tip = max(self.tip, block_id, key=self.heights.__getitem__)
         self.length = max(self.length, self.heights[block_id])

@@ -8,7 +8,7 @@ from __future__ import annotations
 import functools
 import itertools
 
-from nonsuch.networks.gossip.messages import DATA_BYTES_MAX, NONCE_SIZE, ROOT, Block
+from nonsuch.networks.gossip.messages import DATA_BYTES_MAX, NONCE_SIZE, ROOT, GossipBlock
 from nonsuch.work.target import Target
 
 EASIEST = Target(2**250)
@@ -56,16 +56,16 @@ _NEAR_NONCES = """
 _FIRST_DATA = {"large": (b"x" * DATA_BYTES_MAX, b""), "binary": (b"\xff\xfe\x00\x80",)}
 
 
-def block_of(data: bytes, parent: bytes, nonce: int) -> Block:
+def block_of(data: bytes, parent: bytes, nonce: int) -> GossipBlock:
     """A block with these fields, whatever its hash."""
-    return Block(data, parent, nonce.to_bytes(NONCE_SIZE, "big"), 1)
+    return GossipBlock(data, parent, nonce.to_bytes(NONCE_SIZE, "big"), 1)
 
 
 GENESIS = block_of(b"genesis", ROOT, 790495)
 
 
 @functools.cache
-def branch(name: str) -> tuple[Block, ...]:
+def branch(name: str) -> tuple[GossipBlock, ...]:
     """The blocks after `GENESIS`; only "hard" begins with a genesis block of its own.
 
     The first block of "main" has its highest hash. That of "equal" is the one exception to the
@@ -80,18 +80,18 @@ def branch(name: str) -> tuple[Block, ...]:
     return tuple(blocks)
 
 
-def just_above(target: Target) -> Block:
+def just_above(target: Target) -> GossipBlock:
     """A block in place of the last one of "main", whose hash is a little above this target."""
     parent = branch("main")[-1].parent
-    blocks = (block_of(b"near", parent, int(each, 16)) for each in _NEAR_NONCES.split())
-    return next(each for each in blocks if not target.admits(each.rank))
+    blocks = (block_of(b"near", parent, int(nonce, 16)) for nonce in _NEAR_NONCES.split())
+    return next(block for block in blocks if not target.admits(block.rank))
 
 
-def without_work(parent: bytes, count: int) -> list[Block]:
+def without_work(parent: bytes, count: int) -> list[GossipBlock]:
     """Blocks after this hash whose own begin with a 1 bit, and so meet no target of a check."""
     blocks = []
     for _ in range(count):
         children = (block_of(b"no work", parent, nonce) for nonce in itertools.count())
-        blocks.append(next(each for each in children if each.id[0] >> 7))
+        blocks.append(next(child for child in children if child.id[0] >> 7))
         parent = blocks[-1].id
     return blocks

@@ -9,7 +9,7 @@ import functools
 from typing import NamedTuple
 
 from nonsuch.networks.gossip.check.prepared_blocks import GENESIS, block_of
-from nonsuch.networks.gossip.messages import ROOT, Block
+from nonsuch.networks.gossip.messages import ROOT, GossipBlock
 
 HEIGHT_MAX = 60
 """The height of the longest branches. A genesis block has the height 0."""
@@ -47,7 +47,7 @@ def data_of(name: str, height: int) -> bytes:
 
 
 @functools.cache
-def chain_of(name: str) -> tuple[Block, ...]:
+def chain_of(name: str) -> tuple[GossipBlock, ...]:
     """A branch from its genesis block on, so that the index of a block is its height."""
     base, first, _ = BRANCHES[name]
     blocks = list(chain_of(base)[:first] if base else [GENESIS] * first)

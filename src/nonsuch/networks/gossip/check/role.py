@@ -18,10 +18,10 @@ from nonsuch.checking import Advice, CannotTell, Role, Skipped, Trial, Wrong, hi
 from nonsuch.checking.links import shown
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.gossip.check import search_steps
-from nonsuch.networks.gossip.check.branch_steps import Choice, Overtaken, Watch, chosen
+from nonsuch.networks.gossip.check.branch_steps import BranchWatch, Choice, Overtaken, watch_tries
 from nonsuch.networks.gossip.check.histories import Event, draw
-from nonsuch.networks.gossip.check.history_player import Player
-from nonsuch.networks.gossip.check.mock_peers import READ_SECONDS, Peers, decoded
+from nonsuch.networks.gossip.check.history_player import GossipPlayer
+from nonsuch.networks.gossip.check.mock_peers import READ_SECONDS, MockPeers, decode_block
 from nonsuch.networks.gossip.check.prepared_blocks import (
     EASIEST,
     FORK_HEIGHT,
@@ -29,7 +29,7 @@ from nonsuch.networks.gossip.check.prepared_blocks import (
     just_above,
     without_work,
 )
-from nonsuch.networks.gossip.messages import ROOT, Block
+from nonsuch.networks.gossip.messages import ROOT, GossipBlock
 from nonsuch.networks.gossip.wire import GossipWire
 from nonsuch.work.miner_mistakes import mistake_in_hash, mistake_in_work
 from nonsuch.work.presets import GOSSIP_TARGET
@@ -70,49 +70,49 @@ class GossipMiner(Role):
         self._datagrams: list[bytes] = []
         self._later: list[bytes] = []
         """The datagrams of a longer run, with the `quick_target`."""
-        self._blocks: list[Block] = []
+        self._blocks: list[GossipBlock] = []
         self._shortage: Wrong | CannotTell | None = None
         self._wire = GossipWire("previous")
         self._has_stopped = False
         self._hash_rate = 0.0
-        self._player = Player()
+        self._player = GossipPlayer()
 
     # A miner alone.
 
     @step("Datagrams reach both other miners")
     async def sends(self, trial: Trial) -> None:
         """Collect the first blocks, for the next four steps too."""
-        peers = await Peers.started(trial, trial.target, genesis=True)
+        peers = await MockPeers.started(trial, trial.target, genesis=True)
         missing = "Your miner sends no UDP datagram when it is started with the word genesis."
         try:
             await peers.expect(lambda: peers.received, missing)
         except CannotTell:
-            await search_steps.finds_any(trial, self._wire, missing, genesis=True)
+            await search_steps.check_finds_any(trial, self._wire, missing, genesis=True)
             raise
         self._shortage = None
         wanted = 1 + math.ceil(PROOF_BITS / math.log2(trial.target.work))
         has_block = _is_block(peers.received[0])
         with self._noting_shortage():
             for number in range(2, wanted + 1) if has_block else ():
-                await peers.get(number)
+                await peers.await_count(number)
         count = min(len(peers.received), wanted)
         is_shared = await trial.wait(
-            lambda: all(len(each.received) >= count for each in peers.sockets), READ_SECONDS
+            lambda: all(len(peer.received) >= count for peer in peers.sockets), READ_SECONDS
         )
         self._datagrams = peers.received[:BLOCKS_MAX]
         if has_block and self._shortage is None:
-            await self._run_longer(trial, peers)
+            await self._watch_longer_run(trial, peers)
         if not is_shared:
             text = "Your blocks reach only one of the two other miners. Send each block to all."
             raise Wrong(text, goes_on=True)
 
-    async def _run_longer(self, trial: Trial, peers: Peers) -> None:
+    async def _watch_longer_run(self, trial: Trial, peers: MockPeers) -> None:
         if (quick := search_steps.quick_target(trial)) != peers.target:
-            peers = await Peers.started(trial, quick, genesis=True)
-        with self._noting_shortage(), _going_on():
-            await search_steps.lasts(trial, peers)
+            peers = await MockPeers.started(trial, quick, genesis=True)
+        with self._noting_shortage(), _letting_steps_go_on():
+            await search_steps.check_keeps_mining(trial, peers)
         self._later = peers.received[: search_steps.BLOCKS_MANY]
-        self._hash_rate = await search_steps.hash_rate(trial, peers)
+        self._hash_rate = await search_steps.measure_hash_rate(trial, peers)
 
     @contextlib.contextmanager
     def _noting_shortage(self) -> Iterator[None]:
@@ -125,46 +125,46 @@ class GossipMiner(Role):
     @step("Each block is JSON with the three fields", sends)
     async def format_(self, _trial: Trial) -> None:
         """If the parent's field has the other known name, later steps use that name."""
-        self._blocks = [*map(decoded, self._datagrams)]
-        for each in self._later:  # Zeros at the beginning of a field may be missing only rarely.
-            decoded(each)
+        self._blocks = [*map(decode_block, self._datagrams)]
+        for datagram in self._later:  # A field lacks its leading zeros only rarely.
+            decode_block(datagram)
         if b'"previous"' not in self._datagrams[0]:
             self._wire = GossipWire("previous_hash")
             text = "Your blocks have the field previous_hash. The task names it previous."
-            raise Wrong(text, came=self._came(0), goes_on=True)
+            raise Wrong(text, came=self._shown_datagram(0), goes_on=True)
 
     @step("A genesis block begins the chain, and more blocks follow", format_)
     async def genesis(self, trial: Trial) -> None:
         """Threads may send the first blocks in another order."""
         if isinstance(self._shortage, CannotTell):
             missing = "Your miner sends no new block after its first one."
-            await search_steps.finds_any(trial, self._wire, missing, genesis=True)
+            await search_steps.check_finds_any(trial, self._wire, missing, genesis=True)
         if self._shortage is not None:
             raise self._shortage
-        self._blocks.sort(key=lambda each: each.parent != ROOT)
+        self._blocks.sort(key=lambda block: block.parent != ROOT)
         if self._blocks[0].parent != ROOT:
             raise Wrong(
                 "Your first block has a parent. The task begins with a genesis block, whose field"
                 " previous has 64 zeros. Send this block too.",
-                came=self._came(0),
+                came=self._shown_datagram(0),
                 goes_on=True,
             )
         early = "Your miner mines at once without the word genesis. Wait for a genesis block."
-        await search_steps.waits(trial, self._wire, early)
+        await search_steps.check_waits(trial, self._wire, early)
 
     @step("Hashes meet the target", format_, genesis, weight=3)
     async def work(self, trial: Trial) -> None:
         """COM-402 does not say clearly that a genesis block needs work."""
         first, *blocks = self._blocks
-        worst = max(blocks, key=lambda each: each.rank)
-        came = f"{self._came(self._blocks.index(worst))}\nits hash is {worst.id.hex()}"
+        worst = max(blocks, key=lambda block: block.rank)
+        came = f"{self._shown_datagram(self._blocks.index(worst))}\nits hash is {worst.id.hex()}"
         if trial.target.admits(worst.rank):
-            self._check_later(search_steps.quick_target(trial))
+            self._check_later_hashes(search_steps.quick_target(trial))
             if trial.target.admits(first.rank):
                 return
             text = "Your genesis block has no proof of work. Other miners may reject it."
-            raise _against_homework(trial, text, came=self._came(0))
-        if mistake := mistake_in_work([each.attempt for each in blocks], trial.target):
+            raise _homework_finding(trial, text, came=self._shown_datagram(0))
+        if mistake := mistake_in_work([block.attempt for block in blocks], trial.target):
             raise Wrong(f"Your hashes meet the target only {mistake}", came=came)
         bits = worst.rank.bit_length()
         if (DIGEST_BITS - bits) * len(blocks) < LUCK_BITS:
@@ -174,14 +174,14 @@ class GossipMiner(Role):
                 came=came,
             )
         text = f"Your miner's target seems to be 2**{bits} or a little more."
-        if trial.fills("{target}"):
+        if _is_homework(trial):
             raise Wrong(f"{text} Use the target from its argument.", came=came)
         raise CannotTell(f"{text} Name your target with --target.", came=came)
 
-    def _check_later(self, target: Target) -> None:
+    def _check_later_hashes(self, target: Target) -> None:
         """A target that is only a little too easy shows in few blocks."""
         for datagram in self._later[1:]:
-            if (block := decoded(datagram)).parent != ROOT and not target.admits(block.rank):
+            if (block := decode_block(datagram)).parent != ROOT and not target.admits(block.rank):
                 raise Wrong(
                     "Some of your hashes are above the target. Compare the whole hash with it.",
                     came=f"{shown(datagram)}\nhash   {block.id.hex()}\ntarget {target}",
@@ -190,40 +190,41 @@ class GossipMiner(Role):
     @step("Each block contains the hash of its parent", format_, genesis, weight=2)
     async def links(self, trial: Trial) -> None:
         """A mistake that also spoils the work is named there."""
-        blocks, parents = self._blocks, {each.parent for each in self._blocks[1:]}
-        known = {each.id for each in blocks} | ({ROOT} if parents == {ROOT} else set())
-        strays = [each for each in blocks[1:] if each.parent not in known]
+        blocks, parents = self._blocks, {block.parent for block in self._blocks[1:]}
+        known_ids = {block.id for block in blocks} | ({ROOT} if parents == {ROOT} else set())
+        strays = [block for block in blocks[1:] if block.parent not in known_ids]
         if 2 * len(strays) >= len(blocks):  # A single parent may still have been under way.
-            found = mistake_in_hash(blocks[0].attempt, parents.__contains__)
-            if found and found == mistake_in_work([b.attempt for b in blocks[1:]], trial.target):
+            mistake = mistake_in_hash(blocks[0].attempt, parents.__contains__)
+            attempts = [block.attempt for block in blocks[1:]]
+            if mistake and mistake == mistake_in_work(attempts, trial.target):
                 return
-            if not found and not all(trial.target.admits(each.rank) for each in blocks[1:]):
+            if not mistake and not all(trial.target.admits(block.rank) for block in blocks[1:]):
                 raise Skipped("The step work must pass first.")
             text = "The field previous is not the hash of a block that you have sent."
-            text = f"The field previous has the parent's hash only {found}" if found else text
-            raise Wrong(text, came=self._came(blocks.index(strays[0])))
+            text = f"The field previous has the parent's hash only {mistake}" if mistake else text
+            raise Wrong(text, came=self._shown_datagram(blocks.index(strays[0])))
         if len(parents) == 1:
-            await search_steps.grows(trial)
+            await search_steps.check_chain_grows(trial)
 
-    def _came(self, number: int) -> str:
-        block = self._blocks[number]
-        return shown(next(each for each in self._datagrams if decoded(each).id == block.id))
+    def _shown_datagram(self, index: int) -> str:
+        block = self._blocks[index]
+        return shown(next(data for data in self._datagrams if decode_block(data).id == block.id))
 
     # A miner among others.
 
-    async def _chooses(self, trial: Trial, choice: Choice) -> bool:
+    async def _check_choice(self, trial: Trial, choice: Choice) -> bool:
         """Check the miner's choice. Returns whether refused blocks have stopped its mining."""
-        tries = [(choice, each) for each in _targets(trial)]
-        return (await chosen(trial, self._wire, self._hash_rate, tries)).has_stopped
+        tries = [(choice, target) for target in _targets_for_tries(trial)]
+        return (await watch_tries(trial, self._wire, self._hash_rate, tries)).has_stopped
 
-    async def _builds_on(self, trial: Trial, name: str, sent: str, complaint: str) -> None:
-        await self._chooses(trial, Choice(sent, complaint, branch(name), branch(name)))
+    async def _check_branch(self, trial: Trial, name: str, sent: str, complaint: str) -> None:
+        await self._check_choice(trial, Choice(sent, complaint, branch(name), branch(name)))
 
-    async def _refuses(self, trial: Trial, choice: Choice, what: str) -> None:
-        if await self._chooses(trial, choice) and not self._has_stopped:
+    async def _check_refuses(self, trial: Trial, choice: Choice, what: str) -> None:
+        if await self._check_choice(trial, choice) and not self._has_stopped:
             self._has_stopped = True
             text = f"{what} stops your mining until the chain grows. Continue your search."
-            raise _against_homework(trial, text, sent=choice.sent, came="nothing")
+            raise _homework_finding(trial, text, sent=choice.sent, came="nothing")
 
     @step("It builds on the blocks of other miners", work, links, weight=3)
     async def follows(self, trial: Trial) -> None:
@@ -234,20 +235,20 @@ class GossipMiner(Role):
         )
         choice = Choice("32 blocks", complaint, branch("main"), branch("main"))
         try:
-            await self._chooses(trial, choice)
+            await self._check_choice(trial, choice)
         except Wrong:
             if not await self._follows_if_frozen(trial, choice):
                 raise
         except CannotTell:
-            await search_steps.finds_any(trial, self._wire, complaint, genesis=False)
+            await search_steps.check_finds_any(trial, self._wire, complaint, genesis=False)
             raise
         if _is_homework(trial):
-            await search_steps.reads(trial, self._wire)
+            await search_steps.check_reads_in_time(trial, self._wire)
 
     async def _follows_if_frozen(self, trial: Trial, choice: Choice) -> bool:
         with contextlib.suppress(CannotTell):
-            peers = await Peers.started(trial, trial.target)
-            return await Watch(peers, choice, self._wire).follows(is_frozen=True)
+            peers = await MockPeers.started(trial, trial.target)
+            return await BranchWatch(peers, choice, self._wire).follows(is_frozen=True)
         return False
 
     @step("It switches to a longer branch", follows, weight=2)
@@ -259,15 +260,15 @@ class GossipMiner(Role):
             " Follow the longest-chain rule."
         )
         sent = "2 blocks, then a branch of 32"
-        await self._chooses(trial, Choice(sent, complaint, main, (*branch("side"), *main)))
+        await self._check_choice(trial, Choice(sent, complaint, main, (*branch("side"), *main)))
         complaint = "Your miner stays on its own branch if a longer one comes while it mines."
         sent = "32 blocks after your first one"
         with contextlib.suppress(Overtaken):
-            await self._chooses(trial, Choice(sent, complaint, main, main, is_late=True))
-        with _going_on():
-            await self._changes_for_one_block(trial)
+            await self._check_choice(trial, Choice(sent, complaint, main, main, is_late=True))
+        with _letting_steps_go_on():
+            await self._check_one_block_lead(trial)
 
-    async def _changes_for_one_block(self, trial: Trial) -> None:
+    async def _check_one_block_lead(self, trial: Trial) -> None:
         """A miner that stays makes its branch as long as ours, and may not have read ours yet.
 
         So a further try ends with one more block for its branch. A child of that block proves that
@@ -278,11 +279,11 @@ class GossipMiner(Role):
         complaint = "Your miner does not switch to a branch that is longer by one block."
         choice = Choice("a branch of 31 blocks, and one of 32", complaint, rival, blocks)
         try:
-            await self._chooses(trial, choice)
+            await self._check_choice(trial, choice)
         except Overtaken:
             sent = f"{choice.sent}, then block 32 of the first"
             proof = replace(choice, sent=sent, blocks=(*blocks, last), refused=[last])
-            await self._chooses(trial, proof)
+            await self._check_choice(trial, proof)
 
     @step("It stays on the longest branch", longest, weight=2)
     async def shorter(self, trial: Trial) -> None:
@@ -292,17 +293,17 @@ class GossipMiner(Role):
         complaint = "Your miner leaves the longest branch for a shorter one that came later."
         sent = "31 blocks, then branches of 2 and 30"
         choice = Choice(sent, complaint, main, (*main, *short), short, following)
-        with _going_on():
-            await self._refuses(trial, choice, "A block on a shorter branch")
+        with _letting_steps_go_on():
+            await self._check_refuses(trial, choice, "A block on a shorter branch")
             if _is_homework(trial):  # In both orders, since a miner may choose by the hash.
-                await self._stays_at_a_tie(trial, "main", "rival")
-                await self._stays_at_a_tie(trial, "rival", "main")
+                await self._check_stays_at_tie(trial, "main", "rival")
+                await self._check_stays_at_tie(trial, "rival", "main")
 
-    async def _stays_at_a_tie(self, trial: Trial, first: str, second: str) -> None:
-        chain, other = branch(first), branch(second)[FORK_HEIGHT:]
+    async def _check_stays_at_tie(self, trial: Trial, first: str, second: str) -> None:
+        chain, rival = branch(first), branch(second)[FORK_HEIGHT:]
         complaint = "Your miner switches to a branch that is only as long as its chain."
         sent = "32 blocks, then another branch of 32"
-        await self._chooses(trial, Choice(sent, complaint, chain, (*chain, *other), other))
+        await self._check_choice(trial, Choice(sent, complaint, chain, (*chain, *rival), rival))
 
     @step("It rejects blocks without proof of work", shorter, weight=2)
     async def no_work(self, trial: Trial) -> None:
@@ -312,12 +313,12 @@ class GossipMiner(Role):
         complaint = "Your miner does not ignore a block whose hash is above the target."
         sent = "31 blocks, then 6 without proof of work"
         choice = Choice(sent, complaint, main, (*main, *false), false, following)
-        await self._refuses(trial, choice, "A block without proof of work")
-        near_misses = [_near_miss(trial, target) for target in _targets(trial)]
-        await chosen(trial, self._wire, self._hash_rate, near_misses)
+        await self._check_refuses(trial, choice, "A block without proof of work")
+        near_misses = [_near_miss_try(trial, target) for target in _targets_for_tries(trial)]
+        await watch_tries(trial, self._wire, self._hash_rate, near_misses)
         if _is_homework(trial):
             complaint = "Your miner accepts a genesis block whose hash is above the target."
-            await search_steps.waits(trial, self._wire, complaint, without_work(ROOT, 1))
+            await search_steps.check_waits(trial, self._wire, complaint, without_work(ROOT, 1))
 
     @step("It rejects blocks that do not lead to the genesis block", shorter)
     async def no_parent(self, trial: Trial) -> None:
@@ -327,14 +328,14 @@ class GossipMiner(Role):
         complaint = "Your miner does not ignore a block whose parent it has never received."
         sent = "26 blocks, then 4 behind a gap"
         choice = Choice(sent, complaint, main, (*main, *beyond), beyond, following)
-        await self._refuses(trial, choice, "A block with an unknown parent")
+        await self._check_refuses(trial, choice, "A block with an unknown parent")
         sent = "1 block, then 4 behind a gap"
         choice = Choice(sent, complaint, main[:1], (main[0], *beyond), beyond, main[1])
         with contextlib.suppress(Overtaken):
-            await self._chooses(trial, choice)
+            await self._check_choice(trial, choice)
         if _is_homework(trial):
             complaint = "Your miner treats the first block as a genesis block, even with a parent."
-            await search_steps.waits(trial, self._wire, complaint, [following])
+            await search_steps.check_waits(trial, self._wire, complaint, [following])
 
     @step("It accepts blocks with 0 to 4,096 bytes of data", longest)
     async def sizes(self, trial: Trial) -> None:
@@ -343,13 +344,13 @@ class GossipMiner(Role):
             "Your miner loses a block with 4,096 or 0 bytes of data."
             " A datagram can have 5,585 bytes: is your buffer smaller?"
         )
-        await self._builds_on(trial, "large", "4,096 bytes, 0 bytes, 30 more blocks", complaint)
+        await self._check_branch(trial, "large", "4,096 bytes, 0 bytes, 30 more blocks", complaint)
 
     @step("It accepts blocks whose data is not text", longest)
     async def binary(self, trial: Trial) -> None:
         """Miners often decode the data to print it."""
         complaint = "Your miner loses a block whose data is not UTF-8. The task allows any bytes."
-        await self._builds_on(trial, "binary", "the bytes fffe0080, 31 more blocks", complaint)
+        await self._check_branch(trial, "binary", "the bytes fffe0080, 31 more blocks", complaint)
 
     @step("It accepts a hash that equals the target", longest, only_with="{target}")
     async def equal(self, trial: Trial) -> None:
@@ -357,8 +358,8 @@ class GossipMiner(Role):
         complaint = "Your miner rejects a hash that equals the target. Compare with <=, not <."
         sent = "a block whose hash is the target, 31 more blocks"
         chains = [branch("equal"), *[branch("main")] * (TRIES - 1)]
-        tries = [(Choice(sent, complaint, each, each), Target(each[0].rank)) for each in chains]
-        await chosen(trial, self._wire, self._hash_rate, tries)
+        tries = [(Choice(sent, complaint, chain, chain), Target(chain[0].rank)) for chain in chains]
+        await watch_tries(trial, self._wire, self._hash_rate, tries)
 
     @history_step(
         "It mines on a longest valid chain in random histories",
@@ -377,7 +378,7 @@ class GossipMiner(Role):
         """They follow the genesis block, since a miner may take its first datagram for that."""
         main, complaint = branch("main"), "One malformed datagram crashes your listener."
         sent = "5 malformed datagrams, 32 blocks"
-        await self._chooses(trial, Choice(sent, complaint, main, (*GARBAGE, *main)))
+        await self._check_choice(trial, Choice(sent, complaint, main, (*GARBAGE, *main)))
 
     @step("It keeps orphan blocks until their parent arrives", longest, advice=True)
     async def late_parent(self, trial: Trial) -> None:
@@ -388,22 +389,21 @@ class GossipMiner(Role):
             " UDP can change the order of datagrams, so keep such blocks until the parent comes."
         )
         sent = "blocks 2 to 32, then block 1"
-        await self._chooses(trial, Choice(sent, complaint, main, (*main[1:], main[0])))
+        await self._check_choice(trial, Choice(sent, complaint, main, (*main[1:], main[0])))
 
 
 def _is_homework(trial: Trial) -> bool:
     return trial.fills("{target}")
 
 
-def _against_homework(
+def _homework_finding(
     trial: Trial, text: str, *, sent: str | None = None, came: str
 ) -> Wrong | Advice:
     return (Wrong if _is_homework(trial) else Advice)(text, sent=sent, came=came, goes_on=True)
 
 
 @contextlib.contextmanager
-def _going_on() -> Iterator[None]:
-    """Let later steps run after a finding in this block."""
+def _letting_steps_go_on() -> Iterator[None]:
     try:
         yield
     except (Wrong, CannotTell) as finding:
@@ -411,15 +411,14 @@ def _going_on() -> Iterator[None]:
         raise
 
 
-def _targets(trial: Trial) -> list[Target]:
-    """The target for each try of a choice."""
+def _targets_for_tries(trial: Trial) -> list[Target]:
     targets = [trial.target] * TRIES
-    if trial.fills("{target}"):
-        targets[1:] = (each for each in HARDER if each < trial.target or each == GOSSIP_TARGET)
+    if _is_homework(trial):
+        targets[1:] = (hard for hard in HARDER if hard < trial.target or hard == GOSSIP_TARGET)
     return targets
 
 
-def _near_miss(trial: Trial, target: Target) -> tuple[Choice, Target]:
+def _near_miss_try(trial: Trial, target: Target) -> tuple[Choice, Target]:
     """A try with a block just above the target; above it by 1, if the miner takes a target."""
     (*main, following), near = branch("main"), just_above(target)
     complaint = (
@@ -428,7 +427,7 @@ def _near_miss(trial: Trial, target: Target) -> tuple[Choice, Target]:
     )
     sent = f"31 blocks, then one with the hash {near.id.hex()}"
     choice = Choice(sent, complaint, main, (*main, near), [near], following)
-    return choice, Target(near.rank - 1) if trial.fills("{target}") else target
+    return choice, Target(near.rank - 1) if _is_homework(trial) else target
 
 
 def _is_block(datagram: bytes) -> bool:

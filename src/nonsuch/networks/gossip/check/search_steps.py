@@ -9,9 +9,9 @@ from nonsuch.checking import CannotTell, Trial, Wrong
 from nonsuch.checking.links import shown
 from nonsuch.checking.program import TICK_SECONDS
 from nonsuch.checking.trial import CALM_SECONDS, COMPUTING_SECONDS
-from nonsuch.networks.gossip.check.mock_peers import READ_SECONDS, Peers, decoded
+from nonsuch.networks.gossip.check.mock_peers import READ_SECONDS, MockPeers, decode_block
 from nonsuch.networks.gossip.check.prepared_blocks import EASIEST, GENESIS, HARDEST, branch
-from nonsuch.networks.gossip.messages import Block
+from nonsuch.networks.gossip.messages import GossipBlock
 from nonsuch.networks.gossip.wire import GossipWire
 from nonsuch.work.target import TARGET_MAX, Target
 
@@ -34,7 +34,7 @@ LATE_SECONDS = 1.5
 """The homework allows one second between two readings. `--patience` does not shorten this."""
 
 STARTS_MAX, GROWTH_MAX = 16, 8
-"""Starts in `reads`, and the factor for the work of the next. 8 lead from EASIEST to HARDEST."""
+"""Starts that time reading, and the factor for the next work. 8 lead from EASIEST to HARDEST."""
 
 
 def quick_target(trial: Trial) -> Target:
@@ -42,17 +42,17 @@ def quick_target(trial: Trial) -> Target:
     return max(trial.target, QUICK) if trial.fills("{target}") else trial.target
 
 
-async def lasts(trial: Trial, peers: Peers) -> None:
+async def check_keeps_mining(trial: Trial, peers: MockPeers) -> None:
     """Watch a miner until it has many blocks, or seems to be slow. Raises `Wrong` if it stops."""
     end = trial.program.clock + COMPUTING_SECONDS
     with contextlib.suppress(CannotTell):
         while len(peers.received) < BLOCKS_FEW and trial.program.clock < end:
-            await peers.get(len(peers.received) + 1)
+            await peers.await_count(len(peers.received) + 1)
         if not await trial.wait(lambda: len(peers.received) > BLOCKS_MANY, READ_SECONDS):
-            await peers.get(len(peers.received) + 1)
+            await peers.await_count(len(peers.received) + 1)
 
 
-async def hash_rate(trial: Trial, peers: Peers) -> float:
+async def measure_hash_rate(trial: Trial, peers: MockPeers) -> float:
     """The hashes per second that the miner's blocks prove; 0 if it has found too few."""
     count = len(peers.received)
     await trial.pause(TICK_SECONDS[0])  # The next tick measures the processor time for them.
@@ -60,34 +60,34 @@ async def hash_rate(trial: Trial, peers: Peers) -> float:
     return count * peers.target.work / seconds if count >= BLOCKS_FEW else 0
 
 
-async def grows(trial: Trial) -> None:
+async def check_chain_grows(trial: Trial) -> None:
     """Watch a miner whose first blocks have one parent. It may learn of them late, by a queue."""
-    peers = await Peers.started(trial, trial.target, genesis=True)
+    peers = await MockPeers.started(trial, trial.target, genesis=True)
 
     def has_grandchild() -> bool:
         ends = (*peers.received[:2], *peers.received[-1:])
-        return len({decoded(each).parent for each in ends} - {GENESIS.parent}) > 1
+        return len({decode_block(datagram).parent for datagram in ends} - {GENESIS.parent}) > 1
 
-    await peers.get(2)
+    await peers.await_count(2)
     await trial.wait(has_grandchild, READ_SECONDS)
     for _ in range(STRAY_BLOCKS):
         if not has_grandchild():
-            await peers.get(len(peers.received) + 1)
+            await peers.await_count(len(peers.received) + 1)
     if not has_grandchild():
         raise Wrong("All your blocks have the same parent. Add your own blocks to your chain too.")
 
 
-async def waits(
-    trial: Trial, wire: GossipWire, complaint: str, false: Sequence[Block] = ()
+async def check_waits(
+    trial: Trial, wire: GossipWire, complaint: str, false: Sequence[GossipBlock] = ()
 ) -> None:
     """A miner without the word genesis must find no block, and none on these `false` beginnings."""
-    peers = await Peers.started(trial, quick_target(trial))
+    peers = await MockPeers.started(trial, quick_target(trial))
     if false:
         await peers.send(wire, false)
-    ids = {each.id for each in false}
+    ids = {block.id for block in false}
 
     def early() -> Iterator[bytes]:
-        return (each for each in peers.received if decoded(each).parent in ids or not false)
+        return (data for data in peers.received if decode_block(data).parent in ids or not false)
 
     end = trial.program.clock + (READ_SECONDS if peers.target >= QUICK else VAIN_SECONDS)
     is_calm = False
@@ -98,18 +98,18 @@ async def waits(
         raise Wrong(complaint, sent=sent, came=shown(datagram), goes_on=True)
 
 
-async def finds_any(trial: Trial, wire: GossipWire, complaint: str, *, genesis: bool) -> None:
+async def check_finds_any(trial: Trial, wire: GossipWire, complaint: str, *, genesis: bool) -> None:
     """Raise `Wrong` if a silent miner is not only slow: it finds no blocks of 64 hashes either."""
     if not trial.fills("{target}"):
         return
-    peers = await Peers.started(trial, EASIEST, genesis=genesis)
+    peers = await MockPeers.started(trial, EASIEST, genesis=genesis)
     # This waits for the port even without blocks, so the time of a compiler does not count.
     await peers.send(wire, [] if genesis else [GENESIS, branch("main")[0]], is_frozen=True)
     vain = f"{complaint} It searches in vain, even with the target 2**250."
     await peers.expect(lambda: len(peers.received) > genesis, vain)
 
 
-async def reads(trial: Trial, wire: GossipWire) -> None:
+async def check_reads_in_time(trial: Trial, wire: GossipWire) -> None:
     """Send a block during a search. The miner must give up this search, or end it soon.
 
     A search that ends soon shows nothing, so the next start gets a harder target.
@@ -126,13 +126,13 @@ async def reads(trial: Trial, wire: GossipWire) -> None:
 async def _old_search_seconds(trial: Trial, wire: GossipWire, target: Target) -> float | None:
     """How long the miner has searched for a child of the first block; None if it has changed."""
     first, second = branch("hard")
-    peers, program = await Peers.started(trial, target), trial.program
+    peers, program = await MockPeers.started(trial, target), trial.program
     await peers.send(wire, [first])
     began, used = program.clock, program.cpu_seconds
 
-    def found() -> Block | None:
-        blocks = (each for each in map(decoded, peers.received) if each.id != second.id)
-        return next((each for each in blocks if each.parent in (first.id, second.id)), None)
+    def found() -> GossipBlock | None:
+        blocks = (block for block in map(decode_block, peers.received) if block.id != second.id)
+        return next((block for block in blocks if block.parent in (first.id, second.id)), None)
 
     await peers.expect(lambda: found() or program.cpu_seconds > used + SEARCH_SECONDS)
     await peers.send(wire, [second])

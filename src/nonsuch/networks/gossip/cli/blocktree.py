@@ -15,7 +15,7 @@ from rich.text import Text
 
 from nonsuch.chain.tree import BlockTree, Entry, branch
 from nonsuch.cli.terminal import printable
-from nonsuch.networks.gossip.messages import Block
+from nonsuch.networks.gossip.messages import GossipBlock
 from nonsuch.text.formatting import plural
 
 COLUMNS_MAX = 6
@@ -24,55 +24,56 @@ COLUMNS_MAX = 6
 NAME_DIGITS = 12
 TEXT_CHARACTERS = 32
 
+_IsOwn = Callable[[GossipBlock], bool]
+
 
 class _Branch(NamedTuple):
     """A side branch: its blocks by height, and the height at which it leaves the chain."""
 
     fork: int
-    blocks: dict[int, Entry[Block]]
+    blocks: dict[int, Entry[GossipBlock]]
 
 
-def draw_tree(tree: BlockTree[Block], is_own: Callable[[Block], bool], rows: int) -> Text:
+def draw_tree(tree: BlockTree[GossipBlock], is_own: _IsOwn, rows: int) -> Text:
     """Draw the last `rows` heights, newest first. Own blocks have a star, the tip is bold."""
     tip = tree.tip
     if tip is None:
         return Text("no block yet", style="dim")
     lowest = max(tree.lowest, tip.height - rows + 1)
-    columns = _columns(tree, lowest)
-    highest = max([tip.height, *(max(each.blocks) for each in columns)])
+    columns = _side_branches(tree, lowest)
+    highest = max([tip.height, *(max(column.blocks) for column in columns)])
     text = Text()
     for height in range(highest, max(lowest, highest - rows + 1) - 1, -1):
         chain = tree.best(height) if height <= tip.height else None
-        here = [each.blocks[height] for each in columns if height in each.blocks]
+        here = [column.blocks[height] for column in columns if height in column.blocks]
         text.append(f"{height:8,}  ", style="dim")
-        text.append(_graph(columns, height, on_chain=chain is not None))
+        text.append(_draw_graph_row(columns, height, on_chain=chain is not None))
         for entry in [chain] if chain else here:
-            text.append_text(_described(entry, is_own, is_tip=entry is tip))
+            text.append_text(_format_block(entry, is_own, is_tip=entry is tip))
         for entry in here if chain else []:
             text.append("   ")
-            text.append_text(_described(entry, is_own, is_tip=False))
+            text.append_text(_format_block(entry, is_own, is_tip=False))
         text.append("\n")
-    text.append(_summary(tree), style="dim")
+    text.append(_format_summary(tree), style="dim")
     return text
 
 
-def _columns(tree: BlockTree[Block], lowest: int) -> list[_Branch]:
+def _side_branches(tree: BlockTree[GossipBlock], lowest: int) -> list[_Branch]:
     """The latest side branches with a block at a drawn height, newest first."""
-    found: list[_Branch] = []
+    branches: list[_Branch] = []
     for leaf in reversed(tree.leaves()):
-        if leaf is tree.tip or leaf.height < lowest or len(found) == COLUMNS_MAX:
+        if leaf is tree.tip or leaf.height < lowest or len(branches) == COLUMNS_MAX:
             continue
-        blocks: dict[int, Entry[Block]] = {}
+        blocks: dict[int, Entry[GossipBlock]] = {}
         for entry in branch(leaf):
             if tree.on_best(entry) or entry.height < lowest:
                 break
             blocks[entry.height] = entry
-        found.append(_Branch(min(blocks) - 1, blocks))
-    return found
+        branches.append(_Branch(min(blocks) - 1, blocks))
+    return branches
 
 
-def _graph(columns: list[_Branch], height: int, *, on_chain: bool) -> str:
-    """One line of the picture: the chain and the side branches."""
+def _draw_graph_row(columns: list[_Branch], height: int, *, on_chain: bool) -> str:
     cells = ["●" if on_chain else " "]
     reach = 0
     for number, column in enumerate(columns, start=1):
@@ -90,9 +91,9 @@ def _graph(columns: list[_Branch], height: int, *, on_chain: bool) -> str:
     return drawn + "  "
 
 
-def _described(entry: Entry[Block], is_own: Callable[[Block], bool], *, is_tip: bool) -> Text:
+def _format_block(entry: Entry[GossipBlock], is_own: _IsOwn, *, is_tip: bool) -> Text:
     block = entry.block
-    data = printable(block.data.decode(errors="replace"))
+    data = printable(block.text)
     if len(data) > TEXT_CHARACTERS:
         data = data[: TEXT_CHARACTERS - 1] + "…"
     own = is_own(block)
@@ -101,7 +102,7 @@ def _described(entry: Entry[Block], is_own: Callable[[Block], bool], *, is_tip: 
     return text.append(data, style=style).append(" *" if own else "", style="green")
 
 
-def _summary(tree: BlockTree[Block]) -> str:
+def _format_summary(tree: BlockTree[GossipBlock]) -> str:
     side = len(tree) - (tree.height + 1 - tree.lowest)
     blocks, orphans = plural(len(tree), "block"), len(tree.orphans)
     return f"{blocks}, {side:,} stale, {orphans} without a parent"

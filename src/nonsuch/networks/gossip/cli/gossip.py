@@ -19,24 +19,23 @@ from nonsuch.cli import options
 from nonsuch.cli.access import check_reach, parse_address
 from nonsuch.cli.input_lines import read_lines
 from nonsuch.cli.inputs import chosen_target
-from nonsuch.cli.join_instructions import Way, joined
+from nonsuch.cli.join_instructions import JoinMethod, joinable
 from nonsuch.cli.logs import Logger, fact_logger
-from nonsuch.cli.node_dashboard import ChainView, Page, Watching, dashboard_token
+from nonsuch.cli.node_dashboard import ChainView, NodeDashboard, Page, dashboard_token
 from nonsuch.cli.options import argument, flag, option
-from nonsuch.cli.serving import Job, Service, new_rng, open_journal, opened_engine, show
+from nonsuch.cli.serving import Job, Service, display_job, new_rng, open_journal, opened_engine
 from nonsuch.cli.terminal import errors, live_line, live_picture
 from nonsuch.errors import check_text
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.live.udp import Datagrams
 from nonsuch.networks.gossip import facts, messages
-from nonsuch.networks.gossip.facts import CallersRefused
-from nonsuch.networks.gossip.messages import Block, Payload
+from nonsuch.networks.gossip.messages import GossipBlock, Payload
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.settings import FIRST_NONCE_MAX, GOSSIP_PORT, GossipSettings
 from nonsuch.networks.gossip.wire import PARENT_FIELD, GossipLines, GossipWire
 from nonsuch.node import LOCAL, Received
-from nonsuch.text.addresses import ANY_ADDRESS, Place, host_of, is_loopback
+from nonsuch.text.addresses import ANY_ADDRESS, HostPort, host_of, is_loopback
 from nonsuch.text.formatting import format_count, plural
 from nonsuch.web.node_reports import NodeSeen, NodesSeen
 from nonsuch.work.presets import GOSSIP_TARGET
@@ -55,8 +54,8 @@ _NO_MINING = dict.fromkeys(
 )
 
 
-@joined(
-    Way(
+@joinable(
+    JoinMethod(
         "miners",
         "0.0.0.0 as its ADDRESS lets",
         "{program} gossip 0.0.0.0 {place}",
@@ -111,13 +110,13 @@ def gossip(
         options.refuse_useless(context, _NO_MINING)
     token = dashboard_token(dashboard, token_file)
     check_text(name or "", "--name")
-    place = parse_address(address, "ADDRESS", GOSSIP_PORT)
-    others = _parse_peers(peers)
-    check_reach(place.host, others)
+    own_address = parse_address(address, "ADDRESS", GOSSIP_PORT)
+    addresses = _parse_peers(peers)
+    check_reach(own_address.host, addresses)
     if genesis not in ("", "genesis"):
         raise LocalError(f"the third argument can only be the word genesis, not {genesis!r}")
     settings = GossipSettings(
-        name=name or _own_name(place),
+        name=name or _default_name(own_address),
         target=chosen_target(target) or GOSSIP_TARGET,
         genesis=bool(genesis),
         genesis_hash=_parse_hash(genesis_hash),
@@ -130,25 +129,27 @@ def gossip(
     core = Miner(settings)
     journal = open_journal(store, messages, "gossip miner")
     log = fact_logger(json=json, verbose=verbose or json)
-    lines = _payloads(payload)
+    lines = _open_payloads(payload)
     wire = GossipWire(parent_field)
-    datagrams = Datagrams(place.host, place.port, tuple(others), lambda: wire)
-    chain = show(lambda _now: _line(core), live_line)
+    datagrams = Datagrams(own_address.host, own_address.port, tuple(addresses), lambda: wire)
+    chain = display_job(lambda _now: _format_status_line(core), live_line)
     if print_tree and not json:
         from nonsuch.networks.gossip.cli.blocktree import draw_tree  # It imports `rich`.
 
-        chain = show(lambda _now: draw_tree(core.tree, core.is_own, DRAWN_ROWS), live_picture)
+        chain = display_job(
+            lambda _now: draw_tree(core.tree, core.is_own, DRAWN_ROWS), live_picture
+        )
     title = f"Gossip miner {settings.name}"
     chain_view = ChainView()
-    watching = Watching(
+    watching = NodeDashboard(
         dashboard,
-        Page("gossip", settings.name, "gossip", title, place.host, token, json=json),
+        Page("gossip", settings.name, "gossip", title, own_address.host, token, json=json),
         log,
-        look=lambda now: [*chain_view.new(core.tree, _content), _seen(core, now)],
+        look=lambda now: [*chain_view.new(core.tree, _block_content), _neighbours_seen(core, now)],
     )
-    jobs: list[Job] = [lambda node: _let_others_in(node, log), chain]
+    jobs: list[Job] = [lambda node: _listen_for_callers(node, log), chain]
     if lines is not None:
-        jobs.append(lambda node: _feed(core, lines, node, log))
+        jobs.append(lambda node: _feed_payloads(core, lines, node, log))
     searching = (
         opened_engine(engine, threads, insecure=insecure, device=device) if mine else nullcontext()
     )
@@ -158,20 +159,20 @@ def gossip(
             log,
             *jobs,
             watching=watching,
-            dial={f"{host}:{port}": Address(host, port, GossipLines) for host, port in others},
+            dial={f"{host}:{port}": Address(host, port, GossipLines) for host, port in addresses},
             datagrams=datagrams,
             journal=journal,
             engine=opened,
         ).run()
 
 
-def _own_name(place: Place) -> str:
+def _default_name(address: HostPort) -> str:
     """A name that other miners do not have. All of them can be at 0.0.0.0."""
-    host = socket.gethostname() if place.host in ANY_ADDRESS else place.host
-    return str(Place(host, place.port))
+    host = socket.gethostname() if address.host in ANY_ADDRESS else address.host
+    return str(HostPort(host, address.port))
 
 
-def _parse_peers(text: str) -> list[Place]:
+def _parse_peers(text: str) -> list[HostPort]:
     parts = [part for part in text.split(",") if part.strip()]
     return [parse_address(part, "a peer", GOSSIP_PORT) for part in parts]
 
@@ -187,22 +188,22 @@ def _parse_hash(text: str | None) -> bytes | None:
         ) from None
 
 
-def _payloads(what: str) -> int | None:
+def _open_payloads(source: str) -> int | None:
     """The descriptor of the file with payloads; None if payloads are counted."""
-    if what == "counter":
+    if source == "counter":
         return None
-    if what == "-":
+    if source == "-":
         return sys.stdin.fileno()
     try:
-        if Path(what).is_dir():
+        if Path(source).is_dir():
             raise IsADirectoryError(errno.EISDIR, "it is a folder")
-        with Path(what).open("rb") as file:  # `os.open` would change the bytes on Windows.
+        with Path(source).open("rb") as file:  # `os.open` would change the bytes on Windows.
             return os.dup(file.fileno())
     except OSError as error:
-        raise LocalError(f"cannot read payloads from {what}: {error.strerror}") from None
+        raise LocalError(f"cannot read payloads from {source}: {error.strerror}") from None
 
 
-async def _let_others_in(node: Node, log: Logger) -> None:
+async def _listen_for_callers(node: Node, log: Logger) -> None:
     """Let miners connect that datagrams do not reach, and warn if other machines can send blocks.
 
     The port is that of the datagrams. The miner also runs if another program has it for TCP.
@@ -210,16 +211,15 @@ async def _let_others_in(node: Node, log: Logger) -> None:
     ((host, port),) = node.addresses
     if not is_loopback(host):
         errors.print(
-            f"nonsuch: other machines can send blocks to {Place(host, port)} without a token"
+            f"nonsuch: other machines can send blocks to {HostPort(host, port)} without a token"
         )
     try:
         await node.listen(Listener(host, port, GossipLines))
     except LocalError as error:
-        log(CallersRefused(str(error)))
+        log(facts.CallersRefused(str(error)))
 
 
-async def _feed(core: Miner, descriptor: int, node: Node, log: Logger) -> None:
-    """Give the miner the lines of a file, at most `PAYLOADS_AHEAD` at once."""
+async def _feed_payloads(core: Miner, descriptor: int, node: Node, log: Logger) -> None:
     try:
         async for line in read_lines(descriptor):
             # A core has no event that says when there is room.
@@ -231,34 +231,34 @@ async def _feed(core: Miner, descriptor: int, node: Node, log: Logger) -> None:
         log(facts.PayloadRefused(str(error)))
 
 
-def _content(block: Block, height: int) -> BlockContent:
+def _block_content(block: GossipBlock, height: int) -> BlockContent:
     return BlockContent(block.id.hex(), height, block.parent.hex(), block.nonce, block.text)
 
 
-def _seen(core: Miner, now: float) -> NodesSeen:
+def _neighbours_seen(core: Miner, now: float) -> NodesSeen:
     """The other miners, for the dashboard of this one.
 
     Those that have called it are known by their hosts: each call has another port.
     """
     others = (
         NodeSeen(
-            host_of(each.address) if each.has_called else "",
+            host_of(peer.address) if peer.has_called else "",
             "gossip",
-            each.address,
-            each.heard,
-            each.tip or None,
-            each.height,
+            peer.address,
+            peer.heard,
+            peer.tip or None,
+            peer.height,
         )
-        for each in core.neighbours(now)
+        for peer in core.neighbours(now)
     )
     return NodesSeen.by(others)
 
 
-def _line(core: Miner) -> str:
-    now = core.statistics()
-    if now.height < 0:
+def _format_status_line(core: Miner) -> str:
+    state = core.statistics()
+    if state.height < 0:
         return "no block yet"
     return (
-        f"height {format_count(now.height)} · {now.tip[:16]}… · {format_count(now.mined)} mined"
-        f" here · {plural(now.reorgs, 'reorganisation')}"
+        f"height {format_count(state.height)} · {state.tip[:16]}… ·"
+        f" {format_count(state.mined)} mined here · {plural(state.reorgs, 'reorganisation')}"
     )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 
 from nonsuch.networks.gossip.plan import PLAN
-from nonsuch.networks.gossip.scenarios.cheats import Cheat
+from nonsuch.networks.gossip.scenarios.cheats import GossipCheat
 from nonsuch.node import Core
 from nonsuch.work.target import Target
 
@@ -13,6 +13,6 @@ FIRST = PLAN.name(1)
 """The miner that makes the first block."""
 
 
-def lazy(target: Target, rng: random.Random) -> Core:
+def lazy_cheat(target: Target, rng: random.Random) -> Core:
     """A miner that sends blocks without work. It does not mine, so its block time has no effect."""
-    return Cheat("lazy", target, 1.0, rng)
+    return GossipCheat("lazy", target, 1.0, rng)

@@ -5,10 +5,10 @@ from __future__ import annotations
 import random
 
 from nonsuch.fleets.localhost import HOST
-from nonsuch.fleets.processes import Arguments, Order, Ports, ProcessFleet, Tell, at
+from nonsuch.fleets.processes import Arguments, EmitFact, LiarOrder, Ports, ProcessFleet, at
 from nonsuch.live.driver import Node
 from nonsuch.live.udp import Datagrams
-from nonsuch.networks.gossip.fleets import FIRST, lazy
+from nonsuch.networks.gossip.fleets import FIRST, lazy_cheat
 from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.wire import GossipWire
 from nonsuch.scenarios.plans import Member
@@ -16,23 +16,23 @@ from nonsuch.web.fleet import ProcessReady
 from nonsuch.work.target import Target
 
 
-def _liar(order: Order, tell: Tell) -> Node:
-    core = lazy(Target(int(order.target)), random.Random())
+def _create_liar_node(order: LiarOrder, notify: EmitFact) -> Node:
+    core = lazy_cheat(Target(int(order.target)), random.Random())
     peers = Datagrams(HOST, order.port, tuple((HOST, port) for port in order.ports), GossipWire)
-    return Node(core, datagrams=peers, ready=lambda _node: tell(ProcessReady(order.name)))
+    return Node(core, datagrams=peers, ready=lambda _node: notify(ProcessReady(order.name)))
 
 
-class Processes(ProcessFleet):
+class GossipProcesses(ProcessFleet):
     """Each miner is a process."""
 
     plan = PLAN
-    liar = _liar
+    liar = _create_liar_node
 
     def arguments(self, member: Member, ports: Ports) -> Arguments:
         """See `ProcessFleet`."""
         name = member.name
-        where = (at(self.host.port(name)), ",".join(map(at, ports)))
+        addresses = (at(self.host.port(name)), ",".join(map(at, ports)))
         first = ("genesis",) if name == FIRST else ()
         store = self.kept("--store", f"{name}.store")
         settings = ("--name", name, "--target", self.target)
-        return "gossip", *where, *first, *settings, *store, *self.threads
+        return "gossip", *addresses, *first, *settings, *store, *self.threads

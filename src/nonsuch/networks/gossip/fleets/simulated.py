@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.networks.gossip.facts import GenesisSeen
-from nonsuch.networks.gossip.fleets import FIRST, lazy
+from nonsuch.networks.gossip.fleets import FIRST, lazy_cheat
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.settings import GossipSettings
@@ -17,7 +17,7 @@ GENESIS_SPEEDUP = 10.0
 machine has this many times the hash rate of all machines together."""
 
 
-class Simulated(SimulatedFleet):
+class GossipSimulation(SimulatedFleet):
     """Each miner is a simulated machine."""
 
     plan = PLAN
@@ -25,7 +25,7 @@ class Simulated(SimulatedFleet):
     def core(self, member: Member) -> Core:
         """See `SimulatedFleet`."""
         if member.name in self.liars:
-            return lazy(self.target, self.world.new_rng())
+            return lazy_cheat(self.target, self.world.new_rng())
         settings = GossipSettings(
             name=member.name,
             target=self.target,
@@ -42,11 +42,11 @@ class Simulated(SimulatedFleet):
         rate = GENESIS_SPEEDUP * self.hashes if member.name == FIRST else member.rate
         super().add_machine(member._replace(rate=rate))
 
-    def hear(self, told: Told) -> None:
+    def hear(self, report: Told) -> None:
         """When the first block is found, its miner gets its normal hash rate."""
-        if isinstance(told.fact, GenesisSeen) and told.node == FIRST:
+        if isinstance(report.fact, GenesisSeen) and report.node == FIRST:
             self.world.set_hash_rate(FIRST, self._members[FIRST].rate or 0.0)
-        super().hear(told)
+        super().hear(report)
 
     def _do_isolate(self, alone: set[str]) -> None:
         """Warn if the network is divided before it has begun: an attacker would always win."""

@@ -18,7 +18,7 @@ from collections import deque
 from collections.abc import Callable, Iterable
 
 from nonsuch.core import BaseCore
-from nonsuch.networks.gossip.messages import NONCE_SIZE, ROOT, Announcement, Block
+from nonsuch.networks.gossip.messages import NONCE_SIZE, ROOT, Announcement, GossipBlock
 from nonsuch.node import Connected, Received, Started
 from nonsuch.work.presets import gossip
 from nonsuch.work.target import Target
@@ -36,13 +36,13 @@ WITHHELD_BLOCKS = 12
 """Length of the secret branch of a withholder."""
 
 
-def mine(data: bytes, parent: bytes, target: Target) -> Block:
+def mine(data: bytes, parent: bytes, target: Target) -> GossipBlock:
     """Mine a block."""
     puzzle = gossip(data, parent)
     nonce = 0
     while not target.admits(puzzle.prove(nonce).rank):
         nonce += 1
-    return Block(data, parent, nonce.to_bytes(NONCE_SIZE, "big"), target.work)
+    return GossipBlock(data, parent, nonce.to_bytes(NONCE_SIZE, "big"), target.work)
 
 
 class Follower(BaseCore):
@@ -61,18 +61,18 @@ class Follower(BaseCore):
         self._tip = tip
         self._heights = {ROOT: -1, tip: -1 if tip == ROOT else 0}
         self._peers: list[int] = []
-        self._secret: list[Block] = []
+        self._secret: list[GossipBlock] = []
         self._number = 0
 
     def on_started(self, event: Started) -> None:
         """Begin to act."""
-        self._tick()
+        self._on_tick()
 
-    def _tick(self) -> None:
-        self.at(self.now + self.tick_seconds, self._tick)
-        self._act()
+    def _on_tick(self) -> None:
+        self.at(self.now + self.tick_seconds, self._on_tick)
+        self._act_on_tick()
 
-    def _act(self) -> None:
+    def _act_on_tick(self) -> None:
         """Do something."""
 
     def on_connected(self, event: Connected) -> None:
@@ -82,34 +82,33 @@ class Follower(BaseCore):
     def on_received(self, event: Received) -> None:
         """Take a block."""
         if isinstance(event.message, Announcement):
-            self._hear(Block.of(event.message, self._target.work))
+            self._on_block(GossipBlock.of(event.message, self._target.work))
 
-    def _hear(self, block: Block) -> None:
+    def _on_block(self, block: GossipBlock) -> None:
         height = self._heights.get(block.parent)
         if height is not None and block.id not in self._heights:
             self._heights[block.id] = height + 1
             if height + 1 > self._heights[self._tip]:
                 self._tip = block.id
 
-    def _mined(self, parent: bytes) -> Block:
+    def _mine_block(self, parent: bytes) -> GossipBlock:
         self._number += 1
         return mine(b"%b %d" % (self._name.encode(), self._number), parent, self._target)
 
-    def _say(self, *blocks: Block) -> None:
-        """Send blocks to all peers."""
-        self._repeat(block.announcement for block in blocks)
+    def _broadcast_blocks(self, *blocks: GossipBlock) -> None:
+        self._broadcast(block.announcement for block in blocks)
 
-    def _repeat(self, announcements: Iterable[Announcement]) -> None:
-        for each in announcements:
+    def _broadcast(self, announcements: Iterable[Announcement]) -> None:
+        for announcement in announcements:
             for peer in self._peers:
-                self.send(peer, each)
+                self.send(peer, announcement)
 
     def check_invariants(self) -> None:
         """Assert every invariant."""
         assert self._tip in self._heights
 
 
-class Cheat(Follower):
+class GossipCheat(Follower):
     """One of `CHEATS`. It mines one block each `block_seconds`. Only a spoofer uses `forge`."""
 
     def __init__(
@@ -125,34 +124,34 @@ class Cheat(Follower):
         self._forge = forge
         self.heard: deque[Announcement] = deque(maxlen=HEARD_MAX)
 
-    def _hear(self, block: Block) -> None:
+    def _on_block(self, block: GossipBlock) -> None:
         self.heard.append(block.announcement)
-        super()._hear(block)
+        super()._on_block(block)
 
-    def _act(self) -> None:
+    def _act_on_tick(self) -> None:
         match self._name:
             case "storm" if self.heard:
-                self._repeat(self._rng.choices(self.heard, k=STORM_DATAGRAMS))
+                self._broadcast(self._rng.choices(self.heard, k=STORM_DATAGRAMS))
             case "lazy":
                 self._number += 1
                 data = b"lazy %d" % self._number
-                self._repeat([Announcement(data, self._tip, bytes(NONCE_SIZE))])
+                self._broadcast([Announcement(data, self._tip, bytes(NONCE_SIZE))])
             case "flooder":
-                self._say(self._mined(self._rng.randbytes(len(ROOT))))
+                self._broadcast_blocks(self._mine_block(self._rng.randbytes(len(ROOT))))
             case "spoofer" if self._forge is not None:
                 self._forge()
-            case "equivocator" if self._finds():
-                blocks = self._mined(self._tip), self._mined(self._tip)
-                for place, peer in enumerate(self._peers):
-                    self.send(peer, blocks[place >= len(self._peers) // 2].announcement)
-            case "withholder" if self._finds():
-                self._secret.append(self._mined(self._secret[-1].id if self._secret else self._tip))
+            case "equivocator" if self._finds_block_now():
+                blocks = self._mine_block(self._tip), self._mine_block(self._tip)
+                for index, peer in enumerate(self._peers):
+                    self.send(peer, blocks[index >= len(self._peers) // 2].announcement)
+            case "withholder" if self._finds_block_now():
+                parent = self._secret[-1].id if self._secret else self._tip
+                self._secret.append(self._mine_block(parent))
                 if len(self._secret) >= WITHHELD_BLOCKS:
-                    self._say(*self._secret)
+                    self._broadcast_blocks(*self._secret)
                     self._secret.clear()
             case _:
                 pass
 
-    def _finds(self) -> bool:
-        """Whether it finds a block in this tick."""
+    def _finds_block_now(self) -> bool:
         return self._tip != ROOT and self._rng.random() <= self._chance

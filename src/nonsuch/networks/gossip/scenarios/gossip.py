@@ -10,7 +10,7 @@ and these must hold:
 * its branch has at least as much work as any that they knew when the faults ended;
 * every core's own `check_invariants` held after every event.
 
-During the whole run, each miner must search, and must get the blocks of a better chain (`_waits`).
+At all times, each miner must search, and get the blocks of a better chain (`_stalled_miners`).
 
 `stale_share` measures the same miners with no fault but lost datagrams.
 """
@@ -23,11 +23,11 @@ from functools import partial
 from nonsuch.networks.gossip.facts import MiningPaused
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.plan import PLAN
-from nonsuch.networks.gossip.scenarios.cheats import CHEATS, Cheat
+from nonsuch.networks.gossip.scenarios.cheats import CHEATS, GossipCheat
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.networks.gossip.wire import GossipWire
 from nonsuch.node import Core
-from nonsuch.scenarios.base import STREAMS, BaseStory, Broken, Scenario, some_clock
+from nonsuch.scenarios.base import STREAMS, BaseStory, Broken, Scenario, random_clock
 from nonsuch.sim.network import TORTURE, Conditions
 from nonsuch.sim.world import Ranks, World
 from nonsuch.work.target import Target
@@ -60,7 +60,7 @@ MEASURED_RATE = 400 / 15
 """Hash rate at which three miners find a block every five seconds, like the homework's."""
 
 
-class Story(BaseStory, frozen=True):
+class GossipStory(BaseStory, frozen=True):
     """The result of a successful run."""
 
     height: int
@@ -75,16 +75,16 @@ def stale_share(loss: float, seeds: Iterable[int]) -> tuple[float, int]:
     """
     beside = total = 0
     for seed in seeds:
-        group = _Group(World(seed, Conditions(loss=loss)), ["a", "b", "c"], MEASURED_RATE)
+        group = _HonestMiners(World(seed, Conditions(loss=loss)), ["a", "b", "c"], MEASURED_RATE)
         group.world.run(MEASURED_SECONDS)
-        group.settle()
+        group.leave_one_mining()
         blocks = {entry.block.id for name in group.names for entry in group.miner(name).tree}
         total += len(blocks)
         beside += len(blocks) - group.miner("a").tree.height - 1
     return beside / total, total
 
 
-class _Group:
+class _HonestMiners:
     """Honest miners in a simulation. Each is a peer of all others and of `others`."""
 
     def __init__(
@@ -103,28 +103,27 @@ class _Group:
 
     def add(self, name: str, factory: Callable[[], Core], hash_rate: float) -> None:
         """Add a machine that knows all others."""
-        peers = [each for each in (*self.names, *self._others) if each != name]
+        peers = [peer for peer in (*self.names, *self._others) if peer != name]
         self.world.add(
-            name, factory, hash_rate=hash_rate, **PLAN.links(peers), **some_clock(self.world.rng)
+            name, factory, hash_rate=hash_rate, **PLAN.links(peers), **random_clock(self.world.rng)
         )
 
     def miner(self, name: str) -> Miner:
         return self.world.core_of(name, Miner)
 
-    def agree(self) -> bool:
-        """Whether all have the same tip."""
+    def have_same_tip(self) -> bool:
         tips = (self.miner(name).tree.tip for name in self.names)
         ids = {None if tip is None else tip.block.id for tip in tips}
         return len(ids) == 1 and None not in ids
 
-    def settle(self) -> None:
+    def leave_one_mining(self) -> None:
         """Let only one miner continue: equal branches are decided by its next block."""
         for name in self.names[1:]:
             self.world.set_hash_rate(name, 0)
         self.world.set_hash_rate(self.names[0], HASH_RATE)
 
 
-class Play(Scenario[Story]):
+class GossipScenario(Scenario[GossipStory]):
     """One run of the scenario."""
 
     network = "gossip"
@@ -136,30 +135,30 @@ class Play(Scenario[Story]):
         rng = self.rng
         self.cheats = tuple(rng.sample(CHEATS, rng.choice([0, 0, 1, 1, 2, 3])))
         names = self.member_names(rng.randint(2, 5))
-        self._group = _Group(self.world, names, HASH_RATE, self.cheats)
+        self._group = _HonestMiners(self.world, names, HASH_RATE, self.cheats)
         for kind in self.cheats:
-            self._group.add(kind, partial(self._cheat, kind), 0.0)
+            self._group.add(kind, partial(self._create_cheat, kind), 0.0)
 
-    def play(self) -> Story:
+    def play(self) -> GossipStory:
         """See `Scenario`."""
         group = self._group
-        self.bound_waits(self._waits, WAIT_SECONDS_MAX)
+        self.bound_waits(self._stalled_miners, WAIT_SECONDS_MAX)
         self.run_faults()
         self.end_faults(group.names, self.cheats)
-        group.settle()
-        most = max(self._work(name) for name in group.names)
-        self.wait_until(group.agree, MENDED_SECONDS, "the miners have different tips")
-        if min(self._work(name) for name in group.names) < most:
+        group.leave_one_mining()
+        most = max(self._chainwork_of(name) for name in group.names)
+        self.wait_until(group.have_same_tip, MENDED_SECONDS, "the miners have different tips")
+        if min(self._chainwork_of(name) for name in group.names) < most:
             raise Broken(f"a branch with more work, {most}, was lost: {self.progress()}")
         reorgs = max(group.miner(name).statistics().reorgs for name in group.names)
-        return Story(*self.story_fields(), group.miner(group.names[0]).tree.height, reorgs)
+        return GossipStory(*self.story_fields(), group.miner(group.names[0]).tree.height, reorgs)
 
-    def _cheat(self, kind: str) -> Core:
-        return Cheat(kind, TARGET, CHEAT_BLOCK_SECONDS, self.world.new_rng(), self._forge)
+    def _create_cheat(self, kind: str) -> Core:
+        rng = self.world.new_rng()
+        return GossipCheat(kind, TARGET, CHEAT_BLOCK_SECONDS, rng, self._send_forgery)
 
-    def _forge(self) -> None:
-        """Send old blocks and garbage with the address of an honest miner."""
-        core, rng = self.world.core_of("spoofer", Cheat), self.world.rng
+    def _send_forgery(self) -> None:
+        core, rng = self.world.core_of("spoofer", GossipCheat), self.world.rng
         target, source = rng.choice(self._group.names), rng.choice(self._group.names)
         data = rng.randbytes(40)
         if core.heard and rng.random() < 0.8:
@@ -172,7 +171,7 @@ class Play(Scenario[Story]):
         victim = rng.choice(names)
         seconds = rng.uniform(0.1, 15)
         keep_disk = rng.random() < 0.7
-        acts: list[Callable[[], object]] = [
+        faults: list[Callable[[], object]] = [
             partial(self.crash, victim, seconds, keep_disk=keep_disk),
             partial(self.freeze, victim, seconds),
             partial(self.partition, {victim}, (*names, *self.cheats), seconds),
@@ -180,10 +179,10 @@ class Play(Scenario[Story]):
             partial(self.world.set_hash_rate, victim, 5 * HASH_RATE),
         ]
         if victim != names[0]:  # If all had moved, none could find another.
-            acts.append(partial(self.world.move, victim))
-        return rng.choice(acts)
+            faults.append(partial(self.world.move, victim))
+        return rng.choice(faults)
 
-    def _waits(self) -> Iterator[str]:
+    def _stalled_miners(self) -> Iterator[str]:
         """Miners that do not search, and those that get no further on a chain with more work."""
         world, group = self.world, self._group
         for name in group.names:
@@ -194,13 +193,14 @@ class Play(Scenario[Story]):
                 yield f"{name} does not search"
             for other in group.names:
                 moved = world.network.has_moved(name) and world.network.has_moved(other)
-                is_behind = self._work(name) < self._work(other)
+                is_behind = self._chainwork_of(name) < self._chainwork_of(other)
                 if is_behind and not moved and world.in_touch(name, other):
                     tree = group.miner(other).tree
-                    known = sum(each.block.id in miner.tree for each in filter(tree.on_best, tree))
-                    yield f"{name} lacks the blocks of {other} after the first {known}"
+                    chain = filter(tree.on_best, tree)
+                    count = sum(entry.block.id in miner.tree for entry in chain)
+                    yield f"{name} lacks the blocks of {other} after the first {count}"
 
-    def _work(self, name: str) -> int:
+    def _chainwork_of(self, name: str) -> int:
         tip = self._group.miner(name).tree.tip
         return 0 if tip is None else tip.chainwork
 

@@ -21,8 +21,8 @@ from nonsuch.networks.gossip.scenarios.mixed import (
     FOUND_SECONDS,
     STILL_SECONDS,
     TARGET,
-    Made,
-    Mixed,
+    MinedBlock,
+    MixedNetwork,
 )
 from nonsuch.scenarios.base import BaseStory
 from nonsuch.sim.conditions import LAN
@@ -45,14 +45,14 @@ WATCHED_BLOCKS = 10
 """Blocks of third-party miners that follow each gap, at least."""
 
 
-class Story(BaseStory, frozen=True):
+class GapStory(BaseStory, frozen=True):
     """The result of a successful run. `gap` is one of `GAPS`."""
 
     gap: str
     speed: float
 
 
-class Play(Mixed[Story]):
+class GapScenario(MixedNetwork[GapStory]):
     """One run."""
 
     network = "gossip-gaps"
@@ -68,55 +68,54 @@ class Play(Mixed[Story]):
         for names, speed in ((self._theirs, 1.0), (self._ours, self._speed)):
             self._rates |= dict.fromkeys(names, speed * TARGET.work / BLOCK_SECONDS / len(names))
 
-    def play(self) -> Story:
+    def play(self) -> GapStory:
         """See `Scenario`."""
         world, blocks = self.world, self._blocks
         for name in self._all:
-            self._add(name)
+            self._add_miner(name)
         self.wait_until(
             lambda: len(blocks) > self._before, SLOWEST_SECONDS, "there are too few blocks"
         )
         if self._gap != "lost":
             world.run(world.seconds + self.rng.uniform(0, BLOCK_SECONDS))
-            self.wait_until(self._is_quiet, FOUND_SECONDS, "blocks are always on their way")
+            self.wait_until(self._is_all_sent, FOUND_SECONDS, "blocks are always on their way")
             self.draw_fault()()
         self._await_blocks(self._theirs, WATCHED_BLOCKS)
         self._await_blocks(self._ours, 1)
-        return Story(*self.story_fields(), self._gap, self._speed)
+        return GapStory(*self.story_fields(), self._gap, self._speed)
 
     def _await_blocks(self, names: list[str], count: int) -> None:
-        """Wait until these miners have made more blocks, and all have the same tip."""
         for _ in range(count):
-            has_made = partial(self._has_made, names, len(self._blocks))
+            has_made = partial(self._has_new_block_by, names, len(self._blocks))
             self.wait_until(has_made, SLOWEST_SECONDS, "no new block")
         # Before ours adopt a branch, they wait for 12 times the time between their peers' blocks.
-        self.wait_until(self._agree, SLOWEST_SECONDS, "the miners have different tips")
+        self.wait_until(self._have_same_tip, SLOWEST_SECONDS, "the miners have different tips")
 
-    def _has_made(self, names: list[str], known: int) -> bool:
-        return len(self._blocks) > known and self._latest().miner in names
+    def _has_new_block_by(self, names: list[str], count: int) -> bool:
+        return len(self._blocks) > count and self._latest_block().miner in names
 
-    def _is_quiet(self) -> bool:
+    def _is_all_sent(self) -> bool:
         """Whether ours have sent their last block, and not only the old ones before it."""
-        return not self._blocks or self.world.seconds > self._latest().seconds + STILL_SECONDS
+        return not self._blocks or self.world.seconds > self._latest_block().seconds + STILL_SECONDS
 
-    def _latest(self) -> Made:
+    def _latest_block(self) -> MinedBlock:
         return next(reversed(self._blocks.values()))
 
-    def _made(self, block: bytes, made: Made) -> None:
+    def _on_mined(self, block: bytes, made: MinedBlock) -> None:
         is_ours = made.miner in self._ours
         is_due = self._gap == "lost" and len(self._blocks) >= self._before and not self._lost
         self.world.heal()
-        if is_due and (self._is_quiet() or not is_ours):
+        if is_due and (self._is_all_sent() or not is_ours):
             self._lost.add(block)
             others = self._theirs if is_ours else self._ours
             self.world.partition({made.miner}, {*others}, seconds=STILL_SECONDS, one_way=True)
-        super()._made(block, made)
+        super()._on_mined(block, made)
 
     def draw_fault(self) -> Callable[[], object]:
         """See `Scenario`."""
-        return partial(self._leave, self.rng.choice(AWAY_SECONDS))
+        return partial(self._crash_our_miners, self.rng.choice(AWAY_SECONDS))
 
-    def _leave(self, seconds: float) -> None:
+    def _crash_our_miners(self, seconds: float) -> None:
         for name in self._ours[: 1 if self._gap == "one" else None]:
             away = seconds * self.rng.uniform(1.0, 1.2)
             self.crash(name, away, keep_disk=self._gap != "empty")

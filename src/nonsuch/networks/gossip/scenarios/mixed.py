@@ -13,8 +13,8 @@ third-party miner that crashes has lost its chain. Then all faults end, and thes
 A third-party miner stands still for good if it has missed a block that none of ours has. Its owner
 must start it again, and so does this scenario.
 
-**At every moment** after all have joined, `Mixed` judges what ours do to third-party miners. It
-pauses from the first fault that ours cannot notice until all agree again: lost datagrams, a cut
+**At every moment** after all have joined, `MixedNetwork` judges what ours do to third-party miners.
+It pauses from the first fault that ours cannot notice until all agree again: lost datagrams, a cut
 line, a fault of a third-party miner.
 
 A third-party miner that is alone never stands still. So ours break a rule if
@@ -29,10 +29,10 @@ These cases are excepted, since this wire has no way to ask a miner where it is:
   one was lost. Third-party miners stop each other in the same way.
 * Two of ours may find blocks at almost the same time, and the older block may arrive last.
 * One of ours may be killed or frozen in the milliseconds between old blocks and its new one.
-* If several of ours have all lost a block, they cannot tell the branch behind it from an attack. If
+* If several of ours have all lost a block, the branch behind it looks like an attack to them. If
   they have made most blocks, the longer branch wins.
 
-The pauses of our own miners have bounds too, also during faults (`_idle`).
+The pauses of our own miners have bounds too, also during faults (`_our_idle_miners`).
 """
 
 from __future__ import annotations
@@ -47,12 +47,12 @@ from nonsuch.networks.gossip.messages import Payload
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.missed_blocks import PAUSE_SECONDS_MAX
 from nonsuch.networks.gossip.plan import PLAN
-from nonsuch.networks.gossip.scenarios.third_party_models import FIELDS, Published, PublishedBlock
+from nonsuch.networks.gossip.scenarios.third_party_models import FIELDS, BlockModel, MinerModel
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.node import LOCAL, Core, Received
-from nonsuch.scenarios.base import WATCH_SECONDS, BaseStory, Broken, S, Scenario, some_clock
-from nonsuch.scenarios.block_shares import Share, is_likely
-from nonsuch.scenarios.cores import Plain
+from nonsuch.scenarios.base import WATCH_SECONDS, BaseStory, Broken, S, Scenario, random_clock
+from nonsuch.scenarios.block_shares import Share, is_share_likely
+from nonsuch.scenarios.cores import RawBytesWire
 from nonsuch.sim.conditions import LAN, Conditions
 from nonsuch.sim.datagrams import Datagrams
 from nonsuch.sim.world import Ranks, Told
@@ -98,7 +98,7 @@ REPLACED_MAX = 5
 """Users of Bitcoin trust a block if it and its successors are six."""
 
 
-class Made(NamedTuple):
+class MinedBlock(NamedTuple):
     """A block, the miner that has made it, and when."""
 
     parent: bytes
@@ -107,7 +107,7 @@ class Made(NamedTuple):
     seconds: float
 
 
-class Story(BaseStory, frozen=True):
+class MixedGossipStory(BaseStory, frozen=True):
     """The result of a successful run.
 
     `shares` has the last blocks of each miner, and `chance` is the share of the third-party miners
@@ -119,7 +119,7 @@ class Story(BaseStory, frozen=True):
     chance: float
 
 
-class Mixed(Scenario[S]):
+class MixedNetwork(Scenario[S]):
     """A network with up to `miners_max` miners of each kind, which judges ours.
 
     A scenario puts the ids of the blocks that it drops into `_lost`. It clears `_judges` during
@@ -137,71 +137,75 @@ class Mixed(Scenario[S]):
         self._rates = {name: rng.choice(HASH_RATES) for name in self._all}
         self._field, self._temporary = rng.choice(FIELDS), rng.random() < 0.5
         self._first = rng.choice(self._all)
-        self._blocks: dict[bytes, Made] = {}
+        self._blocks: dict[bytes, MinedBlock] = {}
         self._lost: set[bytes] = set()
         self._judges = True
         self._stopped_at: dict[str, float] = {}
         # A wait may begin just after one check, and end just before another.
-        self.bound_waits(self._stopped, STILL_SECONDS - 2 * WATCH_SECONDS)
-        self.bound_waits(lambda: self._idle(f" after block {len(self._blocks)}"), WAIT_SECONDS_MAX)
-        self.bound_waits(self._idle, IDLE_SECONDS_MAX)
+        self.bound_waits(self._miners_we_stopped, STILL_SECONDS - 2 * WATCH_SECONDS)
+        self.bound_waits(
+            lambda: self._our_idle_miners(f" after block {len(self._blocks)}"), WAIT_SECONDS_MAX
+        )
+        self.bound_waits(self._our_idle_miners, IDLE_SECONDS_MAX)
 
-    def _add(self, name: str) -> None:
-        peers = [each for each in self._all if each != name]
+    def _add_miner(self, name: str) -> None:
+        peers = [peer for peer in self._all if peer != name]
         links = PLAN.links(peers)
-        make = self._our_miner if name in self._ours else self._their_miner
+        make = self._create_our_miner if name in self._ours else self._create_their_miner
         if name in self._theirs:
-            links = {"datagrams": Datagrams(tuple(peers), Plain, self._temporary)}
+            links = {"datagrams": Datagrams(tuple(peers), RawBytesWire, self._temporary)}
         rate = self._rates[name]
-        clock = some_clock(self.rng)
+        clock = random_clock(self.rng)
         self.world.add(name, partial(make, name), hash_rate=rate, **links, **clock)
 
-    def _our_miner(self, name: str) -> Core:
+    def _create_our_miner(self, name: str) -> Core:
         genesis = f"genesis of seed {self.seed}".encode()
         begins = name == self._first
         return Miner(GossipSettings(name, TARGET, genesis=begins, genesis_data=genesis, calls=True))
 
-    def _their_miner(self, name: str) -> Core:
-        return Published(
+    def _create_their_miner(self, name: str) -> Core:
+        return MinerModel(
             name,
             TARGET,
             self.world.new_rng(),
             field=self._field,
             begins=name == self._first and not self._blocks,
-            hear=partial(self._note, name),
-            taken=partial(self._taken, name),
+            on_mined=partial(self._on_their_block_mined, name),
+            on_read=partial(self._on_their_block_read, name),
         )
 
-    def _note(self, name: str, block: PublishedBlock) -> None:
-        self._made(block.hash(), Made(block.previous, block.data, name, self.world.seconds))
+    def _on_their_block_mined(self, name: str, block: BlockModel) -> None:
+        mined = MinedBlock(block.previous, block.data, name, self.world.seconds)
+        self._on_mined(block.hash(), mined)
 
-    def hear(self, told: Told) -> None:
+    def hear(self, report: Told) -> None:
         """See `Scenario`."""
-        if isinstance(told.fact, facts.BlockMined):
-            block, parent = bytes.fromhex(told.fact.block), bytes.fromhex(told.fact.parent)
-            self._made(block, Made(parent, told.fact.data.encode(), told.node, told.seconds))
+        if isinstance(fact := report.fact, facts.BlockMined):
+            block, parent = bytes.fromhex(fact.block), bytes.fromhex(fact.parent)
+            mined = MinedBlock(parent, fact.data.encode(), report.node, report.seconds)
+            self._on_mined(block, mined)
 
-    def _made(self, block: bytes, made: Made) -> None:
+    def _on_mined(self, block: bytes, made: MinedBlock) -> None:
         self._blocks[block] = made
 
-    def _tip(self, name: str) -> bytes:
+    def _tip_of(self, name: str) -> bytes:
         core = self.world.core(name)
-        if isinstance(core, Published):
+        if isinstance(core, MinerModel):
             return core.tip if core.knows(core.tip) else b""
         assert isinstance(core, Miner)
         return b"" if core.tree.tip is None else core.tree.tip.block.id
 
-    def _agree(self) -> bool:
-        tips = {self._tip(name) for name in self._all}
+    def _have_same_tip(self) -> bool:
+        tips = {self._tip_of(name) for name in self._all}
         return len(tips) == 1 and b"" not in tips
 
     def progress(self) -> dict[str, str]:
         """See `Scenario`."""
-        return {name: self._tip(name).hex()[:12] for name in self._all}
+        return {name: self._tip_of(name).hex()[:12] for name in self._all}
 
     # Checks at every moment.
 
-    def _branch(self, tip: bytes) -> list[bytes]:
+    def _ids_up_to(self, tip: bytes) -> list[bytes]:
         """The ids of all blocks that lead to this one, the first one first."""
         ids = []
         while tip in self._blocks:
@@ -209,14 +213,14 @@ class Mixed(Scenario[S]):
             tip = self._blocks[tip].parent
         return ids[::-1]
 
-    def _taken(
-        self, name: str, sender: str, read: PublishedBlock, before: bytes, stopped: bool
+    def _on_their_block_read(
+        self, name: str, sender: str, read: BlockModel, before: bytes, stopped: bool
     ) -> None:
         """A third-party miner has read a block. Its tip was `before`; its search has `stopped`."""
-        miner, now = self.world.core_of(name, Published), self.world.seconds
+        miner, now = self.world.core_of(name, MinerModel), self.world.seconds
         block = read.hash()
         # Our miner's report of its block may still wait for the disk.
-        self._blocks.setdefault(block, Made(read.previous, read.data, sender, now))
+        self._blocks.setdefault(block, MinedBlock(read.previous, read.data, sender, now))
         if miner.searches:
             self._stopped_at.pop(name, None)
         if not self._judges or sender not in self._ours:
@@ -226,9 +230,9 @@ class Mixed(Scenario[S]):
         elif stopped:
             self._stopped_at[name] = now
         if read.previous != before:
-            self._check_replaced(name, before, miner.tip)
+            self._check_reorg_depth(name, before, miner.tip)
 
-    def _senders(self, since: float) -> set[str]:
+    def _recent_senders(self, since: float) -> set[str]:
         """Those of ours that may still have been sending a block at this time, or later."""
         recent = (made for made in self._blocks.values() if made.seconds > since - STILL_SECONDS)
         return {made.miner for made in recent if made.miner in self._ours}
@@ -238,28 +242,28 @@ class Mixed(Scenario[S]):
         is_unknown = tip in self._lost or (
             self.world.seconds < self._blocks[tip].seconds + STILL_SECONDS
         )
-        return block != tip and is_unknown and len(self._branch(block)) == len(self._branch(tip))
+        is_rival = block != tip and is_unknown
+        return is_rival and len(self._ids_up_to(block)) == len(self._ids_up_to(tip))
 
-    def _stopped(self) -> Iterator[str]:
+    def _miners_we_stopped(self) -> Iterator[str]:
         for name, since in self._stopped_at.items():
-            if self._judges and len(self._senders(since)) < 2:
+            if self._judges and len(self._recent_senders(since)) < 2:
                 yield f"{name} stands still since {since:.3f} s, stopped by a block from ours"
 
-    def _idle(self, when: str = "") -> Iterator[str]:
-        """Those of ours that have a chain, but do not search."""
+    def _our_idle_miners(self, when: str = "") -> Iterator[str]:
         for name in self._ours:
             miner = self.world.core_of(name, Miner)
             if not miner.searches and miner.tree.tip and self.world.in_touch(name):
                 yield f"{name} does not search{when}"
 
-    def _check_replaced(self, name: str, before: bytes, tip: bytes) -> None:
-        left = {*self._branch(before)} - {*self._branch(tip)} if tip != before else set()
-        replaced = sum(self._blocks[each].miner not in self._ours for each in left)
+    def _check_reorg_depth(self, name: str, before: bytes, tip: bytes) -> None:
+        left = {*self._ids_up_to(before)} - {*self._ids_up_to(tip)} if tip != before else set()
+        replaced = sum(self._blocks[block].miner not in self._ours for block in left)
         if replaced > REPLACED_MAX and not (self._lost and len(self._ours) > 1):
             raise Broken(f"ours have replaced {replaced} blocks of third-party miners at {name}")
 
 
-class Play(Mixed[Story]):
+class MixedGossipScenario(MixedNetwork[MixedGossipStory]):
     """One run."""
 
     network = "gossip-published"
@@ -271,93 +275,96 @@ class Play(Mixed[Story]):
         self._steady = self._ours[0]
         self._payloads: list[bytes] = []
 
-    def play(self) -> Story:
+    def play(self) -> MixedGossipStory:
         """See `Scenario`."""
         world, others = self.world, [name for name in self._all if name != self._first]
         self._judges = False
         for name in self._all:
-            self._add(name)
+            self._add_miner(name)
         for name in others:
             world.crash(name)
-        self.wait_until(lambda: bool(self._tip(self._first)), FOUND_SECONDS, "there is no genesis")
+        self.wait_until(
+            lambda: bool(self._tip_of(self._first)), FOUND_SECONDS, "there is no genesis"
+        )
         for name in others:
             self.after(self.rng.uniform(0, JOINED_SECONDS), partial(world.restart, name))
         world.run(world.seconds + JOINED_SECONDS)
         self.wait_until(
-            lambda: all(map(self._tip, self._all)), FOUND_SECONDS, "a miner has no chain"
+            lambda: all(map(self._tip_of, self._all)), FOUND_SECONDS, "a miner has no chain"
         )
-        self._judges = self._agree() and not world.network.conditions.loss
-        self._submit()
+        self._judges = self._have_same_tip() and not world.network.conditions.loss
+        self._submit_payloads()
         self.run_faults()
         self.end_faults(self._all)
         world.network.conditions = LAN
-        self._settle()
+        self._await_consensus()
         world.run(world.seconds + STILL_SECONDS)  # Answers to an old tip may still be on their way.
         self._judges = True
-        shares = self._compare()
+        shares = self._check_block_shares()
         # A slow miner needs some time for its last payloads.
-        self.wait_until(self._has_mined, FOUND_SECONDS, "payloads still wait")
+        self.wait_until(self._are_payloads_mined, FOUND_SECONDS, "payloads still wait")
         self._check_payloads()
         adopted = self.count_facts(facts.BeginningMissing)
         chance = sum(self._rates[name] for name in self._theirs) / sum(self._rates.values())
-        return Story(*self.story_fields(), adopted, shares, chance)
+        return MixedGossipStory(*self.story_fields(), adopted, shares, chance)
 
     def draw_fault(self) -> Callable[[], object]:
         """See `Scenario`."""
         rng = self.rng
         victim, seconds = rng.choice(self._all), rng.uniform(0.1, 20)
         cut = partial(self.partition, {victim}, self._all, seconds)
-        acts: list[Callable[[], object]] = [partial(self.freeze, victim, seconds), cut]
+        faults: list[Callable[[], object]] = [partial(self.freeze, victim, seconds), cut]
         if victim != self._steady:
-            acts += [partial(self.crash, victim, seconds)] * 2
-        act = rng.choice(acts)
-        return partial(self._cause, act, victim, judged=act is not cut and victim in self._ours)
+            faults += [partial(self.crash, victim, seconds)] * 2
+        fault = rng.choice(faults)
+        judged = fault is not cut and victim in self._ours
+        return partial(self._inject_fault, fault, victim, judged=judged)
 
-    def _cause(self, fault: Callable[[], object], victim: str, *, judged: bool) -> None:
-        self._judges &= judged and victim not in self._senders(self.world.seconds)
+    def _inject_fault(self, fault: Callable[[], object], victim: str, *, judged: bool) -> None:
+        self._judges &= judged and victim not in self._recent_senders(self.world.seconds)
         fault()
 
-    def _settle(self) -> None:
+    def _await_consensus(self) -> None:
         """Wait for consensus. Restart third-party miners that are stuck."""
         world = self.world
-        if world.run_until(self._agree, STUCK_SECONDS):
+        if world.run_until(self._have_same_tip, STUCK_SECONDS):
             return
-        best = self._tip(self._steady)
+        best = self._tip_of(self._steady)
         for name in self._theirs:
-            if not world.core_of(name, Published).knows(best):
+            if not world.core_of(name, MinerModel).knows(best):
                 world.restart(name)
-        self.wait_until(self._agree, FOUND_SECONDS, "the miners have different tips")
+        self.wait_until(self._have_same_tip, FOUND_SECONDS, "the miners have different tips")
 
-    def _compare(self) -> dict[str, int]:
-        """Compare each miner's share of the next blocks with its share of the speed."""
-        since = len(self._branch(self._tip(self._steady)))
-        self._submit()
+    def _check_block_shares(self) -> dict[str, int]:
+        since = len(self._ids_up_to(self._tip_of(self._steady)))
+        self._submit_payloads()
         speed = sum(self._rates.values())
         seconds = FAIR_BLOCKS * TARGET.work / speed
         self.world.run(self.world.seconds + seconds)
-        self.wait_until(self._agree, FOUND_SECONDS, "the miners part without any fault")
-        blocks = self._branch(self._tip(self._steady))[since:]
-        made = Counter(self._blocks[block].miner for block in blocks)
+        self.wait_until(self._have_same_tip, FOUND_SECONDS, "the miners part without any fault")
+        blocks = self._ids_up_to(self._tip_of(self._steady))[since:]
+        counts = Counter(self._blocks[block].miner for block in blocks)
         for name in self._all:
             chances = (self._rates[name] / speed,) * len(blocks)
-            if not is_likely(Share(name, made[name], chances)):
-                raise Broken(f"{name} has {made[name]} of {len(blocks)} blocks: {self._rates}")
-        return dict(made)
+            if not is_share_likely(Share(name, counts[name], chances)):
+                raise Broken(f"{name} has {counts[name]} of {len(blocks)} blocks: {self._rates}")
+        return dict(counts)
 
-    def _submit(self) -> None:
+    def _submit_payloads(self) -> None:
         for _ in range(PAYLOADS):
             data = f"payload {len(self._payloads)} of seed {self.seed}".encode()
             self._payloads.append(data)
             self.world.deliver(self._steady, Received(LOCAL, Payload(data)))
 
-    def _has_mined(self) -> bool:
-        """Whether all have the same chain, and no payload waits."""
-        return self._agree() and not self.world.core_of(self._steady, Miner).statistics().payloads
+    def _are_payloads_mined(self) -> bool:
+        miner = self.world.core_of(self._steady, Miner)
+        return self._have_same_tip() and not miner.statistics().payloads
 
     def _check_payloads(self) -> None:
-        found = Counter(self._blocks[block].data for block in self._branch(self._tip(self._steady)))
+        chain = self._ids_up_to(self._tip_of(self._steady))
+        counts = Counter(self._blocks[block].data for block in chain)
         unsure = [name for name, _ in self.facts_of(facts.BeginningMissing)].count(self._steady)
         most = 1 + unsure
-        wrong = {data: found[data] for data in self._payloads if not 1 <= found[data] <= most}
+        wrong = {data: counts[data] for data in self._payloads if not 1 <= counts[data] <= most}
         if wrong:
             raise Broken(f"payloads are not in the chain once: {wrong}")

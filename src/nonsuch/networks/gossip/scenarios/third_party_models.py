@@ -35,7 +35,7 @@ FIELDS = ("previous", "previous_hash")
 ZEROS = bytes(32)
 
 
-class PublishedBlock(NamedTuple):
+class BlockModel(NamedTuple):
     """A block as these programs keep it."""
 
     data: bytes
@@ -47,11 +47,11 @@ class PublishedBlock(NamedTuple):
         return hashlib.sha256(self.data + self.previous + self.p_o_w).digest()
 
 
-class Published(BaseCore):
+class MinerModel(BaseCore):
     """A third-party miner that knows the parent's field as `field`, one of `FIELDS`.
 
-    With `begins` it makes the genesis. `hear` gets each block that it has made. For each valid
-    block that it has read, `taken` gets the sender, the block, the tip before it, and whether the
+    With `begins` it makes the genesis. `on_mined` gets each block that it has made. For each valid
+    block that it has read, `on_read` gets the sender, the block, the tip before it, and whether the
     search has stopped.
     """
 
@@ -63,8 +63,8 @@ class Published(BaseCore):
         *,
         field: str,
         begins: bool,
-        hear: Callable[[PublishedBlock], object],
-        taken: Callable[[str, PublishedBlock, bytes, bool], object],
+        on_mined: Callable[[BlockModel], object],
+        on_read: Callable[[str, BlockModel, bytes, bool], object],
     ) -> None:
         super().__init__()
         self._name = name
@@ -72,8 +72,8 @@ class Published(BaseCore):
         self._rng = rng
         self._field = field
         self._begins = begins
-        self._hear_of = hear
-        self._taken = taken
+        self._on_mined = on_mined
+        self._on_read = on_read
         self._peers: dict[int, str] = {}
         self._lengths: dict[bytes, int] = {}
         self._task = 0
@@ -86,7 +86,7 @@ class Published(BaseCore):
     def on_started(self, event: Started) -> None:
         """Search for the genesis."""
         if self._begins:
-            self._search()
+            self._start_search()
 
     def on_connected(self, event: Connected) -> None:
         """A peer is there."""
@@ -107,7 +107,7 @@ class Published(BaseCore):
         assert isinstance(event.message, bytes)
         try:
             fields = json.loads(event.message)
-            block = PublishedBlock(
+            block = BlockModel(
                 base64.b64decode(fields["data"]),
                 bytes.fromhex(fields[self._field]),
                 bytes.fromhex(fields["p_o_w"]),
@@ -121,23 +121,23 @@ class Published(BaseCore):
         if searched:
             self.searches = False
             self.do(Cancel(self._task))
-        if self._add(block):
-            self._search()
+        if self._add_block(block):
+            self._start_search()
         sender = self._peers.get(event.peer, "")
-        self._taken(sender, block, before, searched and not self.searches)
+        self._on_read(sender, block, before, searched and not self.searches)
 
-    def _add(self, block: PublishedBlock) -> bool:
+    def _add_block(self, block: BlockModel) -> bool:
         """Keep a block if its parent is known. Returns whether the longest branch has changed."""
-        name, longest = block.hash(), self._lengths.get(self.tip, 0)
-        if name in self._lengths or (self._lengths and block.previous not in self._lengths):
+        block_id, longest = block.hash(), self._lengths.get(self.tip, 0)
+        if block_id in self._lengths or (self._lengths and block.previous not in self._lengths):
             return False
-        length = self._lengths[name] = self._lengths.get(block.previous, 0) + 1
+        length = self._lengths[block_id] = self._lengths.get(block.previous, 0) + 1
         if length < longest or (length == longest and self._rng.random() < 0.5):
             return False
-        self.tip = name
+        self.tip = block_id
         return True
 
-    def _search(self) -> None:
+    def _start_search(self) -> None:
         data = f"{self._name} {self.mined} {self._rng.getrandbits(32):08x}".encode()
         self._task += 1
         self.searches = True
@@ -149,10 +149,10 @@ class Published(BaseCore):
         if event.task != self._task or not self.searches or not event.nonces:
             return
         data, previous = self._sought
-        block = PublishedBlock(data, previous, event.nonces[0].to_bytes(8, "big"))
+        block = BlockModel(data, previous, event.nonces[0].to_bytes(8, "big"))
         self.mined += 1
-        self._hear_of(block)
-        self._add(block)
+        self._on_mined(block)
+        self._add_block(block)
         fields = {
             "data": base64.b64encode(data).decode(),
             self._field: previous.hex(),
@@ -161,4 +161,4 @@ class Published(BaseCore):
         datagram = json.dumps(fields).encode()
         for peer in self._peers:
             self.send(peer, datagram)
-        self._search()
+        self._start_search()

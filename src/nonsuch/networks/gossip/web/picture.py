@@ -16,11 +16,11 @@ class GossipPart(ChainPart):
     reported = (facts,)
     nouns: ClassVar = {"gossip": "node"}
 
-    def _genesis(self, now: Observation, fact: facts.GenesisSeen) -> None:
-        self._move(now, fact.block, 0)
+    def _on_genesis_seen(self, now: Observation, fact: facts.GenesisSeen) -> None:
+        self._move_tip(now, fact.block, 0)
 
-    def _misbehaves(self, now: Observation, fact: facts.PeerMisbehaves) -> None:
+    def _on_peer_misbehaves(self, now: Observation, fact: facts.PeerMisbehaves) -> None:
         sender = self._board.named(fact.peer) or fact.peer
         after = f" was sent an invalid message by {sender}: {fact.reason}."
-        self._board.tell_of(now, after, "bad", cause=f"{sender}: {general(fact.reason)}")
-        self._board.tell_caught(now, sender, "the other nodes refuse its blocks")
+        self._board.notify_of(now, after, "bad", cause=f"{sender}: {general(fact.reason)}")
+        self._board.notify_caught(now, sender, "the other nodes refuse its blocks")

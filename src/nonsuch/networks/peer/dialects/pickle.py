@@ -65,17 +65,17 @@ class PickleServerWire(DialectWire):
         """The bytes of an answer; empty for anything else."""
         match message:
             case messages.Verdict(accepted=accepted):
-                return _pickled("Accepted" if accepted else "Rejected")
+                return _to_pickle("Accepted" if accepted else "Rejected")
             case messages.Proof(proof=proof):
-                return _pickled(proof)
+                return _to_pickle(proof)
             case messages.Reward(granted=granted):
-                return _pickled("Reward" if granted else "No Reward")
+                return _to_pickle("Reward" if granted else "No Reward")
             case messages.Chain(blocks=blocks):
                 return _pickled_chain(blocks)
             case messages.HeartbeatAnswer(pool=mempool, chain=chain, flag=flag, nonsuch=nonsuch):
                 dicts = None if chain is None else [block_as_dict(block) for block in chain]
                 answer = list(mempool or ()), dicts, flag
-                return _pickled(list(answer) if nonsuch else answer)
+                return _to_pickle(list(answer) if nonsuch else answer)
             case _:
                 return b""
 
@@ -102,11 +102,11 @@ class PickleClientWire(ClientWire):
     def encode(self, message: object) -> bytes:
         """See `ClientWire`. Only this dialect can relay a transaction with its time."""
         if isinstance(message, messages.Relayed):
-            return self._note_request(message, _pickled((message.text, message.time)))
+            return self._note_request(message, _to_pickle((message.text, message.time)))
         return super().encode(message)
 
     def _encode_request(self, text: str) -> bytes:
-        return _pickled(text)
+        return _to_pickle(text)
 
     def _take_answer(self, request: messages.Request | messages.Relayed) -> messages.Answer | None:
         is_long = isinstance(request, messages.GetChain | messages.Heartbeat)
@@ -115,12 +115,12 @@ class PickleClientWire(ClientWire):
         return _parse_answer(taken[0], request) if taken else None
 
 
-def _pickled(value: object) -> bytes:
+def _to_pickle(value: object) -> bytes:
     return pickle.dumps(value, protocol=PROTOCOL)
 
 
 _pickled_chain: EncodedOnce[tuple[messages.Block, ...]] = EncodedOnce(
-    lambda blocks: _pickled(chain_text(blocks))
+    lambda blocks: _to_pickle(chain_text(blocks))
 )
 
 
