@@ -7,27 +7,18 @@ on one line and exits with 2.
 `RemoteError`: a peer sent something that no correct, honest peer sends. Each class has a `cost`. A
 session adds up the costs and disconnects the peer when its budget is spent. A `RemoteError` ends at
 most the connection that it came from. A `LocalError` must not be caught to keep a connection alive.
-
-The checks of a caller's texts and numbers are here too, because all areas may import this file.
 """
 
 from __future__ import annotations
 
-import functools
-import math
-import numbers
-import operator
 import os
 import re
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, ClassVar, ParamSpec, SupportsIndex, TypeVar, cast
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, ClassVar
 
 if TYPE_CHECKING:
     from pathlib import Path
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 class NonsuchError(Exception):
@@ -135,79 +126,6 @@ def check_text(text: str, what: str) -> bytes:
         return text.encode()
     except UnicodeEncodeError:
         raise LocalError(f"{what} must be UTF-8 text, but {text[:80]!r} is not") from None
-
-
-def whole_number(value: object, what: str, *, may_round: bool = False) -> int:
-    """A caller's number as a plain `int`: NumPy's integers and `1e3` are whole numbers too.
-
-    A float from 2**53 on may differ from what was typed: `1e23` is 99999999999999991611392. Only
-    amounts and limits `may_round`. Raises `LocalError` for all else. True is 1, as in Python.
-    """
-    if type(value) is int:
-        return value
-    with suppress(TypeError):
-        return operator.index(cast("SupportsIndex", value))
-    size = abs(cast("float", value)) if isinstance(value, numbers.Real) else math.inf
-    if size == math.inf or size % 1:
-        advice = ": write int(…)" if size < math.inf or isinstance(value, str) else ""
-        raise LocalError(f"{what} must be a whole number, not {value!r:.60}{advice}")
-    # In the number's own type: NumPy's narrow floats lose a 1 sooner.
-    if not may_round and size + type(size)(1) - size != 1:
-        raise LocalError(
-            f"{what} must be exact, but a float as large as {value!r} may be rounded: pass an int"
-        )
-    return int(cast("float", value))
-
-
-def whole_number_within(value: object, what: str, least: int, most: int) -> int:
-    """`whole_number`, which must be from `least` to `most`, inclusive."""
-    number = whole_number(value, what)
-    if not least <= number <= most:
-        raise LocalError(f"{what} must be from {least:,} to {most:,}, not {shown(number)}")
-    return number
-
-
-def plain_number(value: T) -> T:
-    """NumPy's number as an `int` or a `float`, and anything else as it is.
-
-    NumPy's integers overflow without an error, and msgspec encodes none of its numbers.
-    """
-    if type(value) in (int, float, bool) or not isinstance(value, numbers.Real):
-        return value
-    if isinstance(value, numbers.Integral):
-        return cast("T", int(value))
-    return cast("T", value if isinstance(value, numbers.Rational) else float(value))
-
-
-def make_whole(frozen: object, *fields: str) -> None:
-    """Replace these fields of a frozen dataclass by their `whole_number`."""
-    for name in fields:
-        object.__setattr__(frozen, name, whole_number(getattr(frozen, name), name))
-
-
-def takes_numbers(function: Callable[P, T]) -> Callable[P, T]:
-    """Make the numbers among a function's arguments plain, and whole if it declares an `int`.
-
-    A call takes about a microsecond longer: code that runs for each message converts by itself.
-    """
-    kinds = function.__annotations__
-    names = function.__code__.co_varnames[: function.__code__.co_argcount]
-
-    def plain(name: str, value: object) -> object:
-        kind = kinds.get(name)
-        if kind in ("int", "int | None") and isinstance(value, numbers.Real):
-            return whole_number(value, name)
-        if kind == "Sequence[float]" and isinstance(value, Iterable):
-            return [plain_number(each) for each in value]
-        return plain_number(value) if kind in ("float", "float | None") else value
-
-    @functools.wraps(function)
-    def call(*arguments: P.args, **named: P.kwargs) -> T:
-        given = (*map(plain, names, arguments), *arguments[len(names) :])
-        by_name = {name: plain(name, value) for name, value in named.items()}
-        return function(*given, **by_name)  # type: ignore[arg-type]  # They keep their types.
-
-    return call
 
 
 def shown(value: float) -> str:

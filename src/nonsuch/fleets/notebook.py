@@ -17,20 +17,14 @@ from typing import NoReturn, TypeVar, cast
 
 import msgspec
 
-from nonsuch.errors import (
-    LocalError,
-    check_text,
-    plain_number,
-    shown,
-    whole_number,
-    whole_number_within,
-)
+from nonsuch.basics.plain_numbers import plain_number, whole_number, whole_number_within
+from nonsuch.errors import LocalError, check_text, shown
 from nonsuch.fleets.simulated import NODES_MAX, SimulatedFleet
 from nonsuch.system.signals import interrupt_postponed
 from nonsuch.tally import HashesCounted
 from nonsuch.text.drawing import Drawing
 from nonsuch.text.formatting import format_duration
-from nonsuch.text.tables import Rows, escape_markup
+from nonsuch.text.rows import Rows, escape_markup
 from nonsuch.web.actions import NAME_CHARACTERS_MAX, UPTO_MAX
 from nonsuch.web.fleet import SENDER
 from nonsuch.web.observations import Observation, event_name

@@ -13,7 +13,8 @@ import time
 from typing import TypedDict
 
 from nonsuch.basics.once_log import log_once
-from nonsuch.errors import LocalError, shown, whole_number
+from nonsuch.basics.plain_numbers import whole_number
+from nonsuch.errors import LocalError, shown
 from nonsuch.search.target_options import TargetOptions, Wording
 from nonsuch.work import hashcash
 from nonsuch.work.hashes import OwnFunction

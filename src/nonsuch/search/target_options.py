@@ -12,7 +12,8 @@ from functools import partial
 from operator import eq, ge, le
 from typing import NamedTuple
 
-from nonsuch.errors import LocalError, whole_number
+from nonsuch.basics.plain_numbers import whole_number
+from nonsuch.errors import LocalError
 from nonsuch.text.quantities import parse_number
 from nonsuch.work.puzzle import DIGEST_DIGITS, Puzzle
 from nonsuch.work.questions import Pattern, Question, Subject

@@ -14,7 +14,8 @@ from itertools import accumulate
 from random import Random
 from typing import NamedTuple
 
-from nonsuch.errors import LocalError, takes_numbers
+from nonsuch.basics.plain_numbers import takes_numbers
+from nonsuch.errors import LocalError
 
 
 class Find(NamedTuple):

@@ -10,7 +10,8 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from typing import Literal, NamedTuple
 
-from nonsuch.errors import LocalError, plain_number
+from nonsuch.basics.plain_numbers import plain_number
+from nonsuch.errors import LocalError
 
 Value = int | float | str
 

@@ -17,7 +17,8 @@ from heapq import heappop, heappush
 from itertools import accumulate, count
 from types import MappingProxyType
 
-from nonsuch.errors import LocalError, takes_numbers
+from nonsuch.basics.plain_numbers import takes_numbers
+from nonsuch.errors import LocalError
 from nonsuch.sim.sealed import Fault
 from nonsuch.study.block_schedule import Find, stream
 from nonsuch.study.blocks import Blocks

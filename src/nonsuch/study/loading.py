@@ -14,7 +14,8 @@ from functools import partial
 from importlib import import_module
 from pathlib import Path
 
-from nonsuch.errors import LocalError, shown, whole_number
+from nonsuch.basics.plain_numbers import whole_number
+from nonsuch.errors import LocalError, shown
 from nonsuch.study.experiment import Experiment, Parameter
 from nonsuch.study.experiments import EXPERIMENTS
 from nonsuch.study.parameter_values import VALUES_MAX, Given, check_name

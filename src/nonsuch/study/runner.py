@@ -12,7 +12,8 @@ from collections.abc import Callable, Iterator, Sequence
 from numbers import Real
 from typing import TYPE_CHECKING, NamedTuple, cast
 
-from nonsuch.errors import LocalError, plain_number, shown, whole_number
+from nonsuch.basics.plain_numbers import plain_number, whole_number
+from nonsuch.errors import LocalError, shown
 from nonsuch.study.code_hash import code_hash
 from nonsuch.study.experiment import Experiment, Run
 from nonsuch.study.loading import experiment_of, with_blocks, with_user_code

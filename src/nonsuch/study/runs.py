@@ -7,7 +7,8 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple, TypeAlias
 
-from nonsuch.errors import LocalError, plain_number
+from nonsuch.basics.plain_numbers import plain_number
+from nonsuch.errors import LocalError
 from nonsuch.study.experiment import Experiment, Luck, Point, Ratio, Run
 from nonsuch.study.seeding import seeded
 from nonsuch.text.user_scripts import Mistake, mistake_of

@@ -11,7 +11,8 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Iterable
 
-from nonsuch.errors import LocalError, shown, takes_numbers
+from nonsuch.basics.plain_numbers import takes_numbers
+from nonsuch.errors import LocalError, shown
 from nonsuch.study.blocks import Blocks
 from nonsuch.study.optimal_strategy import best_policy
 

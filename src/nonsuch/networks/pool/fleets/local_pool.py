@@ -17,7 +17,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal, Protocol, TypeVar
 
-from nonsuch.errors import LocalError, check_text, whole_number, whole_number_within
+from nonsuch.basics.plain_numbers import whole_number, whole_number_within
+from nonsuch.errors import LocalError, check_text
 from nonsuch.fleets.base import NodeStatus
 from nonsuch.fleets.localhost import LocalHost
 from nonsuch.fleets.processes import NODES_MAX, at
@@ -193,7 +194,7 @@ class LocalPool(Client):
 
     def _repr_html_(self) -> str:
         """A table of its processes, for a notebook. It asks none of them, so it never waits."""
-        from nonsuch.text.tables import Table, escape_markup, table_html
+        from nonsuch.text.rows import Table, escape_markup, table_html
 
         nodes = [(POOL, self.pid, _STATES[self._fleet.life(POOL)])]
         nodes += [(miner.name, miner.pid, miner.state) for miner in self.miners]

@@ -14,7 +14,8 @@ from typing import Self, Unpack, cast, overload
 
 import msgspec
 
-from nonsuch.errors import LocalError, shown, whole_number
+from nonsuch.basics.plain_numbers import whole_number
+from nonsuch.errors import LocalError, shown
 from nonsuch.networks.pool import messages
 from nonsuch.networks.pool.client import request_of
 from nonsuch.networks.pool.statistics import JobStatistics, PoolStatistics

@@ -10,7 +10,8 @@ from concurrent.futures import CancelledError, Future
 from dataclasses import dataclass
 from typing import Literal, Protocol, TypeVar
 
-from nonsuch.errors import JobCancelled, PoolUnavailable, whole_number_within
+from nonsuch.basics.plain_numbers import whole_number_within
+from nonsuch.errors import JobCancelled, PoolUnavailable
 from nonsuch.networks.pool import messages
 from nonsuch.search.progress import Progress, search_observer
 from nonsuch.system.clock import monotonic
