@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import pickle
 import sys
+from pathlib import Path
 from xml.etree import ElementTree
 
 import pytest
@@ -104,6 +105,16 @@ def test_a_pickle_needs_no_class_of_the_user_and_shows_the_same():
     assert loaded._repr_html_() == rows._repr_html_()
     assert "a remark on tails" in loaded._repr_html_()
     assert markers(loaded[1:]) == markers(rows[1:])
+
+
+def test_results_that_an_earlier_release_has_pickled_load():
+    """A pickle has the names of modules and private classes. Commit 25618bef wrote this one."""
+    results = pickle.loads((Path(__file__).parents[1] / "data/earlier_results.pickle").read_bytes())
+    assert [row["attacker"] for row in results["study"]] == [0.2, 0.2, 0.3, 0.3]
+    assert "Stubborn(lead=True)" in results["study"]._repr_html_()
+    assert markers(results["study"])
+    assert "node-1" in results["table"]._repr_html_()
+    assert results["outcome"].proof.nonce == 66
 
 
 def test_a_wrong_suffix_and_a_missing_library_are_named(rows, tmp_path, monkeypatch):

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from nonsuch.text.tables import escape_markup
+from nonsuch.text.rows import escape_markup
 
 FONTS = "system-ui, -apple-system, Segoe UI, Roboto, Noto Sans, Helvetica, Arial, sans-serif"
 LETTER_WIDTH = 7.0
