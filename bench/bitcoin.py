@@ -61,9 +61,9 @@ from nonsuch.networks.bitcoin.messages import (
     Subscribe,
     Subscribed,
 )
-from nonsuch.networks.bitcoin.miner.headers import Part, Work
+from nonsuch.networks.bitcoin.miner.headers import Extranonce, Work
 from nonsuch.networks.bitcoin.miner.link import Login
-from nonsuch.networks.bitcoin.miner.miner import Miner
+from nonsuch.networks.bitcoin.miner.miner import StratumMiner
 from nonsuch.networks.bitcoin.stratum import MinerWire
 from nonsuch.work.goals import Shares
 from nonsuch.work.presets import bitcoin
@@ -233,7 +233,7 @@ class Device:
     def __init__(self, port: int, user: str, password: str = "x", session: str = "") -> None:
         self.user = user
         self.wire = MinerWire("127.0.0.1")
-        self.part = Part(b"", 0)
+        self.part = Extranonce(b"", 0)
         self._heard = b""
         self.job: Notify | None = None
         self.shares: list[bytes] = []
@@ -263,7 +263,7 @@ class Device:
         """Understand the pool's messages."""
         for message in self.wire.feed(data):
             if isinstance(message, Subscribed):
-                self.part = Part(message.extranonce1, message.extranonce2_size)
+                self.part = Extranonce(message.extranonce1, message.extranonce2_size)
             elif isinstance(message, Notify):
                 self.job = message
             elif isinstance(message, Refused):
@@ -533,7 +533,7 @@ def _mined_rate(port: int) -> float:
 
 
 async def _mine(port: int) -> float:
-    core = Miner(Login("bench"), random.Random(1))
+    core = StratumMiner(Login("bench"), random.Random(1))
     wire = partial(MinerWire, "127.0.0.1")
     node = Node(core, dial=Address("127.0.0.1", port, wire, needed=True))
     mining = asyncio.create_task(node.run())
@@ -546,7 +546,7 @@ async def _mine(port: int) -> float:
     return (hashes_after - hashes) / (spent_after - spent)
 
 
-async def _advanced(core: Miner) -> tuple[int, float]:
+async def _advanced(core: StratumMiner) -> tuple[int, float]:
     """The hashes and the processor time at the next moment when the miner counts its hashes."""
     before = core.statistics(time.monotonic()).hashes
     while (now := core.statistics(time.monotonic()).hashes) == before:

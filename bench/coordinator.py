@@ -27,7 +27,7 @@ from pathlib import Path
 from logs import wait_for_port
 
 from nonsuch.live.journal import Journal
-from nonsuch.networks.coordinator.header import HEADER_BYTES, VERSION, Block, Header
+from nonsuch.networks.coordinator.header import HEADER_BYTES, VERSION, Header, HeaderBlock
 from nonsuch.networks.coordinator.records import CHAIN_SUBJECT, decode_record, encode_record
 from nonsuch.node import Persist
 from nonsuch.search.searcher import search
@@ -131,7 +131,7 @@ async def _round(agents: Agents, number: int) -> float:
     assert outcome.proof is not None
     solved = header.with_nonce(outcome.proof.nonce)
     assert agent.transport is not None
-    agents.expect(Block(solved).id)
+    agents.expect(HeaderBlock(solved).id)
     began = time.perf_counter()
     agent.transport.write(solved.data)
     await agents.complete.wait()
@@ -146,11 +146,11 @@ def restart(folder: Path) -> None:
     for _ in range(STORED_BLOCKS):
         header = Header.of(VERSION, parent, bytes(32), timestamp, EASY, 0)
         nonce = 0
-        while not EASY.admits(Block(header).rank):
+        while not EASY.admits(HeaderBlock(header).rank):
             nonce += 1
             header = header.with_nonce(nonce)
         records.append(Persist(CHAIN_SUBJECT, header))
-        parent, timestamp = Block(header).id, timestamp + 15
+        parent, timestamp = HeaderBlock(header).id, timestamp + 15
     journal.commit(records)
     journal.close()
     times, sizes = [], []

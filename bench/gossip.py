@@ -31,7 +31,7 @@ import msgspec
 from nonsuch.live.driver import Node
 from nonsuch.live.journal import Journal
 from nonsuch.live.udp import Datagrams
-from nonsuch.networks.gossip.messages import ROOT, Block, decode_record, encode_record
+from nonsuch.networks.gossip.messages import ROOT, GossipBlock, decode_record, encode_record
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.scenarios.cheats import mine
 from nonsuch.networks.gossip.scenarios.gossip import stale_share
@@ -54,9 +54,9 @@ def report(what: str, measured: str, wanted: str) -> None:
     print(LINE.format(what, measured, wanted), flush=True)
 
 
-def chain(count: int, parent: bytes = ROOT, name: bytes = b"block") -> list[Block]:
+def chain(count: int, parent: bytes = ROOT, name: bytes = b"block") -> list[GossipBlock]:
     """A chain of `count` blocks with valid proofs."""
-    blocks: list[Block] = []
+    blocks: list[GossipBlock] = []
     for number in range(count):
         data = b"%b %08d" % (name, number)
         blocks.append(mine(data, parent, EASY))
@@ -64,7 +64,7 @@ def chain(count: int, parent: bytes = ROOT, name: bytes = b"block") -> list[Bloc
     return blocks
 
 
-def datagrams_of(blocks: Sequence[Block]) -> list[bytes]:
+def datagrams_of(blocks: Sequence[GossipBlock]) -> list[bytes]:
     wire = GossipWire()
     return [wire.encode(block.announcement) for block in blocks]
 

@@ -41,7 +41,7 @@ from nonsuch.search.backends import (
 from nonsuch.search.cache import CACHE_VARIABLE
 from nonsuch.search.generators import jit
 from nonsuch.search.generators.layout import Field
-from nonsuch.search.generators.scan_loop import FUNCTION_NAME, Job, job_address
+from nonsuch.search.generators.scan_loop import FUNCTION_NAME, ScanJob, job_address
 from nonsuch.search.generators.shaext import shaext_module
 from nonsuch.search.generators.trace import Layout
 from nonsuch.search.measure import CASES, Case, hashlib_loop, midstate_loop, search_rate
@@ -389,7 +389,7 @@ def clock_rate() -> float:
         "}",
     ]
     scan = jit.compile_module("\n".join(lines), host_processor())
-    job = Job(row_stop=CLOCK_ROUNDS)
+    job = ScanJob(row_stop=CLOCK_ROUNDS)
     times = []
     for _ in range(5):
         began = time.thread_time_ns()

@@ -15,7 +15,13 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 import nonsuch
-from nonsuch.search.backends import Backend, Kernel, available_backends, compiled, host_processor
+from nonsuch.search.backends import (
+    Backend,
+    Kernel,
+    available_backends,
+    compiled_scan,
+    host_processor,
+)
 from nonsuch.search.generators.layout import Field, radix_of
 from nonsuch.search.measure import CASES, Case
 from nonsuch.search.scanners import KernelScanner
@@ -78,7 +84,7 @@ def _scanner(case: Case, backend: Backend) -> KernelScanner:
     versions = case.puzzle.versions
     field = Field(versions[0], len(versions[0].nonce.encode(case.start)))
     layout = dataclasses.replace(field.layout, versions=len(versions))
-    kernel = Kernel(backend, compiled(layout, backend, host_processor()))
+    kernel = Kernel(backend, compiled_scan(layout, backend, host_processor()))
     return KernelScanner(field, nonsuch.Halt(), kernel, case.puzzle)
 
 

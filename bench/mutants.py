@@ -26,9 +26,9 @@ from mutmut.mutation.mutators import mutation_operators
 
 from nonsuch import Target
 from nonsuch.checking import histories
-from nonsuch.checking.program import swept
+from nonsuch.checking.program import sweeping_on_exit
 from nonsuch.checking.results import Result, Verdict
-from nonsuch.checking.runner import Order, check
+from nonsuch.checking.runner import CheckOrder, check
 from nonsuch.cli.commands.check import role_named
 
 OUTCOMES = ("crashes", "wrong", "unseen", "harmless", "false alarm")
@@ -94,7 +94,7 @@ async def _first_loss(role: str, settings: dict, code: str) -> Result | None:
 
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "program.py").write_text(code, encoding="utf-8")
-        order = Order(
+        order = CheckOrder(
             role,
             role_named(role),
             (sys.executable, "-S", "program.py", *settings.get("arguments", ())),
@@ -180,6 +180,6 @@ def measure(roles: Sequence[str], sample: Sample) -> None:
     """Print what happens to each program of a sample, and then a line for each role."""
     histories.SHRINK_SECONDS = 0  # Only the marks count here.
     roles = roles or sorted(path.stem for path in sample.folder.glob("*.toml"))
-    with swept():
+    with sweeping_on_exit():
         lines = [asyncio.run(_measure(role, sample)) for role in roles]
     print("", *lines, sep="\n")

@@ -37,12 +37,12 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
-from nonsuch.live.journal.lines import Entry, quoted, written
+from nonsuch.live.journal.lines import JournalEntry, commit_lines, json_string
 from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import BEATS_A_LEASE, Pool
 from nonsuch.networks.pool.records import ShardDone, encode_record
-from nonsuch.networks.pool.scenarios.cheats import CHEATS, Cheat
+from nonsuch.networks.pool.scenarios.cheats import CHEATS, PoolCheat
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import (
@@ -316,7 +316,7 @@ class Crowd:
         core: Core = Miner(messages.Hello("miner", name="m", rate=rate), rng)
         liar = rng.random() < LIARS
         if liar:
-            core = Cheat(core, next(self._cheats), rng)
+            core = PoolCheat(core, next(self._cheats), rng)
         self._tell(_Member(core, rate, delay, liar=liar), Started())
 
     def _lose(self, member: _Member) -> None:
@@ -624,7 +624,7 @@ def lengths() -> tuple[int, int, int, int]:
         len(encode(messages.Result(number, start + count, shares))),
         len(encode(messages.Lease(number, job, start, count, bits))),
         len(encode(messages.Beat((number, number + 1), count))),
-        len(written([Entry(quoted(job), encode_record(done))], 0)[0][0]),
+        len(commit_lines([JournalEntry(json_string(job), encode_record(done))], 0)[0][0]),
     )
 
 

@@ -25,7 +25,7 @@ from pool import PoolProcess, report
 
 from nonsuch.live.run import open_files_max
 from nonsuch.networks.bitcoin.messages import Notify
-from nonsuch.networks.bitcoin.miner.headers import Part
+from nonsuch.networks.bitcoin.miner.headers import Extranonce
 from nonsuch.networks.bitcoin.stratum2 import messages as v2
 from nonsuch.networks.bitcoin.stratum2.wires import EncryptedMinerWire
 
@@ -80,7 +80,7 @@ class Device(bitcoin.Device):
                 self._say(v2.OpenExtended(1, self.user, 0, b"\xff" * 32, 6))
             case v2.ExtendedOpened():
                 self._channel = message.channel
-                self.part = Part(message.extranonce_prefix, message.extranonce_size)
+                self.part = Extranonce(message.extranonce_prefix, message.extranonce_size)
             case v2.ExtendedJob():
                 self._future = message
             case v2.SetNewPrevHash(parent=parent, bits=bits, timestamp=timestamp):

@@ -34,7 +34,7 @@ from nonsuch.web.api import Dashboard
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet
 from nonsuch.web.listener import listen
-from nonsuch.web.mining.messages import Task
+from nonsuch.web.mining.messages import BrowserTask
 from nonsuch.web.picture import Picture
 from nonsuch.web.rows import About
 from nonsuch.web.server import serve_on
@@ -103,7 +103,7 @@ class Page:
     def __init__(self, port: int, shares: list[int]) -> None:
         self._port = port
         self._shares = shares
-        self._tasks: asyncio.Queue[Task] = asyncio.Queue()
+        self._tasks: asyncio.Queue[BrowserTask] = asyncio.Queue()
         self._news: deque[dict[str, object]] = deque()
         self.posts = 0
 
@@ -130,7 +130,7 @@ class Page:
         writer.write(f"GET {path} HTTP/1.1\r\nHost: {HOST}:{self._port}\r\n\r\n".encode())
         while line := await reader.readline():
             if line.startswith(b'data: {"task"'):
-                self._tasks.put_nowait(msgspec.json.decode(line[6:], type=Task))
+                self._tasks.put_nowait(msgspec.json.decode(line[6:], type=BrowserTask))
 
     async def _work(self) -> None:
         while True:
@@ -141,7 +141,7 @@ class Page:
             done = {"task": task.task, "found": found, "done": True, "seconds": seconds}
             self._news.append(done)
 
-    def _found(self, task: Task) -> Iterable[tuple[int, int]]:
+    def _found(self, task: BrowserTask) -> Iterable[tuple[int, int]]:
         for index, portion in enumerate(task.portions):
             start = int(portion.first)
             for nonce in self._shares:

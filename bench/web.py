@@ -35,7 +35,7 @@ from typing import NamedTuple
 
 from nonsuch.fleets.localhost import LocalHost
 from nonsuch.networks.pool.facts import Progressed
-from nonsuch.networks.pool.fleets.processes import Processes
+from nonsuch.networks.pool.fleets.processes import PoolProcesses
 from nonsuch.web import server
 from nonsuch.web.feed import Feed
 from nonsuch.web.listener import listen
@@ -115,7 +115,7 @@ def read(selector: selectors.BaseSelector, seconds: float) -> int:
 async def serve(miners: int, folder: Path) -> None:
     """Print the dashboard's port, and then each finished shard."""
     host = LocalHost(folder, FIRST_PORT, threads=1, control=False, rng=random.Random())
-    fleet = Processes(miners, host, recordings=folder, traffic=False, hear=print_shard)
+    fleet = PoolProcesses(miners, host, recordings=folder, traffic=False, hear=print_shard)
     serving = await server.serve_on(server.Dashboard(fleet.feed, fleet), listen("127.0.0.1", 0))
     print(serving.port, flush=True)
     over = asyncio.Event()

@@ -35,7 +35,7 @@ from typer.main import get_command
 
 from nonsuch import registry
 from nonsuch.cli.commands import app
-from nonsuch.settings import declared
+from nonsuch.settings import declared_settings
 from nonsuch.text.program_name import program
 from nonsuch.web.actions import ACTIONS
 from nonsuch.web.openapi import description
@@ -299,7 +299,7 @@ def setting_rows(command: str, settings: type) -> Iterator[tuple[str, str, str]]
     for text, group in itertools.groupby(numbers, lambda field: fields[field.name].docstring):
         names, values = [], []
         for field in group:
-            setting = declared(settings).get(field.name)
+            setting = declared_settings(settings).get(field.name)
             names.append(max(options.get(setting and setting.help, [field.name]), key=len))
             values.append(quantity(field.name, field.default))
         yield " and ".join(f"`{name}`" for name in names), " and ".join(values), escaped(text)

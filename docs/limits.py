@@ -46,7 +46,7 @@ from nonsuch.networks.coordinator.settings import AgentSettings, CoordinatorSett
 from nonsuch.networks.coordinator.template import STRIDES_MAX
 from nonsuch.networks.gossip.messages import DATA_BYTES_MAX
 from nonsuch.networks.gossip.miner import PAYLOAD_BYTES_MAX, PAYLOADS_MAX
-from nonsuch.networks.gossip.propagation import ANSWER_RATE, RELAY_RATE
+from nonsuch.networks.gossip.propagation import ANSWER_RATE, FORWARD_RATE
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.networks.gossip.tcp_fallback import (
     CALLERS_MAX,
@@ -157,7 +157,7 @@ FIXED = {
         "Peers": PEERS_MAX,
         "TCP to peers": CALLS_MAX,
         "TCP from peers": (CALLERS_MAX, CALLERS_PER_HOST_MAX),
-        "Relay rate": RELAY_RATE,
+        "Forwarding rate": FORWARD_RATE,
         "Rate of missing blocks": ANSWER_RATE,
     },
     "coordinator": {

@@ -18,7 +18,7 @@ from random import Random
 from fuzz.mutation import mutate, run
 from nonsuch.networks.coordinator.coordinator import Coordinator
 from nonsuch.networks.coordinator.header import HEADER_BYTES, Half, Header
-from nonsuch.networks.coordinator.scenarios.cheats import solved
+from nonsuch.networks.coordinator.scenarios.cheats import solve_header
 from nonsuch.networks.coordinator.scenarios.coordinator import check_chain
 from nonsuch.networks.coordinator.settings import CoordinatorSettings
 from nonsuch.networks.coordinator.wire import HeaderWire
@@ -60,7 +60,7 @@ def answer_all(data: bytes) -> None:
     """Send a coordinator a good answer and then this stream, and let time pass."""
     core, header = begun()
     wire, there = HeaderWire(), True
-    for message in [solved(header), *wire.feed(data)]:
+    for message in [solve_header(header), *wire.feed(data)]:
         effects = core.handle(Received(1, message), 1.0)
         there = there and not any(isinstance(effect, Close) for effect in effects)
         assert there or not any(isinstance(each, Send) and each.peer == 1 for each in effects)
@@ -86,10 +86,10 @@ def inputs(seed: int) -> Iterator[bytes]:
     """Answers with a few mutations each, without end; the same for the same seed."""
     random = Random(seed)
     core, first = begun()
-    effects = core.handle(Received(1, solved(first)), 1.0)
+    effects = core.handle(Received(1, solve_header(first)), 1.0)
     second = next(e.message for e in effects if isinstance(e, Send) and e.peer == 1)
     assert isinstance(second, Header)
-    pieces = [first, solved(first), second, solved(second), solved(second, 7)]
+    pieces = [first, solve_header(first), second, solve_header(second), solve_header(second, 7)]
     while True:
         chosen = random.choices(pieces, k=random.randint(1, 4))
         stream = bytearray(b"".join(each.data for each in chosen))

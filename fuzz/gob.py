@@ -16,7 +16,7 @@ from random import Random
 
 from fuzz.mutation import mutate, run
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.pool.liteminer.gob import MESSAGE_BYTES_MAX, Decoder, Encoder, Message
+from nonsuch.networks.pool.liteminer.gob import MESSAGE_BYTES_MAX, Decoder, Encoder, GobMessage
 
 HELD_MAX = MESSAGE_BYTES_MAX + 9
 """What a decoder may hold between two calls: less than one whole message and its length."""
@@ -47,10 +47,10 @@ def fuzz_one(data: bytes) -> None:
     assert outcome(data[start:stop] for start, stop in bounds) == whole
 
 
-def outcome(segments: Iterable[bytes]) -> list[Message] | str:
+def outcome(segments: Iterable[bytes]) -> list[GobMessage] | str:
     """The messages in `segments`, or the protocol error. Any other exception is a fault."""
     decoder = Decoder()
-    messages: list[Message] = []
+    messages: list[GobMessage] = []
     try:
         for segment in segments:
             messages += list(decoder.feed(segment))
@@ -78,11 +78,11 @@ def valid_stream(random: Random) -> bytes:
     return b"".join(encoder.encode(any_message(random)) for _ in range(random.randint(1, 4)))
 
 
-def any_message(random: Random) -> Message:
+def any_message(random: Random) -> GobMessage:
     numbers = [random.getrandbits(random.choice((0, 1, 8, 32, 64))) for _ in range(5)]
     text = "".join(random.choices("a ž鉱\0", k=random.choice((0, 1, 8, 200))))
     lower, upper, processed, digest, nonce = numbers
-    return Message(random.randint(-2, 9), text, lower, upper, processed, digest, nonce)
+    return GobMessage(random.randint(-2, 9), text, lower, upper, processed, digest, nonce)
 
 
 if __name__ == "__main__":

@@ -21,9 +21,9 @@ from random import Random
 from fuzz.mutation import mutate, run
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.bitcoin.miner.link import Login
-from nonsuch.networks.bitcoin.miner.miner import Miner
+from nonsuch.networks.bitcoin.miner.miner import StratumMiner
 from nonsuch.networks.bitcoin.node_messages import NewTemplate
-from nonsuch.networks.bitcoin.pool.pool import Pool
+from nonsuch.networks.bitcoin.pool.pool import StratumPool
 from nonsuch.networks.bitcoin.pool.settings import PoolSettings
 from nonsuch.networks.bitcoin.scenarios.node import SimulatedNode
 from nonsuch.networks.bitcoin.stratum2 import codec, noise
@@ -51,11 +51,11 @@ def begun(core: Core, *events: Event) -> Core:
 
 def new_pool() -> Core:
     settings = PoolSettings(chain="regtest", difficulty=1e-9, difficulty_min=1e-9)
-    return begun(Pool(settings, Random(1)), Received(LOCAL, NewTemplate(TEMPLATE)))
+    return begun(StratumPool(settings, Random(1)), Received(LOCAL, NewTemplate(TEMPLATE)))
 
 
 def new_miner() -> Core:
-    return begun(Miner(Login("me", rolls_versions=True), Random(1), PoolAddress("pool", 1)))
+    return begun(StratumMiner(Login("me", rolls_versions=True), Random(1), PoolAddress("pool", 1)))
 
 
 def connected(*, is_pool: bool) -> tuple[Wire, list[object], noise.Cipher]:

@@ -11,10 +11,10 @@ from nonsuch.cli.commands import run
 from nonsuch.errors import LocalError
 from nonsuch.live import httpclient
 from nonsuch.live.sockets.interfaces import look_up
-from nonsuch.live.sockets.outgoing import resolved
+from nonsuch.live.sockets.outgoing import resolve_tcp
 from nonsuch.networks.bitcoin.bitcoind import rpc_client
 from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
-from nonsuch.text.addresses import checked_host, is_number, own_host, read_place, read_url
+from nonsuch.text.addresses import is_number, own_host, parse_host_port, parse_url, validate_host
 
 NUMBERS = [
     *("8332", "0", "0x7f000001", "0X1F", "10.1", "192.168.1", "127.1", "1.2.3.4.5", "010.0.0.1"),
@@ -46,12 +46,12 @@ async def test_a_number_is_never_looked_up_as_a_host(
     monkeypatch.setattr(socket, "getaddrinfo", lambda *question, **_: asked.append(question) or [])
     assert is_number(host)
     with pytest.raises(LocalError, match="is not a host: type an address"):
-        checked_host(host)
+        validate_host(host)
     with pytest.raises(OSError, match="a number, not a host"):
-        await resolved(host, 80)
+        await resolve_tcp(host, 80)
     assert await look_up(host, 80, socket.AF_INET) == []
     with pytest.raises(LocalError, match="is HOST:PORT"):
-        read_place(f"{host}:80", "POOL", 7270)
+        parse_host_port(f"{host}:80", "POOL", 7270)
     assert asked == []
 
 
@@ -68,16 +68,16 @@ def test_an_address_with_a_wrong_dot_or_number_is_refused_with_the_reason(
     typed: str, why: str
 ) -> None:
     with pytest.raises(LocalError) as refused:
-        read_place(typed, "POOL", 7270)
+        parse_host_port(typed, "POOL", 7270)
     assert why in str(refused.value)
     with pytest.raises(LocalError) as refused:
-        checked_host(typed.partition(":")[0])
+        validate_host(typed.partition(":")[0])
     assert why.partition(":")[0] in str(refused.value)
 
 
 @pytest.mark.parametrize("host", HOSTS)
 def test_names_and_whole_addresses_are_hosts(host: str) -> None:
-    assert checked_host(host) == host
+    assert validate_host(host) == host
 
 
 @pytest.mark.parametrize(
@@ -92,8 +92,8 @@ def test_names_and_whole_addresses_are_hosts(host: str) -> None:
     ],
 )
 def test_a_url_has_its_host_as_every_other_address(text: str, parts: tuple[str, ...]) -> None:
-    found = read_url(text, PORTS, "no")
-    assert (found.scheme, found.login, str(found.place), found.path, found.query) == parts
+    found = parse_url(text, PORTS, "no")
+    assert (found.scheme, found.login, str(found.address), found.path, found.query) == parts
 
 
 @pytest.mark.parametrize(
@@ -119,7 +119,7 @@ def test_a_password_is_neither_sent_to_another_host_nor_shown(
         called.append(place)
         raise OSError("not in a test")
 
-    monkeypatch.setattr(httpclient, "connected", connected)
+    monkeypatch.setattr(httpclient, "connect_host", connected)
     with pytest.raises(LocalError, match=r"write it as http://127\.0\.0\.1:8332"):
         RpcNode(text)
     assert run(["bitcoin", "doctor", "--node", text]) == 2
@@ -134,7 +134,7 @@ def test_the_password_of_a_bare_port_goes_to_this_machine(monkeypatch: pytest.Mo
         called.append(place[:2])
         raise OSError("not in a test")
 
-    monkeypatch.setattr(httpclient, "connected", connected)
+    monkeypatch.setattr(httpclient, "connect_host", connected)
     with pytest.raises(rpc_client.NodeUnusable):
         asyncio.run(RpcNode("http://anna:secret@8332").open())
     assert called == [("127.0.0.1", 8332)]

@@ -365,8 +365,8 @@ def test_a_server_that_stops_reports_no_loss():
 # The shipped cores.
 
 IGNORED = {
-    "bitcoin.miner.miner.Miner": set(),
-    "bitcoin.pool.pool.Pool": {"on_searched", "on_advanced", "on_stopping"},
+    "bitcoin.miner.miner.StratumMiner": set(),
+    "bitcoin.pool.pool.StratumPool": {"on_searched", "on_advanced", "on_stopping"},
     "contest.contest.Contest": {"on_searched", "on_advanced", "on_stopping"},
     "contest.player.ContestPlayer": {"on_local", "on_advanced"},
     "coordinator.agent.Agent": {"on_local"},
@@ -377,15 +377,15 @@ IGNORED = {
         "on_stopping",
     },
     "gossip.miner.Miner": {"on_advanced"},
-    "peer.client.Client": {"on_local", "on_searched", "on_advanced"},
+    "peer.client.PeerClient": {"on_local", "on_searched", "on_advanced"},
     "peer.dialects.peer.DialectPeer": {"on_advanced"},
     "peer.peer.Peer": {"on_advanced"},
     "pool.client.Client": {"on_local", "on_advanced"},
     "pool.miner.Miner": set(),
     "pool.relay.Relay": {"on_local"},
-    "pool.relay.GatheringPool": {"on_advanced", "on_stopping"},
-    "pool.tracker.Tracker": {"on_searched", "on_advanced"},
-    "race.keeper.Keeper": {"on_started", "on_searched", "on_advanced", "on_stopping"},
+    "pool.relay.RelayPool": {"on_advanced", "on_stopping"},
+    "pool.job_tracker.JobTracker": {"on_searched", "on_advanced"},
+    "race.ledger_server.Keeper": {"on_started", "on_searched", "on_advanced", "on_stopping"},
     "race.node.RaceNode": {"on_advanced"},
 }
 """The events that do not concern a core. An event that is in no line here was forgotten."""

@@ -56,4 +56,4 @@ def test_each_imported_package_is_declared():
     ],
 )
 def test_each_form_of_import_is_found(source):
-    assert foreign_modules("nonsuch.text.tables", source) == {"yaml"}
+    assert foreign_modules("nonsuch.text.rows", source) == {"yaml"}

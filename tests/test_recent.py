@@ -5,11 +5,11 @@ import pickle
 
 import pytest
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 
 
 def test_the_oldest_entry_makes_room_for_a_new_one():
-    recent = Recent[str, int](2)
+    recent = BoundedDict[str, int](2)
     recent["a"] = 1
     recent["b"] = 2
     recent["c"] = 3
@@ -17,7 +17,7 @@ def test_the_oldest_entry_makes_room_for_a_new_one():
 
 
 def test_an_entry_that_is_set_again_is_the_latest():
-    recent = Recent[str, int](2, {"a": 1, "b": 2})
+    recent = BoundedDict[str, int](2, {"a": 1, "b": 2})
     recent["a"] = 10
     recent["c"] = 3
     assert list(recent.items()) == [("a", 10), ("c", 3)]
@@ -27,6 +27,6 @@ def test_an_entry_that_is_set_again_is_the_latest():
     "copied", [copy.copy, copy.deepcopy, lambda it: pickle.loads(pickle.dumps(it))]
 )
 def test_a_copy_has_the_same_limit(copied):
-    twin = copied(Recent(2, {"a": 1, "b": 2}))
+    twin = copied(BoundedDict(2, {"a": 1, "b": 2}))
     twin["c"] = 3
     assert list(twin) == ["b", "c"]

@@ -48,13 +48,13 @@ CLIENT_HELLO = b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"
     ],
 )
 def test_a_service_is_known_by_its_first_bytes(beginning: bytes, found: Service | None) -> None:
-    assert service_detection.recognised(beginning) == found
+    assert service_detection.detect_service(beginning) == found
 
 
 def test_a_ledger_server_keeps_the_sign_that_earlier_releases_know() -> None:
     sign = "a keeper of a race listens here: why"
     assert service_detection.refusal(service_detection.KEEPER, b"\x00", "why") == sign
-    assert service_detection.recognised(sign.encode()) == service_detection.KEEPER
+    assert service_detection.detect_service(sign.encode()) == service_detection.KEEPER
 
 
 def test_a_coordinator_is_known_by_its_header() -> None:
@@ -63,13 +63,14 @@ def test_a_coordinator_is_known_by_its_header() -> None:
     effects = core.handle(Connected(1, "agent:1"), 1.0)
     (header,) = [each.message for each in effects if isinstance(each, Send)]
     assert (
-        service_detection.recognised(HeaderWire().encode(header)) == service_detection.COORDINATOR
+        service_detection.detect_service(HeaderWire().encode(header))
+        == service_detection.COORDINATOR
     )
 
 
 @pytest.mark.parametrize("said", [Welcome(1.0, "pool"), Refused("a token"), Report(b"{}")])
 def test_what_a_pool_says_to_its_own_clients_is_no_sign_of_another_service(said: object) -> None:
-    assert service_detection.recognised(PoolWire(accepts_puzzles=False).encode(said)) is None
+    assert service_detection.detect_service(PoolWire(accepts_puzzles=False).encode(said)) is None
 
 
 @pytest.mark.parametrize(
@@ -77,7 +78,7 @@ def test_what_a_pool_says_to_its_own_clients_is_no_sign_of_another_service(said:
     [
         PeerWire(dialled=True).encode(PeerHello("client")),
         KeeperWire(dialled=True).encode(NodeHello("node", 4)),
-        service_detection.QUESTION,
+        service_detection.HTTP_PROBE,
         CLIENT_HELLO,
     ],
     ids=["peer", "node of a race", "browser", "TLS"],
@@ -87,7 +88,7 @@ def test_a_stranger_is_told_which_service_turns_it_away(beginning: bytes) -> Non
     with pytest.raises(RemoteProtocolError) as caught:
         wire.feed(beginning)
     reason = service_detection.refusal(service_detection.POOL, beginning, str(caught.value))
-    assert service_detection.recognised(wire.encode(Refused(reason))) == service_detection.POOL
+    assert service_detection.detect_service(wire.encode(Refused(reason))) == service_detection.POOL
 
 
 def test_only_a_browser_is_answered_as_a_browser() -> None:
@@ -96,7 +97,7 @@ def test_only_a_browser_is_answered_as_a_browser() -> None:
     )
     assert answer.startswith(b"HTTP/1.0 400 ")
     assert answer.endswith(b"\r\n\r\na pool listens here: no\n")
-    assert service_detection.recognised(answer) == service_detection.POOL
+    assert service_detection.detect_service(answer) == service_detection.POOL
     assert service_detection.web_answer(b"GET it, please\n", "no") == b""
 
 

@@ -30,7 +30,7 @@ FORBIDDEN = {
     r"|(pass_fds|start_new_session|process_group|creationflags|preexec_fn)=",
     "quoting.py": r"shlex\b.*",
     "sockets.py": r"socket\.(SO_(REUSE\w+|EXCLUSIVEADDRUSE|LINGER|ERROR)|AF_UNIX)",
-    "loops.py": r"asyncio\.(run|Runner|new_event_loop|create_subprocess_\w+)|select(\..*)?"
+    "event_loop.py": r"asyncio\.(run|Runner|new_event_loop|create_subprocess_\w+)|select(\..*)?"
     r"|\.subprocess_(exec|shell)\(.*\)",
 }
 """Names, calls of methods, and keywords; by what they are or what to use."""

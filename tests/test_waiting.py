@@ -22,7 +22,7 @@ COMPLETE_SECONDS = 30
 
 @pytest.fixture(autouse=True)
 def short_waits(monkeypatch):
-    monkeypatch.setattr(interruptible_waits, "LOOK_SECONDS", 0.001)
+    monkeypatch.setattr(interruptible_waits, "POLL_SECONDS", 0.001)
 
 
 @contextlib.contextmanager

@@ -18,7 +18,7 @@ from nonsuch.networks.bitcoin.bitcoind import regtest
 from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
 from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable
 from nonsuch.networks.bitcoin.bitcoind.random_payments import ANYONE
-from nonsuch.networks.bitcoin.bitcoind.rpc_methods import Methods, RpcError
+from nonsuch.networks.bitcoin.bitcoind.rpc_methods import RpcError, RpcMethods
 from nonsuch.networks.bitcoin.bitcoind.rpc_server import RpcServer, write_cookie
 from nonsuch.networks.bitcoin.coinbase import height_push
 from nonsuch.networks.bitcoin.template import Template, read_template
@@ -99,7 +99,9 @@ async def test_a_block_gets_the_answer_of_bitcoin_core(
     template = await node.template()
     block = build(template)
     for _ in range(2):  # A proposal leaves no trace.
-        assert node.rehearse(bytes.fromhex(block)) == (submitted if proposed is ... else proposed)
+        assert node.check_proposal(bytes.fromhex(block)) == (
+            submitted if proposed is ... else proposed
+        )
     assert node.add(bytes.fromhex(block)) == submitted
 
 
@@ -109,7 +111,7 @@ async def test_a_block_without_transactions_is_refused(node: EmbeddedNode) -> No
     header = bytearray.fromhex(found)[:80]
     header[36:68] = bytes(32)
     empty = (bytes(header) + b"\0").hex()
-    assert node.rehearse(bytes.fromhex(empty)) == "bad-blk-length"
+    assert node.check_proposal(bytes.fromhex(empty)) == "bad-blk-length"
 
 
 async def test_the_first_transaction_of_a_block_must_be_its_coinbase() -> None:
@@ -150,7 +152,7 @@ async def test_blocks_are_told_with_their_coinbases() -> None:
 async def test_a_long_poll_ends_with_the_next_block() -> None:
     async with served() as (node, _server, client):
         asked = {"rules": ["segwit"], "longpollid": await client.best()}
-        waiting = asyncio.ensure_future(client._ask("getblocktemplate", asked))
+        waiting = asyncio.ensure_future(client._call_or_fail("getblocktemplate", asked))
         await client.best()
         assert not waiting.done()
         await node.generate(1, ANYONE)
@@ -165,20 +167,20 @@ async def test_a_wait_ends_with_the_next_block_or_its_time(
 ) -> None:
     async with served() as (node, _server, client):
         before = {"hash": node.blocks.tip.hash, "height": 0}
-        assert json.loads(bytes(await client._ask(method, *params, 1))) == before
-        waits, until = asyncio.Event(), node.until
+        assert json.loads(bytes(await client._call_or_fail(method, *params, 1))) == before
+        waits, until = asyncio.Event(), node.wait_until
 
         async def told(is_so: Callable[[], bool], seconds: float | None) -> None:
             waits.set()
             await until(is_so, seconds)
 
-        node.until = told
-        waiting = asyncio.ensure_future(client._ask(method, *params))
+        node.wait_until = told
+        waiting = asyncio.ensure_future(client._call_or_fail(method, *params))
         await waits.wait()
         await node.generate(1, ANYONE)
         assert json.loads(bytes(await waiting)) == {"hash": node.blocks.tip.hash, "height": 1}
         with pytest.raises(NodeUnusable, match="Negative timeout"):
-            await client._ask(method, *params, -1)
+            await client._call_or_fail(method, *params, -1)
 
 
 def test_a_kept_chain_continues_and_has_one_owner(tmp_path: Path) -> None:
@@ -208,7 +210,7 @@ def test_a_python_without_the_consensus_code_is_told_what_to_use(
 
 async def test_methods_have_the_results_of_bitcoin_core() -> None:
     node = EmbeddedNode()
-    call = Methods(node).call
+    call = RpcMethods(node).call
     hashes = await call("generatetoaddress", [2, ADDRESS])
     assert hashes == [await call("getblockhash", [height]) for height in (1, 2)]
     assert await call("getbestblockhash", []) == hashes[1]
@@ -247,7 +249,7 @@ DECODED = json.loads(
 async def test_a_transaction_is_described_as_bitcoin_core_does(known: dict[str, object]) -> None:
     """Without the texts `asm` and `desc`."""
     node = EmbeddedNode()
-    found = await Methods(node).call("decoderawtransaction", [known["hex"]])
+    found = await RpcMethods(node).call("decoderawtransaction", [known["hex"]])
     wanted = known["decoded"]
     for each in (*wanted["vin"], *wanted["vout"]):
         script = each.get("scriptSig") or each.get("scriptPubKey") or {}
@@ -263,7 +265,7 @@ async def test_other_pools_find_what_they_ask_for_at_their_start() -> None:
     """
     node = EmbeddedNode()
     await node.generate(3, ANYONE)
-    call = Methods(node).call
+    call = RpcMethods(node).call
     assert 0 < await call("getdifficulty", []) < 1
     network = await call("getnetworkinfo", [])
     assert isinstance(network["protocolversion"], int)
@@ -281,7 +283,7 @@ async def test_other_pools_find_what_they_ask_for_at_their_start() -> None:
 
 async def test_the_first_block_is_described_as_bitcoin_core_does() -> None:
     node = EmbeddedNode()
-    first = await Methods(node).call("getblock", [GENESIS, 2])
+    first = await RpcMethods(node).call("getblock", [GENESIS, 2])
     assert "previousblockhash" not in first
     (coinbase,) = first["tx"]
     assert bytes.fromhex(coinbase["vin"][0]["coinbase"]).endswith(b"second bailout for banks")
@@ -305,7 +307,7 @@ SCRIPTS = {
 
 async def test_scripts_have_the_types_of_bitcoin_core() -> None:
     node = EmbeddedNode()
-    call = Methods(node).call
+    call = RpcMethods(node).call
     for script, kind in SCRIPTS.items():
         (block_hash,) = await node.generate(1, bytes.fromhex(script))
         block = await call("getblock", [block_hash, 2])
@@ -356,7 +358,7 @@ async def test_errors_have_the_codes_of_bitcoin_core(
 ) -> None:
     node = EmbeddedNode()
     with pytest.raises(RpcError) as failed:
-        await Methods(node).call(method, params)
+        await RpcMethods(node).call(method, params)
     assert failed.value.code == code
     await node.close()
 
@@ -403,7 +405,7 @@ async def test_calls_that_come_together_are_answered_together() -> None:
         5,
     ]
     async with served() as (node, server, _client):
-        answer = server._answer  # The rest is HTTP, which the test above has.
+        answer = server._answer_request  # The rest is HTTP, which the test above has.
         login = "POST", b"Basic X19jb29raWVfXzpzZWNyZXQ="
         status, body = await answer(*login, json.dumps(calls).encode())
         assert status == 200

@@ -10,12 +10,12 @@ import pytest
 
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Listener
-from nonsuch.networks.bitcoin.bitcoind.fallback import SparedNode
+from nonsuch.networks.bitcoin.bitcoind.fallback import FallbackNode
 from nonsuch.networks.bitcoin.bitcoind.follower import follow
 from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable
 from nonsuch.networks.bitcoin.bitcoind.rpc_client import STUCK_SECONDS, RpcNode
 from nonsuch.networks.bitcoin.pool import facts
-from nonsuch.networks.bitcoin.pool.pool import Pool
+from nonsuch.networks.bitcoin.pool.pool import StratumPool
 from nonsuch.networks.bitcoin.pool.settings import PoolSettings
 from nonsuch.networks.bitcoin.stratum import PoolWire
 from nonsuch.node import LOCAL, Received
@@ -95,7 +95,7 @@ async def pool_of(nodes: list[RpcNode], port: int) -> AsyncIterator[asyncio.Queu
     """A pool without patience, and its facts."""
     told: asyncio.Queue[object] = asyncio.Queue()
     ready = asyncio.Event()
-    core = Pool(PoolSettings(address=OWNER, outage_seconds=SOON), random.Random(1))
+    core = StratumPool(PoolSettings(address=OWNER, outage_seconds=SOON), random.Random(1))
     listeners = [Listener(HOST, port, PoolWire)]
     pool = Node(core, listeners=listeners, observe=told.put_nowait, ready=lambda _: ready.set())
 
@@ -104,7 +104,7 @@ async def pool_of(nodes: list[RpcNode], port: int) -> AsyncIterator[asyncio.Queu
 
     run = asyncio.create_task(pool.run())
     await ready.wait()
-    source = SparedNode(nodes, told.put_nowait)
+    source = FallbackNode(nodes, told.put_nowait)
     times = {"poll_seconds": SOON, "refresh_seconds": SOON}
     following = asyncio.create_task(follow(source, deliver, asyncio.Queue(), **times))
     try:
@@ -139,7 +139,7 @@ async def test_the_port_refuses_calls_only_while_no_node_is_usable() -> None:
     async with node_of(first) as one, node_of(second) as two, pool_of([one, two], port) as told:
         async with miner_at(port) as miner:
             first.age = STUCK_SECONDS + 1
-            assert (await next_of(told)).node == two.place
+            assert (await next_of(told)).node == two.address
             assert not miner.at_eof()
             second.lacking = 1000
             assert "lacks the latest blocks" in (await next_of(told)).why

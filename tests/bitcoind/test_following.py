@@ -13,10 +13,15 @@ pytest.importorskip(
 
 from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
 from nonsuch.networks.bitcoin.bitcoind.follower import follow
-from nonsuch.networks.bitcoin.bitcoind.interface import METHODS, BitcoinNode, NodeUnusable, Verdict
+from nonsuch.networks.bitcoin.bitcoind.interface import (
+    METHODS,
+    BitcoinNode,
+    NodeUnusable,
+    SubmitResult,
+)
 from nonsuch.networks.bitcoin.bitcoind.random_payments import ANYONE
 from nonsuch.networks.bitcoin.bitcoind.readiness import check_node
-from nonsuch.networks.bitcoin.bitcoind.rpc_methods import Methods
+from nonsuch.networks.bitcoin.bitcoind.rpc_methods import RpcMethods
 from nonsuch.networks.bitcoin.bitcoind.rpc_server import RpcServer
 from nonsuch.networks.bitcoin.node_messages import (
     BlockAsked,
@@ -113,13 +118,13 @@ async def test_a_pool_asks_for_blocks_of_the_chain() -> None:
 async def test_the_guide_allows_what_the_pool_an_audit_and_doctor_call_and_no_more(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    called, call = set(), Methods.call
+    called, call = set(), RpcMethods.call
 
-    async def noted(self: Methods, method: str, params: object) -> object:
+    async def noted(self: RpcMethods, method: str, params: object) -> object:
         called.add(method)
         return await call(self, method, params)
 
-    monkeypatch.setattr(Methods, "call", noted)
+    monkeypatch.setattr(RpcMethods, "call", noted)
     async with served() as (_node, _server, client), following(client) as pool:
         template = (await pool.hears_height(1)).template
         pool.blocks.put_nowait(FoundBlock(1, "", 1, mined(job_of(template))))
@@ -129,7 +134,7 @@ async def test_the_guide_allows_what_the_pool_an_audit_and_doctor_call_and_no_mo
         await pool.hears(ChainTold)
         await pool.hears(BlockJudged, lambda judged: judged.result == "lost")
         await client.block(await client.best())  # An audit.
-        await client.other_work()
+        await client.other_work_fault()
         assert called == {*METHODS}
         called.clear()
         found = await check_node(client, "")
@@ -174,10 +179,10 @@ async def test_a_block_is_sent_again_until_its_time_is_over(
     failures = [NodeUnusable("it does not answer")] * 2
 
     class Busy(EmbeddedNode):
-        async def submit(self, block: str) -> Verdict:
+        async def submit(self, block: str) -> SubmitResult:
             if failures:
                 raise failures.pop()
-            return Verdict("won")
+            return SubmitResult("won")
 
     node = Busy()
     async with following(node, submit_seconds=submit_seconds) as pool:

@@ -28,7 +28,7 @@ from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
 from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable
 from nonsuch.networks.bitcoin.bitcoind.random_payments import ANYONE
 from nonsuch.networks.bitcoin.bitcoind.regtest import Regtest
-from nonsuch.networks.bitcoin.bitcoind.rpc_methods import Methods, RpcError
+from nonsuch.networks.bitcoin.bitcoind.rpc_methods import RpcError, RpcMethods
 from tests.live.disks import FullDisk
 
 Usage = namedtuple("Usage", "free")
@@ -259,7 +259,7 @@ os._exit(1)
 async def test_a_block_that_the_disk_has_no_room_for_is_not_won(tmp_path: Path) -> None:
     node = EmbeddedNode(tmp_path)
     await node.generate(1, ANYONE)
-    journal = node.blocks._kept._journal
+    journal = node.blocks._store._journal
     file = journal._file._file
     journal._file._file = FullDisk(file, 100)
     with pytest.raises(LocalError, match=r"chain\.journal: the disk is full"):
@@ -286,10 +286,10 @@ async def test_a_program_that_sends_a_block_is_told_of_a_full_disk(
     with monkeypatch.context() as patched:
         patched.setattr(node.blocks, "write", full)
         with pytest.raises(RpcError, match="the disk is full"):
-            await Methods(node).call("submitblock", [block])
+            await RpcMethods(node).call("submitblock", [block])
         with pytest.raises(NodeUnusable, match="the disk is full"):
             await node.submit(block)
-    assert await Methods(node).call("submitblock", [block]) is None
+    assert await RpcMethods(node).call("submitblock", [block]) is None
     await node.close()
 
 
@@ -332,7 +332,7 @@ async def test_a_chain_stays_whole_if_the_disk_is_full_when_a_block_is_declared_
 ) -> None:
     node = EmbeddedNode(tmp_path)
     hashes = await node.generate(4, ANYONE)
-    journal = node.blocks._kept._journal
+    journal = node.blocks._store._journal
     file = journal._file._file
     journal._file._file = FullDisk(file, 100)
     with pytest.raises(LocalError, match="the disk is full"):
@@ -357,7 +357,7 @@ async def test_a_full_disk_for_temporary_files_is_not_taken_for_damage(
         raise RuntimeError("no room")
 
     for place, name, change, said in (
-        (consensus.Consensus, "judge", fail, "cannot use the chain in .*: it needs 71 MB$"),
+        (consensus.Consensus, "validate", fail, "cannot use the chain in .*: it needs 71 MB$"),
         (pbk, "ChainstateManager", refuse, "cannot begin a chain in .*: no room$"),
     ):
         with monkeypatch.context() as patched:
@@ -373,7 +373,7 @@ def test_what_cannot_be_a_chain_is_refused_with_a_way_out(tmp_path: Path) -> Non
     with pytest.raises(LocalError, match=r"cannot keep a chain in .*: File .*exists"):
         Regtest(tmp_path / "file")
     chain = Regtest(tmp_path / "chain")
-    chain._kept.add(b"no block")
+    chain._store.add(b"no block")
     chain.write()
     chain.close()
     with pytest.raises(LocalError, match="damaged: these bytes are not a block; restore a copy"):
@@ -388,7 +388,7 @@ def test_what_cannot_be_a_chain_is_refused_with_a_way_out(tmp_path: Path) -> Non
 
 async def test_a_clock_that_is_behind_is_not_taken_for_damage(tmp_path: Path) -> None:
     node = EmbeddedNode(tmp_path, clock=lambda: time.time() + 10_000)
-    node.blocks._kept.add(node.build((), ANYONE))  # It was valid some hours later.
+    node.blocks._store.add(node.build((), ANYONE))  # It was valid some hours later.
     node.blocks.write()
     await node.close()
     with pytest.raises(

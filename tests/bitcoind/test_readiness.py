@@ -30,7 +30,7 @@ class Node:
         self.judged.append(block)
         return self.verdicts.pop(0)
 
-    async def other_work(self) -> str:
+    async def other_work_fault(self) -> str:
         if isinstance(self.leaves, LocalError):
             raise self.leaves
         return self.leaves

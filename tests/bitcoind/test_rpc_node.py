@@ -14,7 +14,7 @@ from msgspec import Raw
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin.bitcoind import rpc_client
-from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable, NodeWrong, Verdict
+from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable, NodeWrong, SubmitResult
 from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
 from nonsuch.networks.bitcoin.block import hash_text
 from nonsuch.networks.bitcoin.template import read_template
@@ -139,7 +139,7 @@ async def test_a_wait_whose_answer_is_lost_ends(monkeypatch: pytest.MonkeyPatch)
             await hanging.wait()
         return Raw(f'"{BEST}"'.encode())
 
-    monkeypatch.setattr(RpcNode, "_call", call)
+    monkeypatch.setattr(RpcNode, "_call_rpc", call)
     node = RpcNode("127.0.0.1:1")
     for parent, has_grown in ((BEST, False), ("cd" * 32, True)):
         assert await node.has_grown(read_template(answer(8, parent)), 0.0) == has_grown
@@ -151,12 +151,14 @@ async def test_a_node_that_leaves_bitcoin_is_told() -> None:
     answers += error(-32601), error(-1)
     async with answering(lambda *_: answers.pop(0)) as url:
         node = RpcNode(url)
-        assert "from block 961,640 on" in (why := await node.other_work())
+        assert "from block 961,640 on" in (why := await node.other_work_fault())
         assert "use Bitcoin Core" in why
-        assert not await node.other_work()
-        assert not await node.other_work()  # A node without this method is older than that change.
+        assert not await node.other_work_fault()
+        assert (
+            not await node.other_work_fault()
+        )  # A node without this method is older than that change.
         with pytest.raises(NodeUnusable):
-            await node.other_work()
+            await node.other_work_fault()
 
 
 async def test_the_prepared_node_closes_a_call_without_a_request() -> None:
@@ -197,7 +199,7 @@ async def test_a_block_is_sent_again_if_the_node_does_not_answer(
 
     async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
         node = RpcNode(f"127.0.0.1:{server.sockets[0].getsockname()[1]}")
-        assert await node.submit(BLOCK) == Verdict("won")
+        assert await node.submit(BLOCK) == SubmitResult("won")
         lost[0].close()
 
 

@@ -21,8 +21,8 @@ from nonsuch.networks.bitcoin.address import output_script
 from nonsuch.networks.bitcoin.bitcoind import dry_run, mempool
 from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
 from nonsuch.networks.bitcoin.bitcoind.random_payments import ANYONE
-from nonsuch.networks.bitcoin.bitcoind.rpc_methods import Methods, RpcError
-from nonsuch.networks.bitcoin.bitcoind.templates import Builder
+from nonsuch.networks.bitcoin.bitcoind.rpc_methods import RpcError, RpcMethods
+from nonsuch.networks.bitcoin.bitcoind.templates import BlockBuilder
 from nonsuch.networks.bitcoin.bitcoind.transactions import InvalidTransaction, read_transaction
 from nonsuch.work.puzzle import sha256d
 from tests.networks.bitcoin.answers import Transaction
@@ -40,7 +40,7 @@ class Caller:
 
     def __init__(self, node: EmbeddedNode) -> None:
         self.node = node
-        self._methods = Methods(node)
+        self._methods = RpcMethods(node)
         self._first = node.blocks.height
 
     def __getattr__(self, method: str) -> object:
@@ -160,7 +160,7 @@ async def test_a_chain_that_is_reorganised_gives_transactions_back(caller: Calle
     assert (await caller.getblockheader(tip))["confirmations"] == -1
     assert await caller.getrawmempool() == [sent_id]
     assert await caller.submitblock(await caller.getblock(lost, 0)) == "duplicate-invalid"
-    after = Builder(caller.node.blocks).build(ANYONE, parent=caller.node.blocks.find(tip))
+    after = BlockBuilder(caller.node.blocks).build(ANYONE, parent=caller.node.blocks.find(tip))
     assert await caller.submitblock(after.hex()) == "bad-prevblk"
     (other,) = await caller.generatetoaddress(1, OTHER)
     assert await caller.getrawmempool() == []
@@ -169,7 +169,7 @@ async def test_a_chain_that_is_reorganised_gives_transactions_back(caller: Calle
     assert await caller.getbestblockhash() == tip
     assert (await caller.getblockheader(other))["confirmations"] == -1
     assert await caller.submitblock(await caller.getblock(other, 0)) == "duplicate-invalid"
-    beside = Builder(caller.node.blocks).build(ANYONE, parent=caller.node.blocks.find(lost))
+    beside = BlockBuilder(caller.node.blocks).build(ANYONE, parent=caller.node.blocks.find(lost))
     assert await caller.submitblock(beside.hex()) == "inconclusive"
     found = await caller.getblock(sha256d(beside[:80])[::-1].hex(), 2)
     assert (found["confirmations"], len(found["tx"])) == (-1, 1)
@@ -203,7 +203,7 @@ async def test_a_kept_chain_forgets_invalid_blocks(tmp_path: Path) -> None:
 
 async def test_a_longer_branch_wins_as_if_another_miner_had_found_it() -> None:
     node = EmbeddedNode()
-    other, script = Builder(node.blocks), output_script(OTHER, node.chain)
+    other, script = BlockBuilder(node.blocks), output_script(OTHER, node.chain)
     rng, length = random.Random(7), 0
     for _ in range(10):
         length += len(await node.generate(rng.randint(2, 4), ANYONE))
@@ -219,7 +219,7 @@ async def test_a_longer_branch_wins_as_if_another_miner_had_found_it() -> None:
         assert not node.blocks.find(old.hash).is_active
         # The copy for proposals follows, whatever branches it has seen.
         for _ in range(2):
-            assert node.rehearse(node.build((), ANYONE)) is None
+            assert node.check_proposal(node.build((), ANYONE)) is None
     await node.close()
 
 
@@ -231,10 +231,10 @@ async def test_a_proposal_is_judged_after_the_chain_has_become_shorter(
     monkeypatch.setattr(dry_run, "EMPTY_MAX", empty_max)
     node = EmbeddedNode()
     hashes = await node.generate(5, ANYONE)
-    assert node.rehearse(node.build((), ANYONE)) is None
+    assert node.check_proposal(node.build((), ANYONE)) is None
     node.invalidate(hashes[2])
     template = await node.template()
     greedy = msgspec.structs.replace(template, reward=template.reward + 1)
-    assert node.rehearse(bytes.fromhex(mined(job_of(greedy)))) == "bad-cb-amount"
-    assert node.rehearse(bytes.fromhex(mined(job_of(template)))) is None
+    assert node.check_proposal(bytes.fromhex(mined(job_of(greedy)))) == "bad-cb-amount"
+    assert node.check_proposal(bytes.fromhex(mined(job_of(template)))) is None
     await node.close()

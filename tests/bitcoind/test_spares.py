@@ -8,8 +8,8 @@ import gc
 import pytest
 
 from nonsuch.networks.bitcoin.bitcoind import fallback
-from nonsuch.networks.bitcoin.bitcoind.fallback import SparedNode
-from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable, NodeWrong, Verdict
+from nonsuch.networks.bitcoin.bitcoind.fallback import FallbackNode
+from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable, NodeWrong, SubmitResult
 from nonsuch.networks.bitcoin.pool.facts import NodeChanged, SpareFailed
 from nonsuch.networks.bitcoin.template import Template
 from tests.networks.bitcoin.answers import template
@@ -19,18 +19,18 @@ class Node:
     """A node that can be stopped, and can hang."""
 
     def __init__(self, place: str, height: int = 5, chain: str = "main") -> None:
-        self.place, self.height, self.chain = place, height, chain
+        self.address, self.height, self.chain = place, height, chain
         self.work = 0
         self.is_up = True
         self.hangs = False
-        self.verdict = Verdict("won")
+        self.verdict = SubmitResult("won")
         self.blocks: list[str] = []
 
     async def open(self) -> None:
         if self.hangs:
             await asyncio.Event().wait()
         if not self.is_up:
-            raise NodeUnusable(f"{self.place} is down")
+            raise NodeUnusable(f"{self.address} is down")
 
     async def template(self) -> Template:
         await self.open()
@@ -40,7 +40,7 @@ class Node:
         await self.open()
         return found.height != self.height
 
-    async def submit(self, block: str) -> Verdict:
+    async def submit(self, block: str) -> SubmitResult:
         await self.open()
         self.blocks.append(block)
         return self.verdict
@@ -50,7 +50,7 @@ class Pair:
     def __init__(self, **fields: object) -> None:
         self.first, self.second = Node("a:1"), Node("b:2", **fields)
         self.facts: list[object] = []
-        self.both = SparedNode([self.first, self.second], self.facts.append)
+        self.both = FallbackNode([self.first, self.second], self.facts.append)
 
 
 async def test_the_second_node_takes_over_at_once_and_gives_back() -> None:
@@ -158,14 +158,14 @@ async def test_the_pool_begins_with_the_node_that_answers(monkeypatch: pytest.Mo
 
 async def test_all_nodes_get_a_block_and_one_that_takes_it_is_enough() -> None:
     pair = Pair()
-    pair.first.verdict = Verdict("refused", "bad-prevblk")
-    assert await pair.both.submit("00") == Verdict("won")
+    pair.first.verdict = SubmitResult("refused", "bad-prevblk")
+    assert await pair.both.submit("00") == SubmitResult("won")
     assert pair.first.blocks == pair.second.blocks == ["00"]
     pair.first.hangs = True
-    assert await pair.both.submit("01") == Verdict("won")
+    assert await pair.both.submit("01") == SubmitResult("won")
     pair.first.hangs, pair.first.is_up = False, False
-    pair.second.verdict = Verdict("lost", "late")
-    assert await pair.both.submit("02") == Verdict("lost", "late")
+    pair.second.verdict = SubmitResult("lost", "late")
+    assert await pair.both.submit("02") == SubmitResult("lost", "late")
     pair.second.is_up = False
     with pytest.raises(NodeUnusable, match="down"):
         await pair.both.submit("03")
@@ -174,12 +174,12 @@ async def test_all_nodes_get_a_block_and_one_that_takes_it_is_enough() -> None:
 async def test_a_spare_node_cannot_refuse_a_block_for_a_node_that_is_gone() -> None:
     pair = Pair()
     pair.first.is_up = False
-    pair.second.verdict = Verdict("refused", "prev-blk-not-found")
+    pair.second.verdict = SubmitResult("refused", "prev-blk-not-found")
     with pytest.raises(NodeUnusable, match="a:1 is down"):  # So the pool sends it again.
         await pair.both.submit("00")
     pair.first.is_up, pair.second.is_up = True, False
-    pair.first.verdict = Verdict("refused", "bad-cb-amount")
-    assert await pair.both.submit("01") == Verdict("refused", "bad-cb-amount")
+    pair.first.verdict = SubmitResult("refused", "bad-cb-amount")
+    assert await pair.both.submit("01") == SubmitResult("refused", "bad-cb-amount")
 
 
 async def test_a_spare_node_that_is_gone_is_no_news_when_a_block_wins() -> None:
@@ -187,7 +187,7 @@ async def test_a_spare_node_that_is_gone_is_no_news_when_a_block_wins() -> None:
     asyncio.get_running_loop().set_exception_handler(lambda _loop, error: unseen.append(error))
     pair = Pair()
     pair.second.is_up = False
-    assert await pair.both.submit("00") == Verdict("won")
+    assert await pair.both.submit("00") == SubmitResult("won")
     await asyncio.sleep(0)
     gc.collect()
     assert unseen == []

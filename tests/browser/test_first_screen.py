@@ -191,4 +191,4 @@ def test_each_hue_has_readable_text_and_differs_from_the_others_also_with_colour
             assert math.dist(_seen(vision, one), _seen(vision, other)) >= least, (one, other)
     if scheme == "light":
         for number, hue in enumerate(drawn):
-            assert _contrast(hue, svg.FILLS[svg.on_filled(number)]) >= 4.5, number
+            assert _contrast(hue, svg.FILLS[svg.label_kind_on(number)]) >= 4.5, number

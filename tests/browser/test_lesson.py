@@ -18,7 +18,7 @@ from playwright.sync_api import Browser, Locator, Page, Route, expect
 from nonsuch import Target, first, presets
 from nonsuch.chain.tree import BlockTree
 from nonsuch.cli.commands import run
-from nonsuch.networks.gossip.messages import ROOT, Block
+from nonsuch.networks.gossip.messages import ROOT, GossipBlock
 from nonsuch.text.program_name import PROGRAM_VARIABLE
 from nonsuch.web.api import Dashboard
 from nonsuch.web.feed import Feed
@@ -108,18 +108,18 @@ def printed(page: Page, capsys: pytest.CaptureFixture[str]) -> dict[str, str]:
     return dict(line.split(maxsplit=1) for line in capsys.readouterr().out.splitlines())
 
 
-def blocks_of(page: Page, name: str) -> list[Block]:
+def blocks_of(page: Page, name: str) -> list[GossipBlock]:
     """The blocks in the address, made by the gossip network's own class."""
     page.clock.run_for(1_000)  # the address follows a moment later
     parent, blocks = ROOT, []
     for text in parse_qs(page.evaluate("location.hash").partition("?")[2])[name]:
         nonce, _, data = text.partition(" ")
-        blocks.append(Block(data.encode(), parent, int(nonce).to_bytes(8, "big"), EASY.work))
+        blocks.append(GossipBlock(data.encode(), parent, int(nonce).to_bytes(8, "big"), EASY.work))
         parent = blocks[-1].id
     return blocks
 
 
-def hashes_for(block: Block) -> int:
+def hashes_for(block: GossipBlock) -> int:
     return first(presets.gossip(block.data, block.parent), EASY).nonce + 1
 
 
@@ -292,7 +292,7 @@ def test_the_others_believe_the_chain_that_a_block_tree_chooses(
 ) -> None:
     page = visit(f"peers?zeros=2&share={share}")
     expect(page.get_by_text("Eve’s blocks are invalid")).to_be_visible()
-    tree: BlockTree[Block] = BlockTree(ROOT, lambda _block, _parent: None)
+    tree: BlockTree[GossipBlock] = BlockTree(ROOT, lambda _block, _parent: None)
     for block in blocks_of(page, "ours"):
         tree.connect(block)
     page.get_by_role("button", name="Let all three mine").click()

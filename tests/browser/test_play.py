@@ -25,7 +25,7 @@ import pytest
 from playwright.sync_api import Browser, Frame, FrameLocator, Locator, Page, expect
 
 from nonsuch import registry
-from nonsuch.play.launcher import network_show
+from nonsuch.play.launcher import launch_network
 from nonsuch.study.experiments import EXPERIMENTS
 from tests.browser.conftest import NO_STORAGE, TWO_ROWS
 from tests.browser.test_access import AXE, _violations
@@ -318,7 +318,7 @@ def test_a_tab_has_other_hash_functions_and_says_that_it_lacks_scrypt(student):
 
 def test_an_address_repeats_the_blocks_of_its_seed(student):
     async def blocks(given: dict[str, str], seconds: float) -> set[str]:
-        show = await network_show("gossip", given, None)
+        show = await launch_network("gossip", given, None)
         show.fleet.advance(seconds)
         return set(show.feed.picture.whole()["blocks"])
 

@@ -6,8 +6,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from nonsuch.basics.token_buckets import (
+    REPORT_AGAIN_SECONDS,
     REPORTS_BURST,
-    TOLD_AGAIN_SECONDS,
     Budget,
     ErrorBudget,
     Reports,
@@ -45,7 +45,7 @@ def test_errors_are_forgiven_in_an_hour_and_no_sooner() -> None:
 def test_a_report_is_repeated_only_after_a_while_and_strangers_cannot_flood_the_log() -> None:
     reports = Reports()
     told = [now for now in range(1300) if reports.is_news(now, "the same")]
-    assert told == [0, TOLD_AGAIN_SECONDS, 2 * TOLD_AGAIN_SECONDS]
+    assert told == [0, REPORT_AGAIN_SECONDS, 2 * REPORT_AGAIN_SECONDS]
     assert sum(reports.is_news(2000, number) for number in range(1000)) == REPORTS_BURST
 
 

@@ -13,7 +13,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from nonsuch.chain.retarget import Asert, Fixed, Periodic, Retarget, _power_of_two
+from nonsuch.chain.retarget import Asert, Fixed, Periodic, Retarget, _fixed_point_exp2
 from nonsuch.errors import LocalError
 from nonsuch.work.target import DIFFICULTY_ONE, TARGET_MAX, Target
 
@@ -138,7 +138,7 @@ def test_asert_truncates_towards_zero() -> None:
 
 
 def test_the_cubic_rises_and_is_close_and_never_reaches_the_next_power() -> None:
-    powers = [_power_of_two(fraction) for fraction in range(1 << 16)]
+    powers = [_fixed_point_exp2(fraction) for fraction in range(1 << 16)]
     assert powers == sorted(powers)
     assert powers[0] == 1 << 16
     assert powers[-1] <= 1 << 17

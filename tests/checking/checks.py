@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.checking.results import PROGRAM, Message, Report, Result, Verdict, details
-from nonsuch.checking.runner import Order, check
+from nonsuch.checking.results import PROGRAM, CheckReport, LoggedMessage, Result, Verdict, details
+from nonsuch.checking.runner import CheckOrder, check
 from nonsuch.cli.commands.check import role_named
 from tests.test_readme import ROOT
 
@@ -33,7 +33,7 @@ def python(name, *arguments):
 
 
 async def checked(role, command, **options):
-    return await check(Order(role, role_named(role), tuple(command), **options))
+    return await check(CheckOrder(role, role_named(role), tuple(command), **options))
 
 
 async def all_checked(role, commands, at_once=None, **options):
@@ -91,10 +91,10 @@ NASTY = "<script>alert(1)</script> & \x1b[2J\x00\uffff"
 def every_verdict(text=NASTY):
     """A report with one step of each verdict, of a program that sends and prints this text."""
     messages = (
-        Message(0.0, PROGRAM, "", "starts"),
-        Message(0.1, "client", PROGRAM, "hello"),
-        Message(2.0, PROGRAM, "client", text),
-        Message(2.1, PROGRAM, "client", "long " * 50),
+        LoggedMessage(0.0, PROGRAM, "", "starts"),
+        LoggedMessage(0.1, "client", PROGRAM, "hello"),
+        LoggedMessage(2.0, PROGRAM, "client", text),
+        LoggedMessage(2.1, PROGRAM, "client", "long " * 50),
     )
     found = {"text": text, "sent": "hello", "came": text, "output": f"{text}\nlast", "again": text}
     steps = tuple(
@@ -110,4 +110,4 @@ def every_verdict(text=NASTY):
         )
         for verdict in Verdict
     )
-    return Report("echo", text, Verdict.WRONG, 2, 8, 2.1, steps)
+    return CheckReport("echo", text, Verdict.WRONG, 2, 8, 2.1, steps)

@@ -7,19 +7,19 @@ import pytest
 
 from nonsuch import Target
 from nonsuch.checking import Role, histories, step
-from nonsuch.checking.runner import Order, check
+from nonsuch.checking.runner import CheckOrder, check
 from nonsuch.networks.coordinator.check import agent_histories, coordinator, coordinator_histories
 from nonsuch.networks.coordinator.check.coordinator import CoordinatorRole
 from nonsuch.networks.coordinator.check.coordinator_histories import (
+    Departure,
     Joins,
     Leaves,
     Lie,
     Lies,
     Solves,
     Waits,
-    Way,
 )
-from nonsuch.networks.coordinator.check.history_player import Player
+from nonsuch.networks.coordinator.check.history_player import AgentsPlayer
 from nonsuch.networks.coordinator.check.model import misses_a_header
 from nonsuch.networks.coordinator.header import STOCK_TARGET
 from nonsuch.search.shortcuts import first
@@ -129,11 +129,11 @@ async def test_a_winner_that_then_lies_may_be_disconnected():
 
         @step("")
         async def plays(self, trial):
-            await (player := Player(trial, is_thorough=True)).start()
+            await (player := AgentsPlayer(trial, is_thorough=True)).start()
             await player.play(history)
 
     command = python("coordinator.py", "strict", "{port}", "0.5")
-    assert_named({0: await check(Order("coordinator", Short, command))}, {0: None})
+    assert_named({0: await check(CheckOrder("coordinator", Short, command))}, {0: None})
 
 
 @pytest.mark.parametrize("seed", range(1, 30))
@@ -142,7 +142,7 @@ def test_the_opening_for_a_coordinator_has_each_kind_of_event(seed):
     assert CoordinatorRole.histories.histories.of_seed(seed) == tuple(history)
     opening = coordinator_histories.first_rounds(history, coordinator_histories.OPENING_ROUNDS)
     assert opening.count(Waits()) == 4, "with the task's 15 s, a fifth header comes after 68 s"
-    assert {event.way for event in opening if isinstance(event, Leaves)} == set(Way)
+    assert {event.way for event in opening if isinstance(event, Leaves)} == set(Departure)
     lies = {event.lie for event in opening if isinstance(event, Lies)}
     assert lies == set(Lie) - {Lie.REPEATED, Lie.HASHED_ONCE, Lie.REVERSED}
     one, two = (event for event in opening if isinstance(event, Solves))
@@ -164,7 +164,7 @@ def test_later_rounds_have_rivals_and_many_winners():
 def test_an_agent_must_have_joined_and_a_late_solution_needs_a_block():
     joins, late = coordinator_histories.Joins(1), Lies(1, Lie.LATE)
     history = [Solves(1), joins, late, Solves(1, rival=2), Solves(1), Solves(1), Waits(), late]
-    assert coordinator_histories.possible(history) == [joins, Solves(1), Waits(), late]
+    assert coordinator_histories.drop_impossible(history) == [joins, Solves(1), Waits(), late]
 
 
 def test_a_missing_header_differs_from_a_timer_for_each_agent():
@@ -174,7 +174,7 @@ def test_a_missing_header_differs_from_a_timer_for_each_agent():
 
 def test_the_history_for_an_agent_has_each_header_and_one_comes_during_a_long_search():
     history = agent_histories.draw(Random(histories.FIRST_SEED))
-    assert {kind for offer in history for kind in offer.kinds} == set(agent_histories.Kind)
+    assert {kind for offer in history for kind in offer.kinds} == set(agent_histories.HeaderKind)
     (offer,) = (offer for offer in history if offer.cuts == (108,))
     header = offer.headers(None, STOCK_TARGET)[0]
     assert first(header.puzzle, STOCK_TARGET, threads=1).nonce > 4 * STOCK_TARGET.work

@@ -73,7 +73,7 @@ def refusal(folder, data):
     tracemalloc.start()
     try:
         with pytest.raises(Unreadable) as refused:
-            safe_copy.Copier(safe_copy.Limits(files=100, mebibytes=8)).unpack(
+            safe_copy.Copier(safe_copy.CopyLimits(files=100, mebibytes=8)).unpack(
                 archive, folder / "out"
             )
         return refused, tracemalloc.get_traced_memory()[1]
@@ -130,8 +130,8 @@ def test_folders_that_an_archive_does_not_list_count_too(tmp_path):
 
 @pytest.fixture
 def _small_class(monkeypatch):
-    monkeypatch.setattr(safe_copy, "CLASS_MAX", safe_copy.Limits(files=500, mebibytes=4))
-    monkeypatch.setattr(safe_copy, "SUBMISSION_MAX", safe_copy.Limits(files=50, mebibytes=1))
+    monkeypatch.setattr(safe_copy, "CLASS_MAX", safe_copy.CopyLimits(files=500, mebibytes=4))
+    monkeypatch.setattr(safe_copy, "SUBMISSION_MAX", safe_copy.CopyLimits(files=50, mebibytes=1))
 
 
 def size_of(folder):
@@ -154,7 +154,7 @@ def test_large_uploads_take_turns_within_the_room_of_a_class(tmp_path):
                 three_run.set()
             await three_run.wait()
             # The thread of the copies sees none that is half removed.
-            sizes.append(await workspace._in_thread(lambda: size_of(work)))
+            sizes.append(await workspace._run_in_thread(lambda: size_of(work)))
             return copy.choice.file.read_bytes()
 
     async def run_all():

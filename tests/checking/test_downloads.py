@@ -12,7 +12,7 @@ import pytest
 
 from nonsuch import LocalError
 from nonsuch.checking.marking import safe_copy
-from nonsuch.checking.marking.download import opened
+from nonsuch.checking.marking.download import open_download
 from nonsuch.checking.marking.submissions import submissions_in
 from nonsuch.checking.marking.workspace import Workspace
 from tests.checking.course_systems import zipped
@@ -28,7 +28,7 @@ def handed_in(folder, files, *command, is_zip=True):
     for name, content in ({"": zipped(files)} if is_zip else files).items():
         (download / name).parent.mkdir(parents=True, exist_ok=True)
         (download / name).write_bytes(content)
-    download, command = opened(download, work), command or ("python3", MINER)
+    download, command = open_download(download, work), command or ("python3", MINER)
     found = submissions_in(download, command, [])
     return found, Workspace(download, found, command, [])
 
@@ -163,7 +163,7 @@ def test_an_archive_writes_nothing_outside_its_folder(tmp_path):
 
 
 def test_an_archive_beyond_a_limit_costs_only_its_own_mark(tmp_path, monkeypatch):
-    monkeypatch.setattr(safe_copy, "SUBMISSION_MAX", safe_copy.Limits(files=20, mebibytes=1))
+    monkeypatch.setattr(safe_copy, "SUBMISSION_MAX", safe_copy.CopyLimits(files=20, mebibytes=1))
     nested = zipped({MINER: b"1"})
     for _ in range(3):
         nested = zipped({"n.zip": nested})

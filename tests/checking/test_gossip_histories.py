@@ -7,14 +7,14 @@ import pytest
 from nonsuch import Target
 from nonsuch.checking import histories
 from nonsuch.networks.gossip.check.histories import (
+    Arrival,
     Extends,
     FalseStart,
     Grows,
-    Order,
     Repeats,
     Sender,
 )
-from nonsuch.networks.gossip.check.model import Fault, Tree
+from nonsuch.networks.gossip.check.model import ModelTree, ParentFault
 from nonsuch.networks.gossip.check.prepared_blocks import block_of
 from nonsuch.networks.gossip.check.prepared_tree import BRANCHES, chain_of
 from nonsuch.networks.gossip.check.role import GossipMiner
@@ -25,7 +25,7 @@ A, B, E, F = map(chain_of, "ABEF")
 
 
 def tree_of(*blocks, keeps_ties=True):
-    return send(Tree(keeps_ties=keeps_ties), *blocks)
+    return send(ModelTree(keeps_ties=keeps_ties), *blocks)
 
 
 def send(tree, *blocks):
@@ -52,10 +52,10 @@ def test_the_usual_seeds_have_each_kind_of_event():
     assert {*Repeats, FalseStart(), Sender()} <= {*events}
     assert events.count(Extends()) >= 3
     assert {event.branch for event in grown} == {*BRANCHES}
-    assert {event.order for event in grown} == {*Order}
+    assert {event.order for event in grown} == {*Arrival}
     assert {event.lead > 0 for event in grown if event.branch == "E"} == {True, False}
     for late in (True, False):
-        chosen = [e for e in grown if (e.order in (Order.BACKWARD, Order.MIXED)) is late]
+        chosen = [e for e in grown if (e.order in (Arrival.BACKWARD, Arrival.MIXED)) is late]
         assert any(event.forged for event in chosen)
         assert any(BRANCHES[event.branch].flaw for event in chosen)
 
@@ -63,7 +63,7 @@ def test_the_usual_seeds_have_each_kind_of_event():
 def test_only_the_blocks_before_a_flaw_or_a_gap_are_parents():
     tree = tree_of(*F[:8], B[2])
     faults = [tree.fault(block.id) for block in (F[4], F[5], F[7], B[2])]
-    assert faults == [None, Fault.NO_WORK, Fault.AFTER_NO_WORK, Fault.ORPHAN]
+    assert faults == [None, ParentFault.NO_WORK, ParentFault.AFTER_NO_WORK, ParentFault.ORPHAN]
 
 
 def test_a_miner_may_drop_or_keep_orphans_in_any_order():
@@ -76,14 +76,18 @@ def test_a_miner_may_drop_or_keep_orphans_in_any_order():
 def test_another_genesis_block_is_optional_if_its_chain_is_longer():
     tree = tree_of(*A[:4], *E[:6])
     assert tree.tip == A[3].id
-    assert [tree.fault(block.id) for block in (A[3], E[5], E[2])] == [None, None, Fault.PASSED]
+    assert [tree.fault(block.id) for block in (A[3], E[5], E[2])] == [
+        None,
+        None,
+        ParentFault.PASSED,
+    ]
 
 
 def test_a_late_block_on_an_old_tip_is_right_but_not_one_on_a_late_short_branch():
     tree = tree_of(*A[:6])
     assert tree.found(child(A[5])) is None
     assert tree.found(child(A[1])) is None
-    assert send(tree, *B[:3]).found(child(B[2])) is Fault.SHORTER
+    assert send(tree, *B[:3]).found(child(B[2])) is ParentFault.SHORTER
 
 
 def test_a_tie_counts_only_in_the_homework_and_against_a_chain_that_the_miner_had():
@@ -93,7 +97,7 @@ def test_a_tie_counts_only_in_the_homework_and_against_a_chain_that_the_miner_ha
         if is_settled:
             tree.settle()
         fault = send(tree, *B[:5]).found(child(B[4]))
-        assert fault is (Fault.TIE if keeps_ties and is_settled else None)
+        assert fault is (ParentFault.TIE if keeps_ties and is_settled else None)
 
 
 @CROWD

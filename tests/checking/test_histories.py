@@ -4,7 +4,7 @@ from nonsuch.checking import Role, Wrong, history_step, step
 from nonsuch.checking.grader_reports import gradescope_of
 from nonsuch.checking.html_report import page_of
 from nonsuch.checking.results import details
-from nonsuch.checking.runner import Order, check
+from nonsuch.checking.runner import CheckOrder, check
 from tests.checking.checks import assert_named, python
 from tests.checking.echoes import Echo
 
@@ -31,7 +31,7 @@ def role_that(fails, *, is_first_wrong=False, possible=tuple):
 
 
 async def checked(role, **options):
-    return await check(Order("letters", role, ("program",), **options))
+    return await check(CheckOrder("letters", role, ("program",), **options))
 
 
 def has_b_before_a(history):
@@ -96,7 +96,7 @@ async def test_an_endless_loop_is_wrong_if_the_answer_needs_no_such_time():
                 (await trial.connect("client", port)).send(b"hello\n")
                 await trial.expect(lambda: None, "No answer.", idle=0.2, seconds=0.4, **options)
 
-        return check(Order("echo", Limited, python("echo.py", "spins"), only=("answers",)))
+        return check(CheckOrder("echo", Limited, python("echo.py", "spins"), only=("answers",)))
 
     loop = ("wrong", "answers", "Look for an endless loop")
     slow = ("cannot tell", "answers", "may only be slow")

@@ -7,7 +7,7 @@ import psutil
 import pytest
 
 from nonsuch.checking.resource_limits import MIB
-from nonsuch.checking.runner import Order, check
+from nonsuch.checking.runner import CheckOrder, check
 from tests.checking.checks import PROGRAMS, assert_named
 from tests.checking.echoes import Echo
 from tests.checking.test_class import COMMAND, checker, hand_in, table
@@ -30,7 +30,7 @@ time.sleep(100)
 async def checked(folder, code, **options):
     (folder / "echo.py").write_text(code, encoding="utf-8")
     command = sys._base_executable, "-S", "echo.py"
-    return await check(Order("echo", Echo, command, folder, **options))
+    return await check(CheckOrder("echo", Echo, command, folder, **options))
 
 
 async def test_the_memory_of_all_its_processes_is_limited(tmp_path):
@@ -97,7 +97,7 @@ async def test_files_that_were_there_before_do_not_count(tmp_path):
 
 
 async def test_a_folder_that_the_program_has_deleted_is_no_fault_of_the_machine(tmp_path):
-    report = await check(Order("echo", Echo, (sys.executable,), tmp_path / "deleted"))
+    report = await check(CheckOrder("echo", Echo, (sys.executable,), tmp_path / "deleted"))
     assert_named({0: report}, {0: ("wrong", "answers", "has deleted its own folder")})
 
 

@@ -6,10 +6,10 @@ import pytest
 
 from nonsuch.checking import histories
 from nonsuch.networks.pool.check import client_histories, miner_histories
-from nonsuch.networks.pool.check.client import USUAL_JOB, Client
-from nonsuch.networks.pool.check.client_histories import Job, Reply, Wording
+from nonsuch.networks.pool.check.client import USUAL_JOB, ClientRole
+from nonsuch.networks.pool.check.client_histories import PoolReply, TypedJob, Wording
 from nonsuch.networks.pool.check.connection import hash_of, hashes
-from nonsuch.networks.pool.check.miner import Miner
+from nonsuch.networks.pool.check.miner import MinerRole
 from nonsuch.networks.pool.check.miner_histories import LONG_TEXT, LONG_WINNER, Request, Together
 from tests.checking.checks import CROWD, all_checked, assert_named, checked, python
 
@@ -57,7 +57,7 @@ async def test_an_endless_loop_without_a_heartbeat_is_wrong_in_any_step():
 
 
 def test_the_usual_histories_of_a_miner_have_each_kind_of_request():
-    events = [event for history in usual(Miner) for event in history]
+    events = [event for history in usual(MinerRole) for event in history]
     asked = [event for event in events if isinstance(event, Request)]
     asked += [r for pair in events if isinstance(pair, Together) for r in (pair.first, pair.second)]
     assert {type(event) for event in events} == set(miner_histories.Event.__args__)
@@ -88,14 +88,14 @@ def test_the_checker_searches_only_short_intervals_in_its_event_loop(seed, monke
         return hashes(text, nonces)
 
     monkeypatch.setattr(miner_histories, "hashes", short_hashes)
-    for event in Miner.histories.histories.of_seed(seed):
+    for event in MinerRole.histories.histories.of_seed(seed):
         if isinstance(event, Request):
             assert event.best in event.nonces
 
 
 def test_a_client_that_ends_after_one_reply_meets_each_kind_of_reply_and_job():
-    firsts = [history[:2] for history in usual(Client)]
-    assert {reply for _, reply in firsts} == set(Reply)
+    firsts = [history[:2] for history in usual(ClientRole)]
+    assert {reply for _, reply in firsts} == set(PoolReply)
     answered = sorted(job.nonce for job, reply in firsts if reply.is_answer)
     assert answered[0] == 0
     assert answered[-1] > 2**63
@@ -104,9 +104,22 @@ def test_a_client_that_ends_after_one_reply_meets_each_kind_of_reply_and_job():
 
 
 def test_a_shorter_history_has_a_reply_only_for_an_open_job():
-    first, second = Job("a", 0, 0), Job("b", 0, 0)
-    events = Reply.ANSWER, first, Reply.BUSY, second, Reply.ANSWER, Reply.ERROR, second
-    assert client_histories.possible(events) == [first, Reply.BUSY, Reply.ANSWER, second]
+    first, second = TypedJob("a", 0, 0), TypedJob("b", 0, 0)
+    events = (
+        PoolReply.ANSWER,
+        first,
+        PoolReply.BUSY,
+        second,
+        PoolReply.ANSWER,
+        PoolReply.ERROR,
+        second,
+    )
+    assert client_histories.drop_impossible(events) == [
+        first,
+        PoolReply.BUSY,
+        PoolReply.ANSWER,
+        second,
+    ]
 
 
 @pytest.mark.parametrize(

@@ -17,8 +17,13 @@ import pytest
 
 from nonsuch.checking import Wrong
 from nonsuch.networks.peer.check import block_rules
-from nonsuch.networks.peer.check.answer_parser import Block, Chain, Messages, Said
-from nonsuch.networks.peer.check.steps import Peer
+from nonsuch.networks.peer.check.answer_parser import (
+    MessageSplitter,
+    RawBlock,
+    RawChain,
+    RawMessage,
+)
+from nonsuch.networks.peer.check.steps import PeerRole
 from tests.checking.checks import CROWD, NONSUCH, checked, python, told
 from tests.needs import IPV6
 
@@ -121,7 +126,7 @@ EDGES = [
 """Mistakes for which only their own steps run."""
 
 
-FIXED_STEPS = tuple(step.name for step in Peer.steps() if not step.histories)
+FIXED_STEPS = tuple(step.name for step in PeerRole.steps() if not step.histories)
 
 
 async def assert_found(habits, mistakes, only=FIXED_STEPS):
@@ -186,7 +191,7 @@ def test_a_small_pickle_of_a_huge_value_is_not_printed():
     data = b"\x80\x04]\x94\x8c\x01xa" + b"".join(
         b"]\x94(" + (b"h" + bytes([level])) * 100 + b"e" for level in range(6)
     )
-    (said,) = Messages().feed(data + b"\x87\x87\x87.")
+    (said,) = MessageSplitter().feed(data + b"\x87\x87\x87.")
     assert "too large" in str(said)
 
 
@@ -197,26 +202,28 @@ def test_a_small_pickle_of_a_huge_value_is_not_printed():
 )
 def test_junk_in_place_of_a_chain_is_a_finding(text):
     with pytest.raises(Wrong):
-        Chain.of(Said(text), "pb")
+        RawChain.of(RawMessage(text), "pb")
 
 
 @pytest.mark.parametrize(
     "said",
     [
-        Said('[{"proof": 100, "timestamp": 1.5, "previousHash": null}]'),
-        Said('["{\\"proof\\": 100}"]'),
-        Said("[{'proof': 100, 'currentHash': None}]"),
-        Said(([], [{"proof": 100}], False), is_pickled=True),
-        Said([{"proof": 100}], is_pickled=True),
-        Said(([{"proof": 100}], []), is_pickled=True),
-        Said(([{"sender": "abcd1234"}], '[{"proof": 100}]'), is_pickled=True),
-        Said('{"pool": [], "data": {"chain": [{"proof": 100}], "length": 1}}'),
-        Said('[[{"proof": 100}], ["tx|abcd1234|a"]]'),
-        Said("([{'proof': 100, 'timestamp': datetime.datetime(2022, 4, 11, 15, 30)}], [1.5])"),
+        RawMessage('[{"proof": 100, "timestamp": 1.5, "previousHash": null}]'),
+        RawMessage('["{\\"proof\\": 100}"]'),
+        RawMessage("[{'proof': 100, 'currentHash': None}]"),
+        RawMessage(([], [{"proof": 100}], False), is_pickled=True),
+        RawMessage([{"proof": 100}], is_pickled=True),
+        RawMessage(([{"proof": 100}], []), is_pickled=True),
+        RawMessage(([{"sender": "abcd1234"}], '[{"proof": 100}]'), is_pickled=True),
+        RawMessage('{"pool": [], "data": {"chain": [{"proof": 100}], "length": 1}}'),
+        RawMessage('[[{"proof": 100}], ["tx|abcd1234|a"]]'),
+        RawMessage(
+            "([{'proof': 100, 'timestamp': datetime.datetime(2022, 4, 11, 15, 30)}], [1.5])"
+        ),
     ],
 )
 def test_a_neighbour_shows_a_chain_in_the_form_in_which_it_came(said):
-    assert Chain.of(said, "hb").answer == said.value
+    assert RawChain.of(said, "hb").answer == said.value
 
 
 @pytest.mark.parametrize("protocol", [4, 5])
@@ -224,7 +231,7 @@ def test_a_pickle_may_have_times_floats_and_bytes(protocol):
     zones = None, UTC, timezone(timedelta(hours=-3), "West")
     times = [datetime(2022, 4, 11, 15, 30, 55, 778685, each, fold=1) for each in zones]
     value = [{"transaction": [("tx", each) for each in times], "more": [0.1, b".", *times]}], []
-    reader = Messages()
+    reader = MessageSplitter()
     (said,) = [
         each for byte in pickle.dumps(value, protocol) for each in reader.feed(bytes([byte]))
     ]
@@ -236,19 +243,19 @@ def test_no_call_in_an_answer_is_run(tmp_path):
         def __reduce__(self):
             return os.mkdir, (str(tmp_path / "made"),)
 
-    (said,) = Messages().feed(pickle.dumps([Maker()]))
+    (said,) = MessageSplitter().feed(pickle.dumps([Maker()]))
     assert "mkdir" in said.fault
-    Chain.of(Said(f"[{{'proof': 1, 'x': open({str(tmp_path / 'made')!r}, 'w')}}]"), "pb")
+    RawChain.of(RawMessage(f"[{{'proof': 1, 'x': open({str(tmp_path / 'made')!r}, 'w')}}]"), "pb")
     assert not (tmp_path / "made").exists()
 
 
 def test_the_hashes_of_published_peers_are_computed_again():
     recorded = json.loads((Path(__file__).parents[1] / "data" / "peer_published.json").read_bytes())
-    (said,) = Messages().feed(bytes.fromhex(recorded["pickle hb"]))
-    block_rules.check_fields(Chain.of(said, "hb"), set())
-    block_rules.advise_on_hashes(Chain.of(said, "hb"))
+    (said,) = MessageSplitter().feed(bytes.fromhex(recorded["pickle hb"]))
+    block_rules.check_fields(RawChain.of(said, "hb"), set())
+    block_rules.advise_on_hashes(RawChain.of(said, "hb"))
     with pytest.raises(Wrong, match="computed without `proof`"):  # Its source confirms that.
-        block_rules.check_fields(Chain.of(Said(recorded["text pb"]), "pb"), set())
+        block_rules.check_fields(RawChain.of(RawMessage(recorded["text pb"]), "pb"), set())
 
 
 @pytest.mark.parametrize(
@@ -268,8 +275,8 @@ def test_the_hashes_of_published_peers_are_computed_again():
 )
 def test_each_field_of_a_block_needs_substance(change, words):
     same = {"timestamp": 1.5, "transaction": ["tx|abcd1234|a"], "proof": 33}
-    parent = Block({"index": 2, "previousHash": "a" * 64, "currentHash": "b" * 64, **same})
+    parent = RawBlock({"index": 2, "previousHash": "a" * 64, "currentHash": "b" * 64, **same})
     block = parent.changed(index=3, previousHash="b" * 64, currentHash="c" * 64)
-    block_rules.check_fields(Chain((parent, block)), set())
+    block_rules.check_fields(RawChain((parent, block)), set())
     with pytest.raises(Wrong, match=words):
-        block_rules.check_fields(Chain((parent, block.changed(**change))), {"pay000000000000"})
+        block_rules.check_fields(RawChain((parent, block.changed(**change))), {"pay000000000000"})

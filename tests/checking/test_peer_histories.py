@@ -8,9 +8,9 @@ from itertools import pairwise
 import pytest
 
 from nonsuch.checking import Wrong, histories
-from nonsuch.checking.runner import Order, check
+from nonsuch.checking.runner import CheckOrder, check
 from nonsuch.networks.peer.check import block_rules, history_player
-from nonsuch.networks.peer.check.answer_parser import Block, Chain, new_content
+from nonsuch.networks.peer.check.answer_parser import RawBlock, RawChain, new_content
 from nonsuch.networks.peer.check.forgeries import Fault, forged
 from nonsuch.networks.peer.check.histories import (
     BRANCH_BLOCKS,
@@ -26,12 +26,12 @@ from nonsuch.networks.peer.check.histories import (
     Tries,
     possible,
 )
-from nonsuch.networks.peer.check.model import Model
-from nonsuch.networks.peer.check.steps import HISTORIES, Peer
+from nonsuch.networks.peer.check.model import ChainModel
+from nonsuch.networks.peer.check.steps import HISTORIES, PeerRole
 from nonsuch.networks.peer.original import next_proof, proves
 from tests.checking.checks import CROWD, assert_named, python, told
 
-of_seed = Peer.histories.histories.of_seed
+of_seed = PeerRole.histories.histories.of_seed
 
 
 def test_the_usual_seeds_have_each_kind_of_event():
@@ -77,17 +77,19 @@ def grown(chain, *words):
     link, proof = parent["currentHash"], next_proof(parent.proof)
     digest = sha256(f"{link}{''.join(texts)}{proof}".encode()).hexdigest()
     fields = {"transaction": texts, "proof": proof, "previousHash": link, "currentHash": digest}
-    return Chain((*chain.blocks, Block({"index": parent["index"] + 1, **fields})))
+    return RawChain((*chain.blocks, RawBlock({"index": parent["index"] + 1, **fields})))
 
 
-GENESIS = Chain((Block({"index": 1, "proof": 100, "previousHash": "", "currentHash": "0" * 64}),))
+GENESIS = RawChain(
+    (RawBlock({"index": 1, "proof": 100, "previousHash": "", "currentHash": "0" * 64}),)
+)
 TWO = grown(GENESIS)
 FOUR = grown(grown(TWO))
 FORK = grown(grown(grown(GENESIS)))
 
 
 def with_tip(chain, **fields):
-    return Chain((*chain.blocks[:-1], chain.blocks[-1].changed(**fields)))
+    return RawChain((*chain.blocks[:-1], chain.blocks[-1].changed(**fields)))
 
 
 @pytest.mark.parametrize("fault", FAULTS)
@@ -105,7 +107,7 @@ def test_a_forgery_has_one_false_block_and_valid_children(fault):
     [
         (GENESIS, "by one of 1"),
         (grown(GENESIS), "no neighbour has shown these blocks"),
-        (Chain((*TWO.blocks, *FORK.blocks[2:])), "as its `previousHash`"),
+        (RawChain((*TWO.blocks, *FORK.blocks[2:])), "as its `previousHash`"),
         (grown(TWO, *FORK.blocks[1].contents[:4]), "has 4 transactions"),
         (grown(TWO, *TWO.blocks[1].contents), "more than once"),
         (with_tip(grown(TWO), index=2), "the `index` 2 again"),
@@ -113,7 +115,7 @@ def test_a_forgery_has_one_false_block_and_valid_children(fault):
     ],
 )
 def test_the_rule_refuses_a_chain(chain, words):
-    model = Model(FOUR)
+    model = ChainModel(FOUR)
     model.see(TWO)
     model.offered(FORK)
     with pytest.raises(Wrong, match=words):
@@ -122,7 +124,7 @@ def test_the_rule_refuses_a_chain(chain, words):
 
 
 def test_a_transaction_waits_until_it_was_in_a_chain_that_the_peer_could_take():
-    model, word = Model(FOUR), FORK.blocks[-1].contents[0]
+    model, word = ChainModel(FOUR), FORK.blocks[-1].contents[0]
     model.see(TWO)
     model.accepted(word, f"tx|abcd1234|{word}")
     model.offered(FORK, forged(FORK, Fault.LINK))
@@ -132,7 +134,7 @@ def test_a_transaction_waits_until_it_was_in_a_chain_that_the_peer_could_take():
 
 
 def test_a_peer_that_may_have_five_transactions_may_lose_them_with_its_next_block():
-    model = Model(FOUR)
+    model = ChainModel(FOUR)
     model.see(FOUR)
     model.offered(FORK)  # A tie: the peer may keep its chain, and the first two transactions.
     for word in [*FORK.blocks[-1].contents[:2], new_content(), new_content(), new_content()]:
@@ -153,13 +155,13 @@ MISTAKES = {
 
 
 def played(habits, history):
-    only = replace(Peer.histories.histories, draws=(lambda _: history,), count=1)
+    only = replace(PeerRole.histories.histories, draws=(lambda _: history,), count=1)
 
-    class Fixed(Peer):
-        histories = replace(Peer.histories, needs=(Peer.speaks,), histories=only)
+    class Fixed(PeerRole):
+        histories = replace(PeerRole.histories, needs=(PeerRole.speaks,), histories=only)
 
     command = python("peer.py", f"quick,{habits}")
-    return check(Order("peer", Fixed, command, only=("histories",), patience=0.2))
+    return check(CheckOrder("peer", Fixed, command, only=("histories",), patience=0.2))
 
 
 @CROWD

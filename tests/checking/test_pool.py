@@ -9,9 +9,9 @@ from nonsuch import solve
 from nonsuch.checking import Trial, Wrong, histories
 from nonsuch.networks.pool.check import pool_histories
 from nonsuch.networks.pool.check.connection import LAST, TEXT, WINNER, hash_of
-from nonsuch.networks.pool.check.pool import Pool
-from nonsuch.networks.pool.check.shard_coverage import LARGE_WINNERS, Job, Rule
-from nonsuch.networks.pool.liteminer.gob import Kind, Message
+from nonsuch.networks.pool.check.pool import PoolRole
+from nonsuch.networks.pool.check.shard_coverage import LARGE_WINNERS, CheckedJob, PoolRule
+from nonsuch.networks.pool.liteminer.gob import GobMessage, MessageType
 from nonsuch.work.presets import liteminer
 from tests.checking.checks import all_checked, assert_named, checked, python
 
@@ -54,7 +54,7 @@ def pool(habit):
 
 @pytest.mark.timeout(300)
 async def test_each_habit_gets_its_own_finding():
-    fixed = tuple(step.name for step in Pool.steps() if not step.histories)
+    fixed = tuple(step.name for step in PoolRole.steps() if not step.histories)
     commands = {habit: pool(habit) for habit in POOLS}
     assert_named(await all_checked("pool", commands, 6, patience=0.5, only=fixed), POOLS)
 
@@ -63,7 +63,7 @@ async def test_each_habit_gets_its_own_finding():
 async def test_histories_pass_correct_pools_and_name_the_other_mistakes(monkeypatch):
     monkeypatch.setattr(histories, "SHRINK_SECONDS", 0)
     monkeypatch.setattr(histories, "REPLAYS_MAX", 0)
-    monkeypatch.setitem(vars(Pool.histories.histories), "count", 1)
+    monkeypatch.setitem(vars(PoolRole.histories.histories), "count", 1)
     expected = dict.fromkeys([*(("right", seed) for seed in SEEDS), ("needs-miners", 4)])
     for habit, (seed, text) in MISTAKES.items():
         expected[habit, seed] = "wrong", "histories", text
@@ -75,28 +75,29 @@ async def test_histories_pass_correct_pools_and_name_the_other_mistakes(monkeypa
 
 
 def test_the_default_histories_have_each_event_and_the_important_pairs():
-    drawn = [Pool.histories.histories.of_seed(seed) for seed in SEEDS]
+    drawn = [PoolRole.histories.histories.of_seed(seed) for seed in SEEDS]
     every = [event for history in drawn for event in history]
     assert {type(event) for event in every} == set(pool_histories.Event.__args__)
     failures = [event for event in every if isinstance(event, pool_histories.Fail)]
-    assert {failure.end for failure in failures} == set(pool_histories.End) - {
-        pool_histories.End.LIES
+    assert {failure.end for failure in failures} == set(pool_histories.Failure) - {
+        pool_histories.Failure.LIES
     }
     ways = {
-        (failure.end is pool_histories.End.FALLS_SILENT, failure.beats > 0) for failure in failures
+        (failure.end is pool_histories.Failure.FALLS_SILENT, failure.beats > 0)
+        for failure in failures
     }
     assert len(ways) == 4
     twice = {
         (
-            first.end is pool_histories.End.FALLS_SILENT,
-            second.end is pool_histories.End.FALLS_SILENT,
+            first.end is pool_histories.Failure.FALLS_SILENT,
+            second.end is pool_histories.Failure.FALLS_SILENT,
         )
         for first, second in itertools.pairwise(every)
         if first in failures and second in failures and first.nonce == second.nonce
     }
     assert twice >= {(False, False), (False, True), (True, True)}
     leaves = {event.end for event in every if isinstance(event, pool_histories.Leave)}
-    assert leaves == {pool_histories.End.CLOSES, pool_histories.End.RESETS}
+    assert leaves == {pool_histories.Failure.CLOSES, pool_histories.Failure.RESETS}
     submits = [event for event in every if isinstance(event, pool_histories.Submit)]
     assert {submit.sender for submit in submits} == set(pool_histories.Sender)
     assert {submit.job.text[:1] for submit in submits} >= {" ", "G", "l"}
@@ -119,30 +120,32 @@ def answered(rule, job, *shards):
     """The miners finish these shards, and the pool gives the right answer."""
     ledger = rule.open(job)
     for lower, upper in shards:
-        ledger.add(request := Message(Kind.MINE_REQUEST, job.text, lower, upper))
+        ledger.add(request := GobMessage(MessageType.MINE_REQUEST, job.text, lower, upper))
         ledger.finish(request)
     right = hash_of(job.text, job.winner)
-    rule.judge(job, Message(Kind.PROOF_OF_WORK, job.text, hash=right, nonce=job.winner), ())
+    rule.judge(
+        job, GobMessage(MessageType.PROOF_OF_WORK, job.text, hash=right, nonce=job.winner), ()
+    )
     rule.conclude()
 
 
 def test_a_right_answer_is_wrong_if_a_shard_is_missing_but_a_pool_may_hash_the_end_itself():
-    job = Job(TEXT, LAST)
+    job = CheckedJob(TEXT, LAST)
     with pytest.raises(Wrong, match="no miner has finished the nonces 100 to 199"):
-        answered(Rule(is_strict=True), job, (0, 100), (200, LAST + 1))
-    answered(Rule(is_strict=True), job, (100, LAST), (0, 150))
-    answered(Rule(is_strict=True), Job(TEXT, 5))
+        answered(PoolRule(is_strict=True), job, (0, 100), (200, LAST + 1))
+    answered(PoolRule(is_strict=True), job, (100, LAST), (0, 150))
+    answered(PoolRule(is_strict=True), CheckedJob(TEXT, 5))
 
 
 def test_a_pool_may_expect_its_miners_to_hash_upper_but_not_only_sometimes():
-    answered(rule := Rule(is_strict=True), Job(TEXT, LAST), (0, 99), (100, LAST))
+    answered(rule := PoolRule(is_strict=True), CheckedJob(TEXT, LAST), (0, 99), (100, LAST))
     with pytest.raises(Wrong, match="the nonce 99"):
-        answered(rule, Job("pear", 50), (0, 51))
+        answered(rule, CheckedJob("pear", 50), (0, 51))
 
 
 def test_a_pool_that_hashes_n_itself_must_leave_no_gap_between_its_shards():
     with pytest.raises(Wrong, match="the nonce 99"):
-        answered(Rule(is_strict=True), Job(TEXT, WINNER), (0, 99), (100, WINNER))
+        answered(PoolRule(is_strict=True), CheckedJob(TEXT, WINNER), (0, 99), (100, WINNER))
 
 
 async def test_a_pool_may_describe_its_messages_before_the_hello(monkeypatch):

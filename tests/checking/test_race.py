@@ -10,7 +10,7 @@ import pytest
 
 from nonsuch import Target
 from nonsuch.checking import Wrong
-from nonsuch.networks.race.check.entry_mistakes import Race, check_times
+from nonsuch.networks.race.check.entry_mistakes import FinishedRace, check_times
 from tests.checking.checks import CROWD, assert_named, checked, python, told
 from tests.ports import free_ports
 
@@ -92,7 +92,7 @@ def timed(clock=USUAL, taken=float, start=0, end=1):
         sent = 1_800_057_599.9 + 1.137 * number
         entry = {"nonce": int(seconds * 400_000), "time_taken": taken(seconds)}
         entry["start_time"], entry["end_time"] = (clock(sent + p * seconds) for p in (start, end))
-        yield Race("text", [entry], sent, seconds + 0.05)
+        yield FinishedRace("text", [entry], sent, seconds + 0.05)
 
 
 @pytest.mark.parametrize(

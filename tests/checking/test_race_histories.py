@@ -9,16 +9,16 @@ from dataclasses import replace
 import pytest
 
 from nonsuch.checking import histories
-from nonsuch.checking.runner import Order, check
+from nonsuch.checking.runner import CheckOrder, check
 from nonsuch.networks.race.check.histories import (
     FORMS,
     LONG_FORM,
+    MockText,
     Repeat,
     Send,
-    Transaction,
     Wait,
     new_texts,
-    possible,
+    playable_events,
 )
 from nonsuch.networks.race.check.role import RaceRole
 from nonsuch.work import presets
@@ -73,8 +73,8 @@ async def test_the_texts_are_new_have_their_nonces_and_fit_the_buffer_of_the_lab
 
 
 def test_a_shorter_history_repeats_only_finished_races_and_fills_no_backlog():
-    first, second, third = (Send(Transaction(n), (0,), joins=True) for n in (1, 2, 3))
-    kept = possible([first, second, third, Repeat(first.transaction)])
+    first, second, third = (Send(MockText(n), (0,), joins=True) for n in (1, 2, 3))
+    kept = playable_events([first, second, third, Repeat(first.transaction)])
     assert [event.joins for event in kept] == [False, True, False]
 
 
@@ -87,7 +87,7 @@ def played(habit, folder):
     command = python("race.py", habit, "{port}")
     patience = 0.1 if habit == "spins" else 0.3  # It computes for the whole time.
     options = {"target": EASY, "only": ("histories",), "patience": patience}
-    return check(Order("race", HistoriesAlone, command, folder, **options))
+    return check(CheckOrder("race", HistoriesAlone, command, folder, **options))
 
 
 @CROWD

@@ -15,7 +15,7 @@ import pytest
 
 from nonsuch import LocalError, Target, registry
 from nonsuch.checking import Advice, Role, Wrong, step
-from nonsuch.checking.runner import Order, check
+from nonsuch.checking.runner import CheckOrder, check
 from nonsuch.checking.trial import Setup, Trial
 from nonsuch.cli.commands.check import role_named
 from tests.checking.checks import CROWD, assert_named, python
@@ -25,7 +25,7 @@ from tests.ports import free_port, taken
 
 
 def order(*habit, role=Echo, **options):
-    return Order("echo", role, python("echo.py", *habit), **options)
+    return CheckOrder("echo", role, python("echo.py", *habit), **options)
 
 
 def verdicts(report):
@@ -151,7 +151,7 @@ async def test_advice_and_a_failure_of_the_checker_are_not_wrong():
 async def test_what_this_machine_lacks_is_no_mistake(command, words):
     if not shutil.which(command[0]):
         pytest.skip(f"{command[0]} is not installed")
-    report = await check(Order("echo", Echo, command))
+    report = await check(CheckOrder("echo", Echo, command))
     assert_named({0: report}, {0: ("cannot tell", "answers", words)})
 
 
@@ -159,7 +159,7 @@ async def test_what_this_machine_lacks_is_no_mistake(command, words):
 async def test_a_script_without_its_interpreter_is_no_mistake(tmp_path):
     (script := tmp_path / "echo").touch(0o755)
     script.write_text("#!/no/such/python\n")
-    report = await check(Order("echo", Echo, (str(script),)))
+    report = await check(CheckOrder("echo", Echo, (str(script),)))
     assert_named({0: report}, {0: ("cannot tell", "answers", "This machine cannot start")})
 
 
@@ -280,8 +280,13 @@ def test_no_points_depend_on_a_step_that_goes_beyond_the_task():
 
 
 def test_the_arguments_of_the_task_follow_a_command_without_placeholders():
-    assert Order("echo", Echo, ("a", "{x}", "${port}")).words == ("a", "{x}", "${port}", "{port}")
-    assert Order("echo", Echo, ("a", "--at={address}")).words == ("a", "--at={address}")
+    assert CheckOrder("echo", Echo, ("a", "{x}", "${port}")).words == (
+        "a",
+        "{x}",
+        "${port}",
+        "{port}",
+    )
+    assert CheckOrder("echo", Echo, ("a", "--at={address}")).words == ("a", "--at={address}")
 
 
 @pytest.mark.parametrize(

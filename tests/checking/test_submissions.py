@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.checking.marking.authors import Owners
-from nonsuch.checking.marking.download import opened
+from nonsuch.checking.marking.authors import AuthorFinder
+from nonsuch.checking.marking.download import open_download
 from nonsuch.checking.marking.submission_names import label_of
 from nonsuch.checking.marking.submissions import Submission, submissions_in
 from nonsuch.class_lists.class_list import read_list
@@ -38,7 +38,7 @@ def owners(root, names, students=None):
     if students is None:
         (students := root / "class.csv").write_text(CLASS, encoding="utf-8")
     found = [Submission(name, label_of(name)) for name in names]
-    known = Owners(read_list(students), root, found)
+    known = AuthorFinder(read_list(students), root, found)
     return {e.name: [s.row for s in known.of(e).students] or known.of(e).doubt for e in found}
 
 
@@ -184,9 +184,9 @@ def in_download(root, names, export):
     (root / "list.csv").write_bytes(export)
     (root / "week.zip").write_bytes(zipped(dict.fromkeys(names, "1")))
     (root / "work").mkdir()
-    listed, download = read_list(root / "list.csv"), opened(root / "week.zip", root / "work")
+    listed, download = read_list(root / "list.csv"), open_download(root / "week.zip", root / "work")
     found = submissions_in(download, ["python3", "pool_miner.py"], [], listed)
-    known = Owners(listed, download.root, found)
+    known = AuthorFinder(listed, download.root, found)
     owned = {names.index(next(iter(e.parts)).name): known.of(e) for e in found}
     return [[s.row for s in owned[at].students] or owned[at].doubt for at in sorted(owned)]
 

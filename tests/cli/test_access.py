@@ -10,7 +10,7 @@ import pytest
 from nonsuch import LocalError
 from nonsuch.cli.access import (
     Access,
-    Place,
+    HostPort,
     check_exposure,
     check_reach,
     check_strangers,
@@ -158,11 +158,11 @@ def test_a_miner_on_its_own_name_would_not_hear_the_others(peers: list[str]) -> 
         return [host] if host[0].isdigit() else names(host)
 
     with pytest.raises(LocalError, match=MISLED):
-        check_reach("lect", [Place(peer, 5000) for peer in peers], resolve)
+        check_reach("lect", [HostPort(peer, 5000) for peer in peers], resolve)
 
 
 def test_miners_of_one_machine_may_call_it_by_its_name() -> None:
-    peers = [Place("twin", 5001), Place("lect", 5002), Place("127.0.0.1", 5003)]
+    peers = [HostPort("twin", 5001), HostPort("lect", 5002), HostPort("127.0.0.1", 5003)]
     check_reach("lect", peers, names)
-    check_reach("s2", [Place("lect", 5000)], names)
-    check_reach("0.0.0.0", [Place("s2", 5000)], pytest.fail)
+    check_reach("s2", [HostPort("lect", 5000)], names)
+    check_reach("0.0.0.0", [HostPort("s2", 5000)], pytest.fail)

@@ -11,7 +11,7 @@ import pytest
 
 from nonsuch import LocalError
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.bitcoin.cli.stratum2_key import KeyMade, KeyNotKept, Versions
+from nonsuch.networks.bitcoin.cli.stratum2_key import KeyMade, KeyNotKept, StratumVersions
 from tests.cli.conftest import run_here
 
 pytest.importorskip("coincurve", reason="needs the extra stratum2", exc_type=ImportError)
@@ -32,18 +32,18 @@ def _without_extra(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_the_key_is_made_once_beside_the_journal_for_its_owner_alone(tmp_path: Path) -> None:
     folder, log = tmp_path / "new", []
-    key = Versions(None, folder / "pool.journal", log.append).key
-    assert Versions(None, folder / "another.journal", log.append).key == key
+    key = StratumVersions(None, folder / "pool.journal", log.append).key
+    assert StratumVersions(None, folder / "another.journal", log.append).key == key
     (file,) = folder.iterdir()
     assert log == [KeyMade(str(file))]
     assert file.name == "stratum2.key"
     assert stat.S_IMODE(file.stat().st_mode) == 0o600 or sys.platform == "win32"
-    assert Versions(tmp_path / "named", folder / "pool.journal", log.append).key != key
+    assert StratumVersions(tmp_path / "named", folder / "pool.journal", log.append).key != key
 
 
 def test_pools_with_the_usual_journal_or_none_have_one_key(tmp_path, monkeypatch) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
-    assert Versions(None, None, print).key == Versions(None, None, print).key
+    assert StratumVersions(None, None, print).key == StratumVersions(None, None, print).key
     assert (tmp_path / "nonsuch" / "stratum2.key").exists()
 
 
@@ -51,7 +51,7 @@ def test_pools_with_the_usual_journal_or_none_have_one_key(tmp_path, monkeypatch
 def test_a_key_file_may_come_from_any_editor(tmp_path: Path, encoding: str) -> None:
     file = tmp_path / "key"
     file.write_bytes(f" {SECRET}\r\n\r\n".encode(encoding))
-    assert Versions(file, None, print).key == PUBLIC
+    assert StratumVersions(file, None, print).key == PUBLIC
 
 
 @pytest.mark.parametrize("content", ["", "12ab", PUBLIC, "\0" * 65])
@@ -59,7 +59,7 @@ def test_a_damaged_key_is_never_replaced(tmp_path: Path, content: str) -> None:
     file = tmp_path / "stratum2.key"
     file.write_text(content)
     with pytest.raises(LocalError, match=r"stratum2\.key.*restore it from a backup, or delete it"):
-        Versions(None, tmp_path / "pool.journal", print)
+        StratumVersions(None, tmp_path / "pool.journal", print)
     assert file.read_text() == content
 
 
@@ -67,9 +67,9 @@ def test_a_damaged_key_is_never_replaced(tmp_path: Path, content: str) -> None:
 def test_a_key_on_a_missing_disk_or_in_a_mistyped_folder_is_not_made_anew(tmp_path: Path) -> None:
     (tmp_path / "stratum2.key").symlink_to(tmp_path / "disk" / "key")
     with pytest.raises(LocalError, match=r"cannot read the key .* check that it is a file"):
-        Versions(None, tmp_path / "pool.journal", print)
+        StratumVersions(None, tmp_path / "pool.journal", print)
     with pytest.raises(LocalError, match="No such file or directory; name another file"):
-        Versions(tmp_path / "bakcup" / "key", None, print)
+        StratumVersions(tmp_path / "bakcup" / "key", None, print)
 
 
 @pytest.mark.parametrize("address", ["stratum2://pool:1", f"stratum+tcp://pool:1/{PUBLIC}"])
@@ -81,28 +81,28 @@ def test_a_miner_with_a_wrong_scheme_is_not_sent_to_stratum_v1(address: str) -> 
 def test_a_pool_starts_without_a_place_for_its_key_unless_one_was_named(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     place, log = tmp_path / "file" / "key", []
-    assert Versions(None, place, log.append).key
+    assert StratumVersions(None, place, log.append).key
     assert [type(each) for each in log] == [KeyNotKept]
     with pytest.raises(LocalError, match=r"cannot keep the key .* name another file"):
-        Versions(place, None, print)
+        StratumVersions(place, None, print)
 
 
 def test_a_port_with_tls_has_no_key(tmp_path: Path) -> None:
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    assert not Versions(None, tmp_path / "pool.journal", print, tls).key
+    assert not StratumVersions(None, tmp_path / "pool.journal", print, tls).key
     with pytest.raises(LocalError, match="cannot use a TLS port"):
-        Versions(tmp_path / "key", None, print, tls)
+        StratumVersions(tmp_path / "key", None, print, tls)
     assert not list(tmp_path.iterdir())
 
 
 @pytest.mark.usefixtures("_without_extra")
 def test_without_the_extra_each_hint_names_it(tmp_path: Path) -> None:
-    versions = Versions(None, tmp_path / "pool.journal", print)
+    versions = StratumVersions(None, tmp_path / "pool.journal", print)
     assert (versions.key, list(tmp_path.iterdir())) == ("", [])
     with pytest.raises(RemoteProtocolError, match="install the extra `stratum2`"):
         versions.listener("", 0).wire().feed(RANDOM(64))
     with pytest.raises(LocalError, match="install the extra `stratum2`"):
-        Versions(tmp_path / "key", None, print)
+        StratumVersions(tmp_path / "key", None, print)
     done = run_here("bitcoin", "miner", "stratum2+tcp://127.0.0.1:1", "--user", "me")
     assert (done.code, "install the extra `stratum2`" in done.errors) == (2, True)
 

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from nonsuch.chain.tree import BlockTree
 from nonsuch.networks.gossip.cli.blocktree import draw_tree
-from nonsuch.networks.gossip.messages import ROOT, Block
+from nonsuch.networks.gossip.messages import ROOT, GossipBlock
 
 
-def grown(*branches: tuple[bytes, int, int | None]) -> BlockTree[Block]:
+def grown(*branches: tuple[bytes, int, int | None]) -> BlockTree[GossipBlock]:
     """A tree of branches: a name, a length, and the height on the first that it leaves from."""
-    tree: BlockTree[Block] = BlockTree(ROOT, lambda _block, _parent: None)
-    first: list[Block] = []
+    tree: BlockTree[GossipBlock] = BlockTree(ROOT, lambda _block, _parent: None)
+    first: list[GossipBlock] = []
     for name, length, fork in branches:
         parent = ROOT if fork is None else first[fork].id
         for number in range(length):
-            block = Block(b"%b %d" % (name, number), parent, bytes(8), 1)
+            block = GossipBlock(b"%b %d" % (name, number), parent, bytes(8), 1)
             tree.connect(block)
             parent = block.id
             if fork is None:

@@ -63,7 +63,7 @@ def gradebook(tmp_path, export, encoding="utf-8"):
     room.core.marks.standing("anna").pay(FAST, "program", 1.25)
     room.mines(room.joins("guest"), "guest")
     files = MarksFiles(room.core, tmp_path, listed.separator)
-    files._write(*files._news())
+    files._write_or_warn(*files._snapshot_tables())
     data = (tmp_path / "gradebook.csv").read_bytes()
     assert not [each for each in listed.people if each.code.encode() in data]
     return data

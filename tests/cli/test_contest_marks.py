@@ -56,7 +56,7 @@ def leaves(room, folder):
     """The contest stops: its journal and its files are in the folder."""
     journal_of(room, folder)
     files = MarksFiles(room.core, folder)
-    files._write(*files._news())
+    files._write_or_warn(*files._snapshot_tables())
 
 
 @pytest.fixture
@@ -138,12 +138,12 @@ def test_a_running_contest_writes_a_lost_or_changed_file_again(tmp_path, run, na
     room = Room(Person("Anna", "4711"))
     files = MarksFiles(room.core, tmp_path)
     room.mines(room.joins("4711"), "anna")
-    files._write(*files._news())
+    files._write_or_warn(*files._snapshot_tables())
     whole = (tmp_path / name).read_bytes()
     (tmp_path / name).unlink()
     if theirs is not None:
         (tmp_path / name).write_bytes(theirs)
-    files._write(*files._news())
+    files._write_or_warn(*files._snapshot_tables())
     assert (tmp_path / name).read_bytes() == whole
     assert [each.read_bytes() for each in tmp_path.glob("*.old-*")] == ([theirs] if theirs else [])
     assert run("contest", "check", str(tmp_path)).output.endswith(RIGHT)
@@ -387,7 +387,7 @@ def test_a_contest_keeps_earlier_marks_and_goes_on_by_the_present_rules(earlier,
     (earlier / JOURNAL).unlink()
     room = Room(disk=disk)
     files = MarksFiles(room.core, earlier)
-    files._write(*files._news())
+    files._write_or_warn(*files._snapshot_tables())
     scores = (EARLIER / SCORES).read_bytes()
     assert (earlier / SCORES).read_bytes() == scores
 
@@ -399,6 +399,6 @@ def test_a_contest_keeps_earlier_marks_and_goes_on_by_the_present_rules(earlier,
     late = found(room.extends(anna, "anna", annas), "anna", EASY)
     room.directs(NewRound())
     assert room.types(anna, f"BLOCK {late}")[0].startswith("NO old: this branch has lost")
-    files._write(*files._news())
+    files._write_or_warn(*files._snapshot_tables())
     assert (earlier / SCORES).read_bytes().splitlines()[:5] == scores.splitlines()[:5]
     assert run("contest", "check", str(earlier)).output.endswith(RIGHT)

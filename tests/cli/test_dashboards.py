@@ -13,8 +13,8 @@ from typer.main import get_command
 
 from nonsuch.cli import join_instructions
 from nonsuch.cli.commands import app
-from nonsuch.cli.dashboards import Dashboards
-from nonsuch.cli.parameter_types import completed
+from nonsuch.cli.dashboards import DashboardServer
+from nonsuch.cli.parameter_types import fill_optional_values
 from nonsuch.cli.typer_commands import running
 from nonsuch.live.tcp import Address
 from nonsuch.networks.pool.web.browser_miners import PoolMining
@@ -33,9 +33,9 @@ ABOUT = About("pool", title="a pool")
 async def told(access: Access, mining: Mining | None = None) -> list[str]:
     """What a dashboard says when it begins."""
     lines: list[str] = []
-    dashboards = Dashboards(access, 0, lines.append)
+    dashboards = DashboardServer(access, 0, lines.append)
     served = await dashboards.open(Feed(Picture(ABOUT)), Fleet(ABOUT), mining)
-    dashboards.tell(served)
+    dashboards.announce(served)
     await served.close()
     return lines
 
@@ -100,12 +100,12 @@ def test_the_command_that_lets_others_in_has_all_options_of_this_one(
     above = typer.Context(group, info_name="nonsuch")
     found = group.get_command(above, name)
     assert found is not None
-    context = found.make_context(name, completed(arguments), parent=above)
+    context = found.make_context(name, fill_optional_values(arguments), parent=above)
     opened = f"nonsuch {name} {quoting.join(shlex.split(command))} --host 0.0.0.0"
     if name == "up" or "--token-file" in typed:
-        assert join_instructions.opened(context, makes_token=name == "up") == opened
+        assert join_instructions.public_command(context, makes_token=name == "up") == opened
     else:
-        line = join_instructions.opened(context, makes_token=False)
+        line = join_instructions.public_command(context, makes_token=False)
         assert line == f"nonsuch token pool.token\n{opened} --token-file pool.token"
 
 

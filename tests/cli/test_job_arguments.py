@@ -30,7 +30,7 @@ def looked_up(monkeypatch):
         names.append(name)
         return ["192.0.2.7"] * (name == "ad123456")
 
-    monkeypatch.setattr(address_argument, "resolved", resolved)
+    monkeypatch.setattr(address_argument, "host_ips", resolved)
     return names
 
 

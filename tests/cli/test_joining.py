@@ -13,17 +13,17 @@ from typer.main import get_command
 
 from nonsuch.cli.commands import app
 from nonsuch.cli.join_instructions import invitation
-from nonsuch.live.sockets.interfaces import Own
+from nonsuch.live.sockets.interfaces import OwnIp
 from nonsuch.protocols.tokens import key_of
 
-HERE = [Own("192.168.1.20", "eth0")]
+HERE = [OwnIp("192.168.1.20", "eth0")]
 
 
 def told(
     port: int,
     *arguments: str,
     host: str = "0.0.0.0",
-    own: list[Own] = HERE,
+    own: list[OwnIp] = HERE,
     more: tuple[int, ...] = (),
 ) -> list[str]:
     """The lines of a command that listens on this host and port, and on `more` ports."""
@@ -110,7 +110,7 @@ def test_a_container_must_publish_its_port(monkeypatch: pytest.MonkeyPatch) -> N
 
 
 def test_a_machine_in_several_networks_names_its_other_addresses() -> None:
-    own = [*HERE, Own("10.20.3.4", "wlan0"), Own("10.8.0.2", "tun0")]
+    own = [*HERE, OwnIp("10.20.3.4", "wlan0"), OwnIp("10.8.0.2", "tun0")]
     last = told(7270, "pool", own=own)[-1]
     assert last.endswith("192.168.1.20 does not answer, try 10.20.3.4 (wlan0) or 10.8.0.2 (tun0)")
     (alone,) = told(7270, "pool", own=[])
@@ -192,7 +192,7 @@ def certificates(tmp_path: Path) -> Certificates:
 def test_others_call_a_pool_by_a_name_in_its_certificate(
     certificates: Certificates, names: str, host: str
 ) -> None:
-    own = [*HERE, Own("10.20.3.4", "wlan0")]
+    own = [*HERE, OwnIp("10.20.3.4", "wlan0")]
     heading, line, *_ = told(7270, "pool", *certificates.make(names), own=own)
     assert "need pool.crt, and type" in heading
     assert line == f"  nonsuch miner {host} --name NAME --tls-ca pool.crt"

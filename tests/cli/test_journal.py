@@ -59,7 +59,7 @@ def test_a_copy_is_made_and_restored(tmp_path: Path, capsys: pytest.CaptureFixtu
 )
 def test_an_early_journal_does_not_name_its_node_but_its_records_do(owner, encode, record):
     contents = Contents("", (encode(record),) * 2)
-    assert journal._described(contents) == f"the journal of a {owner}, 2 records"
+    assert journal._describe_contents(contents) == f"the journal of a {owner}, 2 records"
 
 
 def test_a_journal_is_taken_back_to_where_it_was_damaged(tmp_path, capsys):

@@ -84,7 +84,7 @@ class Heard:
 async def served(owner: LedgerOwner) -> AsyncIterator[Heard]:
     """A node beside which the owner serves."""
     core, ready = Heard(), asyncio.Event()
-    node = Node(core, local=owner.hear, ready=lambda _: ready.set())
+    node = Node(core, local=owner.enqueue, ready=lambda _: ready.set())
     running = asyncio.create_task(node.run())
     await ready.wait()
     serving = asyncio.create_task(owner.serve(node))
@@ -126,12 +126,12 @@ async def test_a_watching_node_hears_that_it_has_lost_although_the_file_was_not_
     log = Log()
     owner = LedgerOwner(str(tmp_path / "ledger.json"), log)
     async with served(owner) as core:
-        owner.hear(Asked(1, Enter(0, "", 0, 1, T)))
-        owner.hear(Asked(1, Join(0)))
+        owner.enqueue(Asked(1, Enter(0, "", 0, 1, T)))
+        owner.enqueue(Asked(1, Join(0)))
         await core.until(lambda: len(core.messages) == 1)
         obstacle = tmp_path / ".ledger.json.new"
         obstacle.mkdir()
-        owner.hear(Asked(2, claim("Node2")))
+        owner.enqueue(Asked(2, claim("Node2")))
         async with asyncio.timeout(60):
             await log.news.wait()
         assert isinstance(log.facts[0], LedgerUnusable)
@@ -151,15 +151,15 @@ async def test_a_watching_node_hears_that_it_has_lost_although_the_file_was_not_
 async def test_a_ledger_server_hears_that_its_file_is_usable_again_although_no_question_waits(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("nonsuch.networks.race.cli.ledger_owner.AGAIN_SECONDS", 0.01)
+    monkeypatch.setattr("nonsuch.networks.race.cli.ledger_owner.RETRY_SECONDS", 0.01)
     file = tmp_path / "ledger.json"
-    owner = LedgerOwner(str(file), Log(), tells_core=True)
+    owner = LedgerOwner(str(file), Log(), notifies_core=True)
     file.write_text("[{")
     async with served(owner) as core:
-        owner.hear(Asked(1, Join(0)))
+        owner.enqueue(Asked(1, Join(0)))
         await core.until(lambda: bool(core.messages))
         assert isinstance(core.messages[0], LedgerUnusable)
-        owner.hear(Asked(1, Leave()))
+        owner.enqueue(Asked(1, Leave()))
         file.unlink()
         await core.until(lambda: facts.LedgerUsable() in core.messages)
 
@@ -177,8 +177,8 @@ async def test_the_earliest_finisher_wins_although_it_is_frozen_before_it_gets_t
 ) -> None:
     monkeypatch.setattr(ledgers, "POSTED_SECONDS_MAX", 3600)
     frozen, later = LedgerOwner(name, Log()), LedgerOwner(name, Log())
-    later.hear(ended("Node2", "19:16:07.318"))
-    frozen.hear(ended("Node1", "19:16:07.303"))
+    later.enqueue(ended("Node2", "19:16:07.318"))
+    frozen.enqueue(ended("Node1", "19:16:07.303"))
     for owner, result in ((later, Lost), (frozen, Won)):
         async with served(owner) as core:
             await core.until(lambda: bool(core.messages))
@@ -188,12 +188,12 @@ async def test_the_earliest_finisher_wins_although_it_is_frozen_before_it_gets_t
 
 async def test_old_and_damaged_posted_claims_do_not_count(name: str, tmp_path: Path) -> None:
     killed, owner = LedgerOwner(name, Log()), LedgerOwner(name, Log())
-    killed.hear(ended("Node1", "19:16:07.303"))
+    killed.enqueue(ended("Node1", "19:16:07.303"))
     (old,) = posted(tmp_path)
     (tmp_path / ".ledger.claim-half").write_bytes(old.read_bytes()[:-1])
     (tmp_path / ".ledger.claim-folder").mkdir()
     os.utime(old, (1e9, 1e9))
-    owner.hear(ended("Node2", "19:16:07.318"))
+    owner.enqueue(ended("Node2", "19:16:07.318"))
     async with served(owner) as core:
         await core.until(lambda: bool(core.messages))
     assert isinstance(core.messages[0], Won)
@@ -212,7 +212,7 @@ class Racer:
             journal=Journal(folder / f"{name}.journal", encode_record, decode_record),
             threads=1,
             observe=self.log,
-            local=owner.hear,
+            local=owner.enqueue,
             ready=lambda _: self._ready.set(),
         )
         self._owner = owner
@@ -284,7 +284,7 @@ def test_an_owner_that_waits_for_a_lock_ends_when_it_is_told_to(
 
     async def story() -> None:
         async with served(owner):
-            owner.hear(Join(0))
+            owner.enqueue(Join(0))
             await asyncio.sleep(0)
 
     thread = threading.Thread(target=lambda: asyncio.run(story()), daemon=True)
@@ -306,7 +306,7 @@ def open_files() -> list[str]:
 async def test_in_the_end_nothing_is_open(name: str, tmp_path: Path) -> None:
     owner = LedgerOwner(name, Log())
     async with served(owner) as core:
-        owner.hear(claim("Node1"))
+        owner.enqueue(claim("Node1"))
         await core.until(lambda: bool(core.messages))
     assert not [each for each in open_files() if each.startswith(str(tmp_path))]
 
@@ -347,12 +347,12 @@ async def test_nodes_that_ask_more_than_can_wait_are_sent_away(
         async with served(owner) as core:
             await asyncio.sleep(0)
             for seat in range(1, 6):
-                owner.hear(Asked(seat, Join(0)))
+                owner.enqueue(Asked(seat, Join(0)))
             await core.until(lambda: len(core.messages) == 2)
             assert core.messages == [Overfull(4), Overfull(5)]
             async with asyncio.timeout(60):
                 await log.news.wait()
-            owner.hear(Asked(2, Leave()))
+            owner.enqueue(Asked(2, Leave()))
             lock.close()
             await core.until(lambda: len(core.messages) >= 4)
     connections = [each.connection for each in core.messages[2:] if isinstance(each, Told)]
@@ -363,7 +363,7 @@ def test_a_ledger_of_another_program_is_shown_without_impossible_times(
     run: Run, tmp_path: Path
 ) -> None:
     file = tmp_path / "ledger.json"
-    entry = claim("Node1").entry.plain()
+    entry = claim("Node1").entry.as_dict()
     times = ["long", -1, 1e99, 10**400]
     file.write_text(json.dumps([{**entry, "time_taken": each} for each in times]), "utf-8")
     (node,) = json.loads(run("race", "ledger", str(file), "--json").output)["nodes"]
@@ -378,7 +378,7 @@ def test_a_ledger_of_another_program_is_shown_without_impossible_times(
 
 def test_changed_entries_are_named(run: Run, tmp_path: Path) -> None:
     file = tmp_path / "ledger.json"
-    entries = [claim("Node1", text).entry.plain() for text in ("a", "b", "c", "d")]
+    entries = [claim("Node1", text).entry.as_dict() for text in ("a", "b", "c", "d")]
     file.write_text(json.dumps(entries).replace('"b"', '"B"'))
     shown = run("race", "ledger", str(file))
     assert "in # 2 the hash is not that of the transaction and nonce" in shown.errors
@@ -398,7 +398,7 @@ def test_changed_entries_are_named(run: Run, tmp_path: Path) -> None:
 @pytest.mark.parametrize("ending", ["PNG", "svg", "pdf"])
 def test_a_ledger_is_shown_and_drawn(run: Run, tmp_path: Path, ending: str) -> None:
     file, picture = tmp_path / "ledger.json", tmp_path / f"times.{ending}"
-    entries = [claim("Node1", f"text {number}").entry.plain() for number in range(3)]
+    entries = [claim("Node1", f"text {number}").entry.as_dict() for number in range(3)]
     file.write_text(json.dumps(entries), encoding="utf-8")
     shown = run("race", "ledger", str(file))
     assert (shown.code, shown.errors) == (0, "")

@@ -27,7 +27,7 @@ PLAIN = "2\nB 6001\nC 192.0.2.7:6002\n"
 def test_one_file_means_the_same_however_it_was_saved(content, tmp_path):
     config = tmp_path / "a.config"
     config.write_bytes(content)
-    assert [(each.name, str(each.place)) for each in read_neighbours(config)] == [
+    assert [(each.name, str(each.address)) for each in read_neighbours(config)] == [
         ("B", "127.0.0.1:6001"),
         ("C", "192.0.2.7:6002"),
     ]
@@ -58,7 +58,9 @@ def test_an_error_names_the_line_and_what_to_write(text, words, tmp_path):
     [("B@6001", "127.0.0.1:6001"), ("B@192.0.2.7:1", "192.0.2.7:1"), ("B@[::1]:7", "[::1]:7")],
 )
 def test_a_single_neighbour_needs_no_file(typed, place):
-    assert [(each.name, str(each.place)) for each in read_neighbours(Path(typed))] == [("B", place)]
+    assert [(each.name, str(each.address)) for each in read_neighbours(Path(typed))] == [
+        ("B", place)
+    ]
 
 
 def test_a_file_whose_name_has_an_at_sign_stays_a_file(tmp_path, monkeypatch):

@@ -8,7 +8,7 @@ from datetime import datetime
 
 import pytest
 
-from nonsuch.cli.access import Place
+from nonsuch.cli.access import HostPort
 from nonsuch.networks.bitcoin.cli import miner as bitcoinminer
 from nonsuch.networks.bitcoin.miner.share_counts import MinerStatistics
 from nonsuch.networks.coordinator import cli as coordinator
@@ -37,35 +37,40 @@ ENTRY = Entry("Node2", "a text", 7, "00ab", 0.5, "begun", "done")
             facts.RaceStopped("a text", 1, "Node2", 0.1, STOPPED_AT),
             "Node1 stopped POW at 2025-02-13 19:16:00.000000, because Node2 already won.",
         ),
-        (facts.LedgerUpdated(ENTRY), f"Ledger updated with: {ENTRY.plain()}"),
+        (facts.LedgerUpdated(ENTRY), f"Ledger updated with: {ENTRY.as_dict()}"),
         (facts.Restored(1, 5), "Node1 continues with 1 transaction from its journal"),
         (facts.Restored(0, 5), ""),
         (facts.LedgerJoined(3), ""),
     ],
 )
 def test_a_node_of_a_race_uses_the_words_of_the_exercise(fact: object, line: str) -> None:
-    assert racenode._line("Node1", fact) == line
+    assert racenode._format_fact("Node1", fact) == line
 
 
 @pytest.mark.parametrize("fact", [facts.KeeperReached("a:1", 1), facts.NodeJoined("B", "b:2", 1)])
 def test_with_a_keeper_a_node_says_that_arrival_decides(fact: object) -> None:
-    assert "the claim that reaches the ledger server first wins" in racenode._line("Node1", fact)
+    assert "the claim that reaches the ledger server first wins" in racenode._format_fact(
+        "Node1", fact
+    )
 
 
 def test_each_line_of_a_race_names_its_node() -> None:
     line = {"event": "race won", "number": 1, "timestamp": "2026-01-02T03:04:05Z"}
-    assert json.loads(race._named(json.dumps(line), "Node2")) == {**line, "process": "Node2"}
-    other = json.loads(race._named("Killed", "Node2"))
+    assert json.loads(race._with_process_name(json.dumps(line), "Node2")) == {
+        **line,
+        "process": "Node2",
+    }
+    other = json.loads(race._with_process_name("Killed", "Node2"))
     assert other == {"event": LINE, "text": "Killed", "process": "Node2"}
 
 
 def test_a_race_ends_if_a_node_cannot_begin(capsys: pytest.CaptureFixture[str]) -> None:
-    nodes = race._Nodes(json=False)
-    nodes._left = 3
-    nodes._died("Node1", 1)
-    assert (nodes.code, nodes._over.is_set()) == (0, False)
-    nodes._died("Node2", 2)
-    assert (nodes.code, nodes._over.is_set()) == (2, True)
+    nodes = race._NodeProcesses(json=False)
+    nodes._running = 3
+    nodes._on_exit("Node1", 1)
+    assert (nodes.code, nodes._has_ended.is_set()) == (0, False)
+    nodes._on_exit("Node2", 2)
+    assert (nodes.code, nodes._has_ended.is_set()) == (2, True)
     assert capsys.readouterr().out.endswith("Node2 has exited with status 2\n")
 
 
@@ -87,7 +92,7 @@ def test_a_coordinator_shows_its_chain_and_some_of_its_agents() -> None:
         agents_described=(agent,) * 13,
     )
     last = BlockAccepted("0123456789abcdef" * 4, 1499, 5, "127.0.0.1:4000", 1.5)
-    written = coordinator._table(now, last)
+    written = coordinator._status_table(now, last)
     title, _heading, *agents, more, caption = map(str.split, written.splitlines())
     assert " ".join(title) == "height 1,499 · 13 agents · 30.5 MH/s (estimate) · 1 stale answer"
     assert (
@@ -95,7 +100,7 @@ def test_a_coordinator_shows_its_chain_and_some_of_its_agents() -> None:
     )
     assert " ".join(more) == "and 1 more"
     assert " ".join(caption) == "last block 0123456789abcdef… by 127.0.0.1:4000, after 1.500 s"
-    (first, *_) = coordinator._seen(now).nodes
+    (first, *_) = coordinator._dashboard_agents(now).nodes
     assert (first.name, first.address) == ("127.0.0.1", "127.0.0.1:4000")
     assert (first.role, first.rate) == ("agent", 2_300_000)
 
@@ -115,4 +120,4 @@ def test_a_coordinator_shows_its_chain_and_some_of_its_agents() -> None:
 def test_a_bitcoin_miner_shows_its_shares(pool: str, difficulty: float, line: str) -> None:
     refused = {"low difficulty": 2}
     now = MinerStatistics(pool, difficulty, 1000, 1, refused, 0, 0, 12_345.4, 10**6, 2000.0)
-    assert bitcoinminer._line(now, Place("127.0.0.1", 3333)) == line
+    assert bitcoinminer._status_line(now, HostPort("127.0.0.1", 3333)) == line

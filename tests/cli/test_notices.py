@@ -12,7 +12,7 @@ from nonsuch import LocalError
 from nonsuch.networks.bitcoin.cli import notifications
 from nonsuch.networks.bitcoin.cli.node_access import NodeAwaited
 from nonsuch.networks.bitcoin.cli.notification_texts import HELD_SECONDS, Notices
-from nonsuch.networks.bitcoin.cli.notifications import NoticeFailed, Notifying
+from nonsuch.networks.bitcoin.cli.notifications import NoticeFailed, Notifier
 from nonsuch.networks.bitcoin.pool import facts
 from tests.live.services import Telegram, served
 from tests.processes.conftest import EVENT_SECONDS
@@ -26,8 +26,8 @@ def told(*heard: object, after: float = HELD_SECONDS) -> list[str]:
     """What a person reads of these facts, which come at once."""
     notices = Notices()
     for fact in heard:
-        notices.hear(fact, 0.0)
-    return notices.take(after)
+        notices.on_fact(fact, 0.0)
+    return notices.pop_due(after)
 
 
 @pytest.mark.parametrize(
@@ -78,12 +78,12 @@ def test_a_node_that_starts_again_is_no_news() -> None:
     lost = facts.NodeLost("it hung up")
     assert told(lost, facts.NodeReached()) == []
     notices = Notices()
-    notices.hear(lost, 0.0)
+    notices.on_fact(lost, 0.0)
     assert notices.due_at == HELD_SECONDS
-    assert notices.take(60.0) == ["The Bitcoin node does not serve the pool: it hung up."]
-    notices.hear(facts.NodeLost("it is starting"), 61.0)
-    notices.hear(facts.NodeReached(), 62.0)
-    assert notices.take(1000.0) == ["The Bitcoin node serves the pool again."]
+    assert notices.pop_due(60.0) == ["The Bitcoin node does not serve the pool: it hung up."]
+    notices.on_fact(facts.NodeLost("it is starting"), 61.0)
+    notices.on_fact(facts.NodeReached(), 62.0)
+    assert notices.pop_due(1000.0) == ["The Bitcoin node serves the pool again."]
 
 
 def test_a_closed_port_is_news_unless_it_soon_opens() -> None:
@@ -130,29 +130,29 @@ def test_news_of_a_block_say_that_coins_for_tests_have_no_value(chain: str) -> N
     notices = Notices()
     notices.chain = chain
     for fact in (facts.BlockFound(*BLOCK, ADDRESS, 50 * 10**8), facts.BlockMatured(*BLOCK)):
-        notices.hear(fact, 0.0)
-        (sentence,) = notices.take(0.0)
+        notices.on_fact(fact, 0.0)
+        (sentence,) = notices.pop_due(0.0)
         assert sentence.endswith(f"the chain {chain} is for tests, and its coins have no value.")
 
 
 def test_a_command_that_cannot_run_is_refused_at_the_start() -> None:
     for command, why in (("'a", "incomplete"), ("no-such-program x", "no program"), ("", "no")):
         with pytest.raises(LocalError, match=why):
-            Notifying((), [command], print)
+            Notifier((), [command], print)
 
 
 def test_an_address_may_stand_in_the_environment(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert Notifying(None, None, print).log is print
+    assert Notifier(None, None, print).log is print
     monkeypatch.setenv("NONSUCH_NOTIFY", "nowhere://x")
     with pytest.raises(LocalError, match="--notify needs a URL"):
-        Notifying(None, None, print)
+        Notifier(None, None, print)
 
 
 async def test_news_arrive_although_the_pool_stops_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(notifications, "STOP_SECONDS", EVENT_SECONDS)
     chat = Telegram()
     with served(chat) as here:
-        told = Notifying([f"{here}/bot123456:ABC-DEF1234/sendMessage?chat_id=1"], None, print)
+        told = Notifier([f"{here}/bot123456:ABC-DEF1234/sendMessage?chat_id=1"], None, print)
         running = asyncio.create_task(told.run(None))
         await asyncio.to_thread(chat.next, EVENT_SECONDS)
         for fact in (facts.BestImproved("a", 5.5, True), facts.BlockWon(*BLOCK)):
@@ -170,7 +170,7 @@ async def test_a_receiver_that_hangs_delays_the_end_only_shortly(
     log: list[object] = []
     with socket.create_server(("127.0.0.1", 0)) as silent:
         url = f"http://127.0.0.1:{silent.getsockname()[1]}"
-        running = asyncio.create_task(Notifying([url], None, log.append).run(None))
+        running = asyncio.create_task(Notifier([url], None, log.append).run(None))
         connection, _address = await asyncio.to_thread(silent.accept)
         with connection:
             running.cancel()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from nonsuch.cli.serving import is_news
+from nonsuch.cli.serving import is_limit_notable
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.cli import status
 
@@ -13,13 +13,13 @@ NONCE = 2**53 + 1
 
 
 def test_a_nonce_is_told_as_text_too() -> None:
-    told = status._as_values(facts.Progressed("job", 10, 10, 1.0, 1, NONCE))
+    told = status._job_as_json(facts.Progressed("job", 10, 10, 1.0, 1, NONCE))
     assert (told["nonce"], told["nonce_text"]) == (NONCE, str(NONCE))
 
 
 def test_a_job_without_an_answer_has_no_text_for_it() -> None:
     latest = facts.Progressed("job", 0, 10, 0.0, 0, None)
-    assert status._as_values(latest)["nonce_text"] is None
+    assert status._job_as_json(latest)["nonce_text"] is None
 
 
 @pytest.mark.parametrize(("characters", "shown"), [("a ", "'a '"), ("\x1b\xff", r"'\x1b\xff'")])
@@ -30,7 +30,7 @@ def test_characters_that_cannot_be_seen_are_in_quotes(characters, shown, capsys)
 
 def test_programs_get_the_progress_of_a_job_under_clear_names() -> None:
     latest = facts.Progressed("job", 5, 10, 1.5, 3, 7, silent=1, unable=2)
-    assert list(status._as_values(latest).items()) == [
+    assert list(status._job_as_json(latest).items()) == [
         ("job", "job"),
         ("finished", False),
         ("nonce", 7),
@@ -64,4 +64,4 @@ def test_programs_get_the_progress_of_a_job_under_clear_names() -> None:
 def test_a_limit_is_news_if_it_is_low_or_far_below_what_was_wanted(
     connections: int, wanted: int, told: bool
 ) -> None:
-    assert is_news(connections, wanted) == told
+    assert is_limit_notable(connections, wanted) == told

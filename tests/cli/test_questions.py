@@ -6,14 +6,14 @@ import pytest
 
 import nonsuch
 from nonsuch import First, LocalError, Puzzle, Target
-from nonsuch.search import once_log
+from nonsuch.basics import once_log
 
 EASY = Target.from_zero_digits(2)
 
 
 @pytest.fixture(autouse=True)
 def _no_notice_was_given(monkeypatch):
-    monkeypatch.setattr(once_log, "given", {})
+    monkeypatch.setattr(once_log, "logged", {})
 
 
 def target_read(run, *options):

@@ -10,7 +10,7 @@ import pytest
 from nonsuch import LocalError
 from nonsuch.networks.peer import messages
 from nonsuch.networks.peer.block import TIMESTAMP_MAX, Template, Transaction
-from nonsuch.networks.peer.cli.peer import _is_yes
+from nonsuch.networks.peer.cli.peer import _is_success
 from nonsuch.networks.peer.cli.requests import format_answer, parse_dialect_request, parse_request
 from nonsuch.networks.peer.dialects import messages as dialect
 
@@ -136,7 +136,7 @@ def test_an_answer_of_our_own_peers_is_a_sentence(answer: messages.Message, text
     ],
 )
 def test_the_exit_code_tells_a_no_from_a_yes(answer: object, is_yes: bool) -> None:
-    assert _is_yes(answer) == is_yes
+    assert _is_success(answer) == is_yes
 
 
 def test_nothing_that_a_peer_says_moves_the_cursor() -> None:

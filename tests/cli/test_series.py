@@ -10,8 +10,8 @@ import pytest
 
 import nonsuch
 from nonsuch import Outcome, RangeSet, Shares, Target
-from nonsuch.cli.answer_output import Answer, Source
-from nonsuch.cli.puzzle_options import Task, Wanted
+from nonsuch.cli.answer_output import AnswerPrinter, Source
+from nonsuch.cli.puzzle_options import PuzzleTask, TargetOptions
 from nonsuch.search.proof_series import Series
 from nonsuch.work.questions import Subject
 
@@ -53,11 +53,13 @@ def test_a_stopped_batch_gives_no_proof_behind_a_gap():
 
 @pytest.mark.parametrize("is_json", [False, True])
 def test_a_stopped_search_reports_only_the_nonces_before_its_first_gap(capsys, is_json):
-    task = Task.to_search(Subject.of("x"), Wanted(zeros=1), None, None, None)
+    task = PuzzleTask.to_search(Subject.of("x"), TargetOptions(zeros=1), None, None, None)
     behind_gap = nonsuch.solve("x", zeros=1, start=8)
     stopped = Outcome(behind_gap, behind_gap, RangeSet([range(4), range(8, 99)]), 95, 1.0, True)
     series = Series(task.question, 1)
-    Answer(task, series, series.proofs(lambda *_: stopped), Source("", "")).print(json=is_json)
+    AnswerPrinter(task, series, series.proofs(lambda *_: stopped), Source("", "")).print(
+        json=is_json
+    )
     shown = '"covered":[[0,3]],"hashes":4,' if is_json else "covered  0 to 3\n"
     assert shown in capsys.readouterr().out
 
@@ -111,7 +113,7 @@ def test_solve_refuses_a_slow_hash_that_a_worker_has_forged(run, goal):
 
 
 def test_a_proof_is_printed_before_the_next_search_and_then_forgotten(capsys):
-    task = Task.to_search(Subject.of("x"), Wanted(zeros=1), None, None, 500)
+    task = PuzzleTask.to_search(Subject.of("x"), TargetOptions(zeros=1), None, None, 500)
     series, kept = Series(task.question, 500), []
 
     class Counted(nonsuch.Proof):
@@ -127,7 +129,7 @@ def test_a_proof_is_printed_before_the_next_search_and_then_forgotten(capsys):
 
     for is_json, mark in ((False, "nonce    %d\n"), (True, '"nonce":%d,')):
         series = Series(task.question, 500)
-        assert Answer(task, series, proofs(mark), Source("", "")).print(json=is_json) == 0
+        assert AnswerPrinter(task, series, proofs(mark), Source("", "")).print(json=is_json) == 0
 
 
 def test_an_error_after_some_proofs_leaves_valid_json(run):

@@ -80,7 +80,7 @@ def test_a_tiny_search_imports_no_generator_and_no_other_package(arguments):
 
 
 def test_an_error_of_a_tiny_search_names_other_commands_as_they_are_typed():
-    story = "from nonsuch.cli.commands import _complain; _complain('try nonsuch miner')"
+    story = "from nonsuch.cli.commands import _print_error; _print_error('try nonsuch miner')"
     environment = os.environ | {"NONSUCH_PROGRAM": "uv run nonsuch"}
     done = subprocess.run(
         [sys.executable, "-c", story], capture_output=True, text=True, env=environment, check=True

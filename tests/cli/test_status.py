@@ -10,11 +10,11 @@ from msgspec.structs import replace
 from rich.cells import cell_len
 
 from nonsuch import LocalError
-from nonsuch.cli.access import Place
+from nonsuch.cli.access import HostPort
 from nonsuch.networks.pool.cli import pool, status
 from nonsuch.networks.pool.cli.job_table import table_lines, waiting_lines
-from nonsuch.networks.pool.cli.progress import _describe_job
-from nonsuch.networks.pool.cli.report_pages import Report, read_page
+from nonsuch.networks.pool.cli.progress import _job_bar_state
+from nonsuch.networks.pool.cli.report_pages import PagedReport, parse_page
 from nonsuch.networks.pool.facts import Progressed
 from nonsuch.networks.pool.messages import Capacity, Hello
 from nonsuch.networks.pool.pool import Pool
@@ -24,7 +24,7 @@ from nonsuch.node import Connected, Received, Started
 from nonsuch.text.formatting import format_age
 from tests.networks.pool.table import Table
 
-PLACE = Place("127.0.0.1", 7000)
+PLACE = HostPort("127.0.0.1", 7000)
 
 
 def shown(capsys: pytest.CaptureFixture[str], *capacities: Capacity) -> str:
@@ -125,7 +125,7 @@ def test_silent_miners_are_shown_with_the_time_since_they_were_heard(
         "lab-pc silent",
         "lab-pc (2)",
     ]
-    assert pool._line(table.statistics) == "2 miners, 1 silent · 0 jobs"
+    assert pool._format_status_line(table.statistics) == "2 miners, 1 silent · 0 jobs"
 
 
 def test_a_miner_may_have_any_name(capsys: pytest.CaptureFixture[str]) -> None:
@@ -145,7 +145,7 @@ def test_what_a_miner_calls_itself_cannot_move_the_cursor(
     now = core.statistics(1.0)
     status._print_pool(PLACE, now)
     assert r"\u001bcRE\u009bSET\u202e" in capsys.readouterr().out
-    json = Report(now, [], [msgspec.json.encode(now)]).as_json()
+    json = PagedReport(now, [], [msgspec.json.encode(now)]).as_json()
     assert json.isascii()
     assert json.isprintable()
     assert msgspec.json.decode(json, type=PoolStatistics) == now
@@ -156,14 +156,14 @@ def test_what_a_miner_calls_itself_cannot_move_the_cursor(
 )
 def test_an_invalid_report_is_an_error_that_says_so(junk: bytes) -> None:
     with pytest.raises(LocalError, match="cannot read the report of the pool"):
-        read_page(junk, PLACE)
+        parse_page(junk, PLACE)
 
 
 def test_a_pool_that_is_older_knows_no_slots(capsys: pytest.CaptureFixture[str]) -> None:
     core = Pool(PoolSettings(), random.Random(1))
     report = msgspec.json.decode(msgspec.json.encode(core.statistics(1.0)), type=dict[str, object])
     del report["slots"], report["workers"]
-    status._print_pool(PLACE, read_page(msgspec.json.encode(report), PLACE))
+    status._print_pool(PLACE, parse_page(msgspec.json.encode(report), PLACE))
     assert "slots" not in capsys.readouterr().out
 
 
@@ -239,15 +239,17 @@ def test_a_job_with_a_target_is_measured_against_the_expected_work(capsys):
     latest = Progressed("job", 5000, 2**64 - 1, 10.0, 1, 7, expected=4000.0)
     status._print_job(latest)
     assert "done     5,000 hashes, 125% of the expected work\n" in capsys.readouterr().out
-    assert "125% of the expected work" in _describe_job(latest, None).text
-    assert "%" not in _describe_job(replace(latest, expected=0.0), None).text
-    line = pool._line(replace(IDLE, jobs_described=(job(1, paused=True), job(2, **RARE))))
+    assert "125% of the expected work" in _job_bar_state(latest, None).text
+    assert "%" not in _job_bar_state(replace(latest, expected=0.0), None).text
+    line = pool._format_status_line(
+        replace(IDLE, jobs_described=(job(1, paused=True), job(2, **RARE)))
+    )
     assert line.endswith("0000000000000002 25% of the expected work")
 
 
 def test_each_proof_of_a_job_shortens_the_wait():
     latest = Progressed("job", 3000, 2**64 - 1, 100.0, 1, 7, count=4, found=3, expected=4000.0)
-    part, text = _describe_job(latest, None)
+    part, text = _job_bar_state(latest, None)
     assert part == 0.75
     assert text.startswith("about 10.0 s left on average · 75% of the expected work · 3 of 4 proo")
 

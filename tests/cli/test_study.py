@@ -16,11 +16,11 @@ from pathlib import Path
 import pytest
 
 from nonsuch.study import Ratio, Run, verify
-from nonsuch.study.cli.arguments import planned, split
-from nonsuch.study.cli.study import _kept
+from nonsuch.study.cli.arguments import plan_study, split_words
+from nonsuch.study.cli.study import _open_checkpoint
 from nonsuch.study.experiments import EXPERIMENTS
 from nonsuch.study.loading import built_in
-from nonsuch.study.runs import Task, TimedRun
+from nonsuch.study.runs import RunTask, TimedRun
 from nonsuch.study.web.fleet import command_of
 from tests import controls
 from tests.live.disks import no_room, on_sync
@@ -126,17 +126,17 @@ def test_without_a_name_all_experiments_are_listed(run):
 def test_a_seed_on_the_command_line_comes_before_that_of_a_file(tmp_path):
     file = tmp_path / "coin.toml"
     file.write_text(f"experiment = {json.dumps(COIN)}\nseed = 4\n", "utf-8")
-    assert planned(str(file), {}, None, None).seed == 4
-    assert planned(str(file), {}, None, 5).seed == 5
+    assert plan_study(str(file), {}, None, None).seed == 4
+    assert plan_study(str(file), {}, None, 5).seed == 5
 
 
 def stop_after(runs):
     """Begin a study, and stop it with Ctrl-C after this number of runs."""
-    plan = planned(COIN, {}, None, None)
-    with _kept(plan) as kept:
+    plan = plan_study(COIN, {}, None, None)
+    with _open_checkpoint(plan) as kept:
         for seed in range(runs):
             played = plan.jobs[0].experiment.run(plan.jobs[0].point, seed)
-            kept.add(Task(0, seed), TimedRun(played, 0.1))
+            kept.add(RunTask(0, seed), TimedRun(played, 0.1))
         raise KeyboardInterrupt
 
 
@@ -151,19 +151,19 @@ def test_a_study_that_is_stopped_says_what_it_has_kept(capsys, runs, told):
 
 def test_a_study_is_played_even_if_its_results_cannot_be_kept(tmp_path, monkeypatch, capsys):
     monkeypatch.setenv("XDG_STATE_HOME", __file__)
-    with _kept(planned(COIN, {}, None, None)) as kept:
+    with _open_checkpoint(plan_study(COIN, {}, None, None)) as kept:
         assert kept is None
     assert "if you stop this study, it cannot resume" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("name", EXPERIMENTS)
 def test_the_command_for_a_run_names_its_point(name):
-    jobs = planned(name, {}, None, None).jobs
+    jobs = plan_study(name, {}, None, None).jobs
     for job in (jobs[0], jobs[-1]):
         words = shlex.split(command_of(name, job.experiment, job.point, 7))
         assert words[:3] + words[-3:] == ["nonsuch", "study", name, "--history", "7", "--serve"]
-        named, given = split(words[2:-3])
-        (again,) = planned(named, given, None, None).jobs
+        named, given = split_words(words[2:-3])
+        (again,) = plan_study(named, given, None, None).jobs
         assert again.point == job.point
 
 
@@ -249,14 +249,14 @@ def test_verify_compares_experiments_with_theory_and_both_engines(run, monkeypat
 
 
 def test_verify_fails_if_the_engines_differ(run, monkeypatch):
-    play = verify.judge.play
+    play = verify.world_engine.play
 
     def without_attacks(plan, network, _strategies, **options):
         return play(plan, network, {}, **options)
 
     monkeypatch.setattr(verify, "CHECKS", ())
     monkeypatch.setattr(verify, "BLOCKS", 10)
-    monkeypatch.setattr(verify.judge, "play", without_attacks)
+    monkeypatch.setattr(verify.world_engine, "play", without_attacks)
     answer = run("study", "--verify", "--processes", "1")
     assert (answer.code, answer.errors) == (1, "")
     assert "4 rows, 3 of them wrong" in answer.output

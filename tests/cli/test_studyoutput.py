@@ -16,10 +16,10 @@ import pytest
 from nonsuch import __version__, study
 from nonsuch.study.cli import output as studyoutput
 from nonsuch.study.code_hash import code_hash
-from nonsuch.study.loading import find
+from nonsuch.study.loading import find_experiment
 from nonsuch.study.reports.latex import tex_text
 from nonsuch.system import quoting
-from nonsuch.text.tables import Table
+from nonsuch.text.rows import Table
 from tests.cli.test_study import COIN
 
 QUICK = "--precision", "0.05", "--processes", "1"
@@ -47,7 +47,7 @@ def test_each_form_of_a_result_names_the_version_the_code_and_the_seed(run, tmp_
     printed = run(*words, "--out", str(files[1]), "--plot", str(files[2])).output
     rows = json.loads(run(*words, "--out", str(files[0]), "--json").output)
     table, tex, plot = (each.read_text(encoding="utf-8") for each in files)
-    code = code_hash(find(COIN))
+    code = code_hash(find_experiment(COIN))
     origin = f"Nonsuch {__version__}, code {code}, seed 7"
     assert f"\n{origin}\n" in printed
     assert f"\\footnotesize {origin}}}" in tex

@@ -18,14 +18,14 @@ from rich.text import Text
 import nonsuch
 from nonsuch.chain.facts import BlockAccepted
 from nonsuch.cli import terminal
-from nonsuch.cli.access import Access, Place
-from nonsuch.cli.commands import _complain
+from nonsuch.cli.access import Access, HostPort
+from nonsuch.cli.commands import _print_error
 from nonsuch.cli.facts import Listening
 from nonsuch.cli.logs import fact_logger
 from nonsuch.networks.bitcoin.pool import facts as bitcoin
 from nonsuch.networks.pool.cli import submit
-from nonsuch.networks.pool.cli.progress import _describe_job, format_miners, format_silence
-from nonsuch.networks.pool.cli.requests import Asked
+from nonsuch.networks.pool.cli.progress import _job_bar_state, format_miners, format_silence
+from nonsuch.networks.pool.cli.requests import SentRequest
 from nonsuch.networks.pool.client import Client, request_of
 from nonsuch.networks.pool.facts import (
     BestImproved,
@@ -41,8 +41,8 @@ from nonsuch.search.progress import describe_search
 from nonsuch.system import quoting
 from nonsuch.text import formatting
 from nonsuch.text.progress_bars import command_bar
+from nonsuch.text.rows import align_columns
 from nonsuch.text.streams import Stream
-from nonsuch.text.tables import aligned
 from nonsuch.work.questions import Subject
 from tests.rates import RATES
 
@@ -51,7 +51,7 @@ if TYPE_CHECKING:
 
 HOSTILE = "\x1bc\x1b]0;title\x07\x9b2J\u202e[/red]\r"
 HARMLESS = "·c·]0;title··2J·[/red]·"
-PLACE = Place("127.0.0.1", 7000)
+PLACE = HostPort("127.0.0.1", 7000)
 
 
 def test_a_log_for_people_shows_a_miner_s_name_and_obeys_none(
@@ -147,13 +147,13 @@ def test_our_console_reads_no_text_as_markup(monkeypatch, capsys, text):
 
 def test_no_name_moves_the_columns_of_a_table():
     names = ["王小明", "Jose\u0301", "🍕", "two\nlines", "a\tb", "\x1b[2J"]
-    lines = aligned([("name", "wins"), *((name, "1") for name in names)]).split("\n")
+    lines = align_columns([("name", "wins"), *((name, "1") for name in names)]).split("\n")
     assert [cell_len(line) for line in lines] == [len(lines[0])] * (1 + len(names))
     assert all(map(str.isprintable, lines))
 
 
 def test_a_complaint_is_one_harmless_line(capsys: pytest.CaptureFixture[str]) -> None:
-    assert _complain(f"the pool refused: {HOSTILE}\nand more") == 2
+    assert _print_error(f"the pool refused: {HOSTILE}\nand more") == 2
     shown = capsys.readouterr().err
     assert HARMLESS.removesuffix("·") in shown
     assert shown.rstrip("\n").isprintable()
@@ -165,12 +165,12 @@ def _unseen(_progress: object, _silent_seconds: float) -> None:
 
 def test_a_client_that_stops_waiting_says_what_became_of_the_job() -> None:
     wish = request_of(Subject.of("hello").ask(None, stop=10), "job")
-    asked = Asked(Client(Hello("client"), Watch("a"), random.Random(1)), PLACE, _unseen)
+    asked = SentRequest(Client(Hello("client"), Watch("a"), random.Random(1)), PLACE, _unseen)
 
     access = Access(PLACE, options=("--token-file", "the token"))
 
     def last_word() -> str:
-        return submit._left_behind(asked, wish, access, liteminer=False)
+        return submit._stop_message(asked, wish, access, liteminer=False)
 
     assert "no pool was reached at 127.0.0.1:7000, so the job was not submitted" in last_word()
     asked(PoolReached("127.0.0.1:7000", 1))
@@ -178,12 +178,12 @@ def test_a_client_that_stops_waiting_says_what_became_of_the_job() -> None:
     asked(Progressed(wish.job, 0, 10, 0.0, 0, None))
     command = f"nonsuch status {PLACE} {wish.job} --token-file {quoting.quote('the token')} --wait"
     assert last_word() == f"job {wish.job} goes on; to get the answer: {command}"
-    assert "LiteMiner pool forgets" in submit._left_behind(asked, wish, access, liteminer=True)
+    assert "LiteMiner pool forgets" in submit._stop_message(asked, wish, access, liteminer=True)
 
 
 def test_a_client_says_once_why_there_is_no_answer_yet(capsys: pytest.CaptureFixture[str]) -> None:
     core = Client(Hello("client"), Watch("a"), random.Random(1), contact_seconds=30)
-    asked = Asked(core, PLACE, _unseen)
+    asked = SentRequest(core, PLACE, _unseen)
     asked(ConnectionLost("refused"))
     asked(ConnectionLost("refused"))
     asked(PoolRefused("too many clients", False))
@@ -242,9 +242,9 @@ def test_a_narrow_terminal_shows_what_matters_first(monkeypatch: pytest.MonkeyPa
     with command_bar(partial(describe_search, None), "starting") as show:
         show(progress)
     assert "60% · 1 min 20 s left · 50.0 MH/s" in drawn.getvalue()
-    described = _describe_job(Progressed("a", 6, 10, 2.0, 3, 5), None).text
+    described = _job_bar_state(Progressed("a", 6, 10, 2.0, 3, 5), None).text
     assert described == "60% · 2.0 s left · 2 H/s · 3 miners · 6 hashes · best nonce 5"
-    unknown = _describe_job(Progressed("a", 6, 10**9, 2.0, 3, 5), 240).text
+    unknown = _job_bar_state(Progressed("a", 6, 10**9, 2.0, 3, 5), 240).text
     assert unknown.startswith("about 2 min 0 s left on average · 2 H/s")
 
 

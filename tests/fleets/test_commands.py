@@ -41,7 +41,7 @@ async def processes(
     """The network as it begins, with `spare` more members, each as it is started."""
     fleet = processes_of(network)(nodes, host, recordings=host.folder)
     members = await fleet.first_members()
-    members += [await fleet._prepare(fleet._coming.next()) for _ in range(spare)]
+    members += [await fleet._prepare(fleet._member_source.next()) for _ in range(spare)]
     return [fleet._processes[member.name] for member in members]
 
 

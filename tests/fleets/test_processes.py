@@ -37,7 +37,7 @@ class Served:
             writer.close()
 
         server = await asyncio.start_server(take, "127.0.0.1", self.host.port(name))
-        self._hear_line(name, json.dumps({"event": "listening", "timestamp": "2026-01-01"}))
+        self._on_output_line(name, json.dumps({"event": "listening", "timestamp": "2026-01-01"}))
         return server
 
 
@@ -61,7 +61,7 @@ async def test_no_payment_is_raced_for_before_all_nodes_listen(tmp_path: Path) -
     host = LocalHost(tmp_path, free_port(), threads=1, control=False, rng=random.Random(1))
     fleet = served("race")(2, host, recordings=tmp_path)
     fleet.came = asyncio.Queue()
-    fleet._describe(traffic_seconds=0.01)
+    fleet._update_about(traffic_seconds=0.01)
     await fleet.start()
     running = asyncio.ensure_future(fleet.run())
     async with await fleet.listen("Node1"):

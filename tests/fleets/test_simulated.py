@@ -56,7 +56,7 @@ class Watched:
 
     @property
     def told(self) -> list[rows.Told]:
-        return list(self.fleet.feed.picture.board.told.rows.values())
+        return list(self.fleet.feed.picture.board.sentence_rows.rows.values())
 
     def node(self, name: str) -> rows.Node:
         return self.fleet.feed.picture.board.nodes.rows[name]

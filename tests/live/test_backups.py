@@ -27,7 +27,7 @@ def path(tmp_path: Path) -> Path:
 def test_a_journal_is_copied_while_its_node_writes(
     path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(journalfile, "ANEW_BYTES_MIN", 1_000)
+    monkeypatch.setattr(journalfile, "REWRITE_BYTES_MIN", 1_000)
     journal = opened(path)
     commit(journal, b"0")
     over = threading.Event()

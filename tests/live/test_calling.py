@@ -18,7 +18,7 @@ from nonsuch.errors import LocalError
 from nonsuch.live import tcp
 from nonsuch.live.driver import Node
 from nonsuch.live.sockets import connections, outgoing, service_calls
-from nonsuch.live.sockets.outgoing import Address, Found, connected
+from nonsuch.live.sockets.outgoing import Address, AddressInfo, connect_host
 from nonsuch.live.tcp import Network
 from nonsuch.networks.coordinator.wire import HeaderWire
 from nonsuch.networks.pool.messages import Hello, Welcome
@@ -95,10 +95,10 @@ class Greeter:
 # Which address?
 
 
-def found_at(*addresses: tuple[str, int]) -> Callable[[str, int], Awaitable[Iterable[Found]]]:
+def found_at(*addresses: tuple[str, int]) -> Callable[[str, int], Awaitable[Iterable[AddressInfo]]]:
     """What a resolver finds."""
 
-    async def resolve(_host: str, _port: int) -> Sequence[Found]:
+    async def resolve(_host: str, _port: int) -> Sequence[AddressInfo]:
         return [(socket.AF_INET, socket.SOCK_STREAM, 0, "", each) for each in addresses]
 
     return resolve
@@ -112,7 +112,7 @@ async def deaf_address() -> AsyncIterator[tuple[str, int]]:
 
 async def test_a_dead_address_costs_a_moment_and_not_the_call() -> None:
     async with serving(saying(b"")) as port, deaf_address() as deaf:
-        with await connected("name", port, found_at(deaf, (HOST, port))) as raw:
+        with await connect_host("name", port, found_at(deaf, (HOST, port))) as raw:
             assert raw.getpeername() == (HOST, port)
 
 
@@ -121,21 +121,21 @@ async def test_an_address_that_refuses_is_followed_by_the_next_at_once() -> None
         with sockets.held_port(HOST) as held:
             closed = HOST, held.getsockname()[1]
             resolve = found_at(closed, (HOST, port))
-            with await connected("name", port, resolve) as raw:
+            with await connect_host("name", port, resolve) as raw:
                 assert raw.getpeername() == (HOST, port)
             with pytest.raises(ConnectionRefusedError):
-                await connected("name", port, found_at(closed))
+                await connect_host("name", port, found_at(closed))
 
 
 async def test_an_address_that_does_not_answer_is_tried_again_until_it_does(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """The system itself would repeat its packets after ever longer pauses."""
-    monkeypatch.setattr(outgoing, "AGAIN_SECONDS", 0.05)
+    monkeypatch.setattr(outgoing, "RETRY_SECONDS", 0.05)
     before = len(asyncio.all_tasks())
     with deaf_socket() as deaf:
         deaf.setblocking(False)
-        call = asyncio.create_task(connected("name", 1, found_at(deaf.getsockname())))
+        call = asyncio.create_task(connect_host("name", 1, found_at(deaf.getsockname())))
         async with asyncio.timeout(LONG_SECONDS / 2):
             while len(asyncio.all_tasks()) < before + 4:  # noqa: ASYNC110  # and three attempts
                 await asyncio.sleep(0.01)
@@ -152,7 +152,7 @@ async def test_a_call_that_is_given_up_leaves_no_attempt_behind() -> None:
     async with deaf_address() as deaf:
         with pytest.raises(TimeoutError):
             async with asyncio.timeout(0.05):
-                await connected("name", 1, found_at(deaf, deaf))
+                await connect_host("name", 1, found_at(deaf, deaf))
         assert asyncio.all_tasks() == {asyncio.current_task()}
 
 
@@ -223,7 +223,7 @@ async def test_a_server_that_never_ends_its_handshake_has_no_firewall(
 async def test_every_error_of_the_system_comes_with_what_to_check(
     error: OSError, advice: str
 ) -> None:
-    async def resolve(_host: str, _port: int) -> Sequence[Found]:
+    async def resolve(_host: str, _port: int) -> Sequence[AddressInfo]:
         raise error
 
     gone: asyncio.Future[Disconnected] = asyncio.get_running_loop().create_future()

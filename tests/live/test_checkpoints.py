@@ -13,8 +13,8 @@ import nonsuch
 from nonsuch import Halt, Hex, LocalError, NoProof, Puzzle, SearchStopped
 from nonsuch.live.checkpoints import Checkpoint, read_search
 from nonsuch.live.journal import Journal
-from nonsuch.live.journal.file import write
-from nonsuch.live.journal.lines import Entry
+from nonsuch.live.journal.file import write_new
+from nonsuch.live.journal.lines import JournalEntry
 from nonsuch.search import checkpointing, searcher
 from nonsuch.search.engines import distributed_search, pieces
 from tests.cli.conftest import run_here
@@ -105,16 +105,16 @@ def test_a_stop_while_the_saved_proofs_are_read_loses_nothing(file):
     assert (raised.value.next_nonce, file.read_bytes()) == (proof.nonce + 1, before)
 
 
-@pytest.mark.parametrize("step", ["add", "_pack"])
+@pytest.mark.parametrize("step", ["add", "_pack_nonces"])
 def test_ctrl_c_in_the_middle_of_a_step_loses_no_proof(file, monkeypatch, step):
-    calls, real = itertools.count(), getattr(checkpointing.Saver, step)
+    calls, real = itertools.count(), getattr(checkpointing.Checkpointer, step)
 
     def interrupted(*arguments):
         if next(calls) == 9:
             raise KeyboardInterrupt
         real(*arguments)
 
-    monkeypatch.setattr(checkpointing.Saver, step, interrupted)
+    monkeypatch.setattr(checkpointing.Checkpointer, step, interrupted)
     with pytest.raises(KeyboardInterrupt):
         nonsuch.solve("x", zeros=1, count=500, checkpoint=file)
     assert read_search(file).position.found
@@ -239,7 +239,7 @@ def test_a_stop_at_the_last_saved_proof_keeps_the_nonces_behind_it(file, monkeyp
     shutil.copy(STORED, file)
     halt, proofs, saved = Halt(), itertools.count(1), read_search(STORED).position
     monkeypatch.setattr(
-        checkpointing.Saver, "add", lambda *_: next(proofs) < saved.found or halt.set()
+        checkpointing.Checkpointer, "add", lambda *_: next(proofs) < saved.found or halt.set()
     )
     with pytest.raises(SearchStopped):
         nonsuch.solve(**ASKED, checkpoint=file, halt=halt)
@@ -267,9 +267,10 @@ def rewritten(file, old, new):
     assert any(old in record for _, record in records)
     with file.open("wb") as stream:
         entries = [
-            Entry(name, record.replace(old, new), name == b'"progress"') for name, record in records
+            JournalEntry(name, record.replace(old, new), name == b'"progress"')
+            for name, record in records
         ]
-        write(stream, "search", entries[:1])
+        write_new(stream, "search", entries[:1])
     journal = Journal(file, bytes, bytes)
     journal._file.append(entries[1:])
     journal.close()

@@ -13,7 +13,7 @@ from nonsuch.errors import LocalError
 from nonsuch.live.journal import Journal, JournalDamaged, lines
 from nonsuch.live.journal import file as journalfile
 from nonsuch.live.journal.backups import back_up, mend
-from nonsuch.live.sqlite_files import log_of
+from nonsuch.live.sqlite_files import wal_path
 from nonsuch.networks.pool.messages import PuzzleForm
 from nonsuch.networks.pool.records import (
     JobClosed,
@@ -177,7 +177,7 @@ def test_a_journal_that_was_emptied_is_told(path, caplog):
 
 @pytest.mark.posix
 def test_a_journal_is_written_anew_when_half_of_it_was_replaced(path, monkeypatch):
-    monkeypatch.setattr(journalfile, "ANEW_BYTES_MIN", 3_000)
+    monkeypatch.setattr(journalfile, "REWRITE_BYTES_MIN", 3_000)
     journal = opened(path)
     expected = journal.read()
     with path.open("rb") as first:  # While it is open, no other file gets its number.
@@ -198,7 +198,7 @@ def test_a_crash_while_a_journal_is_written_anew_leaves_it_whole(path):
     path.with_name(f".{path.name}.new").write_bytes(path.read_bytes()[:700])
     journal = opened(path)
     journal.read()
-    journal._file._shorten()
+    journal._file._compact()
     assert journal.read() == expected
     journal.close()
     assert list(path.parent.iterdir()) == [path]
@@ -208,11 +208,11 @@ def test_a_disk_without_room_for_a_new_file_keeps_the_old_one(path, monkeypatch,
     def fail(*_arguments):
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
-    monkeypatch.setattr(journalfile, "ANEW_BYTES_MIN", 3_000)
+    monkeypatch.setattr(journalfile, "REWRITE_BYTES_MIN", 3_000)
     journal = opened(path)
     expected = journal.read()
     with monkeypatch.context() as patched:
-        patched.setattr(journalfile, "write", fail)
+        patched.setattr(journalfile, "write_new", fail)
         journal.commit([Persist("life", Life(life), replaces=True) for life in range(100)])
     lock = f".{path.name}.lock" if sys.platform == "win32" else None
     assert f"cannot rewrite the journal {path}: the disk is full" in caplog.text
@@ -249,7 +249,7 @@ def test_a_record_that_no_reader_would_take_is_not_written(path, monkeypatch):
 def test_an_empty_journal_beside_the_log_of_an_earlier_one_is_refused(path, tmp_path):
     """Its records may be in that log. What the error advises helps."""
     path.write_bytes(b"")
-    log = log_of(path)
+    log = wal_path(path)
     log.write_bytes(b"records")
     for _ in range(2):
         with pytest.raises(

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from nonsuch.live import sqlite_files
-from nonsuch.live.journal import Journal, JournalUsed
+from nonsuch.live.journal import Journal, JournalInUse
 from nonsuch.networks.race.ledgers.entries import Entry
 from nonsuch.networks.race.ledgers.sqlite_file import SqliteLedger
 from nonsuch.node import Persist
@@ -115,7 +115,7 @@ def test_a_log_that_sqlite_would_delete_is_kept(tmp_path: Path) -> None:
 def test_a_log_that_has_not_begun_stays_with_its_ledger(tmp_path: Path) -> None:
     path = tmp_path / "ledger"
     put(path, {"number": 1})
-    sqlite_files.HERE.discard(path)  # As in a new process.
+    sqlite_files.OPEN_DATABASES.discard(path)  # As in a new process.
     path.with_name("ledger-journal").write_bytes(bytes(512))
     assert entries_of(path) == [{"number": 1}]
     assert not path.with_name("ledger.old-1-journal").exists()
@@ -124,6 +124,6 @@ def test_a_log_that_has_not_begun_stays_with_its_ledger(tmp_path: Path) -> None:
 def test_the_ledger_of_a_process_is_not_its_journal(tmp_path: Path) -> None:
     path = tmp_path / "ledger"
     put(path, {"number": 1})
-    with pytest.raises(JournalUsed, match="name another file"):
+    with pytest.raises(JournalInUse, match="name another file"):
         opened(path)
     assert entries_of(path) == [{"number": 1}]

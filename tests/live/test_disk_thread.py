@@ -17,7 +17,7 @@ async def test_the_thread_goes_on_after_a_call_that_fails_and_one_that_is_cancel
     gate, made = threading.Event(), list[str]()
     async with nothing_left():
         disk = DiskThread(asyncio.get_running_loop())
-        disk.begin(lambda: gate.wait(LONG_SECONDS), lambda error: made.append(f"done {error}"))
+        disk.submit(lambda: gate.wait(LONG_SECONDS), lambda error: made.append(f"done {error}"))
         cancelled = asyncio.create_task(disk.run(lambda: None))
         await asyncio.sleep(0)
         cancelled.cancel()

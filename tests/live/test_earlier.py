@@ -14,9 +14,9 @@ import pytest
 
 from nonsuch.errors import LocalError
 from nonsuch.live import journal as journals
-from nonsuch.live.journal import Journal, JournalDamaged, JournalUsed, sqlite_format
+from nonsuch.live.journal import Journal, JournalDamaged, JournalInUse, sqlite_format
 from nonsuch.live.journal.backups import back_up, mend, restore
-from nonsuch.live.sqlite_files import log_of
+from nonsuch.live.sqlite_files import wal_path
 from nonsuch.networks.pool.records import Life, decode_record, encode_record
 from nonsuch.node import Persist
 
@@ -51,7 +51,7 @@ def stored(database):
 def old(request, tmp_path):
     folder = tmp_path / "old"
     folder.mkdir()
-    for each in (DATA / request.param, log_of(DATA / request.param)):
+    for each in (DATA / request.param, wal_path(DATA / request.param)):
         shutil.copy(each, folder)
     return folder / request.param
 
@@ -79,7 +79,7 @@ def test_it_is_converted_once_and_the_old_one_stays(old, expected, caplog):
     assert contents(kept) == expected
 
 
-@pytest.mark.parametrize("step", ["sync_folder", "write", "replacing", "log_of"])
+@pytest.mark.parametrize("step", ["sync_folder", "write_new", "replacing", "wal_path"])
 def test_a_conversion_that_is_cut_short_loses_nothing(old, expected, monkeypatch, step):
     def stop(*_arguments):
         raise KeyboardInterrupt
@@ -89,7 +89,7 @@ def test_a_conversion_that_is_cut_short_loses_nothing(old, expected, monkeypatch
         with pytest.raises(KeyboardInterrupt):
             opened(old)
     assert contents(old) == expected
-    assert not log_of(old).exists()
+    assert not wal_path(old).exists()
     assert contents(old) == expected
 
 
@@ -149,13 +149,13 @@ HARM = {
 @pytest.mark.parametrize("old", ["pool-2.journal"], indirect=True)
 @pytest.mark.parametrize("harm", HARM.values(), ids=HARM)
 def test_a_damaged_log_is_refused_and_can_be_mended(old, expected, harm):
-    log = bytearray(log_of(old).read_bytes())
+    log = bytearray(wal_path(old).read_bytes())
     harm(log)
-    log_of(old).write_bytes(log)
+    wal_path(old).write_bytes(log)
     with pytest.raises(JournalDamaged, match=r"log beside it has changed.*journal mend"):
         opened(old)
     mended, aside = mend(old)
-    assert log_of(aside).read_bytes() == log
+    assert wal_path(aside).read_bytes() == log
     assert contents(old) == tuple(map(decode_record, mended.records)) != expected
 
 
@@ -171,7 +171,7 @@ sys.stdin.read()
     command = [sys.executable, "-c", node, str(old)]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         assert process.stdout.readline().strip() == b"locked"
-        with pytest.raises(JournalUsed, match="another process uses it"):
+        with pytest.raises(JournalInUse, match="another process uses it"):
             opened(old)
         back_up(old, old.with_name("copy"))
         with pytest.raises(LocalError, match=r"a node uses .*: stop it first"):
@@ -181,7 +181,7 @@ sys.stdin.read()
 
 def test_the_log_of_a_killed_node_does_not_touch_a_copy_in_its_place(old, expected, tmp_path):
     back_up(old, tmp_path / "copy")
-    log = log_of(old).read_bytes()
+    log = wal_path(old).read_bytes()
     shutil.copy(tmp_path / "copy", old)
     assert contents(old) == expected
     assert old.with_name(f"{old.name}.old-1-wal").read_bytes() == log
@@ -242,7 +242,7 @@ def test_a_whole_journal_is_not_mended(old, expected):
 
 
 def test_a_journal_that_was_copied_without_its_log_is_told_from_an_empty_one(old, caplog):
-    log_of(old).unlink()
+    wal_path(old).unlink()
     assert contents(old) == ()
     assert f"they are in {old.name}-wal, which is missing beside it: copy both" in caplog.text
 
@@ -252,9 +252,9 @@ def test_a_log_that_begins_anew_while_it_is_copied_is_copied_again(
     old, expected, monkeypatch, changes
 ):
     heads = iter(range(2 * changes))
-    beginning = sqlite_format._beginning
+    beginning = sqlite_format._read_log_header
     monkeypatch.setattr(
-        sqlite_format, "_beginning", lambda log: next(heads, None) or beginning(log)
+        sqlite_format, "_read_log_header", lambda log: next(heads, None) or beginning(log)
     )
     if changes == sqlite_format.TRIES:
         with pytest.raises(LocalError, match="changes faster than it can be copied: stop its node"):

@@ -120,7 +120,7 @@ async def test_a_long_answer_to_half_a_connection_arrives_whole() -> None:
 
 
 async def test_an_answer_may_take_its_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(tcp, "LOOK_SECONDS", 0.001)
+    monkeypatch.setattr(tcp, "POLL_SECONDS", 0.001)
     core = Courteous(leaves=False)
     async with running(texts_node(core)) as node, half_closed(node, b"patience") as peer:
         await core.heard(Received, 2)
@@ -163,7 +163,7 @@ async def test_the_end_of_input_of_a_closed_client_is_ignored() -> None:
 
 
 async def test_half_a_connection_that_is_reset_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(tcp, "LOOK_SECONDS", 0.01)
+    monkeypatch.setattr(tcp, "POLL_SECONDS", 0.01)
     core = Courteous(leaves=False)
     async with nothing_left(), running(texts_node(core)) as node:
         async with half_closed(node, b"one") as peer:
@@ -180,7 +180,7 @@ async def test_half_a_connection_that_is_reset_is_noticed(monkeypatch: pytest.Mo
 async def test_an_answer_to_a_client_that_is_gone_ends_half_a_connection(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(tcp, "LOOK_SECONDS", 0.01)
+    monkeypatch.setattr(tcp, "POLL_SECONDS", 0.01)
 
     def answer(event: Event, _now: float) -> list[Effect]:
         return [Send(event.peer, "are you there?")] if isinstance(event, Received) else []

@@ -8,13 +8,13 @@ from contextlib import suppress
 import pytest
 
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.live.httpclient import HttpClient, Reply
-from nonsuch.text.addresses import read_url
+from nonsuch.live.httpclient import HttpClient, HttpReply
+from nonsuch.text.addresses import parse_url
 
 PORTS = {"http": 80, "https": 443}
 
 
-async def posted(answer: bytes, bytes_max: int = 100) -> Reply:
+async def posted(answer: bytes, bytes_max: int = 100) -> HttpReply:
     """The answer to a small request."""
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -24,15 +24,15 @@ async def posted(answer: bytes, bytes_max: int = 100) -> Reply:
 
     async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
         port = server.sockets[0].getsockname()[1]
-        client = HttpClient(read_url(f"http://127.0.0.1:{port}", PORTS, ""))
+        client = HttpClient(parse_url(f"http://127.0.0.1:{port}", PORTS, ""))
         return await client.post(await client.connect(), b"{}", {}, bytes_max=bytes_max)
 
 
 async def test_an_answer_ends_with_its_length_or_with_the_connection() -> None:
     reply = await posted(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi and more")
-    assert reply == Reply(200, {"content-length": "2"}, b"hi")
+    assert reply == HttpReply(200, {"content-length": "2"}, b"hi")
     reply = await posted(b"HTTP/1.0 404 No\r\nRetry-After: 5\r\n\r\nhi")
-    assert reply == Reply(404, {"retry-after": "5"}, b"hi")
+    assert reply == HttpReply(404, {"retry-after": "5"}, b"hi")
 
 
 async def test_a_server_that_hangs_up_is_told_from_one_that_speaks_no_http() -> None:
@@ -59,7 +59,7 @@ async def test_an_endless_answer_is_not_read_to_its_end() -> None:
     ],
 )
 def test_the_host_is_named_as_in_the_url(url: str, host: str) -> None:
-    assert HttpClient(read_url(url, PORTS, "")).host == host
+    assert HttpClient(parse_url(url, PORTS, "")).host == host
 
 
 # A secret in a request to another machine, without TLS.
@@ -85,7 +85,7 @@ class Secretive:
         async with await asyncio.start_server(self._serve, "127.0.0.1", 0) as server:
             # The client calls this machine at 0.0.0.0, which is no loopback address.
             url = f"http://0.0.0.0:{server.sockets[0].getsockname()[1]}/secret"
-            client = HttpClient(read_url(url, PORTS, ""))
+            client = HttpClient(parse_url(url, PORTS, ""))
             while self._answers:
                 with suppress(OSError, RemoteProtocolError):
                     login = {"Authorization": "Basic secret"}

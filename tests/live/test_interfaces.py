@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from nonsuch.live.sockets.interfaces import Own, own_addresses, own_name_advice, ranked
+from nonsuch.live.sockets.interfaces import OwnIp, own_addresses, own_name_advice, rank_ips
 
-WIFI, CABLE = Own("10.20.3.4", "wlan0"), Own("192.168.1.20", "eth0")
-LOOPBACK, DOCKER = Own("127.0.0.1", "lo"), Own("172.17.0.1", "docker0")
-COMPOSE, ALONE = Own("172.18.0.1", "br-0123456789ab"), Own("169.254.7.7", "eth1")
+WIFI, CABLE = OwnIp("10.20.3.4", "wlan0"), OwnIp("192.168.1.20", "eth0")
+LOOPBACK, DOCKER = OwnIp("127.0.0.1", "lo"), OwnIp("172.17.0.1", "docker0")
+COMPOSE, ALONE = OwnIp("172.18.0.1", "br-0123456789ab"), OwnIp("169.254.7.7", "eth1")
 
 
 @pytest.mark.parametrize(
@@ -17,15 +17,15 @@ COMPOSE, ALONE = Own("172.18.0.1", "br-0123456789ab"), Own("169.254.7.7", "eth1"
         ([LOOPBACK, DOCKER, COMPOSE, CABLE, WIFI], WIFI.address, [WIFI, CABLE]),
         ([LOOPBACK, ALONE, CABLE], "", [CABLE, ALONE]),  # a class with a switch and no router
         ([LOOPBACK, DOCKER], DOCKER.address, [DOCKER]),  # one that all others are behind
-        ([], "2001:db8::7", [Own("2001:db8::7")]),
+        ([], "2001:db8::7", [OwnIp("2001:db8::7")]),
         ([LOOPBACK], "", []),
     ],
     ids=["two networks", "no router", "a bridge", "unknown interfaces", "no network"],
 )
 def test_the_address_of_the_way_out_comes_first(
-    found: list[Own], main: str, given: list[Own]
+    found: list[OwnIp], main: str, given: list[OwnIp]
 ) -> None:
-    assert ranked(found, main) == given
+    assert rank_ips(found, main) == given
 
 
 def test_a_machine_never_gives_its_loopback_address() -> None:

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from nonsuch.errors import LocalError
 from nonsuch.live.journal import Journal
-from nonsuch.live.journal.lines import FORMAT, first_line
+from nonsuch.live.journal.lines import FORMAT, header_line
 from nonsuch.node import Persist
 from tests.live.disks import IS_ROOT, FullDisk
 
@@ -221,7 +221,7 @@ def test_a_second_process_is_refused(journal: Journal, path: Path) -> None:
     command = [sys.executable, "-c", DOOMED, str(path)]
     ran = subprocess.run(command, capture_output=True, text=True, check=False)
     assert ran.returncode == 1
-    assert "JournalUsed" in ran.stderr
+    assert "JournalInUse" in ran.stderr
     assert "another process uses it" in ran.stderr
     assert journal.read() == (1,)
 
@@ -290,7 +290,7 @@ def test_an_empty_file_is_a_new_journal(path: Path) -> None:
 
 
 def test_a_journal_whose_making_was_cut_short_opens(path: Path) -> None:
-    line, _ = first_line("")
+    line, _ = header_line("")
     for length in (1, 9, len(line) - 1):
         path.write_bytes(line[:length])
         assert contents(path) == []

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.live.journal import Journal, JournalDamaged, JournalUsed
+from nonsuch.live.journal import Journal, JournalDamaged, JournalInUse
 from nonsuch.live.journal import file as journalfile
 from nonsuch.live.journal.backups import back_up, mend
 from nonsuch.live.journal.file import JournalChanged
@@ -84,7 +84,7 @@ def test_the_path_has_all_records_again(journal, path, tmp_path, command, then):
     else:
         getattr(journal, then)()
     if then != "close":
-        with pytest.raises(JournalUsed):
+        with pytest.raises(JournalInUse):
             opened(path)
     left = Path(shutil.copy(path, tmp_path / "left by a kill"))
     assert contents(left) == ("ä b c d" if then == "commit" else "ä b c")
@@ -157,7 +157,7 @@ def test_a_file_that_is_replaced_during_a_commit_gets_that_commit(journal, path,
 def test_a_file_that_comes_while_the_journal_is_shortened_stays(
     path, tmp_path, at_sync, monkeypatch
 ):
-    monkeypatch.setattr(journalfile, "ANEW_BYTES_MIN", 100)
+    monkeypatch.setattr(journalfile, "REWRITE_BYTES_MIN", 100)
     with contextlib.closing(opened(path)) as journal:
         at_sync(lambda: shell("echo notes > new && mv new data/journal", tmp_path), earlier=1)
         journal.commit([Persist("subject", f"{n}", replaces=True) for n in range(20)])
@@ -179,7 +179,7 @@ def saved_by(journal):
 
 @pytest.mark.posix
 def test_a_node_whose_path_a_second_one_has_taken_saves_its_records(journal, path, monkeypatch):
-    monkeypatch.setattr(journalfile, "RETURN_SECONDS", 0.0)
+    monkeypatch.setattr(journalfile, "RESTORE_SECONDS", 0.0)
     path.unlink()
     with contextlib.closing(opened(path)) as second:
         commit(second, "x")
@@ -208,7 +208,7 @@ def test_a_node_without_room_for_a_copy_says_so(journal, path, monkeypatch):
     def fail(*_arguments):
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
-    monkeypatch.setattr(journalfile, "write", fail)
+    monkeypatch.setattr(journalfile, "write_new", fail)
     path.unlink()
     with pytest.raises(JournalChanged, match=r"\(the disk is full\)\. No copy can be written"):
         journal.check()
@@ -254,8 +254,8 @@ def test_a_commit_that_cp_meets_is_not_acknowledged(
         shell("cp backup data/journal", tmp_path)
 
     if moment == "before the write":
-        written = journalfile.written
-        monkeypatch.setattr(journalfile, "written", lambda *each: copy() or written(*each))
+        written = journalfile.commit_lines
+        monkeypatch.setattr(journalfile, "commit_lines", lambda *each: copy() or written(*each))
     else:
         at_sync(copy)
     with pytest.raises(JournalChanged):

@@ -28,7 +28,7 @@ from nonsuch.networks.race.ledgers.entries import Entry
 from nonsuch.networks.race.ledgers.json_file import JsonLedger
 from nonsuch.networks.race.ledgers.ledger_file import LedgerDamaged, LedgerFile
 from nonsuch.networks.race.ledgers.sqlite_file import SqliteLedger
-from nonsuch.system.files import patiently
+from nonsuch.system.files import retry_while_in_use
 from nonsuch.system.locks import try_lock
 from tests.live.disks import IS_ROOT
 
@@ -435,7 +435,7 @@ def plain(kind: str, path: Path, request: pytest.FixtureRequest) -> Callable[[],
 
     def read() -> list[Entry]:
         # Windows refuses a reader in the moment in which the file is replaced.
-        text = patiently(path.read_text, path) if path.exists() else ""
+        text = retry_while_in_use(path.read_text, path) if path.exists() else ""
         entries: list[Entry] = json.loads(text or "[]")
         return entries
 

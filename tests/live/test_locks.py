@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.system.locks import NO_LOCKS, has_locks, try_to_hold
+from nonsuch.system.locks import NO_LOCKS, has_locks, try_lock_file
 
 SHIM = Path(__file__).with_name("no_locks.c")
 
@@ -77,6 +77,6 @@ def test_a_home_folder_without_locks_can_be_replaced(
 
 def test_a_lock_is_held_once_and_files_here_have_locks(tmp_path: Path) -> None:
     lock = tmp_path / "lock"
-    assert try_to_hold(lock) is not None
-    assert try_to_hold(lock) is None
+    assert try_lock_file(lock) is not None
+    assert try_lock_file(lock) is None
     assert has_locks(lock)

@@ -8,12 +8,12 @@ import math
 import pytest
 
 from nonsuch.live.notifications import (
-    TOLD_TO_WAIT_MAX,
+    RETRY_AFTER_MAX,
     TRIES_MAX,
     WAITING_MAX,
-    Answer,
     Outbox,
     Sender,
+    SendOutcome,
 )
 
 
@@ -23,7 +23,7 @@ def test_a_text_is_tried_again_after_longer_pauses_and_then_left_out() -> None:
     outbox.put("second")
     while outbox.take(now) == "first":
         sent.append(now)
-        outbox.judge(Answer("it is gone"), now)
+        outbox.settle(SendOutcome("it is gone"), now)
         now = outbox.due_at
     assert sent[:4] == [0, 5, 15, 35]
     assert len(sent) == TRIES_MAX
@@ -35,10 +35,10 @@ def test_a_service_can_ask_for_a_long_pause_but_not_for_ever() -> None:
     outbox = Outbox()
     outbox.put("first")
     assert outbox.take(0.0) == "first"
-    outbox.judge(Answer("busy", wait_seconds=35), 0.0)
+    outbox.settle(SendOutcome("busy", wait_seconds=35), 0.0)
     assert (outbox.take(34.9), outbox.take(35.0)) == ("", "first")
-    outbox.judge(Answer("busy", wait_seconds=1e9), 35.0)
-    assert outbox.due_at == 35 + TOLD_TO_WAIT_MAX
+    outbox.settle(SendOutcome("busy", wait_seconds=1e9), 35.0)
+    assert outbox.due_at == 35 + RETRY_AFTER_MAX
 
 
 def test_the_queue_is_bounded_and_keeps_the_newest() -> None:
@@ -47,23 +47,28 @@ def test_the_queue_is_bounded_and_keeps_the_newest() -> None:
     assert outbox.take(0.0) == "tried"
     for number in range(WAITING_MAX + 1):
         outbox.put(str(number))
-    outbox.judge(Answer(), 0.0)
+    outbox.settle(SendOutcome(), 0.0)
     heard = []
     while text := outbox.take(0.0):
         heard.append(text)
-        outbox.judge(Answer(), 0.0)
+        outbox.settle(SendOutcome(), 0.0)
     assert heard == [str(number) for number in range(1, WAITING_MAX + 1)]
     assert outbox.due_at == math.inf
 
 
 async def test_each_reason_of_a_failure_is_reported_once() -> None:
-    answers = [Answer("no", True), Answer("no", True), Answer(), Answer("no", True)]
+    answers = [
+        SendOutcome("no", True),
+        SendOutcome("no", True),
+        SendOutcome(),
+        SendOutcome("no", True),
+    ]
     done, told = asyncio.Event(), []
 
     class Receiver:
         name = "chat"
 
-        async def take(self, _text: str) -> Answer:
+        async def send(self, _text: str) -> SendOutcome:
             if not answers:
                 done.set()
                 await asyncio.Event().wait()
@@ -81,15 +86,17 @@ async def test_each_reason_of_a_failure_is_reported_once() -> None:
 
 @pytest.mark.parametrize(
     ("last", "heard"),
-    [(Answer(), ["first", "first", "second"]), (Answer("gone"), ["first", "first"])],
+    [(SendOutcome(), ["first", "first", "second"]), (SendOutcome("gone"), ["first", "first"])],
 )
-async def test_a_text_gets_a_last_try_when_the_pool_stops(last: Answer, heard: list[str]) -> None:
-    taken, answers, failed = [], [Answer("busy"), last, Answer()], asyncio.Event()
+async def test_a_text_gets_a_last_try_when_the_pool_stops(
+    last: SendOutcome, heard: list[str]
+) -> None:
+    taken, answers, failed = [], [SendOutcome("busy"), last, SendOutcome()], asyncio.Event()
 
     class Receiver:
         name = "chat"
 
-        async def take(self, text: str) -> Answer:
+        async def send(self, text: str) -> SendOutcome:
             taken.append(text)
             return answers.pop(0)
 
@@ -101,4 +108,4 @@ async def test_a_text_gets_a_last_try_when_the_pool_stops(last: Answer, heard: l
     sender.finish(asyncio.get_running_loop().time() + 1)
     await running
     assert taken == heard
-    assert len(sender.outbox) == (0 if last == Answer() else 2)
+    assert len(sender.outbox) == (0 if last == SendOutcome() else 2)

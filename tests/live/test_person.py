@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.live.user_identity import own_person
+from nonsuch.live.user_identity import own_user_secret
 
 
 def test_a_person_has_one_text_that_others_cannot_read(
@@ -16,7 +16,7 @@ def test_a_person_has_one_text_that_others_cannot_read(
     texts = set[str]()
     for user in ("anna", "ben"):
         monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / user))
-        first, second = own_person(), own_person()
+        first, second = own_user_secret(), own_user_secret()
         assert first == second
         texts.add(first)
     assert len(texts) == 2
@@ -35,11 +35,11 @@ def test_commands_that_start_together_for_the_first_time_are_one_person(monkeypa
         descriptor = real_open(path, flags, *arguments)
         if flags & os.O_CREAT:
             monkeypatch.setattr(os, "open", real_open)
-            second.append(own_person())
+            second.append(own_user_secret())
         return descriptor
 
     monkeypatch.setattr(os, "open", open_and_pause)
-    assert [own_person()] == second == [own_person()]
+    assert [own_user_secret()] == second == [own_user_secret()]
 
 
 @pytest.mark.parametrize("content", [b"", b"\0" * 32, b"\xff"])
@@ -47,14 +47,14 @@ def test_a_damaged_text_is_replaced(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, content: bytes
 ) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
-    first = own_person()
+    first = own_user_secret()
     (file,) = tmp_path.rglob("person")
     file.write_bytes(content)
-    second = own_person()
-    assert second == own_person() == file.read_text()
+    second = own_user_secret()
+    assert second == own_user_secret() == file.read_text()
     assert second not in (first, "")
 
 
 def test_a_user_without_a_folder_can_take_part(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", __file__)
-    assert own_person() != own_person()
+    assert own_user_secret() != own_user_secret()

@@ -15,7 +15,7 @@ import pytest
 
 from nonsuch.cli.serving import serve_metrics
 from nonsuch.live.driver import Node
-from nonsuch.live.sockets.listeners import when_free
+from nonsuch.live.sockets.listeners import retry_until_free
 from nonsuch.live.tcp import Listener
 from tests.live.nodes import HOST, LONG_SECONDS, Lines, Scripted
 from tests.ports import free_port
@@ -98,10 +98,10 @@ async def test_a_port_that_gets_free_before_one_can_look_is_taken() -> None:
             raise errors.pop()
         return "listening"
 
-    assert await when_free(free_port(), listen) == "listening"
+    assert await retry_until_free(free_port(), listen) == "listening"
     errors += [OSError(errno.EADDRINUSE, "in use")] * 2
     with pytest.raises(OSError, match="in use"):
-        await when_free(free_port(), listen)
+        await retry_until_free(free_port(), listen)
 
 
 async def test_metrics_wait_for_a_port_whose_program_has_ended(told: asyncio.Event) -> None:

@@ -12,9 +12,9 @@ import psutil
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.live.httpclient import Reply
-from nonsuch.live.notification_targets import CommandReceiver, WebReceiver, answer_of
-from nonsuch.live.notifications import TEXT_CHARACTERS_MAX, Answer, Outbox
+from nonsuch.live.httpclient import HttpReply
+from nonsuch.live.notification_targets import CommandReceiver, WebReceiver, outcome_of
+from nonsuch.live.notifications import TEXT_CHARACTERS_MAX, Outbox, SendOutcome
 from tests.live.services import Chat, Discord, Ntfy, Telegram, served
 from tests.ports import free_port
 
@@ -46,8 +46,8 @@ async def test_the_addresses_of_the_guide_show_the_sentence(kind: type[Chat], si
     outbox.put(LONGEST)
     with served(chat) as here:
         receiver = WebReceiver(address(site, here), "nonsuch/1.0")
-        assert await receiver.take("Block 1 found by €!") == Answer()
-        assert await receiver.take(outbox.take(0.0)) == Answer()
+        assert await receiver.send("Block 1 found by €!") == SendOutcome()
+        assert await receiver.send(outbox.take(0.0)) == SendOutcome()
     assert chat.read == ["Block 1 found by €!", LONGEST[:TEXT_CHARACTERS_MAX]]
 
 
@@ -62,22 +62,22 @@ async def test_a_busy_service_says_how_long_to_wait(
     chat.busy = 1
     with served(chat) as here:
         receiver = WebReceiver(address(site, here), "nonsuch/1.0")
-        answer = await receiver.take("hello")
+        answer = await receiver.send("hello")
         assert "429" in answer.why
         assert (answer.is_final, answer.wait_seconds) == (False, seconds)
-        assert await receiver.take("hello") == Answer()
+        assert await receiver.send("hello") == SendOutcome()
 
 
 async def test_a_wrong_token_is_no_reason_to_try_again() -> None:
     with served(Telegram()) as here:
-        answer = await WebReceiver(f"{here}/botWRONG/sendMessage?chat_id=1", "a/1").take("hello")
-    assert answer == Answer(
+        answer = await WebReceiver(f"{here}/botWRONG/sendMessage?chat_id=1", "a/1").send("hello")
+    assert answer == SendOutcome(
         "it answers with HTTP status 404: check the address, and the token in it", True
     )
 
 
 async def test_a_receiver_that_is_gone_may_return() -> None:
-    answer = await WebReceiver(f"http://127.0.0.1:{free_port()}/topic", "a/1").take("hello")
+    answer = await WebReceiver(f"http://127.0.0.1:{free_port()}/topic", "a/1").send("hello")
     assert "cannot be reached" in answer.why
     assert not answer.is_final
 
@@ -89,8 +89,8 @@ async def test_a_receiver_that_hangs_up_is_tried_again() -> None:
 
     async with await asyncio.start_server(hang_up, "127.0.0.1", 0) as server:
         port = server.sockets[0].getsockname()[1]
-        answer = await WebReceiver(f"http://127.0.0.1:{port}/", "a/1").take("hello")
-    assert answer == Answer("it cannot be reached: no answer")
+        answer = await WebReceiver(f"http://127.0.0.1:{port}/", "a/1").send("hello")
+    assert answer == SendOutcome("it cannot be reached: no answer")
 
 
 def test_odd_answers_do_no_harm() -> None:
@@ -100,9 +100,9 @@ def test_odd_answers_do_no_harm() -> None:
         ({"retry-after": "-5"}, b'{"retry_after": "soon"}'),
         ({}, b"\xff"),
     ):
-        assert answer_of(Reply(429, headers, body)).wait_seconds == 0
-    assert not answer_of(Reply(503, {}, b"")).is_final
-    assert "has moved" in answer_of(Reply(308, {}, b"")).why
+        assert outcome_of(HttpReply(429, headers, body)).wait_seconds == 0
+    assert not outcome_of(HttpReply(503, {}, b"")).is_final
+    assert "has moved" in outcome_of(HttpReply(308, {}, b"")).why
 
 
 def test_an_address_that_is_none_is_refused_without_showing_it() -> None:
@@ -120,14 +120,14 @@ async def test_a_command_gets_the_text_as_one_argument(tmp_path: Path) -> None:
     script = "import sys; open(sys.argv[1], 'w').write(sys.argv[2]); sys.exit(len(sys.argv) - 3)"
     text = "Block 1 found by $(touch x); 'a' \"b\""
     receiver = CommandReceiver([sys.executable, "-c", script, str(file)])
-    assert await receiver.take(text) == Answer()
+    assert await receiver.send(text) == SendOutcome()
     assert file.read_text() == text
 
 
 async def test_a_command_that_fails_is_tried_again() -> None:
     receiver = CommandReceiver([sys.executable, "-c", "raise SystemExit(3)"])
-    assert await receiver.take("x") == Answer("it exits with status 3")
-    assert "cannot be started" in (await CommandReceiver(["/no/such/program"]).take("x")).why
+    assert await receiver.send("x") == SendOutcome("it exits with status 3")
+    assert "cannot be started" in (await CommandReceiver(["/no/such/program"]).send("x")).why
 
 
 async def test_a_command_is_tried_again_if_no_thread_can_start_it(
@@ -138,15 +138,15 @@ async def test_a_command_is_tried_again_if_no_thread_can_start_it(
 
     with monkeypatch.context() as patched:
         patched.setattr(threading.Thread, "start", refused)
-        answer = await CommandReceiver([sys.executable, "-c", ""]).take("x")
-    assert answer == Answer("it cannot be started: can't start new thread")
+        answer = await CommandReceiver([sys.executable, "-c", ""]).send("x")
+    assert answer == SendOutcome("it cannot be started: can't start new thread")
 
 
 async def test_a_command_that_hangs_ends_with_the_pool(tmp_path: Path) -> None:
     told = tmp_path / "number"
     script = "import os, sys, time; open(sys.argv[1], 'w').write(str(os.getpid())); time.sleep(999)"
     receiver = CommandReceiver([sys.executable, "-c", script, str(told)])
-    taking = asyncio.create_task(receiver.take("x"))
+    taking = asyncio.create_task(receiver.send("x"))
     while not (number := told.exists() and told.read_text()):  # noqa: ASYNC110
         await asyncio.sleep(0.02)
     process = psutil.Process(int(number))

@@ -14,7 +14,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from nonsuch.live.sockets import proxies as relays_module
-from nonsuch.live.sockets.proxies import Relays
+from nonsuch.live.sockets.proxies import Proxies
 from nonsuch.system.sockets import held_port
 
 SECONDS = 20.0
@@ -22,8 +22,8 @@ SECONDS = 20.0
 
 
 @pytest.fixture
-async def relays() -> AsyncIterator[Relays]:
-    made = Relays(random.Random(1))
+async def relays() -> AsyncIterator[Proxies]:
+    made = Proxies(random.Random(1))
     yield made
     await made.close()
 
@@ -62,7 +62,7 @@ async def datagram_node() -> tuple[asyncio.DatagramTransport, Datagrams, int]:
 
 
 async def test_a_connection_through_a_link_carries_both_directions_and_their_ends(
-    relays: Relays, echo_port: int
+    relays: Proxies, echo_port: int
 ) -> None:
     relays.open("b")
     port = await relays.connect("a", "b", echo_port)
@@ -75,7 +75,7 @@ async def test_a_connection_through_a_link_carries_both_directions_and_their_end
 
 
 async def test_a_cut_link_holds_what_is_sent_until_it_is_mended(
-    relays: Relays, echo_port: int
+    relays: Proxies, echo_port: int
 ) -> None:
     port = await relays.connect("a", "b", echo_port)
     free = await relays.connect("a", "c", echo_port)
@@ -105,7 +105,7 @@ async def test_a_cut_link_holds_what_is_sent_until_it_is_mended(
 
 
 async def test_who_is_not_there_is_refused_and_the_way_to_him_stays(
-    relays: Relays, echo_port: int
+    relays: Proxies, echo_port: int
 ) -> None:
     ports = [await relays.connect(name, "b", echo_port) for name in "acde"]
     assert len(set(ports)) == 4
@@ -126,7 +126,7 @@ async def test_who_is_not_there_is_refused_and_the_way_to_him_stays(
 
 @pytest.mark.posix
 async def test_a_neighbour_that_does_not_answer_all_the_same_resets_the_connection(
-    relays: Relays,
+    relays: Proxies,
 ) -> None:
     with held_port("127.0.0.1") as nobody:
         port = await relays.connect("a", "b", nobody.getsockname()[1])
@@ -139,7 +139,7 @@ async def test_a_neighbour_that_does_not_answer_all_the_same_resets_the_connecti
 
 @pytest.mark.posix
 async def test_a_link_that_has_too_many_connections_refuses_more(
-    relays: Relays, echo_port: int, monkeypatch: pytest.MonkeyPatch
+    relays: Proxies, echo_port: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(relays_module, "CONNECTIONS_MAX", 0)
     relays.open("b")
@@ -155,7 +155,7 @@ async def test_a_link_that_has_too_many_connections_refuses_more(
 
 
 async def test_a_link_works_again_after_the_system_had_no_descriptor_left(
-    relays: Relays, echo_port: int, monkeypatch: pytest.MonkeyPatch
+    relays: Proxies, echo_port: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     accept, refused = socket.socket.accept, []
 
@@ -165,7 +165,7 @@ async def test_a_link_works_again_after_the_system_had_no_descriptor_left(
             raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
         return accept(listening)
 
-    monkeypatch.setattr(relays_module, "REST_SECONDS", 0.01)
+    monkeypatch.setattr(relays_module, "RETRY_SECONDS", 0.01)
     relays.open("b")
     port = await relays.connect("a", "b", echo_port)
     monkeypatch.setattr(socket.socket, "accept", refuse_once)
@@ -179,7 +179,9 @@ async def test_a_link_works_again_after_the_system_had_no_descriptor_left(
     assert (answer, refused) == (b"x", [1])
 
 
-async def test_who_is_shut_keeps_the_connections_that_stand(relays: Relays, echo_port: int) -> None:
+async def test_who_is_shut_keeps_the_connections_that_stand(
+    relays: Proxies, echo_port: int
+) -> None:
     relays.open("b")
     port = await relays.connect("a", "b", echo_port)
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
@@ -201,7 +203,7 @@ async def test_it_is_known_who_calls_from_where_before_anybody_can_tell() -> Non
         writer.close()
 
     server = await asyncio.start_server(look, "127.0.0.1", 0)
-    relays = Relays(random.Random(1), lambda name, address: calls.append((name, address)))
+    relays = Proxies(random.Random(1), lambda name, address: calls.append((name, address)))
     relays.open("b")
     for name in ("a", "c"):
         port = await relays.connect(name, "b", server.sockets[0].getsockname()[1])
@@ -213,7 +215,7 @@ async def test_it_is_known_who_calls_from_where_before_anybody_can_tell() -> Non
     server.close()
 
 
-async def test_datagrams_go_both_ways_from_whom_each_knows(relays: Relays) -> None:
+async def test_datagrams_go_both_ways_from_whom_each_knows(relays: Proxies) -> None:
     one_transport, one, one_port = await datagram_node()
     another_transport, another, another_port = await datagram_node()
     to_another, to_one = await relays.join("one", one_port, "another", another_port)
@@ -226,15 +228,15 @@ async def test_datagrams_go_both_ways_from_whom_each_knows(relays: Relays) -> No
 
 
 async def test_cut_lost_and_forged_datagrams_do_not_arrive(
-    relays: Relays, monkeypatch: pytest.MonkeyPatch
+    relays: Proxies, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    receive, judged = relays_module._End.datagram_received, asyncio.Queue[bytes]()
+    receive, judged = relays_module._UdpProxy.datagram_received, asyncio.Queue[bytes]()
 
-    def watched(end: relays_module._End, data: bytes, address: tuple[str, int]) -> None:
+    def watched(end: relays_module._UdpProxy, data: bytes, address: tuple[str, int]) -> None:
         receive(end, data, address)
         judged.put_nowait(data)
 
-    monkeypatch.setattr(relays_module._End, "datagram_received", watched)
+    monkeypatch.setattr(relays_module._UdpProxy, "datagram_received", watched)
     one_transport, _, one_port = await datagram_node()
     another_transport, another, another_port = await datagram_node()
     stranger, _, _ = await datagram_node()
@@ -254,7 +256,7 @@ async def test_cut_lost_and_forged_datagrams_do_not_arrive(
         transport.close()
 
 
-async def test_a_share_of_loss_is_about_that_share(relays: Relays) -> None:
+async def test_a_share_of_loss_is_about_that_share(relays: Proxies) -> None:
     relays.loss = 0.25
     lost = sum(relays.drops() for _ in range(4000))
     assert 900 < lost < 1100
@@ -262,7 +264,7 @@ async def test_a_share_of_loss_is_about_that_share(relays: Relays) -> None:
 
 async def test_who_sends_to_whom_is_told(echo_port: int) -> None:
     passed: list[tuple[str, str]] = []
-    relays = Relays(random.Random(1), passes=lambda *way: passed.append(way))
+    relays = Proxies(random.Random(1), passes=lambda *way: passed.append(way))
     relays.open("b")
     port = await relays.connect("a", "b", echo_port)
     reader, writer = await asyncio.open_connection("127.0.0.1", port)

@@ -37,7 +37,7 @@ from nonsuch.node import (
     Started,
     Stopping,
 )
-from nonsuch.system.sockets import bound
+from nonsuch.system.sockets import bound_socket
 from tests.live.datagrams import (
     LINUX,
     Words,
@@ -230,7 +230,7 @@ async def test_a_peer_that_is_not_there_may_come_and_go_and_come_back() -> None:
 async def test_a_program_that_starts_late_hears_the_last_word(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(udp, "AGAIN_SECONDS", 0.05)
+    monkeypatch.setattr(udp, "RESEND_SECONDS", 0.05)
     core, late = Scripted(obey), free_place()
     async with running(node_of(core, late)) as node:
         order(node, Send(1, "old news"), Send(1, "news"))
@@ -448,14 +448,14 @@ async def test_peers_are_heard_in_turns() -> None:
     core, count = Scripted(), 4 * READS_MAX
     with sender() as one, sender() as two:
         async with running(node_of(core, place(one), place(two))) as node:
-            node._datagrams.hold()
+            node._datagrams.pause_reading()
             for each in (one, two):
                 for number in range(count):
                     each.sendto(f"{number}".encode(), node.addresses[0])
             # The system delivers in order: what was sent before this has arrived too.
             one.sendto(b"the end", place(two))
             assert (await heard_by(two))[0] == "the end"
-            node._datagrams.go_on()
+            node._datagrams.resume_reading()
             await heard_from(core, 1, count)
             await heard_from(core, 2, count)
     speakers = [event.peer for event in core.events if isinstance(event, Received)]
@@ -473,10 +473,10 @@ async def test_more_peers_than_sockets(
     def made(*arguments: Any) -> socket.socket:
         if next(numbers) > possible:
             raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
-        return bound(*arguments)
+        return bound_socket(*arguments)
 
     monkeypatch.setattr(udp, "OWN_SOCKETS_MAX", own_sockets)
-    monkeypatch.setattr(udp, "bound", made)
+    monkeypatch.setattr(udp, "bound_socket", made)
     core = Scripted(echo)
     async with nothing_left():
         with contextlib.ExitStack() as stack:

@@ -7,8 +7,8 @@ import asyncio
 import sys
 
 from nonsuch.checking import Role, step
-from nonsuch.checking.runner import Order, check
-from nonsuch.checking.shared_resources import crowd
+from nonsuch.checking.runner import CheckOrder, check
+from nonsuch.checking.shared_resources import shared_resources
 
 PROGRAM = """
 import socket, sys
@@ -18,7 +18,7 @@ input()
 """
 
 
-def order(count: int, *, is_crowded: bool) -> Order:
+def order(count: int, *, is_crowded: bool) -> CheckOrder:
     class Caller(Role):
         arguments = ("{port}",)
 
@@ -28,9 +28,9 @@ def order(count: int, *, is_crowded: bool) -> Order:
             await trial.called("server", links.append)
             await trial.expect(lambda: len(links) == count, "A call is missing.", seconds=600)
             if is_crowded:  # It keeps its files until another check has lacked them.
-                await trial.wait(lambda: crowd().shortages, 600)
+                await trial.wait(lambda: shared_resources().shortages, 600)
 
-    return Order("caller", Caller, (sys.executable, "-S", "-c", PROGRAM, str(count)))
+    return CheckOrder("caller", Caller, (sys.executable, "-S", "-c", PROGRAM, str(count)))
 
 
 async def main(counts: list[int]) -> None:

@@ -9,7 +9,7 @@ from functools import partial
 
 import pytest
 
-from nonsuch.checking.runner import Order, check
+from nonsuch.checking.runner import CheckOrder, check
 from nonsuch.system import interruptible_waits
 from nonsuch.system.clock import Stopwatch
 from nonsuch.system.timers import Timer, timeout
@@ -85,7 +85,7 @@ async def test_a_limit_that_is_over_ends_the_first_wait():
 
 @pytest.mark.slow
 async def test_a_pause_of_the_checker_costs_no_points(pause):
-    report = await check(Order("echo", Echo, python("echo.py")), lambda _: pause(HOUR))
+    report = await check(CheckOrder("echo", Echo, python("echo.py")), lambda _: pause(HOUR))
     assert (report.verdict, report.points) == ("right", report.points_max)
 
 

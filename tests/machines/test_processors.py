@@ -27,11 +27,11 @@ def with_processors(monkeypatch: pytest.MonkeyPatch):
 def test_up_uses_each_processor_and_leaves_room_for_more_miners(with_processors) -> None:
     for count in range(1, machine.THREADS_MAX + 1):
         with_processors(count)
-        miners, threads = up._usual_size(None)
+        miners, threads = up._default_nodes_and_threads(None)
         assert miners <= NODES_MAX / 2
         assert count <= miners * threads < count + threads
         assert threads == 1 or count > up.USUAL_NODES_MAX
-    assert up._usual_size(3) == (up.USUAL_NODES_MAX, 3)
+    assert up._default_nodes_and_threads(3) == (up.USUAL_NODES_MAX, 3)
 
 
 @pytest.mark.parametrize("count", [1, 65, 257, 1920])
@@ -64,5 +64,5 @@ def test_one_file_counts_processors_and_one_function_makes_defaults_of_them() ->
         files = (ROOT / "src" / "nonsuch").rglob("*.py")
         return {each.name for each in files if re.search(pattern, each.read_text(encoding="utf-8"))}
 
-    assert files_with(r"cpu_count|sched_getaffinity|SLURM_CPUS") == {"limits.py"}
-    assert files_with(r"\bprocessor_count\(") == {"limits.py", "machine.py"}
+    assert files_with(r"cpu_count|sched_getaffinity|SLURM_CPUS") == {"resource_limits.py"}
+    assert files_with(r"\bprocessor_count\(") == {"resource_limits.py", "machine.py"}

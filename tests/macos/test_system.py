@@ -14,7 +14,7 @@ import pytest
 
 from nonsuch import Target
 from nonsuch.fleets.localhost import LocalHost
-from nonsuch.live.sockets.listeners import opened
+from nonsuch.live.sockets.listeners import open_server
 from nonsuch.system import sockets
 from nonsuch.system.process_activity import Activity
 from nonsuch.text.program_name import PROGRAM_VARIABLE, program, program_elsewhere
@@ -49,7 +49,7 @@ async def test_a_listener_shares_its_port_with_no_other(port):
             socket.create_server((second, port)).close()  # The system allows it.
             for host in (first, second):
                 with pytest.raises(OSError, match="already in use"):
-                    await opened(asyncio.Protocol, host, port)
+                    await open_server(asyncio.Protocol, host, port)
             with listen(second, port) as dashboard:
                 assert dashboard.getsockname()[1] == port + 1
 
@@ -67,17 +67,17 @@ async def test_a_node_for_this_machine_listens_beside_airplay(port):
     sockets.AIRPLAY_PORTS = port, port + 1  # Another program may have the real ones.
     with socket.create_server((ANY, port)):
         with socket.create_server((ANY, port + 1)):
-            (await opened(asyncio.Protocol, HOST, port)).close()
+            (await open_server(asyncio.Protocol, HOST, port)).close()
         with pytest.raises(OSError, match="already in use"):  # One port alone is not AirPlay.
-            await opened(asyncio.Protocol, HOST, port)
+            await open_server(asyncio.Protocol, HOST, port)
 
 
 @IPV6
 @on_a_mac
 async def test_a_reserved_port_lets_no_client_of_localhost_wait(port):
-    with sockets.reserved(HOST, port):
+    with sockets.reserve_port(HOST, port):
         with pytest.raises(OSError, match="already in use"):
-            sockets.reserved(HOST, port)
+            sockets.reserve_port(HOST, port)
         with pytest.raises(ConnectionRefusedError):
             socket.create_connection(("::1", port), SECONDS)
 
@@ -106,12 +106,12 @@ async def test_a_network_has_more_links_than_a_new_program_has_files(port):
 @IPV6
 @on_a_mac
 async def test_the_check_reaches_the_socket_of_java_and_names_airplay(port):
-    from nonsuch.checking.program import swept  # Each story imports this file anew.
+    from nonsuch.checking.program import sweeping_on_exit  # Each story imports this file anew.
     from tests.checking.checks import assert_named, checked, python
 
     sockets.AIRPLAY_PORTS = (port,)
     command = python("gossip.py", "as-java", "{target}")
-    with swept(), socket.create_server((ANY, port)):
+    with sweeping_on_exit(), socket.create_server((ANY, port)):
         java = await checked("gossip", command, target=Target(2**245), only=("follows",))
         agent = await checked("agent", command[:1], port=port)
     assert_named({0: java, 1: agent}, {0: None, 1: ("cannot tell", "answers", "by AirPlay")})

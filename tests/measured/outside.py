@@ -67,9 +67,9 @@ class Outside:
         self.started = {}
         for owner, name, before in (
             (Machine, "handle", self._event),
-            (Machine, "_carry_out", self._effect),
-            (Machine, "_write", self._write),
-            (Machine, "_end", self._end),
+            (Machine, "_carry_out_effect", self._effect),
+            (Machine, "_write_to_disk", self._write),
+            (Machine, "_clear_volatile_state", self._end),
             (Processor, "cancel", self._cancel),
         ):
             monkeypatch.setattr(owner, name, _after(before, getattr(owner, name)))

@@ -34,7 +34,7 @@ def test_every_number_of_a_race_is_counted_from_outside_too(monkeypatch) -> None
         network.run(2)
         network.transact(text)
         network.run(40)
-    ledger = outside.world._node("keeper").local._file.entries
+    ledger = outside.world._machine_named("keeper").local._file.entries
     assert [entry["transaction_data"] for entry in ledger] == TEXTS
     compare(outside.table("race_totals")["totals"], races=len(TEXTS), entries=len(ledger))
     tables = (outside.table(name).values() for name in ("races", "ledger"))

@@ -11,7 +11,7 @@ from nonsuch import Target, node
 from nonsuch.core import BaseCore
 from nonsuch.live.driver import Node
 from nonsuch.sim.world import World
-from nonsuch.tally import RATE_SECONDS, SOON_SECONDS, HashesCounted, key_of
+from nonsuch.tally import RATE_SECONDS, SOON_SECONDS, HashesCounted, prefix_key
 from nonsuch.web.fleet import ProcessStarted
 from nonsuch.web.observations import observed_fact
 from nonsuch.web.picture import Picture
@@ -57,7 +57,7 @@ async def test_real_searches_are_counted_also_if_they_are_tiny_or_cancelled() ->
             search = node.Search(task, plain(b"short"), range(7, 7 + count), Lowest())
             report = await after(search, lambda report: not report.searching)
             total += count
-            assert (report.hashes, report.searches) == (total, {key_of(b"short"): count})
+            assert (report.hashes, report.searches) == (total, {prefix_key(b"short"): count})
     finally:
         driver.stop()
         await running

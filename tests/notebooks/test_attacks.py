@@ -6,7 +6,7 @@ import re
 import psutil
 
 from nonsuch.study import run
-from nonsuch.study.loading import find
+from nonsuch.study.loading import find_experiment
 
 ATTACK = """
 import functools, os
@@ -68,7 +68,7 @@ def test_all_processes_play_the_present_code_of_the_cells(kernel, tmp_path):
     kernel.run(ATTACK + PLAY)
     value, code, _ = played(kernel, 1)
     (tmp_path / "mine.py").write_text(ATTACK, encoding="utf-8")
-    in_a_file = find(str(tmp_path / "mine.py")).strategy
+    in_a_file = find_experiment(str(tmp_path / "mine.py")).strategy
     (row,) = run("depth", strategy=in_a_file, processes=1, **SHORT)
     assert row["value"] == value
 

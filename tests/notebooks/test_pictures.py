@@ -13,7 +13,7 @@ import pytest
 from nonsuch import LocalError
 from nonsuch.text import svg
 from nonsuch.text.drawing import Drawing
-from nonsuch.text.tables import Rows
+from nonsuch.text.rows import Rows
 from tests.study import coin
 
 SHAPES = Drawing(

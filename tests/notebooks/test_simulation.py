@@ -18,7 +18,7 @@ import nonsuch
 from nonsuch import LocalError, Simulation, registry
 from nonsuch.fleets import notebook
 from nonsuch.study import theory
-from nonsuch.system.signals import handle
+from nonsuch.system.signals import install_handler
 from nonsuch.web.pictures import chain
 from nonsuch.web.pictures.tree_svg import BOX_HEIGHT, BOX_WIDTH, tree_svg
 from nonsuch.web.rows import Block, Node
@@ -307,7 +307,7 @@ def test_it_runs_in_any_thread_and_leaves_the_signal_handler():
 def test_a_program_that_handles_ctrl_c_gets_it_between_two_seconds_and_the_run_goes_on():
     network, seen = Simulation(nodes=1), []
     network._fleet.world.at(2.5, lambda: signal.raise_signal(signal.SIGINT))
-    restore = handle(signal.SIGINT, lambda _: seen.append(network.seconds))
+    restore = install_handler(signal.SIGINT, lambda _: seen.append(network.seconds))
     try:
         network.run(5)
     finally:

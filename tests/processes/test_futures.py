@@ -168,7 +168,7 @@ def test_a_client_that_closes_waits_until_slow_withdrawals_are_done(
     network, client, monkeypatch, caplog
 ):
     with monkeypatch.context() as patched:
-        patched.setattr(job_tracker, "WORDS_MAX", 40)  # 200 requests then take four seconds.
+        patched.setattr(job_tracker, "REQUESTS_MAX", 40)  # 200 requests then take four seconds.
         with Client(network.address) as leaving:
             leaving.map([f"{number}" for number in range(100)], upto=ENDLESS)
             until(client.jobs)

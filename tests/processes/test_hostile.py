@@ -16,7 +16,7 @@ from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address
 from nonsuch.networks.pool.messages import Hello, Result
 from nonsuch.networks.pool.miner import Miner
-from nonsuch.networks.pool.scenarios.cheats import CHEATS, Cheat
+from nonsuch.networks.pool.scenarios.cheats import CHEATS, PoolCheat
 from nonsuch.networks.pool.wire import HELLO_BYTES_MAX, PoolWire
 
 if TYPE_CHECKING:
@@ -154,7 +154,7 @@ def test_a_cheating_miner_is_caught_and_its_work_done_again(
     upto = 1_000_000
 
     async def cheat() -> Process:
-        core = Cheat(Miner(Hello("miner", name=kind), random.Random(1)), kind, random.Random(2))
+        core = PoolCheat(Miner(Hello("miner", name=kind), random.Random(1)), kind, random.Random(2))
         address = Address("127.0.0.1", network.port, _wire)
         node = Node(core, dial=address, threads=1)
         running = asyncio.create_task(node.run())

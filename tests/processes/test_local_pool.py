@@ -23,7 +23,7 @@ import nonsuch
 from nonsuch import LocalError, LocalPool, PoolRefused, PoolUnavailable
 from nonsuch.live import child_processes
 from nonsuch.networks.pool.fleets import local_pool, local_processes, node_process
-from nonsuch.networks.pool.fleets.local_processes import Supervised
+from nonsuch.networks.pool.fleets.local_processes import LocalProcesses
 from nonsuch.system import fork_server
 from nonsuch.work.shares import hashed_extremes
 from tests import controls
@@ -129,7 +129,7 @@ def test_a_pool_without_miners_keeps_its_job_until_one_is_added():
 @pytest.mark.linux
 @pytest.mark.parametrize("dashboard", [False, 0])
 def test_miners_can_be_added_for_ever_in_place_of_dead_ones(monkeypatch, dashboard):
-    monkeypatch.setattr(Supervised, "nodes_max", 2)
+    monkeypatch.setattr(LocalProcesses, "nodes_max", 2)
     monkeypatch.setattr(child_processes, "CHILDREN_MAX", 3)
     with LocalPool(miners=2, dashboard=dashboard) as pool:
         with pytest.raises(LocalError, match="the limit of 2 nodes is reached"):
@@ -367,15 +367,17 @@ def test_the_defaults_use_each_processor_once(monkeypatch, processors, options, 
         raise NotStartedError(count, search)
 
     monkeypatch.setattr(local_pool, "default_threads", lambda: processors)
-    monkeypatch.setattr(local_pool, "Supervised", refuse)
+    monkeypatch.setattr(local_pool, "LocalProcesses", refuse)
     with pytest.raises(NotStartedError) as raised:
         LocalPool(**options)
     assert raised.value.args == (miners, node_process.Search(*given))
 
 
 def test_without_a_dashboard_the_nodes_write_nothing_for_a_job(monkeypatch):
-    lines, hear = [], Supervised._hear_line
-    monkeypatch.setattr(Supervised, "_hear_line", lambda *a: (lines.append(a[2]), hear(*a)))
+    lines, hear = [], LocalProcesses._on_output_line
+    monkeypatch.setattr(
+        LocalProcesses, "_on_output_line", lambda *a: (lines.append(a[2]), hear(*a))
+    )
     with LocalPool(miners=1) as pool:
         assert answers_exactly(pool)
     events = [json.loads(line)["event"] for line in lines if line.startswith("{")]

@@ -12,7 +12,7 @@ import pytest
 
 import nonsuch
 from nonsuch.live.data_folders import remove_abandoned
-from nonsuch.networks.pool.fleets.local_processes import Supervised
+from nonsuch.networks.pool.fleets.local_processes import LocalProcesses
 from nonsuch.system import fork_server
 from tests import controls
 from tests.processes.conftest import exact
@@ -128,7 +128,7 @@ def test_the_script_imports_no_compiler_no_command_and_no_dashboard():
 
 
 def test_its_nodes_start_without_what_a_short_job_does_not_need(monkeypatch):
-    imported, hear = {"pool": set(), "miner-1": set()}, Supervised._hear_line
+    imported, hear = {"pool": set(), "miner-1": set()}, LocalProcesses._on_output_line
 
     def note(fleet, name, line):
         imported[name].add(line.rpartition("|")[2].strip())
@@ -136,7 +136,7 @@ def test_its_nodes_start_without_what_a_short_job_does_not_need(monkeypatch):
 
     monkeypatch.setattr(fork_server, "IS_USED", False)  # A server's imports are not shown.
     monkeypatch.setenv("PYTHONPROFILEIMPORTTIME", "1")
-    monkeypatch.setattr(Supervised, "_hear_line", note)
+    monkeypatch.setattr(LocalProcesses, "_on_output_line", note)
     with nonsuch.LocalPool(1) as pool:
         assert pool.submit("hello", upto=999).result(60) == nonsuch.solve("hello", 999)
     watched = {"llvmlite", "typer", "sqlite3", "nonsuch.search.searcher"}

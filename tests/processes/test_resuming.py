@@ -25,9 +25,9 @@ LAUNCHER = """
 import os, sys
 from nonsuch.cli import main
 from nonsuch.live.checkpoints import Checkpoint
-from nonsuch.search import saving
+from nonsuch.search import checkpointing
 
-saving.SAVE_SECONDS, write, nonces = 0, Checkpoint.write, [int(sys.argv[1])]
+checkpointing.SAVE_SECONDS, write, nonces = 0, Checkpoint.write, [int(sys.argv[1])]
 
 def write_and_wait(self, series, runs):
     write(self, series, runs)
@@ -262,7 +262,7 @@ def test_ctrl_c_twice_at_once_still_gives_the_report(monkeypatch):
         signal.raise_signal(signal.SIGINT)
         signal.raise_signal(signal.SIGINT)
 
-    monkeypatch.setattr(checkpointing.Saver, "save_if_due", interrupt_twice)
+    monkeypatch.setattr(checkpointing.Checkpointer, "save_if_due", interrupt_twice)
     monkeypatch.setattr(checkpointing, "SHORT_SECONDS", 300)
     monkeypatch.setattr(solve, "ECHO_SECONDS", 300)
     done = run_here("solve", "x", "--zeros", "30")

@@ -6,7 +6,7 @@ from decimal import Decimal
 
 import pytest
 
-from nonsuch.networks.bitcoin.address import shown_address
+from nonsuch.networks.bitcoin.address import format_address
 from tests.cli.conftest import run_here
 from tests.realnode.conftest import Pool, RealNode, outputs, reward, subsidy
 
@@ -40,7 +40,7 @@ def multisig(node: RealNode) -> str:
 def many_receivers() -> list[str]:
     """As many addresses as one payment can have."""
     scripts = (b"\x00\x20" + number.to_bytes(32) for number in range(max(RECEIVERS.values())))
-    return [shown_address(each, "regtest") for each in scripts]
+    return [format_address(each, "regtest") for each in scripts]
 
 
 def test_blocks_confirm_and_pay_addresses_of_all_kinds(pool: Pool, node: RealNode) -> None:

@@ -16,7 +16,7 @@ import random
 from collections.abc import Sequence
 from functools import partial
 
-from nonsuch.networks.gossip.messages import ROOT, Block
+from nonsuch.networks.gossip.messages import ROOT, GossipBlock
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.missed_blocks import ADOPTED_SECONDS
 from nonsuch.networks.gossip.plan import PLAN
@@ -51,7 +51,7 @@ class Attacker(Follower):
 
     tick_seconds = TICK_SECONDS
 
-    def __init__(self, kind: str, genesis: Block, rng: random.Random) -> None:
+    def __init__(self, kind: str, genesis: GossipBlock, rng: random.Random) -> None:
         super().__init__("attacker", TARGET, rng, genesis.id)
         self._kind = kind
 
@@ -60,19 +60,19 @@ class Attacker(Follower):
         super().on_started(event)
         self.at(HOARDED_SECONDS, self._release)
 
-    def _act(self) -> None:
+    def _act_on_tick(self) -> None:
         if self._rng.random() >= self.tick_seconds * ATTACKER_SHARE / BLOCK_SECONDS:
             return
         if self._kind == "honest":
-            block = self._mined(self._tip)
-            self._hear(block)
+            block = self._mine_block(self._tip)
+            self._on_block(block)
         else:
             unknown = self._rng.randbytes(len(ROOT))
             begin = self._tip if self._kind == "headless" else unknown
-            block = self._mined(self._secret[-1].id if self._secret else begin)
+            block = self._mine_block(self._secret[-1].id if self._secret else begin)
             self._secret.append(block)
         if self._kind in ("honest", "forged"):
-            self._say(block)
+            self._broadcast_blocks(block)
 
     def _release(self) -> None:
         """Plan when to send the secret blocks, and begin another branch."""
@@ -87,7 +87,7 @@ class Attacker(Follower):
         elif self._kind == "headless":
             times = [self.now + 2 * ADOPTED_SECONDS, *times[1:]]
         for when, block in zip(times, blocks, strict=True):
-            self.at(when, partial(self._say, block), key=block.id)
+            self.at(when, partial(self._broadcast_blocks, block), key=block.id)
 
 
 def share(kind: str, honest: int, seeds: Sequence[int], seconds: float, *, adopts: bool) -> float:

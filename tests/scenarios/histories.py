@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 def hashes_elsewhere(play: Callable[..., object], seeds: Iterable[int]) -> list[str]:
     """The hashes of these seeds' histories, with another order of hash tables than here."""
     script = (
-        f"from {play.__module__} import Play\n"
+        f"from {play.__module__} import {play.__name__} as Play\n"
         f"for seed in {[*seeds]}: print(Play(seed).run().trace_hash)"
     )
     order = "2" if os.environ.get("PYTHONHASHSEED") == "1" else "1"

@@ -15,7 +15,7 @@ from nonsuch.sim.world import World
 def test_what_breaks_says_how_to_see_it_again(
     network: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.delattr(World, "_run")
+    monkeypatch.delattr(World, "_run_actions")
     with pytest.raises(AttributeError) as caught:
         scenario(network)(3).run()
     *_, last = caught.value.__notes__

@@ -8,11 +8,11 @@ from itertools import count
 import msgspec
 import pytest
 
-from nonsuch.networks.bitcoin.block import Job
+from nonsuch.networks.bitcoin.block import MiningJob
 from nonsuch.networks.bitcoin.coinbase import Coinbase
 from nonsuch.networks.bitcoin.difficulty import REGTEST_BITS
 from nonsuch.networks.bitcoin.node_messages import FoundBlock
-from nonsuch.networks.bitcoin.scenarios.bitcoin import Broken, Play, Story
+from nonsuch.networks.bitcoin.scenarios.bitcoin import BitcoinScenario, BitcoinStory, Broken
 from nonsuch.networks.bitcoin.scenarios.miners import WorkLog
 from nonsuch.networks.bitcoin.scenarios.node import SimulatedNode
 from nonsuch.sim.world import World
@@ -22,8 +22,8 @@ SEEDS = 10
 
 
 @functools.cache
-def stories() -> list[Story]:
-    return [Play(seed).run() for seed in range(SEEDS)]
+def stories() -> list[BitcoinStory]:
+    return [BitcoinScenario(seed).run() for seed in range(SEEDS)]
 
 
 def test_after_all_trouble_the_pool_finds_blocks_and_has_lost_none() -> None:
@@ -49,7 +49,7 @@ def submit(**changes: object) -> str:
     node = SimulatedNode(World(1), REGTEST_BITS, 0.1)
     template = msgspec.structs.replace(node.template(), **changes)
     coinbase = Coinbase.of(template, b"\x51")
-    job, extranonces = Job(template, coinbase), bytes(coinbase.extranonce_bytes)
+    job, extranonces = MiningJob(template, coinbase), bytes(coinbase.extranonce_bytes)
     headers = (
         job.header(extranonces, template.timestamp, nonce, template.version) for nonce in count()
     )

@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 from nonsuch.cli.commands.simulate import scenario
-from nonsuch.networks.bitcoin.pool.pool import Pool
+from nonsuch.networks.bitcoin.pool.pool import StratumPool
 from nonsuch.networks.bitcoin.scenarios.node import Follower
 from nonsuch.networks.contest.contest import Contest
-from nonsuch.networks.gossip.missed_blocks import Gaps
-from nonsuch.networks.gossip.propagation import Relay
-from nonsuch.networks.gossip.third_party import MixedRelay
+from nonsuch.networks.gossip.missed_blocks import GapWatcher
+from nonsuch.networks.gossip.propagation import Propagation
+from nonsuch.networks.gossip.third_party import ThirdPartyMiners
 from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.mining import Mining
 from nonsuch.networks.peer.peer import Peer
@@ -26,32 +26,60 @@ def always(*_):
     return True
 
 
-def old_block(relay, entry, offer=MixedRelay._offer):
-    offer(relay, entry.parent if entry.height > 20 else entry)
+def old_block(third_party, entry, send=ThirdPartyMiners._send_own_block):
+    send(third_party, entry.parent if entry.height > 20 else entry)
 
 
-def first_template(pool, template, take=Pool._on_template):
+def first_template(pool, template, take=StratumPool._on_template):
     take(pool, vars(pool).setdefault("first", template))
 
 
 @pytest.mark.parametrize(
     ("network", "seed", "owner", "method", "fault", "wait"),
     [
-        ("gossip", 0, Gaps, "_is_listening", lambda gaps: gaps._tree.height > 2, "does not search"),
-        ("gossip", 3, Relay, "_next_batch", lambda *_: [], "lacks the blocks"),
-        ("gossip-published", 0, MixedRelay, "_offer", old_block, "stopped by a block from ours"),
-        ("gossip-published", 15, Gaps, "_gives_way", always, "does not search after block"),
-        ("gossip-gaps", 3, Gaps, "_withholds", nothing, "stopped by a block from ours"),
-        ("gossip-gaps", 5, Gaps, "_gives_way", always, "does not search\n"),
-        ("peer", 0, Peer, "_from_client", nothing, "has no answer"),
+        (
+            "gossip",
+            0,
+            GapWatcher,
+            "_is_listening",
+            lambda gaps: gaps._tree.height > 2,
+            "does not search",
+        ),
+        ("gossip", 3, Propagation, "next_batch", lambda *_: [], "lacks the blocks"),
+        (
+            "gossip-published",
+            0,
+            ThirdPartyMiners,
+            "_send_own_block",
+            old_block,
+            "stopped by a block from ours",
+        ),
+        (
+            "gossip-published",
+            15,
+            GapWatcher,
+            "_must_pause_for_gap",
+            always,
+            "does not search after block",
+        ),
+        (
+            "gossip-gaps",
+            3,
+            GapWatcher,
+            "_must_withhold_from",
+            nothing,
+            "stopped by a block from ours",
+        ),
+        ("gossip-gaps", 5, GapWatcher, "_must_pause_for_gap", always, "does not search\n"),
+        ("peer", 0, Peer, "_on_client_message", nothing, "has no answer"),
         ("peer", 0, Mining, "update", nothing, "does not mine"),
-        ("peer", 0, Sync, "_choose", nothing, "lacks the blocks"),
-        ("peer-published", 0, DialectPeer, "_make", nothing, "transactions wait"),
-        ("peer-published", 0, DialectPeer, "_adopt", nothing, "behind"),
-        ("bitcoin", 1, Pool, "_on_template", nothing, "has no job"),
-        ("bitcoin", 0, Pool, "_on_template", first_template, "stays on"),
-        ("bitcoin", 0, Follower, "_submit", nothing, "the node lacks"),
-        ("contest", 0, Contest, "_answer", nothing, "does not search"),
+        ("peer", 0, Sync, "_start_best_download", nothing, "lacks the blocks"),
+        ("peer-published", 0, DialectPeer, "_make_block", nothing, "transactions wait"),
+        ("peer-published", 0, DialectPeer, "_adopt_chain", nothing, "behind"),
+        ("bitcoin", 1, StratumPool, "_on_template", nothing, "has no job"),
+        ("bitcoin", 0, StratumPool, "_on_template", first_template, "stays on"),
+        ("bitcoin", 0, Follower, "_submit_block", nothing, "the node lacks"),
+        ("contest", 0, Contest, "_on_message", nothing, "does not search"),
     ],
 )
 def test_a_stalled_core_breaks_a_bound(monkeypatch, network, seed, owner, method, fault, wait):

@@ -12,7 +12,7 @@ from nonsuch.networks.contest.judge import Judge
 from nonsuch.networks.contest.marks import Marks
 from nonsuch.networks.contest.records import FIRST_RULES
 from nonsuch.networks.contest.scenarios.cheats import CHEATS
-from nonsuch.networks.contest.scenarios.contest import Play, Story
+from nonsuch.networks.contest.scenarios.contest import ContestScenario, ContestStory
 from nonsuch.scenarios.base import Broken
 from tests.scenarios.histories import hashes_elsewhere
 
@@ -20,8 +20,8 @@ SEEDS = range(20)
 
 
 @functools.cache
-def story(seed: int) -> Story:
-    return Play(seed).run()
+def story(seed: int) -> ContestStory:
+    return ContestScenario(seed).run()
 
 
 def test_all_points_outlast_crashes_and_cheats():
@@ -32,7 +32,7 @@ def test_all_points_outlast_crashes_and_cheats():
 
 
 def test_a_seed_is_one_history_on_every_machine():
-    assert hashes_elsewhere(Play, [3]) == [story(3).trace_hash]
+    assert hashes_elsewhere(ContestScenario, [3]) == [story(3).trace_hash]
 
 
 def replies_at_once(core, peer, message):
@@ -44,9 +44,9 @@ def replies_at_once(core, peer, message):
     ("owner", "name", "fault", "seed", "complaint"),
     [
         (tasks, "RULES", FIRST_RULES, 13, "4, 'overtakes.*have .* points, not"),
-        (Marks, "_check_branch", lambda *_: None, 17, "points, not|lost in a finished task"),
-        (Marks, "_check_text", lambda *_: None, 9, "pays twice|wrong first word"),
-        (Judge, "_check_form", lambda *_: None, 1, "for another person"),
+        (Marks, "_validate_branch", lambda *_: None, 17, "points, not|lost in a finished task"),
+        (Marks, "_validate_find_text", lambda *_: None, 9, "pays twice|wrong first word"),
+        (Judge, "_validate_form", lambda *_: None, 1, "for another person"),
         (Contest, "send", replies_at_once, 0, "an answer that is not on the disk"),
         (Contest, "replace", lambda *_: None, 0, "the contest went back"),
     ],
@@ -54,4 +54,4 @@ def replies_at_once(core, peer, message):
 def test_a_planted_fault_is_found(monkeypatch, owner, name, fault, seed, complaint):
     monkeypatch.setattr(owner, name, fault)
     with pytest.raises(Broken, match=complaint):
-        [Play(each).run() for each in range(seed, seed + 50)]
+        [ContestScenario(each).run() for each in range(seed, seed + 50)]

@@ -8,9 +8,14 @@ import random
 import pytest
 
 from nonsuch.networks.coordinator.coordinator import Coordinator
-from nonsuch.networks.coordinator.header import ROOT, VERSION, Block, Header
-from nonsuch.networks.coordinator.scenarios.cheats import CHEATS, solved
-from nonsuch.networks.coordinator.scenarios.coordinator import Broken, Play, Story, check_chain
+from nonsuch.networks.coordinator.header import ROOT, VERSION, Header, HeaderBlock
+from nonsuch.networks.coordinator.scenarios.cheats import CHEATS, solve_header
+from nonsuch.networks.coordinator.scenarios.coordinator import (
+    Broken,
+    CoordinatorScenario,
+    CoordinatorStory,
+    check_chain,
+)
 from nonsuch.work.target import Target
 from tests.scenarios.histories import hashes_elsewhere
 
@@ -19,8 +24,8 @@ EASY = Target.from_work(8)
 
 
 @functools.cache
-def story(seed: int) -> Story:
-    return Play(seed).run()
+def story(seed: int) -> CoordinatorStory:
+    return CoordinatorScenario(seed).run()
 
 
 @pytest.mark.parametrize("first", range(0, SEEDS, 20))
@@ -42,17 +47,17 @@ def test_the_seeds_have_something_to_get_over() -> None:
 
 @pytest.mark.quick
 def test_a_seed_is_one_history_on_every_machine() -> None:
-    assert hashes_elsewhere(Play, [3]) == [story(3).trace_hash]
+    assert hashes_elsewhere(CoordinatorScenario, [3]) == [story(3).trace_hash]
 
 
-@pytest.mark.parametrize("method", ["_take_answer", "_broadcast"])
+@pytest.mark.parametrize("method", ["_process_answer", "_broadcast_headers"])
 def test_a_coordinator_that_stalls_for_a_while_is_found(
     monkeypatch: pytest.MonkeyPatch, method: str
 ) -> None:
     works = getattr(Coordinator, method)
     monkeypatch.setattr(Coordinator, method, lambda core, *rest: core.now < 8 or works(core, *rest))
     with pytest.raises(Broken, match=r"no progress .* waits for header"):
-        [Play(seed).run() for seed in range(SEEDS)]
+        [CoordinatorScenario(seed).run() for seed in range(SEEDS)]
 
 
 # The judge is code too: it must see what it is there to see.
@@ -63,16 +68,16 @@ def chain(length: int = 13) -> list[Header]:
     headers: list[Header] = []
     rng = random.Random(1)
     for height in range(length):
-        parent = Block(headers[-1]).id if headers else ROOT
+        parent = HeaderBlock(headers[-1]).id if headers else ROOT
         header = Header.of(VERSION, parent, rng.randbytes(32), 1000 + height, EASY, 0)
-        headers.append(solved(header))
+        headers.append(solve_header(header))
     return headers
 
 
 def test_a_chain_is_one() -> None:
     headers = chain()
     ids = check_chain([each.data for each in headers], EASY)
-    assert ids == [Block(each).id.hex() for each in headers]
+    assert ids == [HeaderBlock(each).id.hex() for each in headers]
 
 
 @pytest.mark.parametrize(
@@ -93,9 +98,9 @@ def test_a_block_that_breaks_a_rule_is_seen(rule: str, fields: dict[str, int]) -
         changed = next(
             each
             for each in map(changed.with_nonce, range(100))
-            if not EASY.admits(Block(each).rank)
+            if not EASY.admits(HeaderBlock(each).rank)
         )
     else:
-        changed = solved(changed)
+        changed = solve_header(changed)
     with pytest.raises(Broken, match=f"height 12 breaks a rule: {rule}"):
         check_chain([each.data for each in [*headers, changed]], EASY)

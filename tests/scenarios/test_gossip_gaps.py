@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from nonsuch.networks.gossip.scenarios.missed_blocks import FIRST_BLOCKS, GAPS, SPEEDS, Play
+from nonsuch.networks.gossip.scenarios.missed_blocks import FIRST_BLOCKS, GAPS, SPEEDS, GapScenario
 
 
 @pytest.mark.parametrize("gap", GAPS)
 def test_published_miners_go_on_whenever_the_gap_comes(gap: str) -> None:
     first = GAPS.index(gap) * FIRST_BLOCKS
-    stories = [Play(seed).run() for seed in range(first, first + FIRST_BLOCKS)]
+    stories = [GapScenario(seed).run() for seed in range(first, first + FIRST_BLOCKS)]
     assert {each.gap for each in stories} == {gap}
     assert {SPEEDS[0], SPEEDS[-1]} <= {each.speed for each in stories}
 
 
 @pytest.mark.parametrize("seed", [1300, 1866, 2669, 5063])
 def test_two_of_ours_that_return_do_not_take_each_other_for_published_miners(seed: int) -> None:
-    assert Play(seed).run().gap == "store"
+    assert GapScenario(seed).run().gap == "store"

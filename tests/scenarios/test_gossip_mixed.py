@@ -6,8 +6,8 @@ import functools
 
 import pytest
 
-from nonsuch.networks.gossip.scenarios.mixed import Play, Story
-from nonsuch.scenarios.block_shares import Share, is_likely
+from nonsuch.networks.gossip.scenarios.mixed import MixedGossipScenario, MixedGossipStory
+from nonsuch.scenarios.block_shares import Share, is_share_likely
 from tests.scenarios.gossip_attacks import ATTACKER_SHARE, ATTACKS, share
 
 SEEDS = (0, 1, 2, 3, 4, 5, 76, 10111, 20016)
@@ -16,8 +16,8 @@ took a branch without its beginning."""
 
 
 @functools.cache
-def story(seed: int) -> Story:
-    return Play(seed).run()
+def story(seed: int) -> MixedGossipStory:
+    return MixedGossipScenario(seed).run()
 
 
 def test_all_miners_end_on_one_chain_and_find_blocks_as_their_speeds_say() -> None:
@@ -34,7 +34,7 @@ def test_all_published_miners_together_have_their_share_of_all_blocks() -> None:
         blocks += sum(made for name, made in each.shares.items() if name.startswith("theirs"))
         chances += [each.chance] * sum(each.shares.values())
     assert len(chances) > 1000
-    assert is_likely(Share("theirs", blocks, tuple(chances)))
+    assert is_share_likely(Share("theirs", blocks, tuple(chances)))
 
 
 @pytest.mark.parametrize("attack", ATTACKS)

@@ -9,9 +9,9 @@ import pytest
 from nonsuch.networks.gossip.scenarios.gossip import (
     HASH_RATE,
     MENDED_SECONDS,
-    Play,
-    Story,
-    _Group,
+    GossipScenario,
+    GossipStory,
+    _HonestMiners,
     stale_share,
 )
 from nonsuch.sim.conditions import PERFECT, Conditions
@@ -23,8 +23,8 @@ SEEDS = (*range(8), 9, 10, 11, 14)
 
 
 @functools.cache
-def story(seed: int) -> Story:
-    return Play(seed).run()
+def story(seed: int) -> GossipStory:
+    return GossipScenario(seed).run()
 
 
 @pytest.mark.parametrize("first", range(0, len(SEEDS), 6))
@@ -40,7 +40,7 @@ def test_the_seeds_have_something_to_get_over() -> None:
 
 
 def test_a_seed_is_one_history_on_every_machine() -> None:
-    assert hashes_elsewhere(Play, [3]) == [story(3).trace_hash]
+    assert hashes_elsewhere(GossipScenario, [3]) == [story(3).trace_hash]
 
 
 def test_no_two_seeds_have_a_block_in_common() -> None:
@@ -49,7 +49,7 @@ def test_no_two_seeds_have_a_block_in_common() -> None:
 
 
 def first_blocks(seed: int) -> set[bytes]:
-    group = _Group(World(seed, PERFECT), ["a", "b"], 60.0)
+    group = _HonestMiners(World(seed, PERFECT), ["a", "b"], 60.0)
     group.world.run(30)
     return {entry.block.id for entry in group.miner("a").tree}
 
@@ -65,7 +65,7 @@ def test_lost_datagrams_cost_little_and_never_the_chain() -> None:
 @pytest.mark.quick
 @pytest.mark.parametrize("seed", range(10))
 def test_miners_agree_although_half_of_all_datagrams_are_lost(seed: int) -> None:
-    group = _Group(World(seed, Conditions(loss=0.5)), ["a", "b", "c"], HASH_RATE)
+    group = _HonestMiners(World(seed, Conditions(loss=0.5)), ["a", "b", "c"], HASH_RATE)
     group.world.run(30)
-    group.settle()
-    assert group.world.run_until(group.agree, MENDED_SECONDS)
+    group.leave_one_mining()
+    assert group.world.run_until(group.have_same_tip, MENDED_SECONDS)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import random
 
-from nonsuch.networks.gossip.messages import ROOT, Announcement, Block
+from nonsuch.networks.gossip.messages import ROOT, Announcement, GossipBlock
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.scenarios.cheats import mine
 from nonsuch.networks.gossip.settings import GossipSettings
@@ -42,7 +42,7 @@ class Stock:
     def handle(self, event: Event, now: float) -> list[Effect]:
         match event:
             case Received(message=Announcement() as announcement):
-                block = Block.of(announcement, 1)
+                block = GossipBlock.of(announcement, 1)
                 if TARGET.admits(block.rank):
                     self._append(block)
                     self._search(now)
@@ -58,7 +58,7 @@ class Stock:
     def deadline(self) -> float | None:
         return self._found_at
 
-    def _append(self, block: Block) -> None:
+    def _append(self, block: GossipBlock) -> None:
         if block.parent in self._heights and block.id not in self._heights:
             self._heights[block.id] = self._heights[block.parent] + 1
             if self._heights[block.id] > self._heights[self.tip]:

@@ -8,20 +8,20 @@ import pytest
 
 from nonsuch.chain.tree import Reorged
 from nonsuch.networks.peer.block import Block
-from nonsuch.networks.peer.client_requests import Commands
-from nonsuch.networks.peer.clock_skew import Clocks
-from nonsuch.networks.peer.ledger import Ledger
+from nonsuch.networks.peer.client_requests import ClientRequests
+from nonsuch.networks.peer.clock_skew import ClockSkew
+from nonsuch.networks.peer.ledger import PeerLedger
 from nonsuch.networks.peer.messages import SubmitTransaction
 from nonsuch.networks.peer.scenarios.cheats import CHEATS
-from nonsuch.networks.peer.scenarios.peer import Broken, Play
-from nonsuch.networks.peer.shared_state import State
+from nonsuch.networks.peer.scenarios.peer import Broken, PeerScenario
+from nonsuch.networks.peer.shared_state import SharedState
 from nonsuch.networks.peer.sync import Sync
 from tests.scenarios.histories import hashes_elsewhere
 
 SEEDS = 20
 CHUNK = 10
 
-story = functools.cache(lambda seed: Play(seed).run())
+story = functools.cache(lambda seed: PeerScenario(seed).run())
 """Of a seed; it is the same each time."""
 
 
@@ -42,7 +42,7 @@ def test_the_seeds_are_about_everything() -> None:
 @pytest.mark.quick
 def test_a_seed_is_the_same_history_in_another_process() -> None:
     seeds = range(3)
-    assert hashes_elsewhere(Play, seeds) == [story(seed).trace_hash for seed in seeds]
+    assert hashes_elsewhere(PeerScenario, seeds) == [story(seed).trace_hash for seed in seeds]
 
 
 # The scenario has teeth.
@@ -51,7 +51,7 @@ def test_a_seed_is_the_same_history_in_another_process() -> None:
 def _first_failure(first: int = 0) -> Exception:
     for seed in range(first, first + 100):
         try:
-            Play(seed).run()
+            PeerScenario(seed).run()
         except (AssertionError, Broken) as error:
             return error
     pytest.fail("no seed among a hundred noticed")
@@ -60,10 +60,10 @@ def _first_failure(first: int = 0) -> Exception:
 def test_a_reorganisation_that_forgets_transactions_is_found(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    def forget(ledger: Ledger, change: Reorged[Block]) -> None:
-        ledger._confirm([key for block in change.connected for key in block.keys])
+    def forget(ledger: PeerLedger, change: Reorged[Block]) -> None:
+        ledger._confirm_transactions([key for block in change.connected for key in block.keys])
 
-    monkeypatch.setattr(Ledger, "_reorganize", forget)
+    monkeypatch.setattr(PeerLedger, "_on_reorg", forget)
     error = _first_failure(23)  # It takes a fork of some length.
     assert isinstance(error, Broken)
     assert "accepted, but is lost" in str(error) or "do not agree" in str(error)
@@ -72,7 +72,7 @@ def test_a_reorganisation_that_forgets_transactions_is_found(
 def test_a_transaction_that_is_accepted_before_it_is_on_disk_is_found(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(State, "replace", lambda *_: None)  # Only transactions are kept so.
+    monkeypatch.setattr(SharedState, "replace", lambda *_: None)  # Only transactions are kept so.
     error = _first_failure(2)
     assert isinstance(error, Broken)
     assert "accepted, but is lost" in str(error)
@@ -81,25 +81,25 @@ def test_a_transaction_that_is_accepted_before_it_is_on_disk_is_found(
 def test_a_peer_that_takes_a_repeated_payment_for_the_first_is_found(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    submit, stamps = Commands._submit, {}
+    submit, stamps = ClientRequests._submit_transaction, {}
 
-    def merging(commands: Commands, request: SubmitTransaction, address: str) -> object:
+    def merging(commands: ClientRequests, request: SubmitTransaction, address: str) -> object:
         first = stamps.setdefault(request.content, request.timestamp)
         return submit(commands, SubmitTransaction(request.sender, request.content, first), address)
 
-    monkeypatch.setattr(Commands, "_submit", merging)
+    monkeypatch.setattr(ClientRequests, "_submit_transaction", merging)
     assert "payer-1's transaction was accepted, but is lost" in str(_first_failure())
 
 
 def test_a_peer_that_keeps_its_blocks_from_the_future_is_found(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(Clocks, "_leave_future", lambda *_: None)
+    monkeypatch.setattr(ClockSkew, "_drop_future_blocks", lambda *_: None)
     assert "do not agree" in str(_first_failure(25))
 
 
 def test_a_peer_that_waits_for_a_liar_for_ever_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Sync, "_late", lambda *_: None)
+    monkeypatch.setattr(Sync, "_on_timeout", lambda *_: None)
     error = _first_failure(40)  # Few seeds have such a liar, and none of the first.
     assert isinstance(error, Broken)
     assert "lacks the blocks" in str(error)

@@ -13,18 +13,18 @@ from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.dialects.messages import Transaction, Verdict
 from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.dialects.proofs import Proofs
-from nonsuch.networks.peer.scenarios.mixed import WIRES, Broken, Play, chances
+from nonsuch.networks.peer.scenarios.mixed import WIRES, Broken, MixedPeerScenario, chances
 from nonsuch.networks.peer.scenarios.third_party_models import (
     PROGRAMS,
-    PublishedClient,
-    PublishedMiner,
-    PublishedPeer,
-    PublishedPicklePeer,
+    ThirdPartyClient,
+    ThirdPartyMiner,
+    ThirdPartyPicklePeer,
+    ThirdPartyTextPeer,
 )
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import LOCAL, Received
-from nonsuch.scenarios.block_shares import Share, is_likely
-from nonsuch.scenarios.cores import Plain
+from nonsuch.scenarios.block_shares import Share, is_share_likely
+from nonsuch.scenarios.cores import RawBytesWire
 from nonsuch.sim.network import LAN
 from nonsuch.sim.world import World
 
@@ -38,7 +38,7 @@ DEVIATIONS = 4.9
 """A fair sum is farther from its mean than this many standard deviations with a probability of one
 in a million."""
 
-story = functools.cache(lambda seed: Play(seed).run())
+story = functools.cache(lambda seed: MixedPeerScenario(seed).run())
 
 
 @pytest.mark.parametrize("first", range(0, SEEDS, CHUNK))
@@ -77,9 +77,9 @@ def test_the_chances_of_a_race() -> None:
 
 
 def test_a_miner_without_blocks_is_noticed() -> None:
-    assert not is_likely(Share("m", 0, (0.55,) * 20))
-    assert not is_likely(Share("m", 20, (0.45,) * 20))
-    assert all(is_likely(Share("m", blocks, (0.5,) * 20)) for blocks in range(3, 18))
+    assert not is_share_likely(Share("m", 0, (0.55,) * 20))
+    assert not is_share_likely(Share("m", 20, (0.45,) * 20))
+    assert all(is_share_likely(Share("m", blocks, (0.5,) * 20)) for blocks in range(3, 18))
 
 
 # The scenario has teeth.
@@ -88,7 +88,7 @@ def test_a_miner_without_blocks_is_noticed() -> None:
 def _first_failure() -> str:
     for seed in range(100):
         try:
-            Play(seed).run()
+            MixedPeerScenario(seed).run()
         except Broken as error:
             return str(error)
     pytest.fail("no seed among the first hundred noticed")
@@ -103,7 +103,7 @@ def test_a_peer_that_forgets_rewarded_proofs_is_found(monkeypatch: pytest.Monkey
 def test_a_peer_that_hands_published_peers_what_it_mines_is_found(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(DialectPeer, "_makes_blocks", lambda *_: False)
+    monkeypatch.setattr(DialectPeer, "_can_make_blocks", lambda *_: False)
     assert "in the chain 2 times" in _first_failure()
 
 
@@ -111,14 +111,14 @@ def test_a_peer_that_hands_published_peers_what_it_mines_is_found(
 def test_a_peer_that_accepts_a_repeated_payment_and_drops_it_is_found(
     dialect: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    submit = DialectPeer._submit
+    submit = DialectPeer._submit_transaction
 
     def dropping(peer, request, session):
         texts = {*peer.chain.confirmed, *(text for text, _ in peer.waiting)}
         drops = peer._dialect == dialect and request.text in texts
         return Verdict(True) if drops else submit(peer, request, session)
 
-    monkeypatch.setattr(DialectPeer, "_submit", dropping)
+    monkeypatch.setattr(DialectPeer, "_submit_transaction", dropping)
     assert "times, and kept 1" in _first_failure()
 
 
@@ -141,34 +141,36 @@ class Pair:
         def ours() -> DialectPeer:
             return DialectPeer(dialect, settings, world.new_rng(), UNIX + ahead)
 
-        def theirs() -> PublishedPeer | PublishedPicklePeer:
+        def theirs() -> ThirdPartyTextPeer | ThirdPartyPicklePeer:
             rest = ["a"], lambda: UNIX + world.seconds, world.new_rng()
             if dialect == "pickle":
-                return PublishedPicklePeer(*rest)
-            return PublishedPeer(PROGRAMS[program], *rest)
+                return ThirdPartyPicklePeer(*rest)
+            return ThirdPartyTextPeer(PROGRAMS[program], *rest)
 
-        self._add("a", ours, "x", (client, Plain), hash_rate=1000)
-        self._add("x", theirs, "a", (Plain, server), storage=False)
+        self._add("a", ours, "x", (client, RawBytesWire), hash_rate=1000)
+        self._add("x", theirs, "a", (RawBytesWire, server), storage=False)
         if dialect == "text":  # In `pickle` a published peer mines by itself.
             self.add_miner("x")
         self._client("a", server)
-        self._client("x", Plain)
+        self._client("x", RawBytesWire)
 
     def _add(self, name, factory, calls, wires, **options) -> None:
         dials = {calls: calls}
         self.world.add(name, factory, listens=True, dials=dials, wires=wires, **options)
 
     def _client(self, peer, server) -> None:
-        self._add(f"to {peer}", lambda: PublishedClient(peer, self.dialect), peer, (Plain, server))
+        self._add(
+            f"to {peer}", lambda: ThirdPartyClient(peer, self.dialect), peer, (RawBytesWire, server)
+        )
 
     def add_miner(self, peer) -> None:
-        server = Plain if peer == "x" else WIRES[self.dialect][1]
+        server = RawBytesWire if peer == "x" else WIRES[self.dialect][1]
         rng, rate = self.world.new_rng(), 1000.0
         self._add(
             f"miner of {peer}",
-            lambda: PublishedMiner(peer, self.dialect, rate, rng),
+            lambda: ThirdPartyMiner(peer, self.dialect, rate, rng),
             peer,
-            (Plain, server),
+            (RawBytesWire, server),
         )
 
     def send(self, peer: str, count: int, pause: float = 0.5) -> None:

@@ -6,12 +6,12 @@ import random
 
 import pytest
 
-from nonsuch.scenarios.plans import NEIGHBOURS, Members, neighbours
+from nonsuch.scenarios.plans import NEIGHBOURS, MemberFactory, neighbours
 from tests.parts import plan_of
 
 
-def coming(network: str, count: int, spare: int = 0) -> Members:
-    return Members(plan_of(network), count, random.Random(1), spare)
+def coming(network: str, count: int, spare: int = 0) -> MemberFactory:
+    return MemberFactory(plan_of(network), count, random.Random(1), spare)
 
 
 def test_all_members_call_the_hub_if_there_is_one() -> None:

@@ -21,10 +21,10 @@ from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.records import JobOpened
 from nonsuch.networks.pool.scenarios import pool as scenario
-from nonsuch.networks.pool.scenarios.cheats import CHEATS, Cheat
-from nonsuch.networks.pool.scenarios.pool import Broken, Play, Story
+from nonsuch.networks.pool.scenarios.cheats import CHEATS, PoolCheat
+from nonsuch.networks.pool.scenarios.pool import Broken, PoolScenario, PoolStory
 from nonsuch.networks.pool.server import audit_policy, result_validation
-from nonsuch.networks.pool.server.job_queue import Dispatcher
+from nonsuch.networks.pool.server.job_queue import JobQueue
 from nonsuch.networks.pool.server.miner_record import MinerRecord
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import LOCAL, Capacity, Core, Effect, Event, Received, Search
@@ -41,8 +41,8 @@ RANKS = Ranks()
 
 
 @functools.cache
-def story(seed: int) -> Story:
-    return Play(seed).run()
+def story(seed: int) -> PoolStory:
+    return PoolScenario(seed).run()
 
 
 @pytest.mark.parametrize("first", range(0, SEEDS, CHUNK))
@@ -61,12 +61,12 @@ def test_the_seeds_are_about_everything() -> None:
 
 @pytest.mark.quick
 def test_a_seed_is_one_history() -> None:
-    assert Play(7).run() == Play(7).run()
+    assert PoolScenario(7).run() == PoolScenario(7).run()
 
 
 def test_a_seed_is_the_same_history_in_another_process() -> None:
     seeds = range(40, 44)
-    assert hashes_elsewhere(Play, seeds) == [story(seed).trace_hash for seed in seeds]
+    assert hashes_elsewhere(PoolScenario, seeds) == [story(seed).trace_hash for seed in seeds]
 
 
 # One liar among honest miners, in a world of its own.
@@ -100,7 +100,7 @@ def _people(world: World, kind: str, submit: Submit) -> Client:
         world.add(name, _miner(world, name), hash_rate=1000, dials="pool")
 
     def cheat() -> Core:
-        return Cheat(_miner(world, kind)(), kind, world.new_rng())
+        return PoolCheat(_miner(world, kind)(), kind, world.new_rng())
 
     world.add(kind, cheat, hash_rate=1000, dials="pool")
     client = Client(Hello("client"), submit, world.new_rng(), patient=True)
@@ -126,7 +126,7 @@ def test_programs_of_the_older_wire_have_the_answer_though_one_of_them_guesses(
         add(name, _miner(world, name), wires=miners)
     add(
         "liar",
-        partial(Cheat, _miner(world, "liar")(), "guesses", world.new_rng()),
+        partial(PoolCheat, _miner(world, "liar")(), "guesses", world.new_rng()),
         wires=miners,
     )
     submit = Submit("job", PuzzleForm.of(puzzle), 0, 20_000)
@@ -244,7 +244,7 @@ def _first_failure(
     monkeypatch.setattr(scenario, "Pool", mistaken)
     for seed in range(first, first + 500):
         try:
-            Play(seed).run()
+            PoolScenario(seed).run()
         except (AssertionError, Broken) as error:
             return error
     pytest.fail("no seed among five hundred noticed")
@@ -266,8 +266,8 @@ def test_a_pool_whose_oldest_job_always_goes_first_is_found(monkeypatch):
     def oldest(dispatcher, miner):
         return next(filter(miner.can_search, dispatcher.queue), None)
 
-    monkeypatch.setattr(Dispatcher, "next_job", oldest)
-    monkeypatch.setattr(Dispatcher, "note_if_short", lambda *_: None)
+    monkeypatch.setattr(JobQueue, "next_job", oldest)
+    monkeypatch.setattr(JobQueue, "note_if_short", lambda *_: None)
     assert str(_first_failure(monkeypatch, Pool)).startswith(("no progress", "11 nonces take"))
 
 
@@ -275,10 +275,10 @@ def test_a_pool_that_shares_its_miners_between_jobs_and_not_users_is_found(monke
     monkeypatch.setattr(scenario, "SHARED_PART", 1.0)
     monkeypatch.setattr(scenario, "CROWDED_PART", 1.0)
     monkeypatch.setattr(scenario, "GREEDY_JOBS", (3,))
-    Play(14).run()
+    PoolScenario(14).run()
     monkeypatch.setattr(JobOpened, "user", "everybody")
     with pytest.raises(Broken, match="jobs of one user, another gets only"):
-        Play(14).run()
+        PoolScenario(14).run()
 
 
 def test_a_pool_without_audits_is_found_by_an_answer(
@@ -287,8 +287,8 @@ def test_a_pool_without_audits_is_found_by_an_answer(
     monkeypatch.setattr(scenario, "CHEATS", ("sleeps", "invents", "guesses"))
     first = 72  # Few seeds notice it, and none before.
     for seed in range(first, first + 3):
-        Play(seed).run()
-    monkeypatch.setattr(audit_policy.Trust, "_audit_is_due", lambda *_: False)
+        PoolScenario(seed).run()
+    monkeypatch.setattr(audit_policy.AuditPolicy, "_decide_on_audit", lambda *_: False)
     monkeypatch.setattr(result_validation, "shares_least", lambda _: 0)
     error = _first_failure(monkeypatch, Pool, first)
     assert isinstance(error, Broken)

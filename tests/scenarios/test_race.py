@@ -8,20 +8,20 @@ import pytest
 from msgspec.structs import replace
 
 from nonsuch.networks.race.ledger import Ledger
-from nonsuch.networks.race.ledger_position import History, LedgerIndex
+from nonsuch.networks.race.ledger_position import LedgerIndex, RaceHistory
 from nonsuch.networks.race.ledger_requests import Watches
 from nonsuch.networks.race.ledger_server import Keeper
 from nonsuch.networks.race.messages import Claim, Enter, Lost, Question, Won
 from nonsuch.networks.race.node import RaceNode
 from nonsuch.networks.race.races import Races
 from nonsuch.networks.race.scenarios.cheats import CHEATS
-from nonsuch.networks.race.scenarios.race import Broken, Play
+from nonsuch.networks.race.scenarios.race import Broken, RaceScenario
 from tests.scenarios.histories import hashes_elsewhere
 
 SEEDS = 60
 CHUNK = 20
 
-story = functools.cache(lambda seed: Play(seed).run())
+story = functools.cache(lambda seed: RaceScenario(seed).run())
 """Of a seed; it is the same each time."""
 
 
@@ -50,7 +50,7 @@ def test_the_seeds_are_about_everything() -> None:
 @pytest.mark.quick
 def test_a_seed_is_the_same_history_in_another_process() -> None:
     seeds = range(4)
-    assert hashes_elsewhere(Play, seeds) == [story(seed).trace_hash for seed in seeds]
+    assert hashes_elsewhere(RaceScenario, seeds) == [story(seed).trace_hash for seed in seeds]
 
 
 # The scenario has teeth.
@@ -60,7 +60,7 @@ def _first_failure(first: int = 0) -> str:
     """What breaks. Earlier seeds than `first` do not notice this mistake."""
     for seed in range(first, first + 100):
         try:
-            Play(seed).run()
+            RaceScenario(seed).run()
         except Broken as error:
             return str(error)
     pytest.fail("no seed among a hundred noticed")
@@ -92,12 +92,12 @@ def test_a_ledger_that_writes_every_claim_is_found(monkeypatch: pytest.MonkeyPat
 def test_a_node_that_does_not_recognise_its_own_entry_is_found(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    decided = Races.decided
+    decided = Races.on_result
 
     def blind(races: Races, result: Won | Lost) -> None:
         decided(races, replace(result, end_time="") if isinstance(result, Lost) else result)
 
-    monkeypatch.setattr(Races, "decided", blind)
+    monkeypatch.setattr(Races, "on_result", blind)
     assert "has lost to itself" in _first_failure(4)
 
 
@@ -105,14 +105,14 @@ def test_a_node_that_counts_from_the_wrong_place_is_found(monkeypatch: pytest.Mo
     def place(ledger: LedgerIndex, race: Enter) -> int:
         return max(race.number, ledger.count(race.text))
 
-    monkeypatch.setattr(LedgerIndex, "place", place)
+    monkeypatch.setattr(LedgerIndex, "position_of", place)
     assert "not one winner a race" in _first_failure(4)
 
 
 def test_a_node_that_counts_races_which_the_ledger_has_lost_is_found(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(History, "_seen", lambda *_: b"")
+    monkeypatch.setattr(RaceHistory, "_marks_before", lambda *_: b"")
     assert " winners of " in _first_failure(20)
 
 
@@ -130,7 +130,7 @@ def test_a_claim_that_is_not_sent_again_is_found(monkeypatch: pytest.MonkeyPatch
 
 
 def test_a_keeper_that_believes_every_node_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Keeper, "_verify", lambda *_: None)
+    monkeypatch.setattr(Keeper, "_verify_claim", lambda *_: None)
     failure = _first_failure(21)
     assert "a wrong entry" in failure or "no entry" in failure
 
@@ -146,7 +146,7 @@ def test_a_race_without_a_watch_is_found(monkeypatch: pytest.MonkeyPatch) -> Non
     def deaf(_watches: Watches, _connection: int, _enter: Enter) -> None:
         pass
 
-    monkeypatch.setattr(Watches, "_watch", deaf)
+    monkeypatch.setattr(Watches, "_add_watch", deaf)
     assert "is never told that it has lost" in _first_failure()
 
 

@@ -11,11 +11,11 @@ from nonsuch.networks.pool.client import Client
 from nonsuch.networks.pool.messages import Hello, PuzzleForm, Submit
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
-from nonsuch.networks.pool.relay import Gather, Relay
+from nonsuch.networks.pool.relay import Relay, RelayJob
 from nonsuch.networks.pool.scenarios import relay as scenario
-from nonsuch.networks.pool.scenarios.cheats import CHEATS, Cheat
-from nonsuch.networks.pool.scenarios.pool import Broken, Story
-from nonsuch.networks.pool.scenarios.relay import Play
+from nonsuch.networks.pool.scenarios.cheats import CHEATS, PoolCheat
+from nonsuch.networks.pool.scenarios.pool import Broken, PoolStory
+from nonsuch.networks.pool.scenarios.relay import RelayScenario
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Core, Disconnected, Effect, Event, Searched
@@ -31,8 +31,8 @@ RANKS = Ranks()
 
 
 @functools.cache
-def story(seed: int) -> Story:
-    return Play(seed).run()
+def story(seed: int) -> PoolStory:
+    return RelayScenario(seed).run()
 
 
 @pytest.mark.parametrize("first", range(0, SEEDS, CHUNK))
@@ -54,7 +54,7 @@ def test_the_seeds_are_about_everything() -> None:
 
 
 def test_a_seed_is_one_history() -> None:
-    assert Play(7).run() == Play(7).run()
+    assert RelayScenario(7).run() == RelayScenario(7).run()
 
 
 # Two levels, and one liar or one misfortune.
@@ -97,7 +97,7 @@ class Levels:
         def made() -> Core:
             hello = Hello("miner", name=name, rate=2000.0)
             relay = Relay(self.settings, hello, self.world.new_rng())
-            return Cheat(relay, kind, self.world.new_rng()) if kind else relay
+            return PoolCheat(relay, kind, self.world.new_rng()) if kind else relay
 
         self.world.add(name, made, listens=True, dials="pool", hash_rate=500)
 
@@ -106,7 +106,7 @@ class Levels:
 
         def made() -> Core:
             miner = Miner(Hello("miner", name=name, rate=1000.0), self.world.new_rng())
-            return Cheat(miner, kind, self.world.new_rng()) if kind else miner
+            return PoolCheat(miner, kind, self.world.new_rng()) if kind else miner
 
         self.world.add(name, made, dials=above, hash_rate=1000)
 
@@ -207,7 +207,7 @@ def test_a_chain_of_relays_is_no_circle() -> None:
 def first_failure(first: int = 0) -> Exception:
     for seed in range(first, first + 100):
         try:
-            Play(seed).run()
+            RelayScenario(seed).run()
         except (AssertionError, Broken) as error:
             return error
     pytest.fail("no seed among a hundred noticed")
@@ -216,17 +216,17 @@ def first_failure(first: int = 0) -> Exception:
 class Hasty(Relay):
     """Of what its pool has gathered, it drops what came last."""
 
-    def _done(self, core: Miner | Pool, event: Event) -> list[Effect]:
+    def _run_core(self, core: Miner | Pool, event: Event) -> list[Effect]:
         if isinstance(event, Searched) and core is self._miner:
             event = Searched(event.task, event.stop, event.nonces[:-1])
-        return super()._done(core, event)
+        return super()._run_core(core, event)
 
 
 class Deaf(Relay):
     """It does not notice that the pool above is gone, and keeps its searches."""
 
     def on_disconnected(self, event: Disconnected) -> None:
-        self._inside.append((self._pool, event))
+        self._events.append((self._pool, event))
 
 
 @pytest.mark.parametrize(("mistaken", "first"), [(Hasty, 1), (Deaf, 23)])
@@ -238,6 +238,6 @@ def test_a_relay_with_a_mistake_is_found(
 
 
 def test_shares_that_are_not_gathered_are_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Gather, "merge", Job.merge)
+    monkeypatch.setattr(RelayJob, "merge", Job.merge)
     # In the first seed clients wait for minutes; the second breaks at once.
     assert isinstance(first_failure(1), Broken)

@@ -122,11 +122,11 @@ def test_a_clock_that_moves_in_steps_does_not_mislead_the_calibration(
         hashes += job._obj.row_stop * job._obj.lane_stop
         now += job._obj.row_stop * job._obj.lane_stop * nanoseconds[name]
 
-    monkeypatch.setattr(backends, "compiled", lambda _, each, __: partial(scan, each.name))
+    monkeypatch.setattr(backends, "compiled_scan", lambda _, each, __: partial(scan, each.name))
     monkeypatch.setattr(backends, "thread_ns", lambda: now - now % step)
     monkeypatch.setattr(time, "perf_counter_ns", lambda: 0 if is_stuck else now)
     candidates = [each for each in BACKENDS["x86_64"] if each.name in nanoseconds]
-    measured = backends._measure(candidates, HEADER, jit.Processor("", ""))
+    measured = backends._time_backends(candidates, HEADER, jit.Processor("", ""))
     assert hashes < 60_000_000
     if not is_stuck:
         assert measured.rates == pytest.approx({"sha-2": 25e6, "avx2-8": 100e6})
@@ -146,10 +146,10 @@ def test_a_hopeless_back_end_is_only_probed(monkeypatch: pytest.MonkeyPatch) -> 
         is_interrupted = (name, rows[name]) == ("sha-3", 2)
         return count * 2_000 / rates[name] + is_interrupted
 
-    monkeypatch.setattr(backends, "compiled", lambda _, each, __: each.name)
-    monkeypatch.setattr(backends, "_time", seconds)
+    monkeypatch.setattr(backends, "compiled_scan", lambda _, each, __: each.name)
+    monkeypatch.setattr(backends, "_time_scan", seconds)
     candidates = [each for each in BACKENDS["x86_64"] if each.name in rates]
-    measured = backends._measure(candidates, HEADER, jit.Processor("", ""))
+    measured = backends._time_backends(candidates, HEADER, jit.Processor("", ""))
     assert measured.rates == pytest.approx(rates)
     assert rows["sha+avx2"] == 3
     assert min(rows["sha-3"], rows["avx2-8"]) > 200
@@ -157,7 +157,7 @@ def test_a_hopeless_back_end_is_only_probed(monkeypatch: pytest.MonkeyPatch) -> 
 
 @needs_compiler
 def test_only_a_long_search_calibrates_and_later_ones_use_the_result(monkeypatch) -> None:
-    names = [each.name for each in backends._candidates(TEXT.algorithm)]
+    names = [each.name for each in backends._candidate_backends(TEXT.algorithm)]
     if len(names) == 1:
         pytest.skip("there is no choice here")
     monkeypatch.setattr(backends, "_calibrations", {})
@@ -165,16 +165,16 @@ def test_only_a_long_search_calibrates_and_later_ones_use_the_result(monkeypatch
     monkeypatch.setattr(backends, "write_cache", lambda *_: None)
     guess = backends.first_kernel(TEXT).backend.name
     other = next(name for name in names if name != guess)
-    monkeypatch.setattr(backends, "_measure", lambda *_: Calibration({guess: 1, other: 2}))
+    monkeypatch.setattr(backends, "_time_backends", lambda *_: Calibration({guess: 1, other: 2}))
 
     def chosen(loader, ahead):
         loader.missed(TEXT, 1, ahead)
         finish_loading()
         return loader.get(TEXT).backend.name
 
-    loader = code_loader._Kernels()
+    loader = code_loader._KernelLoader()
     assert [chosen(loader, n) for n in (10**9, 3 * 10**7, 10**9)] == [guess, guess, other]
-    assert chosen(code_loader._Kernels(), 10**6) == other
+    assert chosen(code_loader._KernelLoader(), 10**6) == other
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ import nonsuch
 from nonsuch import First, Halt, Hex, Lowest, Puzzle, Shares, Target, presets
 from nonsuch.search import tiny_search
 from nonsuch.search.searcher import Searcher
-from nonsuch.search.tiny_search import NONCES_MAX, brief_outcome
+from nonsuch.search.tiny_search import NONCES_MAX, tiny_outcome
 
 EASY = First(Target.from_zero_bits(8))
 ALL = range(2**64)
@@ -35,21 +35,21 @@ def _new_process(monkeypatch):
 @pytest.mark.parametrize("goal", [EASY, Lowest(), First(Target(1))])
 @pytest.mark.parametrize("nonces", [range(7, 8), range(128), range(5, 1_290)])
 def test_the_outcome_is_that_of_a_searcher(puzzle, goal, nonces):
-    outcomes = brief_outcome(puzzle, nonces, goal), Searcher(puzzle, nonces, goal).run()
+    outcomes = tiny_outcome(puzzle, nonces, goal), Searcher(puzzle, nonces, goal).run()
     own, expected = (replace(outcome, seconds=0) for outcome in outcomes)
     assert own == expected
 
 
 def test_a_searcher_gets_all_that_may_take_long():
-    assert brief_outcome(Puzzle("x"), range(NONCES_MAX + 1), Lowest()) is None
-    assert brief_outcome(Puzzle("x"), ALL, First(Target.from_work(NONCES_MAX))) is None
-    assert brief_outcome(Puzzle("x", suffix=bytes(10**5)), ALL, EASY) is None
-    assert brief_outcome(Puzzle("x", hash=lambda text: text[:1] * 9), ALL, EASY) is None
-    assert brief_outcome(Puzzle("x"), range(9), Shares(EASY.target)) is None
+    assert tiny_outcome(Puzzle("x"), range(NONCES_MAX + 1), Lowest()) is None
+    assert tiny_outcome(Puzzle("x"), ALL, First(Target.from_work(NONCES_MAX))) is None
+    assert tiny_outcome(Puzzle("x", suffix=bytes(10**5)), ALL, EASY) is None
+    assert tiny_outcome(Puzzle("x", hash=lambda text: text[:1] * 9), ALL, EASY) is None
+    assert tiny_outcome(Puzzle("x"), range(9), Shares(EASY.target)) is None
 
 
 def test_a_process_with_many_searches_goes_over_to_generated_code():
-    outcomes = [brief_outcome(Puzzle(f"{n}"), range(NONCES_MAX // 3), Lowest()) for n in range(4)]
+    outcomes = [tiny_outcome(Puzzle(f"{n}"), range(NONCES_MAX // 3), Lowest()) for n in range(4)]
     assert [outcome is None for outcome in outcomes] == [False, False, False, True]
 
 

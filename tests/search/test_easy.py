@@ -130,8 +130,10 @@ def test_kernels_search_where_they_have_sha_instructions(monkeypatch, searchers)
     expected = [by_loop(puzzle, target, range(start, 2**24)) for puzzle in puzzles]
     assert first(puzzles[0], target, start=start) == expected[0]
     kernels.load(Field(puzzles[0], 6).layout)
-    scanned, step = [], KernelScanner._step
-    monkeypatch.setattr(KernelScanner, "_step", lambda *given: scanned.append(1) or step(*given))
+    scanned, step = [], KernelScanner._scan_step
+    monkeypatch.setattr(
+        KernelScanner, "_scan_step", lambda *given: scanned.append(1) or step(*given)
+    )
     assert [first(puzzle, target, start=start) for puzzle in puzzles] == expected
     last = max(expected, key=lambda proof: proof.nonce)
     assert first(last.puzzle, target, start=start, stop=last.nonce) is None

@@ -16,8 +16,14 @@ from nonsuch.search.code_loader import after_prefix
 from nonsuch.search.generators.generic_kernel import general_module, wide_module
 from nonsuch.search.generators.layout import Field, offset_of, word_of
 from nonsuch.search.generators.message_plan import Plans, packed
-from nonsuch.search.generators.scan_loop import FUNCTION_NAME, Job
-from nonsuch.search.generators.scrypt import Run, blocks_size, scrypt_module, style_for, tables_size
+from nonsuch.search.generators.scan_loop import FUNCTION_NAME, ScanJob
+from nonsuch.search.generators.scrypt import (
+    BatchRun,
+    blocks_size,
+    scrypt_module,
+    style_for,
+    tables_size,
+)
 from tests.search.edges import NAMES, algorithm_named, edges, present
 from tests.search.emulators import MACHINES, MEMORY, Arm64, Avx512, Machine
 from tests.search.test_algorithms import word_at
@@ -84,7 +90,7 @@ class Trial:
 
     def place(self, machine: Machine) -> int:
         """The address of its job."""
-        field, job = self.field, Job(limit=LIMIT, halt=MEMORY)
+        field, job = self.field, ScanJob(limit=LIMIT, halt=MEMORY)
         job.tail_blocks = self.backend.tail_blocks(field.layout)
         if job.tail_blocks:
             tail = field.chunk_tail(self.chunk, job.tail_blocks)
@@ -118,7 +124,7 @@ def check_kernels(machine: Machine, cases: list[Case], count: int = NONCES) -> N
             FUNCTION_NAME
         ]
         job = trial.place(machine)
-        row, lane = job + Job.row.offset, job + Job.lane.offset
+        row, lane = job + ScanJob.row.offset, job + ScanJob.lane.offset
         machine.statements += [
             f"for (; (int){scan}({job}); *(long *){lane} += {trial.backend.batch})",
             f"show({row}, 8), show({lane}, 8);",
@@ -217,7 +223,7 @@ def test_a_scan_with_scrypt_stops_at_the_batch_of_the_lowest_hash(tmp_path, kind
     machine, nonces, tables = kind(tmp_path), range(1_790, 1_950), 16
     puzzle = Puzzle(b"a", suffix=b"z", hash="scrypt:n=4").ends("1")[0]
     words = [word_of(puzzle, digest) for digest in puzzle.digests(nonces)]
-    run = Run(puzzle, puzzle.nonce.digits, 4, tables)
+    run = BatchRun(puzzle, puzzle.nonce.digits, 4, tables)
     run.begin(nonces.start, len(nonces) // tables, min(words))
     for name, buffer in run.buffers.items():
         setattr(run.batches, name, machine.put(buffer))

@@ -18,12 +18,13 @@ import pytest
 
 import nonsuch
 from nonsuch import First, Halt, LocalError, Lowest, Puzzle, Raw, Shares, Target, search
+from nonsuch.basics import once_log
 from nonsuch.search import hash_workers as module
-from nonsuch.search import machine, once_log
+from nonsuch.search import machine
 from nonsuch.search.generators import hashes
 from nonsuch.search.hash_workers import hashers
 from nonsuch.search.searcher import Searcher
-from nonsuch.search.semaphore import Stock
+from nonsuch.search.semaphore import FairSemaphore
 
 SCRYPT = "scrypt:n=1024,r=1"
 SCRYPT_BYTES = Puzzle(hash=SCRYPT).function.memory
@@ -191,15 +192,15 @@ def test_a_function_that_does_not_fit_once_is_refused(monkeypatch: pytest.Monkey
 
 
 def test_a_large_part_is_not_overtaken_by_small_ones() -> None:
-    stock, asked = Stock(1), threading.Event()
-    large = threading.Thread(target=stock.take, args=(2, asked.set))
+    stock, asked = FairSemaphore(1), threading.Event()
+    large = threading.Thread(target=stock.acquire, args=(2, asked.set))
     large.start()
     assert asked.wait(60)
-    assert not stock.take(1, lambda: True)
-    stock.give(2)
+    assert not stock.acquire(1, lambda: True)
+    stock.release(2)
     large.join()
-    assert stock.take(1, lambda: True)
-    assert not stock.take(1, lambda: True)
+    assert stock.acquire(1, lambda: True)
+    assert not stock.acquire(1, lambda: True)
 
 
 # Worker processes.
@@ -214,7 +215,7 @@ def _no_hashers(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """Only a search without generated code starts them."""
     monkeypatch.setattr(hashes, "ALGORITHMS", {})
     hashers.close()
-    once_log.given.clear()
+    once_log.logged.clear()
     yield
     hashers.close()
 
@@ -225,7 +226,7 @@ def test_processes_search_exactly_also_if_they_are_lost(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     nonsuch.solve("short", 140_000, hash="blake2b", threads=2)
-    assert not hashers._keepers
+    assert not hashers._threads
     halt = Halt()
     searcher = Searcher(Puzzle(hash="sha512"), range(2**60), Lowest(), threads=2, halt=halt)
     outcome = searcher.run(lambda _: halt.set() if len(hashers) == 2 else None)
@@ -235,7 +236,7 @@ def test_processes_search_exactly_also_if_they_are_lost(
     check_all_goals(SCRYPT, 60)
 
     frozen, killed = processes()
-    monkeypatch.setattr(module, "LOOKS_MAX", 1)
+    monkeypatch.setattr(module, "POLLS_MAX", 1)
     frozen.suspend()
     killed.kill()
     outcome = search("", range(150_000), Lowest(), hash="blake2b", threads=2)
@@ -264,7 +265,7 @@ def test_a_lost_process_is_replaced_and_the_others_stay(monkeypatch: pytest.Monk
 def test_a_process_without_work_ends(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "IDLE_SECONDS", 0.01)
     hashers.want(1)
-    until(lambda: not hashers._keepers[0].is_alive())
+    until(lambda: not hashers._threads[0].is_alive())
     assert not hashers._started
     assert hashers._pause_end < 0, "it has not failed"
 

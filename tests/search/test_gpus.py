@@ -33,9 +33,9 @@ from nonsuch import (
     Target,
     presets,
 )
+from nonsuch.basics import once_log
 from nonsuch.cli.commands import run
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search import once_log
 from nonsuch.search.code_loader import CodeLoader
 from nonsuch.search.engines.factory import chosen_gpus, open_engine
 from nonsuch.search.generators.layout import Field, nonces_of
@@ -43,7 +43,7 @@ from nonsuch.search.gpu import process as gpuprocess
 from nonsuch.search.gpu import webgpu
 from nonsuch.search.gpu.buffers import JobSize
 from nonsuch.search.gpu.process import DriverFailed
-from nonsuch.search.gpus import Gpu, Gpus, GpuScanner, choose, chosen_adapters, gpus_of
+from nonsuch.search.gpus import Gpu, Gpus, GpuScanner, choose_adapters, chosen_adapters, gpus_of
 from nonsuch.search.searcher import Searcher, search
 from nonsuch.work.goals import Goal
 from tests.needs import lacks
@@ -186,7 +186,7 @@ def test_a_short_search_is_over_before_a_gpu_has_code(capsys: pytest.CaptureFixt
 def test_gpus_alone_say_that_processors_search_another_function(
     gpu: Gpu, caplog: pytest.LogCaptureFixture
 ) -> None:
-    once_log.given.clear()
+    once_log.logged.clear()
     gpus: Gpus = CodeLoader(lambda _key: (gpu,))
     searcher = Searcher(Puzzle("a", hash="sha512"), range(100), Lowest(), threads=0, gpus=gpus)
     assert not searcher.run().stopped
@@ -392,7 +392,7 @@ if not child:
         os._exit(7 if "parent" in str(reason) else 1)
 assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 7
 hangs = Hangs()
-CodeLoader(lambda _key: (Gpu("hangs", hangs),), 0, may_be_cut=True).missed(None, 1, 0)
+CodeLoader(lambda _key: (Gpu("hangs", hangs),), 0, is_daemon=True).missed(None, 1, 0)
 hangs.began.wait()
 """
 
@@ -432,14 +432,14 @@ def test_a_gpu_that_is_not_there_is_told_with_those_that_are() -> None:
 def test_a_choice_that_fits_no_gpu_is_refused(choice: str) -> None:
     found = [webgpu.Adapter("GeForce", "Vulkan", False, 0)]
     with pytest.raises(LocalError, match=r"there is no GPU '.*'; choose from 1 \(GeForce\)"):
-        choose(choice, found)
+        choose_adapters(choice, found)
 
 
 def test_without_a_choice_all_gpus_search_that_are_no_software() -> None:
     real, software = (webgpu.Adapter(name, "", name == "llvmpipe", 0) for name in ("A", "llvmpipe"))
-    assert choose("", [software, real]) == [real]
+    assert choose_adapters("", [software, real]) == [real]
     with pytest.raises(KernelUnavailable, match="no GPU with a driver for Vulkan"):
-        choose("", [])
+        choose_adapters("", [])
 
 
 def test_with_chosen_threads_no_gpu_is_used() -> None:

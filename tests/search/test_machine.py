@@ -18,8 +18,9 @@ from nonsuch.errors import LocalError
 from nonsuch.search.engines import local
 from nonsuch.search.engines.local import ProcessEngine, ThreadSearches
 from nonsuch.search.halt import Halt
-from nonsuch.search.machine import default_threads, refusal
+from nonsuch.search.machine import default_threads
 from nonsuch.search.searcher import Searcher
+from nonsuch.subprocesses.refused_threads import refusal_error
 from nonsuch.system.resource_limits import memory_limit, processor_quota
 from nonsuch.work.goals import First, Lowest
 from nonsuch.work.target import Target
@@ -181,4 +182,4 @@ def test_a_search_in_processes_that_the_system_refuses_ends_with_the_reason(
 
 
 def test_a_worker_can_say_that_it_was_refused_threads() -> None:
-    assert str(pickle.loads(pickle.dumps(refusal()))) == str(refusal())
+    assert str(pickle.loads(pickle.dumps(refusal_error()))) == str(refusal_error())

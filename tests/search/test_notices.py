@@ -3,11 +3,11 @@
 import logging
 import threading
 
-from nonsuch.search.segments import notify_once
+from nonsuch.search.segments import warn_of_slow_way
 
 
 def test_a_warning_is_not_repeated_while_another_thread_logs_it(caplog, monkeypatch):
-    second = threading.Thread(target=notify_once, args=["two threads"])
+    second = threading.Thread(target=warn_of_slow_way, args=["two threads"])
 
     def let_the_second_overtake(_record):
         if threading.current_thread() is not second:
@@ -15,8 +15,8 @@ def test_a_warning_is_not_repeated_while_another_thread_logs_it(caplog, monkeypa
             second.join()
         return True
 
-    log = logging.getLogger(notify_once.__module__)
+    log = logging.getLogger(warn_of_slow_way.__module__)
     monkeypatch.setattr(log, "filters", [let_the_second_overtake])
-    notify_once("two threads")
+    warn_of_slow_way("two threads")
     assert second.ident is not None
     assert caplog.text.count("two threads") == 1

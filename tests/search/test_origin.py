@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from nonsuch import First, Halt, Lowest, Puzzle, Shares, Target, presets
-from nonsuch.search.backends import Kernel, available_backends, compiled, host_processor
+from nonsuch.search.backends import Kernel, available_backends, compiled_scan, host_processor
 from nonsuch.search.generators.layout import Field
 from nonsuch.search.scanners import KernelScanner
 from nonsuch.search.searcher import Searcher
@@ -85,7 +85,7 @@ def test_every_back_end_compares_from_the_origin(kernel_level: str, puzzle: Puzz
     wanted = [nonce for nonce, digits in hashes(puzzle).items() if digits.startswith("c5")]
     field = Field(puzzle.begins("c5")[0], len(puzzle.nonce.encode(NONCES.start)))
     for backend in available_backends():
-        kernel = Kernel(backend, compiled(field.layout, backend, host_processor()))
+        kernel = Kernel(backend, compiled_scan(field.layout, backend, host_processor()))
         scanner = KernelScanner(field, Halt(), kernel)
         found = scanner.candidates(NONCES.start, NONCES.stop, lambda: 2**24 - 1)
         assert [nonce for nonce in found if nonce in wanted] == wanted, backend

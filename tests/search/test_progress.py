@@ -12,7 +12,7 @@ from rich.text import Text
 import nonsuch
 import nonsuch.study
 from nonsuch import Halt, LocalError, Lowest, Target
-from nonsuch.search.progress import how_far
+from nonsuch.search.progress import bar_state
 from nonsuch.study import Experiment, Measure, Parameter, Ratio, Run
 
 TWO_SEARCHES = """
@@ -103,7 +103,7 @@ def test_a_text_is_no_progress() -> None:
     ],
 )
 def test_the_bar_of_a_first_proof_fills_with_the_expected_work(hashes, total, part, text) -> None:
-    assert how_far(hashes, total, 100.0, 1000, []) == (part, text)
+    assert bar_state(hashes, total, 100.0, 1000, []) == (part, text)
 
 
 class Constant(Experiment):

@@ -8,7 +8,7 @@ from hypothesis import HealthCheck, assume, given, settings
 from hypothesis import strategies as st
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.backends import NO_FEATURES, available_backends, compiled, host_processor
+from nonsuch.search.backends import NO_FEATURES, available_backends, compiled_scan, host_processor
 from nonsuch.search.code_loader import general_code
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.layout import Field, nonces_of
@@ -257,7 +257,7 @@ def test_compiled_code_is_made_once_and_outlives_what_made_it(kernel_level: str)
     field = Field(presets.plain(b"made once, used twice"), 9)
     backend = available_backends()[0]
     arguments = field.layout, backend, host_processor()
-    assert compiled(*arguments) is compiled(*arguments)
+    assert compiled_scan(*arguments) is compiled_scan(*arguments)
 
 
 def test_flags_form_a_tree() -> None:

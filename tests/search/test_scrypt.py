@@ -14,8 +14,9 @@ from pathlib import Path
 import pytest
 
 from nonsuch import Alphabet, First, Halt, Hex, Lowest, Mask, Puzzle, Raw, Shares, Target, search
+from nonsuch.basics import once_log
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search import machine, once_log, scanner_choice, searcher
+from nonsuch.search import machine, scanner_choice, searcher
 from nonsuch.search.code_loader import CodeLoader
 from nonsuch.search.generators import romix, scrypt, scrypt_loop
 from nonsuch.search.generators.jit import calls_observed
@@ -314,6 +315,6 @@ def test_all_searches_together_keep_to_the_memory_and_free_it(monkeypatch):
 
 def test_hashlib_goes_on_if_the_system_refuses_the_tables(monkeypatch, checked, caplog):
     monkeypatch.setattr(machine, "Pages", lambda _: Pages(2**62))
-    once_log.given.clear()
+    once_log.logged.clear()
     assert search(USUAL, range(20), NO_SHARES, threads=1).hashes == len(checked) == 20
     assert "the system does not give 2 MiB" in caplog.text

@@ -28,7 +28,8 @@ from nonsuch import (
     search,
     solve,
 )
-from nonsuch.search import once_log, scanner_choice
+from nonsuch.basics import once_log
+from nonsuch.search import scanner_choice
 from nonsuch.search.backends import NO_FEATURES
 from nonsuch.search.generators import layout
 from nonsuch.search.scanner_choice import SHORT_NONCES
@@ -356,7 +357,7 @@ def test_progress_is_reported_while_threads_start_slowly(monkeypatch) -> None:
             halt.set()
 
     monkeypatch.setattr(module, "start_if_allowed", start_slowly)
-    monkeypatch.setattr(scanner_choice.Choice, "threads_now", lambda *_: 6)
+    monkeypatch.setattr(scanner_choice.ScannerChoice, "threads_now", lambda *_: 6)
     search(presets.plain(b"x"), range(2**64), Lowest(), threads=6, progress=report, halt=halt)
     assert reports[0] < reports[-1] == 6
 
@@ -424,7 +425,7 @@ def test_without_features_the_fallback_says_so(
 ) -> None:
     monkeypatch.setenv("NONSUCH_CPU_FEATURES", NO_FEATURES)
     with caplog.at_level(logging.WARNING, "nonsuch"):
-        once_log.given.clear()
+        once_log.logged.clear()
         Searcher(presets.plain(b"x"), range(2**30), Lowest(), threads=4)
     assert "searching with hashlib, which is slower" in caplog.text
 

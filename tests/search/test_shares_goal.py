@@ -7,7 +7,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from nonsuch.search.candidates import judge_of
+from nonsuch.search.candidates import make_evaluator
 from nonsuch.search.findings import Findings, Outcome
 from nonsuch.search.generators.generic_kernel import GeneralCode
 from nonsuch.search.halt import Halt
@@ -144,7 +144,7 @@ def test_easy_shares_and_their_best_are_those_of_single_proofs(puzzle: Puzzle) -
 
 def test_bytes_behind_the_first_32_do_not_decide_a_tie() -> None:
     puzzle = Puzzle(hash=lambda text: bytes(32) + bytes([255 - text[-1]]))
-    verdict = judge_of(puzzle, EVERYTHING, None)(range(10), puzzle.digests(range(10)))
+    verdict = make_evaluator(puzzle, EVERYTHING, None)(range(10), puzzle.digests(range(10)))
     assert verdict.best.nonce == 0
 
 

@@ -5,7 +5,7 @@ import itertools
 import pytest
 
 from nonsuch import Puzzle, Raw, presets
-from nonsuch.search.backends import Kernel, compiled, host_processor
+from nonsuch.search.backends import Kernel, compiled_scan, host_processor
 from nonsuch.search.generators import jit, sha_assembly
 from nonsuch.search.generators.layout import Field, word_of
 from nonsuch.search.generators.trace import Layout
@@ -20,7 +20,7 @@ TEXT = presets.plain(b"Your transaction data")
 
 
 def scanner_of(field, backend):
-    kernel = Kernel(backend, compiled(field.layout, backend, host_processor()))
+    kernel = Kernel(backend, compiled_scan(field.layout, backend, host_processor()))
     return KernelScanner(field, Halt(), kernel)
 
 

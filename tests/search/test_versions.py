@@ -12,13 +12,13 @@ from nonsuch.search.backends import (
     FEATURES_VARIABLE,
     Kernel,
     available_backends,
-    compiled,
+    compiled_scan,
     host_processor,
     shares_words,
 )
 from nonsuch.search.generators.layout import Field
 from nonsuch.search.generators.trace import Layout
-from nonsuch.search.scanners import NO_LIMIT, HashlibScanner, KernelScanner, in_turn
+from nonsuch.search.scanners import NO_LIMIT, HashlibScanner, KernelScanner, per_version
 from nonsuch.search.searcher import Searcher
 from nonsuch.work.nonce import Versions
 from tests.search.conftest import LEVELS
@@ -89,7 +89,7 @@ SHARING = [each for each in available_backends() if each.shares_words] if len(LE
 @pytest.mark.parametrize("backend", SHARING, ids=lambda backend: backend.name)
 def test_a_loop_over_the_versions_begins_and_ends_at_any_version(backend):
     field = Field(ROLLED.versions[0], 4)
-    scan = compiled(Layout(1, (3,), True, True, versions=4), backend, host_processor())
+    scan = compiled_scan(Layout(1, (3,), True, True, versions=4), backend, host_processor())
     scanner = KernelScanner(field, Halt(), Kernel(backend, scan), ROLLED)
     words = {nonce: rank(nonce) >> 224 for nonce in range(8_000, 8_400)}
     for start in range(8_092, 8_200):  # A row ends at 4 * 2,048.
@@ -121,7 +121,7 @@ def test_a_halted_step_over_the_versions_does_not_count():
             yield from super().steps(*arguments)
             halt.set()
 
-    scanner = in_turn(ROLLED, halt, lambda one: Halting(one, halt))
+    scanner = per_version(ROLLED, halt, lambda one: Halting(one, halt))
     assert list(scanner.candidates(5, 1_000, lambda: 2**28)) == []
     assert scanner.position == 5
 

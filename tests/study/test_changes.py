@@ -19,7 +19,7 @@ from nonsuch import LocalError, study
 from nonsuch.study import code_changes
 from nonsuch.study.code_changes import Member, changes_to, state_of, watch
 from nonsuch.study.experiments import selfish
-from nonsuch.study.loading import find
+from nonsuch.study.loading import find_experiment
 
 
 @pytest.fixture
@@ -248,7 +248,7 @@ def test_a_class_that_is_sent_without_its_module_cannot_search_its_globals(caplo
 
 def test_a_changed_constant_of_ours_holds_in_all_runs(monkeypatch, caplog):
     monkeypatch.setattr(selfish, "DELAY", 200.0)
-    experiment = find("selfish")
+    experiment = find_experiment("selfish")
     experiment.blocks = 500
     revenue, _ = study.run(experiment, attacker=0.3, miners=4, precision=1, processes=2)
     assert revenue["value"] == pytest.approx(0.358, abs=0.005), "0.315 without the change"

@@ -8,7 +8,7 @@ import subprocess
 import sys
 
 from nonsuch.study.code_hash import PACKAGE, code_hash
-from nonsuch.study.loading import find
+from nonsuch.study.loading import find_experiment
 
 ATTACK = """
 from nonsuch.study import Strategy
@@ -28,7 +28,7 @@ print(code_hash(SelfishMining(functools.partial(Mine))))
 
 
 def hash_of_copy(folder):
-    script = "from nonsuch.study import code; print(code.PACKAGE.parent, code.code_hash())"
+    script = "import nonsuch.study.code_hash as c; print(c.PACKAGE.parent, c.code_hash())"
     command = [sys.executable, "-B", "-c", script]
     printed = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=True).stdout
     place, _, found = printed.strip().rpartition(" ")
@@ -65,9 +65,9 @@ def test_the_files_of_a_reader_count_only_for_their_own_experiment(tmp_path, mon
     helper = tmp_path / f"{re.sub(r'[^a-z0-9]', '_', tmp_path.name)}.py"
     helper.write_text("LEAD = 1\n", encoding="utf-8")
     (tmp_path / "mine.py").write_text(ATTACK.format(helper.stem), encoding="utf-8")
-    mine = find(str(tmp_path / "mine.py"))
+    mine = find_experiment(str(tmp_path / "mine.py"))
     before = code_hash(mine)
-    assert code_hash(find("selfish")) == code_hash() != before
+    assert code_hash(find_experiment("selfish")) == code_hash() != before
     (tmp_path / "unused.py").write_text("LEAD = 3\n", encoding="utf-8")
     assert code_hash(mine) == before
     helper.write_text("LEAD = 2\n", encoding="utf-8")

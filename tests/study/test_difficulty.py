@@ -12,7 +12,7 @@ import pytest
 from nonsuch.study import run
 from nonsuch.study.experiment import Point, Ratio
 from nonsuch.study.experiments.difficulty import Difficulty
-from nonsuch.study.retargeting.chain import Found, Hoppers, RuleChain, deviation, gain
+from nonsuch.study.retargeting.chain import Hoppers, MinedBlock, RuleChain, deviation, gain
 from nonsuch.study.statistics import distance, estimate
 
 BITCOIN_CASH = {"hoppers": 5.0, "threshold": 1.3, "margin": 0.05}
@@ -30,7 +30,7 @@ def measured(rule: str, seed: int = 1, **chosen: float) -> dict[str, float]:
 
 
 @cache
-def hopped(rule: str) -> list[Found]:
+def hopped(rule: str) -> list[MinedBlock]:
     rng = random.Random(1)
     chain = RuleChain(rule, Hoppers(*BITCOIN_CASH.values()), lambda: rng.expovariate(1))
     chain.extend(1_000)
@@ -78,7 +78,7 @@ def test_a_run_of_digishield_agrees_with_theory():
 
 def test_runs_of_only_ten_difficulties_do_not_make_the_deviation_too_small():
     rng = random.Random(1)
-    runs = [[Found(rng.gauss(1, 0.02), 600, False) for _ in range(10)] for _ in range(10_000)]
+    runs = [[MinedBlock(rng.gauss(1, 0.02), 600, False) for _ in range(10)] for _ in range(10_000)]
     found = estimate([deviation(each, 1.0) for each in runs])
     assert found.value == pytest.approx(0.02, rel=0.007)  # The plain mean is 2.5 % too small.
 
@@ -92,7 +92,7 @@ def test_hoppers_come_below_the_threshold_and_stay_within_the_margin():
 def test_the_gain_compares_the_pay_for_a_hash():
     # Hoppers with three times the hash rate pay 1 for a block. Steady miners get a quarter of the
     # first block and all of the second, for 1/4 + 4: they pay 3.4 for a block.
-    part, whole = gain([Found(1, 150, True), Found(4, 2_400, False)], None, 3)
+    part, whole = gain([MinedBlock(1, 150, True), MinedBlock(4, 2_400, False)], None, 3)
     assert part / whole == pytest.approx(2.4)
 
 

@@ -9,9 +9,9 @@ import pytest
 
 from nonsuch import LocalError
 from nonsuch.study.experiments.selfish import SelfishMining
-from nonsuch.study.loading import find
+from nonsuch.study.loading import find_experiment
 from nonsuch.study.parameter_values import points_of
-from nonsuch.study.toml_files import read_statement
+from nonsuch.study.toml_files import read_study_file
 
 STATED = """\
 experiment = "coin.py:Coin"   # beside this file
@@ -41,14 +41,14 @@ def stated(tmp_path):
 
 
 def points_stated(path):
-    found = read_statement(path)
+    found = read_study_file(path)
     return points_of(found.experiment, found.values)
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 @pytest.mark.parametrize("ending", ["\n", "\r\n", "\r"])
 def test_a_file_is_read_as_editors_save_it(stated, encoding, ending):
-    found = read_statement(stated(STATED.replace("\n", ending), encoding))
+    found = read_study_file(stated(STATED.replace("\n", ending), encoding))
     points = points_of(found.experiment, found.values)
     assert (found.seed.value, found.precision.value, len(points)) == (3, 0.02, 6)
     assert points[5] == {"chance": 0.5, "delay": 0.1, "tosses": 300, "side": "heads"}
@@ -112,7 +112,7 @@ def test_comments_and_strings_may_have_anything_and_a_list_may_be_long(stated, q
     odd = "[." * 50 + "_" * 200
     chances = [each / 1000 for each in range(1000)]
     text = f'experiment = "coin.py:Coin" # {odd}\n[vary]\nside = {quotes}{odd}{quotes}\n'
-    values = read_statement(stated(f"{text}chance = {chances}")).values
+    values = read_study_file(stated(f"{text}chance = {chances}")).values
     assert (values["side"].value, values["chance"].value) == (odd, chances)
 
 
@@ -125,26 +125,26 @@ def test_a_mistake_in_an_inline_table_has_the_line_of_the_table(stated):
 def test_a_mistake_in_the_program_of_the_reader_is_told_with_its_line(stated, tmp_path):
     (tmp_path / "coin.py").write_text("x = 1\ny = x / 0\n", encoding="utf-8")
     with pytest.raises(LocalError, match=r"cannot load coin.py \(line 2\): ZeroDivisionError"):
-        read_statement(stated(STATED))
+        read_study_file(stated(STATED))
     (tmp_path / "coin.py").write_text("class Coin:\n    pass pass\n", encoding="utf-8")
     with pytest.raises(LocalError, match=r"cannot load coin.py \(line 2\): SyntaxError"):
-        read_statement(stated(STATED))
+        read_study_file(stated(STATED))
     (tmp_path / "coin.py").write_text("class Coin:\n    pass\n", encoding="utf-8")
     with pytest.raises(LocalError, match="has no class of Experiment or Strategy"):
-        read_statement(stated(STATED))
+        read_study_file(stated(STATED))
 
 
 def test_an_attack_in_a_file_is_played_by_the_selfish_experiment(tmp_path):
     source = "from nonsuch.study import Strategy\nclass Mine(Strategy): pass\n"
     (tmp_path / "mine.py").write_text(source, encoding="utf-8")
-    found = find("mine.py", tmp_path)
+    found = find_experiment("mine.py", tmp_path)
     assert (type(found), found.name) == (SelfishMining, "Mine")
     assert found.strategy.__name__ == "Mine"
 
 
 def test_an_experiment_that_cannot_be_made_is_told(stated, tmp_path):
     with pytest.raises(LocalError, match=re.escape(f"there is no file {tmp_path / 'none.py'}")):
-        find("none.py", tmp_path)
+        find_experiment("none.py", tmp_path)
     source = (tmp_path / "coin.py").read_text(encoding="utf-8")
     last = source.count("\n") + 1
     for more, told in (
@@ -154,4 +154,4 @@ def test_an_experiment_that_cannot_be_made_is_told(stated, tmp_path):
     ):
         (tmp_path / "coin.py").write_text(f"{source}{more}\n", encoding="utf-8")
         with pytest.raises(LocalError, match=told):
-            find("coin.py", tmp_path)
+            find_experiment("coin.py", tmp_path)

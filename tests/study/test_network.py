@@ -30,7 +30,7 @@ def test_a_node_with_a_strategy_passes_nothing_on() -> None:
 
 
 def test_delays_that_are_not_kept_are_computed_again(monkeypatch):
-    monkeypatch.setattr("nonsuch.study.network.KEPT_VALUES_MAX", 8)  # Those from two nodes.
+    monkeypatch.setattr("nonsuch.study.network.CACHED_DELAYS_MAX", 8)  # Those from two nodes.
     line = Network.from_links(4, {(0, 1): 1.0, (1, 2): 1.0, (2, 3): 1.0})
     assert [line.row(node)[0] for node in (0, 1, 2, 3, 0, 1, 2, 3)] == [0, 1, 2, 3] * 2
 

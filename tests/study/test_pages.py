@@ -13,7 +13,7 @@ import pytest
 
 from nonsuch.basics.confidence_intervals import NORMAL_95
 from nonsuch.study.experiments import EXPERIMENTS
-from nonsuch.study.loading import find
+from nonsuch.study.loading import find_experiment
 from nonsuch.study.parameter_values import Given, points_of
 from nonsuch.study.statistics import Estimate, distance
 from tests.test_readme import ROOT
@@ -48,7 +48,7 @@ def points(command):
         for option, value in command.options.items()
         if option not in OWN_OPTIONS
     }
-    return points_of(find(command.name), given)
+    return points_of(find_experiment(command.name), given)
 
 
 def is_near_theory(answer, exercise):
@@ -58,6 +58,6 @@ def is_near_theory(answer, exercise):
     """
     value, half = (float(each.replace(",", "")) for each in answer.split(" ± "))
     measured = Estimate(value, value - half, value + half, half / NORMAL_95, math.inf)
-    known = [find(exercise.name).theory(point).values() for point in points(exercise)]
+    known = [find_experiment(exercise.name).theory(point).values() for point in points(exercise)]
     distances = (distance(measured, theory) or 0 for theories in known for theory in theories)
     return not all(known) or any(abs(each) < 5 for each in distances)

@@ -15,12 +15,12 @@ import pytest
 import nonsuch.study
 from nonsuch import LocalError, __version__
 from nonsuch.study import Experiment, Measure, Parameter, Point, Ratio, Run
-from nonsuch.study.checkpoint import Kept, kept_path
+from nonsuch.study.checkpoint import Checkpoint, checkpoint_path
 from nonsuch.study.code_hash import code_hash
-from nonsuch.study.loading import find
+from nonsuch.study.loading import find_experiment
 from nonsuch.study.parameter_values import points_of
 from nonsuch.study.runner import FIRST_RUNS, Study, play
-from nonsuch.study.runs import Here, Job, Task, TimedRun
+from nonsuch.study.runs import LocalRunner, PointJob, RunTask, TimedRun
 from nonsuch.study.table import csv_text
 from tests.controls import python_path
 from tests.study.coin import Coin
@@ -42,7 +42,7 @@ def table(**options):
 
 def test_the_table_is_the_same_on_any_number_of_processes_and_any_python():
     alone = table(processes=1)
-    code = code_hash(find(COIN))
+    code = code_hash(find_experiment(COIN))
     assert alone == TABLE.replace(",version", ",version,code_hash").replace(
         f",{__version__}", f",{__version__},{code}"
     )
@@ -50,23 +50,23 @@ def test_the_table_is_the_same_on_any_number_of_processes_and_any_python():
 
 
 def test_a_stopped_study_goes_on_from_where_it_was(tmp_path):
-    experiment = find(COIN)
-    jobs = [Job(experiment, point) for point in points_of(experiment, {})]
-    path = kept_path(tmp_path / "state", jobs, 1, code_hash(experiment))
+    experiment = find_experiment(COIN)
+    jobs = [PointJob(experiment, point) for point in points_of(experiment, {})]
+    path = checkpoint_path(tmp_path / "state", jobs, 1, code_hash(experiment))
 
     def stop(progress):
         if progress.runs == 17:
             raise KeyboardInterrupt
 
-    with pytest.raises(KeyboardInterrupt), Kept(path, jobs) as kept:
-        play(jobs, processes=1, record=kept, observe=stop)
+    with pytest.raises(KeyboardInterrupt), Checkpoint(path, jobs) as kept:
+        play(jobs, processes=1, checkpoint=kept, observe=stop)
     with path.open("ab") as file:
         file.write(b'{"point":{"chan')  # The machine lost its power, too.
 
     seen = []
-    with Kept(path, jobs) as kept:
-        assert kept.found == 17
-        results = play(jobs, processes=1, record=kept, observe=seen.append)
+    with Checkpoint(path, jobs) as kept:
+        assert kept.resumed == 17
+        results = play(jobs, processes=1, checkpoint=kept, observe=seen.append)
         kept.remove()
     assert seen[0].runs == 18
     assert nonsuch.study.Results.of(results) == nonsuch.study.run(experiment, processes=1)
@@ -74,20 +74,23 @@ def test_a_stopped_study_goes_on_from_where_it_was(tmp_path):
 
 
 def test_results_that_changed_on_the_disk_are_played_again(tmp_path):
-    jobs = [Job(find(COIN), {"chance": 0.5}), Job(find(COIN), {"chance": 0.25})]
-    tasks = [Task(0, 1), Task(1, 1), Task(0, 2)]
+    jobs = [
+        PointJob(find_experiment(COIN), {"chance": 0.5}),
+        PointJob(find_experiment(COIN), {"chance": 0.25}),
+    ]
+    tasks = [RunTask(0, 1), RunTask(1, 1), RunTask(0, 2)]
     one, other = tmp_path / "one.jsonl", tmp_path / "other.jsonl"
-    with Kept(one, jobs) as kept:
+    with Checkpoint(one, jobs) as kept:
         for task in tasks:
             kept.add(task, TimedRun(Run({"wins": Ratio(1, 2)}, 1), 0.25))
     whole = one.read_bytes()
     place = whole.rindex(b"0.25", 0, whole.rindex(b"\n", 0, -1))
     one.write_bytes(whole[:place] + b"0.35" + whole[place + 4 :])
     other.write_bytes(whole)
-    with Kept(one, jobs) as kept:
+    with Checkpoint(one, jobs) as kept:
         assert (kept.damaged, [task for task, _ in kept.results]) == (1, [tasks[0], tasks[2]])
-    with Kept(other, jobs) as kept:
-        assert (kept.damaged, kept.found) == (3, 0), "these are the results of another study"
+    with Checkpoint(other, jobs) as kept:
+        assert (kept.damaged, kept.resumed) == (3, 0), "these are the results of another study"
 
 
 def test_results_of_other_code_are_not_used(tmp_path):
@@ -96,7 +99,7 @@ def test_results_of_other_code_are_not_used(tmp_path):
     digests = set()
     for text in (source, source.replace("0.5", "0.6"), source):
         file.write_text(text, encoding="utf-8")
-        digests.add(code_hash(find(f"{file}:Coin")))
+        digests.add(code_hash(find_experiment(f"{file}:Coin")))
     assert len(digests) == 2
 
 
@@ -267,12 +270,12 @@ def test_a_table_says_that_theory_does_not_hold():
 
 def test_a_study_without_results_leaves_no_file_and_one_without_a_folder_says_so(tmp_path):
     path = tmp_path / "state" / "study.jsonl"
-    with Kept(path, []):
+    with Checkpoint(path, []):
         assert path.exists()
     assert not path.exists()
     path.touch()
     with pytest.raises(LocalError, match=re.escape(f"cannot write {path / 'more'}")):
-        Kept(path / "more", [])
+        Checkpoint(path / "more", [])
 
 
 def test_an_experiment_without_any_value_ends():
@@ -281,7 +284,7 @@ def test_an_experiment_without_any_value_ends():
 
 
 def test_short_runs_have_fewer_blocks_and_leave_the_experiment_as_it_was():
-    stale = find("stale")
+    stale = find_experiment("stale")
     (row,) = nonsuch.study.run(stale, delay=60, blocks=1e3, precision=0.02, processes=1)
     assert (row["runs"], row["blocks"], stale.blocks) == (10, 10_000, 50_000)
     assert abs(row["z"]) < 4
@@ -307,12 +310,12 @@ def test_impossible_wishes_are_refused():
 
 
 def test_the_time_left_is_not_negative_if_other_runs_overtake_the_first() -> None:
-    class Overtaken(Here):
+    class Overtaken(LocalRunner):
         def play(self, next_task):
             tasks = [next_task() for _ in range(2 * FIRST_RUNS)]
             return super().play([None, *tasks].pop)
 
-    jobs = [Job(Coin(), points_of(Coin(), {})[0])]
+    jobs = [PointJob(Coin(), points_of(Coin(), {})[0])]
     for progress in Study(jobs, None, 1).play(Overtaken(jobs)):
         assert progress.runs_left >= 0
         assert "-" not in progress.told

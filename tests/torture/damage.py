@@ -19,19 +19,19 @@ from typing import NamedTuple
 from unittest import mock
 
 from nonsuch.errors import LocalError
-from nonsuch.fleets.localhost import KEPT, LocalHost
+from nonsuch.fleets.localhost import TARGET_FILE, LocalHost
 from nonsuch.live.journal import Journal
-from nonsuch.networks.bitcoin.bitcoind.block_store import CHAIN, LOCK, KeptBlocks
+from nonsuch.networks.bitcoin.bitcoind.block_store import CHAIN, LOCK, BlockStore
 from nonsuch.networks.pool.messages import PuzzleForm
 from nonsuch.networks.pool.records import JobOpened, ShardDone, decode_record, encode_record
-from nonsuch.networks.race.cli.ledger import _read as read_ledger
+from nonsuch.networks.race.cli.ledger import _read_entries as read_ledger
 from nonsuch.networks.race.ledger import Entry, has_own_hash
 from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.node import Persist
 from nonsuch.search import cache
 from nonsuch.study import Ratio, Run
-from nonsuch.study.checkpoint import Kept
-from nonsuch.study.runs import Job, Task, TimedRun
+from nonsuch.study.checkpoint import Checkpoint
+from nonsuch.study.runs import PointJob, RunTask, TimedRun
 from nonsuch.web.observations import Observation
 from nonsuch.web.recording import Recorder, read_recording
 from nonsuch.work import presets
@@ -88,7 +88,7 @@ def _write_recording(path: Path) -> None:
         recorder = Recorder(path, "pool", "a pool", 100.0)
         for number in range(ENTRIES):
             recorder.add(Observation(100.0 + number, "a", "worked", {"number": number}))
-            recorder._write(recorder._lines)  # As it does every second.
+            recorder._write_gzip_member(recorder._lines)  # As it does every second.
             recorder._lines.clear()
         await recorder.close()
 
@@ -106,7 +106,7 @@ def _write_ledger(path: Path | str) -> None:
     with ledger.locked() as entries:
         for number in range(ENTRIES):
             digest = sha256(f"{number}0".encode()).hexdigest()
-            entries.append(Entry("Node1", f"{number}", 0, digest, 0.5, "then", "later").plain())
+            entries.append(Entry("Node1", f"{number}", 0, digest, 0.5, "then", "later").as_dict())
     ledger.close()
 
 
@@ -137,7 +137,7 @@ def _read_database(path: Path) -> Contents:
 
 
 def _write_chain(path: Path) -> None:
-    kept = KeptBlocks(path.parent)
+    kept = BlockStore(path.parent)
     kept.read(_any_block)
     for number in range(ENTRIES):
         kept.add(sha256(b"%d" % number).digest())
@@ -148,7 +148,7 @@ def _write_chain(path: Path) -> None:
 def _read_chain(path: Path) -> Contents:
     """The file and the lock that has its number of blocks are damaged in turn."""
     blocks: list[bytes] = []
-    kept = KeptBlocks(path.parent)
+    kept = BlockStore(path.parent)
     try:
         kept.read(blocks.append)
     finally:
@@ -179,18 +179,18 @@ def _read_earlier(path: Path) -> Contents:
         return found._replace(is_part=any(Path(folder).glob("*.old-*-wal")))
 
 
-_JOBS = [Job(Coin(), {"chance": 0.5})]
+_JOBS = [PointJob(Coin(), {"chance": 0.5})]
 
 
 def _write_runs(path: Path) -> None:
-    with Kept(path, _JOBS) as kept:
+    with Checkpoint(path, _JOBS) as kept:
         for seed in range(ENTRIES):
-            kept.add(Task(0, seed), TimedRun(Run({"wins": Ratio(seed, ENTRIES)}, 1), 0.5))
+            kept.add(RunTask(0, seed), TimedRun(Run({"wins": Ratio(seed, ENTRIES)}, 1), 0.5))
 
 
 def _read_runs(path: Path) -> Contents:
     """A study plays missing runs again, and takes each only once."""
-    with Kept(path, _JOBS) as kept:
+    with Checkpoint(path, _JOBS) as kept:
         return Contents([*dict(kept.results).items()], is_part=True)
 
 
@@ -203,7 +203,7 @@ def _write_cache(path: Path) -> None:
 
 def _read_cache(path: Path) -> Contents:
     with _cache_in(path.parent):
-        place = path.with_name(cache._file_name("code", cache._identity("code", "a key")))
+        place = path.with_name(cache._file_name("code", cache._key_digest("code", "a key")))
         place.write_bytes(path.read_bytes())
         content = cache.read_cache("code", "a key")
         place.unlink()
@@ -238,7 +238,7 @@ KINDS = {
     "earlier.journal": Kind(_write_earlier, _read_earlier),
     "study.jsonl": Kind(_write_runs, _read_runs),
     "cache": Kind(_write_cache, _read_cache),
-    KEPT: Kind(_write_target, _read_target),
+    TARGET_FILE: Kind(_write_target, _read_target),
 }
 """By the names of the files."""
 

@@ -16,7 +16,7 @@ from itertools import pairwise
 from pathlib import Path
 
 from nonsuch.live.journal import Journal
-from nonsuch.networks.bitcoin.bitcoind.block_store import POOL_JOURNAL, KeptBlocks
+from nonsuch.networks.bitcoin.bitcoind.block_store import POOL_JOURNAL, BlockStore
 from nonsuch.networks.bitcoin.block import HEADER_BYTES, hash_text
 from nonsuch.networks.bitcoin.pool.records import BlockKept, decode_record, encode_record
 from nonsuch.search.backends import FEATURES_VARIABLE, NO_FEATURES
@@ -277,7 +277,7 @@ def bitcoin(network: Network, rng: random.Random, report: Report) -> None:
     won = [each.hash for each in journal.read() if isinstance(each, BlockKept)]
     journal.close()
     blocks: list[bytes] = []
-    kept = KeptBlocks(data)
+    kept = BlockStore(data)
     kept.read(blocks.append)
     kept.close()
     chain = [hash_text(sha256d(block[:HEADER_BYTES])) for block in blocks]

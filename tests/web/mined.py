@@ -22,7 +22,7 @@ from nonsuch.networks.pool.web.actions import job_for
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.search.generators.graph import WORD_BITS
 from nonsuch.search.searcher import search
-from nonsuch.web.mining.messages import Task
+from nonsuch.web.mining.messages import BrowserTask
 from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.work.goals import Shares
 from nonsuch.work.puzzle import DIGEST_BITS, Puzzle
@@ -38,7 +38,7 @@ HAPPENS_SECONDS = 40.0
 """How long a test waits for something that takes a moment, on a busy machine."""
 
 
-def candidates(puzzle: Puzzle, task: Task) -> list[tuple[int, int]]:
+def candidates(puzzle: Puzzle, task: BrowserTask) -> list[tuple[int, int]]:
     """What a worker finds: all nonces whose hash begins with a word not above the limit."""
     most = Target((task.limit + 1 << DIGEST_BITS - WORD_BITS) - 1)
     found = []
@@ -159,11 +159,11 @@ class MiningPage:
             while True:
                 await self.event()
 
-    async def task(self) -> Task:
+    async def task(self) -> BrowserTask:
         """The next task."""
         while "portions" not in (event := await self.event()):
             pass
-        return msgspec.convert(event, Task)
+        return msgspec.convert(event, BrowserTask)
 
     async def report(self, *tasks: dict[str, object], slots: int = 2) -> int:
         """Tell the server of these tasks. Returns the status of its answer."""

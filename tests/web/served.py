@@ -13,13 +13,13 @@ import msgspec
 
 from nonsuch.web.access_settings import Access
 from nonsuch.web.api import Dashboard
-from nonsuch.web.feed import Client, Feed
+from nonsuch.web.feed import Feed, FeedClient
 from nonsuch.web.fleet import Fleet, UnknownNode
 from nonsuch.web.listener import listen
 from nonsuch.web.mining import Mining
 from nonsuch.web.picture import Picture
 from nonsuch.web.rows import About
-from nonsuch.web.server import Serving, serve_on
+from nonsuch.web.server import RunningDashboard, serve_on
 
 ABOUT = About("pool", title="a pool", started=1.0)
 CONTROL = Access(control=True)
@@ -86,7 +86,7 @@ class Answer(NamedTuple):
 class Stage:
     """A dashboard that is served, whom it serves, and what it can be asked."""
 
-    def __init__(self, app: Dashboard, serving: Serving, fleet: Actor) -> None:
+    def __init__(self, app: Dashboard, serving: RunningDashboard, fleet: Actor) -> None:
         self.app = app
         self.feed = app.feed
         self.serving = serving
@@ -150,9 +150,9 @@ class Stage:
         return Stream(reader, writer)
 
 
-async def queued(client: Client) -> bytes:
+async def queued(client: FeedClient) -> bytes:
     """All messages that are queued, once there is any; empty if the stream has ended."""
-    await client.waits()
+    await client.wait_for_message()
     return client.take()
 
 

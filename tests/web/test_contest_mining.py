@@ -127,4 +127,4 @@ async def test_a_wrong_code_is_told_and_costs_only_the_device_that_has_sent_it(
         assert json.loads(answer.body)["text"].startswith('"4711" is not on the list')
     assert "wait 6 s" in (await stage.post("/api/mining", {"name": "4713"})).text
     now = asyncio.get_running_loop().time()
-    lesson.core.people.check("4713", "192.168.1.33", now)
+    lesson.core.people.validate_code("4713", "192.168.1.33", now)

@@ -12,7 +12,7 @@ import pytest
 
 from nonsuch.errors import LocalError
 from nonsuch.web import feed as module
-from nonsuch.web.feed import CLIENT_MESSAGES_MAX, Client, Feed, TooManyClients
+from nonsuch.web.feed import CLIENT_MESSAGES_MAX, Feed, FeedClient, TooManyClients
 from nonsuch.web.fleet import Asked, ProcessStarted
 from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.picture import Picture
@@ -28,7 +28,7 @@ class Message(TypedDict, total=False):
     drop: dict[str, list[str]]
 
 
-async def messages_of(client: Client) -> list[Message]:
+async def messages_of(client: FeedClient) -> list[Message]:
     """All that is queued, once there is any."""
     data = (await queued(client)).decode()
     events = [event for event in data.split("\n\n") if event and not event.startswith(":")]
@@ -94,7 +94,7 @@ async def test_patches_go_on_from_where_a_reset_was(feed: Feed) -> None:
             await asyncio.sleep(0)
     # What has not been sent yet is in the reset, and comes again without harm.
     late = feed.join()
-    seen: dict[Client, dict[str, dict[str, Mapping[str, object]]]] = {}
+    seen: dict[FeedClient, dict[str, dict[str, Mapping[str, object]]]] = {}
     feed.observe(asked(400))
     await asyncio.sleep(2 * module.PATCH_SECONDS)
     for client in (early, late):
@@ -151,7 +151,7 @@ async def test_messages_are_written_at_once_where_the_connection_is_ready(feed: 
     assert (len(wire.written), len(client)) == (1, 0)
     wire.is_ready = False
     feed.observe(asked(2))
-    assert await client.waits()
+    assert await client.wait_for_message()
     # Ready again, but what waits goes first.
     wire.is_ready = True
     feed.observe(asked(3))
@@ -199,8 +199,8 @@ async def test_nothing_runs_while_nothing_happens(feed: Feed) -> None:
     feed.leave(client)
     assert feed._timer is None
     feed.close()
-    assert feed._heart is not None
-    assert feed._heart.cancelled()
+    assert feed._heartbeat_timer is not None
+    assert feed._heartbeat_timer.cancelled()
     assert loop.is_running()
 
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from nonsuch.networks.bitcoin.node_messages import NodeTold
 from nonsuch.reporting import Measured
-from nonsuch.web.metrics import served
+from nonsuch.web.metrics import serve_metrics
 from tests.networks.bitcoin.devices import PoolBench
 from tests.web.test_metrics import NOTHING, SECONDS
 
@@ -22,7 +22,7 @@ def _get(url: str) -> tuple[int, str]:
 
 
 async def asked(statistics: Callable[[float], Measured], path: str = "/health") -> tuple[int, str]:
-    server = await served(lambda: statistics(1000.0), "127.0.0.1", 0)
+    server = await serve_metrics(lambda: statistics(1000.0), "127.0.0.1", 0)
     try:
         return await asyncio.to_thread(_get, f"http://127.0.0.1:{server.address[1]}{path}")
     finally:

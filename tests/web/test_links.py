@@ -134,11 +134,11 @@ def test_a_restart_does_not_change_what_was_told_before() -> None:
     picture = began("pool", "miner", "a", "b", "c")
     for name in "abc":
         picture.fold(observed_fact(pool.MinerJoined(name, "", "", 1), "pool", 1.0))
-    before = [(row.until, row.text) for row in picture.board.told.rows.values()]
+    before = [(row.until, row.text) for row in picture.board.sentence_rows.rows.values()]
     again = fleet.ProcessStarted("a", "miner", again=True)
     picture.fold(observed_fact(again, "", 3.0))
     picture.fold(observed_fact(pool.MinerJoined("a", "", "", 3), "pool", 4.0))
-    after = [(row.until, row.text) for row in picture.board.told.rows.values()]
+    after = [(row.until, row.text) for row in picture.board.sentence_rows.rows.values()]
     assert after == [
         *before,
         (3.0, "a was started again."),

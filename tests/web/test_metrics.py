@@ -15,7 +15,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from nonsuch.live import httpserver
 from nonsuch.live.httpserver import HttpServer
 from nonsuch.networks.pool.statistics import PoolStatistics
-from nonsuch.web.metrics import served
+from nonsuch.web.metrics import serve_metrics
 from tests.networks.bitcoin.devices import OWNER, PoolBench
 
 SECONDS = 20.0
@@ -52,7 +52,7 @@ NOTHING = PoolStatistics(
 
 
 async def opened() -> HttpServer:
-    return await served(lambda: NOTHING, "127.0.0.1", 0)
+    return await serve_metrics(lambda: NOTHING, "127.0.0.1", 0)
 
 
 def read(server: HttpServer) -> str:
@@ -110,7 +110,7 @@ async def test_the_same_port_has_what_a_pool_knows_of_an_address() -> None:
     device.say(device.block_share())
     core, now = bench.core, bench.now
 
-    server = await served(
+    server = await serve_metrics(
         lambda: core.measured(now), "127.0.0.1", 0, lambda address: core.report(now, address)
     )
     try:
@@ -136,7 +136,7 @@ async def test_the_name_of_a_worker_cannot_steer_a_terminal() -> None:
         device = bench.join(name)
         device.say(device.block_share())
     core, now = bench.core, bench.now
-    server = await served(
+    server = await serve_metrics(
         lambda: core.measured(now), "127.0.0.1", 0, lambda address: core.report(now, address)
     )
     try:

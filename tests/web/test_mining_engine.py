@@ -8,12 +8,12 @@ from concurrent.futures import Future, ThreadPoolExecutor
 import pytest
 
 from nonsuch.errors import LocalError, RemoteProtocolError
-from nonsuch.search.engines.distributed_search import Spreader
+from nonsuch.search.engines.distributed_search import PieceDispatcher
 from nonsuch.search.engines.engine import Answer, Piece, perform
 from nonsuch.search.searcher import search
 from nonsuch.search.webassembly import NONCES_MAX
 from nonsuch.web.mining.engine import TabEngine
-from nonsuch.web.mining.messages import CANDIDATES_MAX, TASKS_MAX, Halt, Progress, Task
+from nonsuch.web.mining.messages import CANDIDATES_MAX, TASKS_MAX, BrowserTask, Halt, TaskProgress
 from nonsuch.work import presets
 from nonsuch.work.goals import First, Goal, Lowest, Shares
 from nonsuch.work.nonce import SquareDifference
@@ -40,15 +40,15 @@ class Page:
     """The workers of a page, which do a task when the test says so."""
 
     def __init__(self) -> None:
-        self.tasks: dict[int, Task] = {}
+        self.tasks: dict[int, BrowserTask] = {}
         self.halted: list[int] = []
         self.best: list[Merit] = []
         self._beside = ThreadPoolExecutor(1)
         self.engine = TabEngine(2, self._hear, self._beside, lambda _, best: self.best.append(best))
         self._news = asyncio.Event()
 
-    def _hear(self, message: Task | Halt) -> None:
-        if isinstance(message, Task):
+    def _hear(self, message: BrowserTask | Halt) -> None:
+        if isinstance(message, BrowserTask):
             self.tasks[message.task] = message
         else:
             self.tasks.pop(message.halt, None)
@@ -62,20 +62,22 @@ class Page:
         self.engine.close()
         self._beside.shutdown()
 
-    async def next(self) -> Task:
+    async def next(self) -> BrowserTask:
         """The oldest task, once there is one."""
         while not self.tasks:
             self._news.clear()
             await self._news.wait()
         return self.tasks[next(iter(self.tasks))]
 
-    def do(self, task: Task, puzzle: Puzzle = PUZZLE) -> None:
+    def do(self, task: BrowserTask, puzzle: Puzzle = PUZZLE) -> None:
         """As an honest worker does it, in two parts."""
         del self.tasks[task.task]
         found = candidates(puzzle, task)
         middle = len(found) // 2
-        self.engine.take(Progress(task.task, tuple(found[:middle])))
-        self.engine.take(Progress(task.task, tuple(found[middle:]), done=True, seconds=0.1))
+        self.engine.on_progress(TaskProgress(task.task, tuple(found[:middle])))
+        self.engine.on_progress(
+            TaskProgress(task.task, tuple(found[middle:]), done=True, seconds=0.1)
+        )
 
     def submit(self, piece: Piece) -> Future[Answer]:
         return self.engine.submit(perform, piece)
@@ -99,7 +101,7 @@ async def test_a_search_in_a_page_gives_what_one_here_gives(goal: Goal, start: i
     nonces = range(start, start + (200 if every_nonce else 300_000))
     expected = search(PUZZLE, nonces, goal)
     async with Page() as page:
-        running = Spreader(page.engine).start(PUZZLE, nonces, goal)
+        running = PieceDispatcher(page.engine).start(PUZZLE, nonces, goal)
         await until_done(page, running.outcome)  # type: ignore[arg-type]
     outcome = running.outcome.result()
     assert (outcome.proof, outcome.shares) == (expected.proof, expected.shares)
@@ -126,7 +128,7 @@ async def test_a_proof_ends_a_task_before_its_end() -> None:
         future = page.submit(Piece("a", PUZZLE, nonces.start, nonces.stop, goal))
         task = await page.next()
         found = tuple(candidates(PUZZLE, task))
-        page.engine.take(Progress(task.task, found))
+        page.engine.on_progress(TaskProgress(task.task, found))
         assert page.halted == [task.task]
         answer = future.result(0)
     assert (answer.proof, answer.ended_early) == (hit.nonce, True)
@@ -153,7 +155,7 @@ async def test_a_piece_for_a_gpu_is_several_tasks_one_after_the_other() -> None:
                 searched += portion.count
             assert not future.done()
             for _ in range(2):  # A report whose answer was lost comes again.
-                page.engine.take(Progress(number, done=True, seconds=0.5))
+                page.engine.on_progress(TaskProgress(number, done=True, seconds=0.5))
         answer = future.result(0)
         assert not page.engine.is_busy
     assert (answer.covered, answer.seconds) == (((start, stop),), 1.5)
@@ -173,7 +175,7 @@ async def test_what_the_page_names_is_hashed_again() -> None:
         task = await page.next()
         true = candidates(PUZZLE, task)
         false = [(0, offset) for offset in range(50) if (0, offset) not in true]
-        page.engine.take(Progress(task.task, tuple(false + true + true), done=True))
+        page.engine.on_progress(TaskProgress(task.task, tuple(false + true + true), done=True))
     shares = search(PUZZLE, range(100_000, 200_000), Shares(SHARE)).shares
     assert future.result(0).shares == shares
 
@@ -184,10 +186,10 @@ async def test_what_cannot_be_in_a_task_is_refused() -> None:
         task = (await page.next()).task
         for found in (((0, 100_000),), ((1, 0),)):
             with pytest.raises(RemoteProtocolError, match="outside its task"):
-                page.engine.take(Progress(task, found))
-        page.engine.take(Progress(task, ((0, 1),) * CANDIDATES_MAX))
+                page.engine.on_progress(TaskProgress(task, found))
+        page.engine.on_progress(TaskProgress(task, ((0, 1),) * CANDIDATES_MAX))
         with pytest.raises(RemoteProtocolError, match="more than"):
-            page.engine.take(Progress(task, ((0, 1),)))
+            page.engine.on_progress(TaskProgress(task, ((0, 1),)))
 
 
 async def test_a_halted_job_leaves_the_page() -> None:
@@ -199,7 +201,9 @@ async def test_a_halted_job_leaves_the_page() -> None:
         assert halted.cancelled()
         assert not other.done()
         assert page.halted == [task.task]
-        page.engine.take(Progress(task.task, done=True))  # It came too late, and is ignored.
+        page.engine.on_progress(
+            TaskProgress(task.task, done=True)
+        )  # It came too late, and is ignored.
         assert page.engine.is_busy
 
 

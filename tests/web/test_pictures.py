@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from nonsuch import Simulation
-from nonsuch.basics.confidence_intervals import wilson
+from nonsuch.basics.confidence_intervals import wilson_interval
 from nonsuch.networks.coordinator import facts as coordinator
 from nonsuch.networks.coordinator.web import rows as coordinator_rows
 from nonsuch.networks.gossip import facts as gossip
@@ -529,7 +529,7 @@ def test_a_block_spreads_and_a_branch_wins() -> None:
     assert story.nodes["a"].tip == "c2"
     assert [(node.mined, node.kept) for node in story.nodes.values()] == [(1, 0), (0, 0), (2, 2)]
     assert story.nodes["c"].share == 1.0
-    low, high = wilson(2, 2)
+    low, high = wilson_interval(2, 2)
     assert (story.nodes["c"].share_low, story.nodes["c"].share_high) == (low, high)
     (reorg,) = story.table("reorgs", rows.Reorg).values()
     assert (reorg.node, reorg.left, reorg.joined, reorg.fork_height) == ("a", 1, 2, 0)
@@ -593,8 +593,8 @@ def test_stale_blocks_are_counted_though_their_rows_have_gone(
 
 def test_a_wilson_interval_is_that_of_the_textbook() -> None:
     # Newcombe, Statistics in Medicine 17 (1998), table I: 81 of 263, and 0 of 20.
-    assert wilson(81, 263) == pytest.approx((0.2553, 0.3662), abs=5e-5)
-    assert wilson(0, 20) == pytest.approx((0.0, 0.1611), abs=5e-5)
+    assert wilson_interval(81, 263) == pytest.approx((0.2553, 0.3662), abs=5e-5)
+    assert wilson_interval(0, 20) == pytest.approx((0.0, 0.1611), abs=5e-5)
 
 
 # A race.

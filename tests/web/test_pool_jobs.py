@@ -269,5 +269,5 @@ def test_a_target_may_have_a_last_nonce(network) -> None:
 )
 async def test_an_invalid_request_names_its_field(path, body, field) -> None:
     fleet, sent = Fleet(About("pool")), json.dumps(body).encode()
-    with pytest.raises(actions.Invalid, match=f"^{field}"):
+    with pytest.raises(actions.BadRequest, match=f"^{field}"):
         await actions.perform(fleet, f"/api/jobs/{path}", sent, control=True)

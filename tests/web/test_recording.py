@@ -16,10 +16,10 @@ import pytest
 from nonsuch.errors import LocalError
 from nonsuch.web import recording as module
 from nonsuch.web.observations import Observation
-from nonsuch.web.recording import FORMAT, Header, Recorder, Recording, read_recording
+from nonsuch.web.recording import FORMAT, Recorder, Recording, RecordingHeader, read_recording
 from tests.live.disks import create_with_room, is_private
 
-HEADER = Header(FORMAT, 1, "pool", "a pool", 100.0)
+HEADER = RecordingHeader(FORMAT, 1, "pool", "a pool", 100.0)
 
 
 def observations(count: int) -> list[Observation]:

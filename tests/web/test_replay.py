@@ -15,7 +15,7 @@ from nonsuch.web import timeline as module
 from nonsuch.web.fleet import Fleet, MessagesPassed, ProcessKilled, Unsupported
 from nonsuch.web.observations import observed_fact
 from nonsuch.web.picture import Picture
-from nonsuch.web.recording import FORMAT, Header, Recording
+from nonsuch.web.recording import FORMAT, Recording, RecordingHeader
 from nonsuch.web.replay import Replay
 from nonsuch.web.rows import About
 from tests.web.served import queued
@@ -25,7 +25,7 @@ COUNT = 3_000
 
 @pytest.fixture
 def recording() -> Recording:
-    recording = Recording(Header(FORMAT, 1, "pool", "a pool", 1000.0))
+    recording = Recording(RecordingHeader(FORMAT, 1, "pool", "a pool", 1000.0))
     told = [observed_fact(facts.JobAccepted("j", 0, 10**6, 1, "m"), "pool", 1000.0)]
     for number in range(COUNT):
         fact = facts.Worked("j", number * 100, number * 100 + 100, 0.1)
@@ -171,7 +171,7 @@ async def test_nothing_can_be_done_to_the_past(recording: Recording) -> None:
 
 
 def with_two_faults() -> Recording:
-    recording = Recording(Header(FORMAT, 1, "pool", "a pool", 0.0))
+    recording = Recording(RecordingHeader(FORMAT, 1, "pool", "a pool", 0.0))
     for at in range(1, 10):
         heartbeat = MessagesPassed(at, 1.0, (("miner-3", "miner-7"),))
         fact = ProcessKilled(f"miner-{at}") if at in (3, 7) else heartbeat
@@ -183,7 +183,7 @@ async def test_steps_go_from_event_to_event_and_then_to_the_end() -> None:
     replay = Replay(with_two_faults())
     for at, sentences in ((3, 1), (7, 2), (9, 2), (9, 2)):
         assert await replay.step() == f"The replay is paused, {at}.0 s after its beginning."
-        assert len(replay.feed.picture.board.told.rows) == sentences
+        assert len(replay.feed.picture.board.sentence_rows.rows) == sentences
 
 
 async def test_the_timeline_has_the_marks_of_moments_that_were_not_played_yet() -> None:
@@ -191,7 +191,7 @@ async def test_the_timeline_has_the_marks_of_moments_that_were_not_played_yet() 
         client = replay.feed.join()
         while b"miner-7 was killed" not in await queued(client):
             pass
-        assert not replay.feed.picture.board.told.rows
+        assert not replay.feed.picture.board.sentence_rows.rows
         await replay.seek(1.0)
         await replay.step()
         marks = replay.feed.picture.board.marks.rows.values()
@@ -199,7 +199,7 @@ async def test_the_timeline_has_the_marks_of_moments_that_were_not_played_yet() 
 
 
 async def test_an_empty_recording_can_be_played() -> None:
-    empty = Recording(Header(FORMAT, 1, "gossip", "", 5.0))
+    empty = Recording(RecordingHeader(FORMAT, 1, "gossip", "", 5.0))
     async with played(Replay(empty)) as replay:
         client = replay.feed.join()
         while not replay.feed.picture.about.paused:

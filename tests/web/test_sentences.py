@@ -15,8 +15,8 @@ from nonsuch.web.pictures.event_sentences import (
     MEMBERS_MAX,
     PAUSE_SECONDS,
     REPEATED_SECONDS_MAX,
-    TOLD_CHARACTERS_MAX,
-    TOLD_MAX,
+    SENTENCE_CHARACTERS_MAX,
+    SENTENCES_MAX,
     Again,
     Sentences,
     Words,
@@ -35,7 +35,7 @@ def test_the_same_fact_of_many_nodes_is_one_sentence() -> None:
     sentences = Sentences()
     seen = []
     for number in range(12):
-        sentences.tell_of(number / 10, "coordinator lost", f"agent-{number}", "agent", LOST)
+        sentences.notify_of(number / 10, "coordinator lost", f"agent-{number}", "agent", LOST)
         seen += texts(sentences)
     assert [seen[0], seen[1], seen[2], seen[3], seen[-1]] == [
         "agent-0 lost the coordinator: connection refused.",
@@ -58,42 +58,42 @@ def test_the_verb_is_that_of_several_nodes() -> None:
 def test_what_goes_on_stays_one_sentence_and_what_comes_again_later_is_another() -> None:
     sentences = Sentences()
     for at in (0.0, PAUSE_SECONDS, 2 * PAUSE_SECONDS):
-        sentences.tell_of(at, "lost", "a", "agent", LOST)
+        sentences.notify_of(at, "lost", "a", "agent", LOST)
     assert sentences.count == 1
-    sentences.tell_of(3.5 * PAUSE_SECONDS, "lost", "a", "agent", LOST)
+    sentences.notify_of(3.5 * PAUSE_SECONDS, "lost", "a", "agent", LOST)
     assert texts(sentences) == ["a lost the coordinator: connection refused."] * 2
 
 
 def test_what_goes_on_for_long_is_told_again_now_and_then() -> None:
     sentences = Sentences()
     for at in range(int(5 * REPEATED_SECONDS_MAX)):
-        sentences.tell_of(float(at), "lost", "a", "agent", LOST)
+        sentences.notify_of(float(at), "lost", "a", "agent", LOST)
     assert sentences.count == 5
 
 
 def test_another_cause_is_another_sentence() -> None:
     sentences = Sentences()
-    sentences.tell_of(0.0, "lost", "a", "agent", LOST)
-    sentences.tell_of(0.0, "lost", "b", "agent", Words(" lost the coordinator: timed out."))
-    sentences.tell_of(0.0, "lost", "c", "miner", LOST)
-    sentences.tell_of(0.0, "left", "d", "agent", LOST)
+    sentences.notify_of(0.0, "lost", "a", "agent", LOST)
+    sentences.notify_of(0.0, "lost", "b", "agent", Words(" lost the coordinator: timed out."))
+    sentences.notify_of(0.0, "lost", "c", "miner", LOST)
+    sentences.notify_of(0.0, "left", "d", "agent", LOST)
     assert sentences.count == 4
 
 
 def test_the_latest_sentence_is_the_last_though_it_began_before() -> None:
     sentences = Sentences()
-    sentences.tell_of(0.0, "lost", "a", "agent", LOST)
-    sentences.tell(1.0, "", "Something else.")
-    sentences.tell_of(2.0, "lost", "a", "agent", LOST)
+    sentences.notify_of(0.0, "lost", "a", "agent", LOST)
+    sentences.notify(1.0, "", "Something else.")
+    sentences.notify_of(2.0, "lost", "a", "agent", LOST)
     assert texts(sentences) == ["Something else.", "a lost the coordinator: connection refused."]
 
 
 def test_several_were_and_one_was() -> None:
     sentences = Sentences()
     words = Words(" was sent an invalid message by node-7: it was void.")
-    sentences.tell_of(0.0, "misbehaves", "a", "node", words)
+    sentences.notify_of(0.0, "misbehaves", "a", "node", words)
     assert texts(sentences) == ["a was sent an invalid message by node-7: it was void."]
-    sentences.tell_of(0.0, "misbehaves", "b", "node", words)
+    sentences.notify_of(0.0, "misbehaves", "b", "node", words)
     assert texts(sentences) == ["a and b were sent an invalid message by node-7: it was void."]
 
 
@@ -101,16 +101,16 @@ def test_a_terminal_gets_some_names_and_then_numbers_that_double() -> None:
     sentences = Sentences()
     for number in range(100):
         for _ in range(2):
-            sentences.tell_of(number / 10, "lost", f"a{number}", "agent", Words(" lost it."))
-    sentences.tell(10.0, "", "Something else.")
+            sentences.notify_of(number / 10, "lost", f"a{number}", "agent", Words(" lost it."))
+    sentences.notify(10.0, "", "Something else.")
     assert list(sentences.lines) == [
         *("a0 lost it.", "a1 lost it.", "a2 lost it."),
         *(f"So far, {count} agents lost it." for count in (4, 8, 16, 32, 64)),
         "Something else.",
     ]
-    for _ in range(2 * TOLD_MAX):
-        sentences.tell(11.0, "", "Something else.")
-    assert len(sentences.lines) == TOLD_MAX
+    for _ in range(2 * SENTENCES_MAX):
+        sentences.notify(11.0, "", "Something else.")
+    assert len(sentences.lines) == SENTENCES_MAX
 
 
 def test_what_is_told_of_the_same_again_says_how_often_and_what_the_last_was() -> None:
@@ -118,12 +118,12 @@ def test_what_is_told_of_the_same_again_says_how_often_and_what_the_last_was() -
     for number in range(1, 10):
         again = Again(" was caught", f"; the last: lie {number}.")
         words = Words(f" was caught: lie {number}.", "", again)
-        sentences.tell_of(float(number), "cheated", "a", "miner", words)
+        sentences.notify_of(float(number), "cheated", "a", "miner", words)
         if number == 1:
             assert texts(sentences) == ["a was caught: lie 1."]
     assert texts(sentences) == ["a was caught 9 times; the last: lie 9."]
     words = Words(" was caught: lie 10.", "", Again(" was caught"))
-    sentences.tell_of(9.0, "cheated", "b", "miner", words)
+    sentences.notify_of(9.0, "cheated", "b", "miner", words)
     assert texts(sentences) == ["a was caught 9 times; the last: lie 9.", "b was caught: lie 10."]
     assert list(sentences.lines) == [
         *(f"a was caught: lie {number}." for number in (1, 2, 3)),
@@ -136,7 +136,7 @@ def test_one_that_joins_again_does_not_change_the_line_about_others() -> None:
     sentences = Sentences()
     joined = Words(" joined, which makes 3.", "", Again(" joined"))
     for at, name in enumerate("abcaa"):
-        sentences.tell_of(float(at), "joined", name, "miner", joined)
+        sentences.notify_of(float(at), "joined", name, "miner", joined)
     first, second = sentences.table.rows.values()
     assert (first.text, first.until) == ("a, b and c joined.", 2.0)
     assert (second.text, second.at) == ("a joined 2 times.", 3.0)
@@ -146,26 +146,26 @@ def test_what_was_told_once_of_each_has_no_count() -> None:
     sentences = Sentences()
     words = Words(" joined, which makes 7.", "", Again(" joined"))
     for name in "abcd":
-        sentences.tell_of(0.0, "joined", name, "miner", words)
+        sentences.notify_of(0.0, "joined", name, "miner", words)
     assert texts(sentences) == ["4 miners joined."]
 
 
 def test_a_row_of_the_same_is_one_sentence_that_ends_with_a_new_one() -> None:
     sentences = Sentences()
-    sentences.tell_of(0.0, "lost", "a", "agent", LOST)
+    sentences.notify_of(0.0, "lost", "a", "agent", LOST)
     for number in range(5):
-        sentences.tell_frequent(1.0, "b", f"b won race {number}.", "races were won", "good")
+        sentences.notify_frequent(1.0, "b", f"b won race {number}.", "races were won", "good")
         # What goes on there is no new sentence.
-        sentences.tell_of(1.0, "lost", "a", "agent", LOST)
+        sentences.notify_of(1.0, "lost", "a", "agent", LOST)
     assert texts(sentences) == [
         "5 races were won; the last: b won race 4.",
         "a lost the coordinator: connection refused.",
     ]
-    sentences.tell(2.0, "c", "c was killed.", "fault")
-    sentences.tell_frequent(3.0, "d", "d won race 5.", "races were won", "good")
+    sentences.notify(2.0, "c", "c was killed.", "fault")
+    sentences.notify_frequent(3.0, "d", "d won race 5.", "races were won", "good")
     assert texts(sentences)[-2:] == ["c was killed.", "d won race 5."]
     sentences.end()
-    sentences.tell_frequent(4.0, "d", "d won race 6.", "races were won", "good")
+    sentences.notify_frequent(4.0, "d", "d won race 6.", "races were won", "good")
     assert texts(sentences)[-2:] == ["d won race 5.", "d won race 6."]
 
 
@@ -190,25 +190,25 @@ def test_there_are_never_too_many(told: list[tuple[float, str, int]]) -> None:
     sentences = Sentences()
     for at, name, cause in told:
         words = Words("", cause=str(cause), again=Again("") if cause % 2 else None)
-        sentences.tell_of(at, "lost", name, "agent", words)
+        sentences.notify_of(at, "lost", name, "agent", words)
         if cause % 3:
-            sentences.tell_frequent(at, name, "one", str(cause % 3))
+            sentences.notify_frequent(at, name, "one", str(cause % 3))
         sentences.check_invariants()
         sentences.table.check_invariants()
 
 
 def test_a_flood_keeps_its_bounds() -> None:
     sentences = Sentences()
-    for number in range(2 * TOLD_MAX):
-        sentences.tell_of(0.0, "lost", "a", "agent", Words("", cause=str(number)))
+    for number in range(2 * SENTENCES_MAX):
+        sentences.notify_of(0.0, "lost", "a", "agent", Words("", cause=str(number)))
     assert len(sentences._repeated) == CAUSES_MAX
     for number in range(2 * MEMBERS_MAX):
-        sentences.tell_of(0.0, "lost", f"agent-{number}", "agent", LOST)
+        sentences.notify_of(0.0, "lost", f"agent-{number}", "agent", LOST)
     sentences.check_invariants()
-    assert len(sentences.table.rows) == TOLD_MAX
-    sentences.tell_of(0.0, "lost", "a" * 10**5, "agent", Words("x" * 10**5, "y" * 10**5))
-    assert len(texts(sentences)[-1]) == TOLD_CHARACTERS_MAX
-    sentences.tell_of(0.0, "lost", "agent-1", "agent", LOST)
+    assert len(sentences.table.rows) == SENTENCES_MAX
+    sentences.notify_of(0.0, "lost", "a" * 10**5, "agent", Words("x" * 10**5, "y" * 10**5))
+    assert len(texts(sentences)[-1]) == SENTENCE_CHARACTERS_MAX
+    sentences.notify_of(0.0, "lost", "agent-1", "agent", LOST)
     assert texts(sentences)[-1] == "1,000 agents lost the coordinator: connection refused."
 
 

@@ -10,7 +10,7 @@ import pytest
 from nonsuch import LocalError
 from nonsuch.study.experiments.selfish import SelfishMining
 from nonsuch.study.parameter_values import Given, points_of
-from nonsuch.study.runs import Job
+from nonsuch.study.runs import PointJob
 from nonsuch.study.web.fleet import StudyFleet
 from nonsuch.study.web.plot import StudyPlot
 from tests.study.coin import Coin
@@ -18,7 +18,7 @@ from tests.study.coin import Coin
 
 def _jobs(experiment, **values):
     given = {name: Given(value, name) for name, value in values.items()}
-    return [Job(experiment, point) for point in points_of(experiment, given)]
+    return [PointJob(experiment, point) for point in points_of(experiment, given)]
 
 
 def _fleet(jobs):

@@ -23,7 +23,7 @@ import time
 import pytest
 
 import dev
-from nonsuch.system.sockets import reserved
+from nonsuch.system.sockets import reserve_port
 from tests.windows import wine
 
 MIXED = "tests/windows/test_mixed.py"
@@ -49,7 +49,7 @@ def reserved_pool_port() -> contextlib.AbstractContextManager:
     """Keep Linux's tests from the port of a killed pool: they cannot see Wine's reservation."""
     for _ in range(600):
         with contextlib.suppress(OSError):
-            return reserved("127.0.0.1", 7270)
+            return reserve_port("127.0.0.1", 7270)
         time.sleep(0.1)
     return contextlib.nullcontext()  # Another program has the port for good.
 

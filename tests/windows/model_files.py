@@ -132,7 +132,7 @@ class Windows:
 
     def _call(self, real, function, *arguments):
         self.meanwhile()
-        name, _ = function._place
+        name, _ = function._symbol
         if name == "CreateFileW":
             self._touch(Path(arguments[0]))
         if name == "MoveFileExW":

@@ -133,9 +133,9 @@ def test_no_child_outlives_a_parent_that_is_killed():
 def test_no_child_outlives_a_parent_that_is_killed_while_it_starts_the_child():
     code = """
 import os, sys
-from nonsuch.system import jobs, processes
+from nonsuch.system import job_objects, processes
 group = processes.Group(processes.Lifeline())
-jobs.Job.adopt = lambda _, number: (print(number, flush=True), input(), os._exit(7))
+job_objects.JobObject.adopt = lambda _, number: (print(number, flush=True), input(), os._exit(7))
 group.start([sys.executable])
 """
     piped = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}

@@ -16,10 +16,10 @@ from nonsuch.cli.access import read_token
 from nonsuch.cli.commands import submissions
 from nonsuch.errors import LocalError
 from nonsuch.live.data_folders import LOCK, kept_folder, remove_abandoned, temporary_folder
-from nonsuch.live.journal import Journal, JournalUsed
+from nonsuch.live.journal import Journal, JournalInUse
 from nonsuch.live.journal import file as journalfile
 from nonsuch.live.journal.backups import back_up, mend, restore
-from nonsuch.networks.bitcoin.bitcoind.block_store import KeptBlocks
+from nonsuch.networks.bitcoin.bitcoind.block_store import BlockStore
 from nonsuch.networks.contest.cli.check import check
 from nonsuch.networks.contest.cli.marks_files import MarksFiles
 from nonsuch.networks.contest.cli.marks_tables import CHAIN, SCORES
@@ -35,7 +35,7 @@ from nonsuch.system.durable_files import (
     write_result,
 )
 from nonsuch.system.locks import lock_bytes
-from nonsuch.system.permissions import private_folder
+from nonsuch.system.permissions import ensure_private_folder
 from tests.cli.test_contest_marks import journal_of
 from tests.live.disks import is_private
 from tests.networks.contest.room import Room
@@ -71,7 +71,7 @@ def names_in(folder):
 
 @pytest.fixture
 def path(tmp_path, monkeypatch):
-    monkeypatch.setattr(journalfile, "ANEW_BYTES_MIN", 100)
+    monkeypatch.setattr(journalfile, "REWRITE_BYTES_MIN", 100)
     return tmp_path / "pool.journal"
 
 
@@ -129,7 +129,7 @@ def test_a_journal_is_replaced_beside_a_scanner_and_is_never_free(path, windows,
     def second_pool():
         # From the moment in which the draft exists until it has taken the journal's place.
         if path.with_name(".pool.journal.new").exists():
-            with pytest.raises(JournalUsed):
+            with pytest.raises(JournalInUse):
                 opened(path)
             refused.append(True)
 
@@ -144,7 +144,7 @@ def test_a_second_pool_is_refused_by_every_spelling(path, monkeypatch):
     monkeypatch.chdir(path.parent)
     with opened(path):
         for spelling in (str(path).upper(), path.name, f"\\\\?\\{path}", f"{path}."):
-            with pytest.raises(JournalUsed):
+            with pytest.raises(JournalInUse):
                 opened(Path(spelling))
         os.link(path, "link")
         with pytest.raises(LocalError, match="link is open in another program"):
@@ -164,7 +164,7 @@ def test_others_read_a_running_journal_but_cannot_change_it(path, windows):
 
 
 def test_the_lock_of_a_chain_leaves_its_files_readable(tmp_path):
-    with contextlib.closing(KeptBlocks(tmp_path)) as kept:
+    with contextlib.closing(BlockStore(tmp_path)) as kept:
         kept.read(print)
         kept.add(b"block\n")
         kept.write()
@@ -279,7 +279,7 @@ def test_a_kill_frees_the_journal_and_the_temporary_folder(path):
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
     with subprocess.Popen(command, env=environment, **pipes) as process:
         assert process.stdout.readline()
-        with pytest.raises(JournalUsed):
+        with pytest.raises(JournalInUse):
             opened(path)
         remove_abandoned(path.parent)
         assert [*path.parent.glob("nonsuch-*/j")]
@@ -301,7 +301,7 @@ class Lesson:
 
     def mines(self):
         self.room.mines(self._anna, "anna")
-        self._files._write(*self._files._news())
+        self._files._write_or_warn(*self._files._snapshot_tables())
 
 
 @pytest.mark.parametrize("name", [SCORES, CHAIN])
@@ -322,7 +322,7 @@ def test_a_contest_goes_on_while_excel_has_a_file(tmp_path, windows, caplog, nam
         (told,) = caplog.messages
         assert f"{path} is open in another program" in told
         assert spare.name in told
-    lesson._files._write(*lesson._files._news())
+    lesson._files._write_or_warn(*lesson._files._snapshot_tables())
     assert (path.read_bytes(), names_in(tmp_path)) == (newest, names)
     assert check(tmp_path) == 0
 
@@ -348,10 +348,10 @@ def test_the_marks_of_a_class_wait_for_excel_only_at_the_end(tmp_path, windows, 
     monkeypatch.setattr(submissions, "page_of", str)
     anna = namedtuple("Submission", "name")("Con")
     marking = SimpleNamespace(ready=[anna], reports={anna: 1}, separator=",", table=lambda: [["a"]])
-    kept = submissions._Files(marking, tmp_path, None)
+    kept = submissions._OutputFolder(marking, tmp_path, None)
     (tmp_path / "marks.csv").touch()
     with held(tmp_path / "marks.csv", EXCEL):
-        kept.keep(anna)
+        kept.save_reports(anna)
         assert windows.seconds == 0
         assert kept.finish().read_bytes().endswith(b"a\r\n")
     assert names_in(tmp_path) == {"marks.csv", "marks.new-1.csv", "reports"}
@@ -389,7 +389,7 @@ def test_secrets_are_private_in_a_public_folder_and_a_file_keeps_its_list(tmp_pa
     ],
 )
 def test_lists_are_read_as_windows_writes_them(text, reads, writes):
-    me = access_lists.text_of(access_lists.own_user())
+    me = access_lists.format_sid(access_lists.own_user_sid())
     found = descriptor(f"O:{me}{text.format(me=me)}")
     assert access_lists.is_ours(found)
     assert access_lists.others_may(found, access_lists.READING) == reads
@@ -408,7 +408,7 @@ def test_code_is_not_loaded_from_a_folder_that_others_may_write(tmp_path, monkey
 
 
 def test_a_token_that_others_can_read_is_reported(tmp_path, capsys):
-    private_folder(tmp_path / "own")
+    ensure_private_folder(tmp_path / "own")
     write_private(token := tmp_path / "own" / "token", b"a secret of some length")
     read_token(token)
     assert not capsys.readouterr().err

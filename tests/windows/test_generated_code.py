@@ -65,7 +65,7 @@ def test_a_scan_finds_the_right_nonce_and_keeps_the_registers_of_its_caller(name
     prototype = ctypes.CFUNCTYPE(ctypes.c_int32, *[ctypes.c_void_p] * 3)
     call = jit.compile_functions(caller(), processor, {"call": prototype})["call"]
     field = Field(presets.bitcoin(bytes(range(76))), 4)
-    scan = backends.compiled(field.layout, backend, processor)
+    scan = backends.compiled_scan(field.layout, backend, processor)
 
     def watched(job) -> int:
         before = os.urandom(SIZE)

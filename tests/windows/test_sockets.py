@@ -14,7 +14,7 @@ from nonsuch.live import udp
 from nonsuch.live.driver import Node
 from nonsuch.live.run import run
 from nonsuch.live.sockets import outgoing
-from nonsuch.live.sockets.proxies import Relays
+from nonsuch.live.sockets.proxies import Proxies
 from nonsuch.live.tcp import Listener
 from nonsuch.networks.pool.messages import Beat, Hello, Welcome
 from nonsuch.networks.pool.pool import Pool
@@ -35,7 +35,7 @@ KINDS = (socket.SOCK_STREAM, socket.SOCK_DGRAM)
 
 
 def ours(kind, host):
-    made = sockets.bound(socket.AF_INET, kind, (host, PORT), *sockets.REUSE)
+    made = sockets.bound_socket(socket.AF_INET, kind, (host, PORT), *sockets.REUSE)
     made.listen()
     return made
 
@@ -111,14 +111,14 @@ def test_a_closed_port_stops_no_reader_of_datagrams(monkeypatch):
             assert [each.message for each in await heard.get()] == [f"block {number}"]
         await node.close()
 
-    with sockets.bound(socket.AF_INET, socket.SOCK_DGRAM, (HOST, 0)) as peer:
+    with sockets.bound_socket(socket.AF_INET, socket.SOCK_DGRAM, (HOST, 0)) as peer:
         run_in_loop(asyncio.wait_for(play(peer), 60))
     assert len(raised) == 3 * (udp.READS_MAX + 1)
 
 
 def test_a_link_goes_on_after_its_datagram_was_refused(monkeypatch):
     async def play(one, other):
-        relays, loop = Relays(random.Random(1)), asyncio.get_running_loop()
+        relays, loop = Proxies(random.Random(1)), asyncio.get_running_loop()
         passed = asyncio.Event()
         relays.passes = lambda *_: passed.set()
         ports = await relays.join("one", one.getsockname()[1], "other", other.getsockname()[1])
@@ -131,7 +131,7 @@ def test_a_link_goes_on_after_its_datagram_was_refused(monkeypatch):
         await relays.close()
 
     place = socket.AF_INET, socket.SOCK_DGRAM, (HOST, 0)
-    with sockets.bound(*place) as one, sockets.bound(*place) as other:
+    with sockets.bound_socket(*place) as one, sockets.bound_socket(*place) as other:
         run_in_loop(asyncio.wait_for(play(one, other), 60))
 
 
@@ -140,16 +140,16 @@ async def test_a_call_to_all_addresses_reaches_this_machine(monkeypatch):
     model.no_calls_to_zeros(monkeypatch)
     with socket.create_server((HOST, 0)) as server:
         port = server.getsockname()[1]
-        with await outgoing.connected("0.0.0.0", port, outgoing.resolved) as raw:
+        with await outgoing.connect_host("0.0.0.0", port, outgoing.resolve_tcp) as raw:
             assert raw.getpeername() == (HOST, port)
 
 
 async def test_a_slow_refusal_is_told_as_a_refusal(monkeypatch):
-    monkeypatch.setattr(outgoing, "AGAIN_SECONDS", 0.05)
+    monkeypatch.setattr(outgoing, "RETRY_SECONDS", 0.05)
     monkeypatch.setattr(outgoing, "ATTEMPTS_MAX", 10**6)  # A call ends before this limit.
     model.slow_refusals(monkeypatch, 0.05)
     with pytest.raises(ConnectionRefusedError):
-        await asyncio.wait_for(outgoing.connected(HOST, 1, outgoing.resolved), 20)
+        await asyncio.wait_for(outgoing.connect_host(HOST, 1, outgoing.resolve_tcp), 20)
 
 
 @WINDOWS

@@ -118,7 +118,7 @@ def test_no_worker_outlives_a_killed_command(name: str) -> None:
 
 WAITS = """
 import asyncio, nonsuch
-from nonsuch.search.engines.background_loop import Loop
+from nonsuch.search.engines.background_loop import BackgroundLoop
 
 def say(*_):
     print(flush=True)
@@ -129,7 +129,7 @@ async def endless():
 
 for wait in (
     lambda: nonsuch.solve("x", 10**18, progress=lambda _, once=iter([say]): next(once, int)()),
-    lambda: Loop("beside").run(endless(), 1000),
+    lambda: BackgroundLoop("beside").run(endless(), 1000),
 ):
     try:
         wait()

@@ -50,7 +50,7 @@ def ranges(n):
 
 
 def job(n):
-    question = submitting._question(Subject.of("hello"), None, n(5), n(127))
+    question = submitting._validated_question(Subject.of("hello"), None, n(5), n(127))
     return msgspec.json.encode(submitting.request_of(question, "job"))
 
 

@@ -31,7 +31,7 @@ def tiny(
 
     Example: nonsuch tiny bob --port 7401 --call 7400
     """
-    dial = {each: Address(*parse_address(each, "--call", PLAN.port), Wire) for each in call or ()}
+    dial = {text: Address(*parse_address(text, "--call", PLAN.port), Wire) for text in call or ()}
     core = Miner(name, dial, chosen_target(target) or TARGET, new_rng())
     return Service(
         core,

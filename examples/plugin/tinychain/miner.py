@@ -31,7 +31,7 @@ class Miner(Server[Session]):
         self.heights = {ROOT: 0}
         self.orphans: dict[str, Block] = {}  # By the hash of their parent.
         self.tip, self.task = ROOT, 0
-        self.links = [Link(self, rng, name=each) for each in neighbours]
+        self.links = [Link(self, rng, name=name) for name in neighbours]
 
     def on_started(self, event: Started) -> None:
         for block in event.records:

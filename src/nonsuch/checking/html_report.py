@@ -17,7 +17,7 @@ from nonsuch.checking.results import (
     points,
     summary,
 )
-from nonsuch.text.tables import escape_markup
+from nonsuch.text.rows import escape_markup
 
 _BEGINNING = """<!doctype html>
 <html lang="en">

@@ -18,7 +18,7 @@ from nonsuch.class_lists.rows import ListRow
 from nonsuch.errors import LocalError
 from nonsuch.text.csv_files import fold_name, table_bytes
 from nonsuch.text.formatting import plural
-from nonsuch.text.tables import escape_markup
+from nonsuch.text.rows import escape_markup
 
 GRADEBOOK = "gradebook.csv"
 

@@ -154,10 +154,10 @@ def _command_lines(
     name = re.sub(r"[^\w-]", "-", str(context.params.get("name")))
     tcp = "tcps" if context.params.get("tls_cert") else "tcp"
     command = way.command.format(
-        place=address,
+        address=address,
         name=name,
         call=f"nc {call.host} {ports[0]}",
-        places=" ".join(str(HostPort(call.host, port)) for port in ports),
+        addresses=" ".join(str(HostPort(call.host, port)) for port in ports),
         tcp=tcp,
         program=program_elsewhere(),
     )

@@ -12,13 +12,13 @@ import msgspec
 
 from nonsuch import registry
 from nonsuch.fleets.node_log import write_fact
-from nonsuch.fleets.processes import LiarOrder, ProcessFleet
+from nonsuch.fleets.processes import Order, ProcessFleet
 from nonsuch.live.run import run
 
 
 def main() -> None:
     """Run the lying member of the order in the arguments until a signal comes."""
-    order = msgspec.json.decode(sys.argv[1], type=LiarOrder)
+    order = msgspec.json.decode(sys.argv[1], type=Order)
     network = registry.find(order.network)
     liar = network.load_class(network.processes, ProcessFleet).liar  # type: ignore[type-abstract]
     assert liar is not None, "otherwise the fleet makes no order"

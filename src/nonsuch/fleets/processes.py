@@ -37,7 +37,7 @@ from nonsuch.text.program_name import program
 from nonsuch.web.observations import LINE, Observation, event_name, observed_line
 from nonsuch.web.rows import About
 
-__all__ = ["Arguments", "Demonstrated", "LiarOrder", "Ports", "ProcessFleet", "at"]
+__all__ = ["Arguments", "Demonstrated", "Order", "Ports", "ProcessFleet", "at"]
 
 LIAR = command_of("nonsuch.fleets.liar")
 
@@ -74,7 +74,7 @@ def at(port: int) -> str:
     return f"{HOST}:{port}"
 
 
-class LiarOrder(msgspec.Struct, frozen=True):
+class Order(msgspec.Struct, frozen=True):
     """What a lying member knows: its `port`, the `ports` that it calls, and the `target` in digits.
 
     The order is part of a command line, which other users of the machine can read. So it holds no
@@ -133,7 +133,7 @@ class ProcessFleet(ControlledFleet):
     uses: ClassVar[tuple[str, ...]] = ()
     """Options of `nonsuch up` that only some networks use: "device" and "token_file"."""
 
-    liar: ClassVar[Callable[[LiarOrder, EmitFact], Node] | None] = None
+    liar: ClassVar[Callable[[Order, EmitFact], Node] | None] = None
     """Makes a lying member in its own process. The second argument logs a fact."""
 
     def __init__(
@@ -270,7 +270,7 @@ class ProcessFleet(ControlledFleet):
         port = host.port(name) if self.members_listen or not is_member else 0
         if is_member and self._about.liar:
             shared = host.threads, self.rate, self.target, TOKEN_VARIABLE
-            order = LiarOrder(self.plan.network, name, port, ports, *shared)
+            order = Order(self.plan.network, name, port, ports, *shared)
             lying = Child(name, (msgspec.json.encode(order).decode(),), LIAR, variables=variables)
         member = member._replace(address=at(port) if port else "")
         self._processes[name] = NodeProcess(member, child, lying)

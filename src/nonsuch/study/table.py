@@ -12,7 +12,7 @@ from nonsuch.errors import LocalError
 from nonsuch.study.code_hash import program_text
 from nonsuch.study.experiment import Experiment, Measure, Point, Run, Theory, Value
 from nonsuch.study.statistics import Estimate, corrected, distance, estimate
-from nonsuch.text.tables import columns_of
+from nonsuch.text.rows import columns_of
 from nonsuch.text.user_scripts import describe_mistake
 from nonsuch.version import __version__
 

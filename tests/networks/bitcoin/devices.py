@@ -19,7 +19,7 @@ from nonsuch.networks.bitcoin.messages import (
 )
 from nonsuch.networks.bitcoin.node_messages import BlockAsked, ChainAsked, FoundBlock, NewTemplate
 from nonsuch.networks.bitcoin.pool.jobs import EXTRANONCE2_BYTES
-from nonsuch.networks.bitcoin.pool.pool import Pool
+from nonsuch.networks.bitcoin.pool.pool import StratumPool
 from nonsuch.networks.bitcoin.pool.settings import PoolSettings
 from nonsuch.networks.bitcoin.stratum import MinerWire, PoolWire
 from nonsuch.networks.bitcoin.template import Template
@@ -40,7 +40,7 @@ SOLO = PoolSettings(address=OWNER, difficulty=1e-8, difficulty_min=1e-9)
 CLASS = PoolSettings(chain="regtest", difficulty=1e-8, difficulty_min=1e-9)
 
 
-class PoolBench(Bench[Pool]):
+class PoolBench(Bench[StratumPool]):
     """A pool, its devices, and what it has sent to the Bitcoin node."""
 
     def __init__(
@@ -51,7 +51,9 @@ class PoolBench(Bench[Pool]):
         hash_share: HashShare | None = None,
         key: str = "",
     ) -> None:
-        super().__init__(Pool(settings, random.Random(seed), 0.0, hash_share, key), now=100.0)
+        super().__init__(
+            StratumPool(settings, random.Random(seed), 0.0, hash_share, key), now=100.0
+        )
         self.devices: dict[int, Device] = {}
         self.blocks: list[FoundBlock] = []
         self.asked: list[BlockAsked] = []

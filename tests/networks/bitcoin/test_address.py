@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin.address import (
     MistypedAddress,
+    format_address,
     output_script,
     read_address,
-    shown_address,
 )
 
 DATA = json.loads(
@@ -25,7 +25,7 @@ SEGWIT, REFUSED, KEYS = DATA["segwit"], DATA["refused"], DATA["private_keys"]
 def test_segwit_addresses_of_every_version_have_their_script(address: str, script: str) -> None:
     chain = "main" if address.lower().startswith("bc") else "signet"
     assert output_script(address, chain).hex() == script
-    assert shown_address(bytes.fromhex(script), chain) == address.lower()
+    assert format_address(bytes.fromhex(script), chain) == address.lower()
 
 
 @pytest.mark.parametrize(("address", "reason"), REFUSED)
@@ -37,16 +37,16 @@ def test_invalid_segwit_addresses_are_refused(address: str, reason: str) -> None
 def test_old_addresses_have_their_script() -> None:
     address, script = DATA["key_hash"]
     assert output_script(address, "main").hex() == script
-    assert shown_address(bytes.fromhex(script), "main") == address
+    assert format_address(bytes.fromhex(script), "main") == address
     address, script = DATA["script_hash"]
     for chain in ("test", "testnet4", "signet", "regtest"):
         assert output_script(address, chain).hex() == script
-        assert shown_address(bytes.fromhex(script), chain) == address
+        assert format_address(bytes.fromhex(script), chain) == address
 
 
 @pytest.mark.parametrize("script", ["", "51", "6a04deadbeef", "0003abcdef", "51" + "02" * 4])
 def test_a_script_without_an_address_shows_none(script: str) -> None:
-    assert not shown_address(bytes.fromhex(script), "main")
+    assert not format_address(bytes.fromhex(script), "main")
 
 
 @pytest.mark.parametrize("address", [DATA["key_hash"][0], DATA["script_hash"][0], SEGWIT[0][0]])

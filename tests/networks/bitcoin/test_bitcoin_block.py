@@ -8,7 +8,7 @@ import pytest
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin.bitcoind.transactions import read_transaction
-from nonsuch.networks.bitcoin.block import VERSION_MASK, Job, offered_version
+from nonsuch.networks.bitcoin.block import VERSION_MASK, MiningJob, offered_version
 from nonsuch.networks.bitcoin.coinbase import SCRIPT_BYTES_MAX, Coinbase, compact_size, height_push
 from nonsuch.networks.bitcoin.pool.shares import ShareRefusal, rolled_version
 from nonsuch.work.presets import bitcoin
@@ -27,7 +27,7 @@ def test_the_share_of_a_real_miner_gives_the_header_that_a_real_node_accepted() 
     head, tail = bytes.fromhex(notify["coinb1"]), bytes.fromhex(notify["coinb2"])
     branches = tuple(bytes.fromhex(branch) for branch in notify["branches"])
     found = msgspec.structs.replace(template(485, parent), branches=branches)
-    job = Job(found, Coinbase(head, tail, 8, has_witness=True))
+    job = MiningJob(found, Coinbase(head, tail, 8, has_witness=True))
     extranonces = bytes.fromhex(share["extranonce1"] + submit["extranonce2"])
     ntime, nonce, version = (
         int(digits, 16) for digits in (submit["ntime"], submit["nonce"], notify["version"])

@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from nonsuch.networks.bitcoin.block import Job
+from nonsuch.networks.bitcoin.block import MiningJob
 from nonsuch.networks.bitcoin.coinbase import Coinbase
 from nonsuch.networks.bitcoin.template import Template
 from nonsuch.work.presets import bitcoin
@@ -81,11 +81,11 @@ class Chain:
         return tuple(Transaction.spending(each, subsidy(1), script) for each in oldest)
 
 
-def job_of(found: Template) -> Job:
-    return Job(found, Coinbase.of(found, ANYONE, tag=b"/nonsuch/"))
+def job_of(found: Template) -> MiningJob:
+    return MiningJob(found, Coinbase.of(found, ANYONE, tag=b"/nonsuch/"))
 
 
-def mined(job: Job, *, wins: bool = True, **fields: int) -> str:
+def mined(job: MiningJob, *, wins: bool = True, **fields: int) -> str:
     """The block, with the first nonce that solves it, or with `wins=False` does not."""
     chosen = {"timestamp": job.template.timestamp, "version": VERSION} | fields
     header = job.header(EXTRANONCES, nonce=0, **chosen)

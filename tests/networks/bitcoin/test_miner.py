@@ -34,16 +34,16 @@ from nonsuch.networks.bitcoin.messages import (
     SuggestDifficulty,
 )
 from nonsuch.networks.bitcoin.miner import facts
-from nonsuch.networks.bitcoin.miner.headers import Part, Work
-from nonsuch.networks.bitcoin.miner.link import SILENCE_SECONDS, Link, Login
+from nonsuch.networks.bitcoin.miner.headers import Extranonce, Work
+from nonsuch.networks.bitcoin.miner.link import SILENCE_SECONDS, Login, Stratum1Link
 from nonsuch.networks.bitcoin.miner.miner import (
     BATCH_SHARES,
     OLD_SECONDS,
     SLOTS_MAX,
     UNANSWERED_MAX,
-    Miner,
+    StratumMiner,
 )
-from nonsuch.networks.bitcoin.miner.share_counts import REFUSED_TOLD
+from nonsuch.networks.bitcoin.miner.share_counts import REFUSED_REPORTED
 from nonsuch.networks.bitcoin.stratum import MinerWire
 from nonsuch.node import (
     LOCAL,
@@ -99,7 +99,7 @@ class Bench:
     """A miner, its clock and its pool, with `check_invariants` after every event."""
 
     def __init__(self, *, subscribed: bool = True, login: Login | None = None) -> None:
-        self.miner = Miner(login or Login("me.pc", "secret"), random.Random(0))
+        self.miner = StratumMiner(login or Login("me.pc", "secret"), random.Random(0))
         self.now = 100.0
         self.peer = 0
         self.happens(Started())
@@ -259,7 +259,7 @@ def test_it_waits_for_a_pool_that_falls_behind_with_its_answers() -> None:
 
 @pytest.mark.parametrize("size", [1, 4])
 def test_no_two_headers_are_the_same(size: int) -> None:
-    work = Work(JOB, Part(FIRST, size), bdiff_target(1), 700, 0.0)
+    work = Work(JOB, Extranonce(FIRST, size), bdiff_target(1), 700, 0.0)
     headers = [work.header(number) for number in range(700, 700 + 5 * 256)]
     assert len({each.puzzle for each in headers}) == len(headers)
     seconds = {each.timestamp - JOB.timestamp for each in headers}
@@ -324,7 +324,7 @@ def test_a_new_extranonce_counts_from_the_next_job() -> None:
     assert not bench.hears(SetExtranonce(b"\7\7", 2))
     (search,) = searches(bench.hears(later("2")))
     header = bench.miner._searches[search.task].header
-    assert header.work.part == Part(b"\7\7", 2)
+    assert header.work.extranonce == Extranonce(b"\7\7", 2)
     assert len(header.extranonce2) == 2
 
 
@@ -394,7 +394,7 @@ def test_refused_shares_are_counted_by_their_reasons() -> None:
         following = bench.finds(search, search.nonces.start)
         (search,) = searches(following)
         effects = bench.hears(Refused(said(following)[0].id, code, reason))
-    assert told(effects)[-1] == facts.SharesRefused(REFUSED_TOLD, "Low difficulty")
+    assert told(effects)[-1] == facts.SharesRefused(REFUSED_REPORTED, "Low difficulty")
     state = bench.miner.statistics(bench.now)
     assert (state.accepted, state.stale, state.refused) == (0, 1, {"Low difficulty": 9})
 
@@ -520,7 +520,7 @@ def test_a_pool_that_does_not_answer_shares_is_called_again() -> None:
     bench, search = at_work()
     bench.now += 60
     bench.finds(search, NONCE)
-    bench.now += Link.share_seconds_max - 1
+    bench.now += Stratum1Link.share_seconds_max - 1
     (search,) = searches(bench.hears(later("2")))
     late = Close(1, "the pool does not answer shares")
     assert bench.passes(2.0) == [late, Cancel(search.task)]

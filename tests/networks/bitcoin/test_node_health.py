@@ -7,12 +7,12 @@ import pytest
 from nonsuch.networks.bitcoin.difficulty import HASHES, REGTEST_BITS
 from nonsuch.networks.bitcoin.messages import Accepted
 from nonsuch.networks.bitcoin.miner.link import RETRY_SECONDS_MAX, Login
-from nonsuch.networks.bitcoin.miner.miner import Miner
+from nonsuch.networks.bitcoin.miner.miner import StratumMiner
 from nonsuch.networks.bitcoin.node_messages import BlockJudged, NewTemplate, NodeTold
 from nonsuch.networks.bitcoin.plan import PLAN
 from nonsuch.networks.bitcoin.pool import facts
 from nonsuch.networks.bitcoin.pool.node_health import NO_NODE
-from nonsuch.networks.bitcoin.pool.pool import Pool
+from nonsuch.networks.bitcoin.pool.pool import StratumPool
 from nonsuch.networks.bitcoin.pool.settings import PoolSettings
 from nonsuch.networks.bitcoin.scenarios.node import Follower, SimulatedNode
 from nonsuch.node import Close, Listen, Tick
@@ -135,10 +135,10 @@ def test_a_miner_cannot_connect_during_the_outage_and_returns_by_itself() -> Non
     world = World(1)
     node = SimulatedNode(world, REGTEST_BITS, 0.1)
     settings = PoolSettings(chain="regtest", difficulty=4 / HASHES, difficulty_min=4 / HASHES)
-    pool = Pool(settings, world.new_rng())
+    pool = StratumPool(settings, world.new_rng())
     world.add("pool", lambda: pool, listens=True, local=lambda message: follower.send(message))
     follower = Follower(node, "pool", pool)
-    miner = Miner(Login("alice"), world.new_rng())
+    miner = StratumMiner(Login("alice"), world.new_rng())
     world.add("miner", lambda: miner, hash_rate=0.2, dials="pool", wires=PLAN.wires)
     assert world.run_until(lambda: bool(node.mined), 600)
     node.leave(2 * OUTAGE)

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin.messages import Code, Refused
 from nonsuch.networks.bitcoin.pool import facts
-from nonsuch.networks.bitcoin.pool.payout import InvalidAccount, check_user, own_payee, payee_of
+from nonsuch.networks.bitcoin.pool.payout import InvalidAccount, own_payee, payee_of, validate_user
 from tests.networks.bitcoin.devices import OWNER, OWNER_SCRIPT, PoolBench
 
 DATA = json.loads(
@@ -116,11 +116,11 @@ def test_the_owner_of_a_pool_may_paste_a_payment_request() -> None:
 
 def test_no_pool_gets_a_private_key_or_a_mistyped_address_as_a_user() -> None:
     for user in ("anna", "bc1fan", f"{OLD}.rig", TESTNET, DATA["elsewhere"][2][0], "a" * 30):
-        check_user(user)
+        validate_user(user)
     letters_for_one = (f"bcl{OWNER[3:]}", f"l{OLD[1:]}.rig")
     for user in (KEY, f"{KEY}.rig", f"{OLD[:-1]}b.rig", f"{OWNER[:-1]}q", *letters_for_one):
         with pytest.raises(LocalError, match="your wallet"):
-            check_user(user)
+            validate_user(user)
 
 
 @given(st.text(st.characters(categories=("L", "N")), min_size=25, max_size=256), st.text())

@@ -9,15 +9,21 @@ import msgspec
 import pytest
 
 from nonsuch.core import BaseCore
-from nonsuch.networks.bitcoin.address import shown_address
-from nonsuch.networks.bitcoin.bitcoind.interface import mined
+from nonsuch.networks.bitcoin.address import format_address
+from nonsuch.networks.bitcoin.bitcoind.interface import parse_mined_block
 from nonsuch.networks.bitcoin.bitcoind.transactions import read_block
 from nonsuch.networks.bitcoin.difficulty import HASHES
 from nonsuch.networks.bitcoin.messages import Authorize, Subscribe
 from nonsuch.networks.bitcoin.node_messages import ChainTold
 from nonsuch.networks.bitcoin.pool import facts, share_window
 from nonsuch.networks.bitcoin.pool.records import WindowWork, decode_record, encode_record
-from nonsuch.networks.bitcoin.pool.reward_split import DRAWS, OUTPUT_MIN, Split, drawn, parts_of
+from nonsuch.networks.bitcoin.pool.reward_split import (
+    DRAWS,
+    OUTPUT_MIN,
+    Split,
+    draw_outputs,
+    earned_satoshis,
+)
 from nonsuch.networks.bitcoin.pool.settings import PoolSettings
 from nonsuch.networks.bitcoin.pool.share_audit import SharedBlock, shared_blocks, unexplained_blocks
 from nonsuch.networks.bitcoin.pool.share_window import (
@@ -84,7 +90,7 @@ def test_a_restart_changes_no_satoshi_and_the_disk_stays_small() -> None:
     assert len(bench.disk.records) <= SLICES + 1 + SLICE_RECORDS_MAX
     again = WindowBench(2e5, bench.disk)
     before, after = bench.window.works(), again.window.works()
-    assert parts_of(before, REWARD) == parts_of(after, REWARD)
+    assert earned_satoshis(before, REWARD) == earned_satoshis(after, REWARD)
     again.add(ALICE, 5.0)
 
 
@@ -157,7 +163,7 @@ def test_a_share_earns_the_same_whatever_the_others_do(others: tuple[int, int]) 
 
 
 def test_all_satoshis_are_paid_and_ties_do_not_depend_on_the_order() -> None:
-    parts = parts_of({CAROL: 1.0, ALICE: 1.0, BOB: 1.0}, 100)
+    parts = earned_satoshis({CAROL: 1.0, ALICE: 1.0, BOB: 1.0}, 100)
     assert parts == {ALICE: 34, BOB: 33, CAROL: 33}
     outputs = Split({CAROL: 1.0, BOB: 2.0, ALICE: 1.0}, 500, bytes(32)).outputs(REWARD)
     assert outputs == ((REWARD // 2, BOB), (REWARD // 4, ALICE), (REWARD // 4, CAROL))
@@ -182,7 +188,7 @@ def test_over_all_draws_each_address_gets_its_part(
     paid = Counter[bytes]()
     draws = range(0, drawn_for, 10)
     for draw in draws:
-        outputs = drawn(owed, count, draw * DRAWS // drawn_for)
+        outputs = draw_outputs(owed, count, draw * DRAWS // drawn_for)
         assert len(outputs) <= max(1, count)
         assert sum(value for value, _ in outputs) == sum(parts)
         assert min(value for value, _ in outputs) >= min(sum(parts), OUTPUT_MIN)
@@ -244,7 +250,7 @@ def test_a_block_pays_all_that_have_worked_whoever_finds_it() -> None:
     assert len({each.jobs[-1].coinbase2 for each in devices}) == 1
     devices[-1].say(devices[-1].block())
     outputs = read_block(bytes.fromhex(bench.blocks[-1].data))[0].outputs
-    paid = {shown_address(each.script, "main"): each.value for each in outputs if each.value}
+    paid = {format_address(each.script, "main"): each.value for each in outputs if each.value}
     owed = {address: found.reward * shares // 4 for address, shares in FRIENDS.items()}
     assert paid == pytest.approx(owed, abs=1)
     (fact,) = bench.told(facts.BlockFound)
@@ -339,7 +345,9 @@ def test_a_block_that_a_kill_kept_from_the_disk_has_no_known_work() -> None:
     devices[0].say(devices[0].block())
     data = bytes.fromhex(bench.blocks[-1].data)
     again = PoolBench(SHARING, before)
-    again.node(ChainTold((mined(bench.blocks[-1].hash, 2, 5, read_block(data)[0].data),)))
+    again.node(
+        ChainTold((parse_mined_block(bench.blocks[-1].hash, 2, 5, read_block(data)[0].data),))
+    )
     (lost,) = unexplained_blocks(again.disk.read())
     assert lost.hash == bench.blocks[-1].hash
     (block,) = again.core.statistics(again.now).blocks_described

@@ -293,7 +293,7 @@ def test_a_browser_is_told_that_a_stratum_pool_listens() -> None:
     reason = service_detection.refusal(PoolWire.service, request, "not a Stratum message")
     assert reason == "a Stratum pool listens here: this client speaks HTTP"
     assert (
-        service_detection.recognised(service_detection.web_answer(request, reason))
+        service_detection.detect_service(service_detection.web_answer(request, reason))
         == PoolWire.service
     )
 

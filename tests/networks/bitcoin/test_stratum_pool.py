@@ -46,7 +46,7 @@ from nonsuch.networks.bitcoin.pool.settings import PoolSettings
 from nonsuch.networks.bitcoin.pool.vardiff import Vardiff
 from nonsuch.networks.bitcoin.pool.workers import RECORDS_MIN, WORKERS_MAX, Workers
 from nonsuch.networks.bitcoin.stratum import OTHER_VERSION
-from nonsuch.networks.bitcoin.template import timed
+from nonsuch.networks.bitcoin.template import with_time_limits
 from nonsuch.node import LOCAL, Erred, Persist, Received, Send, Tick
 from nonsuch.work.target import Target
 from tests.networks.bitcoin.answers import template
@@ -367,7 +367,7 @@ def test_the_lowest_difficulty_of_a_late_block_has_its_own_jobs() -> None:
     bench = PoolBench(msgspec.structs.replace(SOLO, chain="testnet4", address=TEST_ADDRESS))
     found = template(1, PARENTS[1], bits="1d00ffff")
     line = found.timestamp + 40
-    bench.node(NewTemplate(timed(found, line - 1200)))
+    bench.node(NewTemplate(with_time_limits(found, line - 1200)))
     miner = bench.join(password="fd=1e-8")
     bench.waits(90)
     assert [job.timestamp - line for job in miner.jobs] == [-40, -10, 0, 0]
@@ -376,9 +376,13 @@ def test_the_lowest_difficulty_of_a_late_block_has_its_own_jobs() -> None:
     assert refused(miner.say(msgspec.structs.replace(share, timestamp=line + 1))) == Code.STALE
 
     first = template(2016, PARENTS[1], bits="1d00ffff")
-    assert timed(first, line - 1200) is first, "the first block of a period is never easy"
+    assert with_time_limits(first, line - 1200) is first, (
+        "the first block of a period is never easy"
+    )
 
-    late = timed(template(1, PARENTS[1], bits="201fffff", curtime=line + 50), line - 1200)
+    late = with_time_limits(
+        template(1, PARENTS[1], bits="201fffff", curtime=line + 50), line - 1200
+    )
     assert late.timestamp_min == line + 1
     bench.node(NewTemplate(late))  # The parent is the same, but the old jobs have ended.
     assert (miner.jobs[-1].timestamp, miner.jobs[-1].is_clean) == (line + 50, True)
@@ -387,7 +391,7 @@ def test_the_lowest_difficulty_of_a_late_block_has_its_own_jobs() -> None:
         assert kinds(miner.say(block)) == [Accepted]
         assert refused(miner.say(block)) == Code.DUPLICATE
     assert len(bench.blocks) == 1  # The chain can only have one of them.
-    bench.node(NewTemplate(timed(template(2, PARENTS[2], bits="1d00ffff"), line)))
+    bench.node(NewTemplate(with_time_limits(template(2, PARENTS[2], bits="1d00ffff"), line)))
     assert miner.difficulty == 1e-8
 
 
@@ -915,14 +919,14 @@ def test_records_of_workers_do_not_grow_without_end() -> None:
     core, kept = BaseCore(), []
     workers = Workers(core)
     for number in range(2 * RECORDS_MIN):
-        workers.count(f"worker {number % 3}", 1.0, float(number))
+        workers.count_share(f"worker {number % 3}", 1.0, float(number))
         for effect in core.handle(Tick(), 0.0):
             kept = [] if effect.replaces else kept
             kept.append(effect.record)
         assert len(kept) < RECORDS_MIN
     again = Workers(core)
     for record in kept:
-        again.add(record)
+        again.restore_shares(record)
     assert again.statistics(9) == workers.statistics(9)
 
 
@@ -937,9 +941,9 @@ def test_miners_that_come_with_ever_new_addresses_do_not_fill_the_memory() -> No
 def test_workers_that_send_a_single_share_do_not_fill_the_memory() -> None:
     core = BaseCore()
     workers = Workers(core)
-    workers.count("anna", 512.0, 512.0)
+    workers.count_share("anna", 512.0, 512.0)
     for number in range(2 * WORKERS_MAX + 1):
-        workers.count(f"invented {number}", 1e-6, 1e-6)
+        workers.count_share(f"invented {number}", 1e-6, 1e-6)
         core.handle(Tick(), 0.0)
         assert len(workers) <= 2 * WORKERS_MAX
     assert workers.statistics(1)[0].best == 512

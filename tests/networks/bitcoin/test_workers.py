@@ -31,10 +31,10 @@ class Disk(BaseCore):
     def on_started(self, event: Started) -> None:
         for record in event.records:
             if isinstance(record, SharesCounted):
-                self.workers.add(record)
+                self.workers.restore_shares(record)
             else:
                 self.workers.restore(record)
-        self.workers.begin()
+        self.workers.finish_restore()
 
     def move(self, now: float, event: object = Tick()) -> None:
         for effect in self.handle(event, now):
@@ -47,7 +47,7 @@ class Disk(BaseCore):
 
     def share(self, now: float, name: str = "anna", difficulty: float = 1.0) -> None:
         self.move(now)
-        self.workers.count(name, difficulty, difficulty)
+        self.workers.count_share(name, difficulty, difficulty)
         self.move(now)
 
     def again(self, now: float) -> Disk:
@@ -79,7 +79,7 @@ def test_the_rates_are_those_of_five_minutes_an_hour_a_day_and_a_week() -> None:
         "1d": pytest.approx(2 + 1 / 24, rel=0.05),
         "1w": pytest.approx((6 + 2 + 3 / 24 - 1 / 24) / 7, rel=0.05),
     }
-    week = disk.workers.all.settled().week(BEGIN + now)
+    week = disk.workers.all.flush_history().week(BEGIN + now)
     assert len(week) == 169
     assert sum(week) / HASHES * HOUR_SECONDS == pytest.approx(8 * DAY, rel=0.03)
 
@@ -199,9 +199,9 @@ def test_the_slots_follow_a_clock_that_is_corrected() -> None:
 def test_the_worker_with_the_best_share_is_never_forgotten() -> None:
     disk = BaseCore()
     workers = Workers(disk)
-    workers.count("lucky", 1e-6, 1e9)
+    workers.count_share("lucky", 1e-6, 1e9)
     for number in range(2 * WORKERS_MAX + 1):
-        workers.count(f"worker {number}", 1.0, 1.0)
+        workers.count_share(f"worker {number}", 1.0, 1.0)
         disk.handle(Tick(), 0.0)
     assert "lucky" in {each.name for each in workers}
     assert len(workers) <= 2 * WORKERS_MAX

@@ -107,7 +107,7 @@ def test_a_tap_wins_no_marks_and_takes_none_from_a_program(agent, task):
 
 def test_fast_browsers_do_not_raise_the_zero_bits_of_programs():
     room = Room(zero_bits=0)
-    room.core._lesson.outside.tasks._pace.level = 12  # A test cannot wait for 20 bits.
+    room.core._lesson.outside.tasks._retargeter.level = 12  # A test cannot wait for 20 bits.
     anna, tap = room.joins("anna"), room.taps("bob")
     for _ in range(3):
         room.mines(tap, "bob")
@@ -135,7 +135,7 @@ def test_the_lecturer_can_give_marks_for_a_tap_and_earlier_taps_stay_outside():
     room.mines(room.taps("anna"), "anna")
     for each in (room, room.restarts()):
         assert (each.row("anna").points, each.row("anna").outside) == (1, 1)
-    assert room.core.marks.found("anna").won == {(2, "browser"): 1}
+    assert room.core.marks.peek_standing("anna").won == {(2, "browser"): 1}
 
 
 # How many.
@@ -163,7 +163,7 @@ def test_a_total_is_the_sum_of_the_rounded_marks():
     marks = Marks()
     for round_ in (1, 2, 3):
         marks.standing("anna", round_).pay(FAST, "program", 13.25)
-    assert (marks.found("anna").total, marks.total("anna")) == (13.2, 39.6)
+    assert (marks.peek_standing("anna").total, marks.total("anna")) == (13.2, 39.6)
 
 
 # The end.
@@ -252,11 +252,11 @@ def test_luck_proves_no_speed():
     rng, highest, last = random.Random(1), 0.0, []
     for _ in range(2000):
         activities, now = Activities(), 0.0
-        activities.run(now, paused=False)
+        activities.set_paused(now, paused=False)
         activities.join("anna", now)
         for _ in range(20):
             now += rng.expovariate(0.1)
-            activities.count("anna", now, 1000)
+            activities.count_answer("anna", now, 1000)
             highest = max(highest, activities.rate("anna", now))
         last.append(activities.rate("anna", now))
     assert highest < 500

@@ -9,7 +9,7 @@ from statistics import mean
 
 import pytest
 
-from nonsuch.networks.contest.difficulty import BITS_MIN, Pace
+from nonsuch.networks.contest.difficulty import BITS_MIN, Retargeter
 from nonsuch.networks.contest.messages import Hello, Refused, Welcome, Work
 from nonsuch.networks.contest.player import AnswerFailed, ContestPlayer
 from nonsuch.networks.contest.student_matching import Person
@@ -32,7 +32,7 @@ from nonsuch.node import (
 from tests.networks.contest.room import Room
 
 
-def times(pace: Pace, rates: list[float], seed: int = 1) -> list[float]:
+def times(pace: Retargeter, rates: list[float], seed: int = 1) -> list[float]:
     """When blocks are found, if the class has this hash rate for each of them."""
     rng, now, found = random.Random(seed), 0.0, [0.0]
     for rate in rates:
@@ -42,30 +42,30 @@ def times(pace: Pace, rates: list[float], seed: int = 1) -> list[float]:
             assert pace.bits(lower_at) == pace.bits(now) - 1
             now = lower_at
         now = next_at
-        pace.follow(now)
+        pace.on_block(now)
         found.append(now)
     return found
 
 
 @pytest.mark.parametrize("rate", [3e3, 1.5e6, 1e9])
 def test_the_mean_time_between_blocks_is_the_intended_one(rate):
-    found = times(Pace(10, 20, 0), [rate] * 2000)
+    found = times(Retargeter(10, 20, 0), [rate] * 2000)
     assert mean(after - before for before, after in pairwise(found[50:])) == pytest.approx(10, 0.03)
     assert found[30] < 700
 
 
 def test_the_chain_goes_on_if_fast_players_leave_or_join():
     steady, slow = [3e7] * 200, [3e5] * 30
-    left = times(Pace(10, 27, 0), steady + slow)
+    left = times(Retargeter(10, 27, 0), steady + slow)
     assert left[230] - left[200] < 900
-    joined = times(Pace(10, 20, 0), slow + steady)
+    joined = times(Retargeter(10, 20, 0), slow + steady)
     assert joined[130] - joined[30] > 800
     # A fast miner was shown, and then a class begins with shells.
-    assert times(Pace(10, 26, 0), [3e3])[1] < 200
+    assert times(Retargeter(10, 26, 0), [3e3])[1] < 200
 
 
 def test_the_number_of_bits_has_a_floor():
-    pace = Pace(10, 20, 0)
+    pace = Retargeter(10, 20, 0)
     assert pace.bits(1e9) == BITS_MIN
     assert pace.changes_at(1e9) == float("inf")
 

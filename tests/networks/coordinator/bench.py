@@ -10,7 +10,7 @@ from hashlib import sha256
 from nonsuch.networks.coordinator.agent import Agent
 from nonsuch.networks.coordinator.coordinator import Coordinator
 from nonsuch.networks.coordinator.header import Header
-from nonsuch.networks.coordinator.scenarios.cheats import solved
+from nonsuch.networks.coordinator.scenarios.cheats import solve_header
 from nonsuch.networks.coordinator.settings import AgentSettings, CoordinatorSettings
 from nonsuch.node import Close, Connected, Effect, Received, Search, Searched, Send, Started
 from nonsuch.work.target import Target
@@ -76,14 +76,14 @@ class CoordinatorBench(Bench[Coordinator]):
 
     def solve(self, number: int) -> list[Effect]:
         """An agent solves the last header that it was sent."""
-        return self.answer(number, solved(self.headers[number]))
+        return self.answer(number, solve_header(self.headers[number]))
 
     def forge(self, number: int = 1, **fields: object) -> Header:
         """A solved header: the last one that the agent was sent, but for these fields."""
         header = self.headers[number]
         names = ("version", "parent", "root", "timestamp", "target", "nonce")
         values = {name: getattr(header, name) for name in names}
-        return solved(Header.of(**{**values, **fields}))
+        return solve_header(Header.of(**{**values, **fields}))
 
 
 class AgentBench(Bench[Agent]):
@@ -101,7 +101,7 @@ class AgentBench(Bench[Agent]):
     def find(self, search: Search) -> list[Effect]:
         """The search succeeds."""
         header = Header(search.puzzle.preimage(search.nonces.start))
-        nonce = solved(header).nonce
+        nonce = solve_header(header).nonce
         return self.happens(Searched(search.task, nonce + 1, (nonce,)))
 
     def exhaust(self, search: Search) -> list[Effect]:

@@ -15,11 +15,11 @@ from nonsuch.networks.coordinator.header import (
     STOCK_TARGET,
     TIMESTAMP_MAX,
     VERSION,
-    Block,
     Half,
     Header,
+    HeaderBlock,
 )
-from nonsuch.networks.coordinator.scenarios.cheats import solved
+from nonsuch.networks.coordinator.scenarios.cheats import solve_header
 from nonsuch.networks.coordinator.settings import AgentSettings
 from nonsuch.node import (
     Advanced,
@@ -68,8 +68,8 @@ def test_what_it_finds_it_sends_and_then_waits() -> None:
     one = header(nonce=5000)
     search = search_of(bench.hear(one))
     bench.now += 2.0
-    answer = solved(one)
-    name = Block(answer).id.hex()
+    answer = solve_header(one)
+    name = HeaderBlock(answer).id.hex()
     assert bench.find(search) == [Send(1, answer), Emit(facts.Solved(name, answer.nonce, 2.0))]
     assert not bench.core.statistics().searching
     assert bench.core.deadline() is None
@@ -99,7 +99,7 @@ def test_a_search_that_found_nothing_of_the_kind_is_an_error_of_ours() -> None:
     bench = AgentBench()
     one = header()
     search = search_of(bench.hear(one))
-    wrong = next(n for n in range(99) if not EASY.admits(Block(one.with_nonce(n)).rank))
+    wrong = next(n for n in range(99) if not EASY.admits(HeaderBlock(one.with_nonce(n)).rank))
     with pytest.raises(InsufficientWork):
         bench.happens(Searched(search.task, wrong + 1, (wrong,)))
 
@@ -144,7 +144,7 @@ def test_what_it_finds_after_that_has_the_later_date() -> None:
     one = header()
     effects = bench.exhaust(search_of(bench.hear(one)))
     (answer,) = sent(bench.find(search_of(effects))).values()
-    assert answer == solved(one.with_timestamp(one.timestamp + 1))
+    assert answer == solve_header(one.with_timestamp(one.timestamp + 1))
 
 
 def test_the_end_of_time_is_waited_for() -> None:
@@ -222,7 +222,7 @@ def test_it_knows_its_hash_rate_whatever_becomes_of_its_searches() -> None:
     bench.now += 0.3
     search = search_of(bench.hear(header(seconds=1)))
     bench.now += 0.2
-    bench.happens(Searched(search.task, 2000, (solved(header(seconds=1)).nonce,)))
+    bench.happens(Searched(search.task, 2000, (solve_header(header(seconds=1)).nonce,)))
     bench.now += 60.0
     statistics = bench.core.statistics()
     assert statistics.hashes == 7000
@@ -250,4 +250,4 @@ def test_a_stock_coordinators_headers_are_solved_as_they_are() -> None:
         (answer,) = sent(agent.find(search_of(agent.hear(one)))).values()
         # All that a stock coordinator looks at: a low hash, and what it goes by.
         assert answer.with_nonce(0) == one
-        assert STOCK_TARGET.admits(Block(answer).rank)
+        assert STOCK_TARGET.admits(HeaderBlock(answer).rank)

@@ -17,11 +17,11 @@ from nonsuch.networks.coordinator.header import (
     ROOT,
     STOCK_TARGET,
     VERSION,
-    Block,
     Half,
     Header,
+    HeaderBlock,
 )
-from nonsuch.networks.coordinator.scenarios.cheats import solved
+from nonsuch.networks.coordinator.scenarios.cheats import solve_header
 from nonsuch.networks.coordinator.scenarios.coordinator import check_chain
 from nonsuch.networks.coordinator.settings import (
     RETARGETS,
@@ -92,7 +92,7 @@ def test_where_there_is_no_room_one_is_told_to_go_and_people_are_told_once() -> 
     assert told(effects) == [facts.AgentDropped("agent-3:1", "agent limit reached (2)")]
     assert closed(bench.join(4)).keys() == {4}
     assert not told(bench.join(5))
-    assert not bench.answer(3, solved(bench.headers[1]))
+    assert not bench.answer(3, solve_header(bench.headers[1]))
     bench.happens(Disconnected(1, "it hung up"))
     assert sent(bench.join(6)).keys() == {6}
 
@@ -103,12 +103,12 @@ def test_where_there_is_no_room_one_is_told_to_go_and_people_are_told_once() -> 
 def test_the_first_good_answer_is_on_disk_before_anybody_hears_of_it() -> None:
     bench = CoordinatorBench(agents=3)
     bench.now = 2.0
-    answer = solved(bench.headers[2])
+    answer = solve_header(bench.headers[2])
     effects = bench.answer(2, answer)
     kinds = [type(effect) for effect in effects]
     assert kinds == [Persist, Send, Send, Send, Emit]
     assert effects[0] == Persist("chain", answer)
-    block = Block(answer)
+    block = HeaderBlock(answer)
     for header in sent(effects).values():
         assert header.parent == block.id
         assert header.timestamp == UNIX + 2
@@ -122,11 +122,11 @@ def test_the_first_good_answer_is_on_disk_before_anybody_hears_of_it() -> None:
 
 def test_the_second_good_answer_is_stale_and_that_is_no_fault() -> None:
     bench = CoordinatorBench(agents=2)
-    late = solved(bench.headers[2])
+    late = solve_header(bench.headers[2])
     bench.solve(1)
     assert bench.answer(2, late) == [Emit(facts.AnswerStale("agent-2:1", 0, late.data.hex()))]
     for _ in range(3):
-        late = solved(bench.headers[2])
+        late = solve_header(bench.headers[2])
         bench.solve(1)
         assert told(bench.answer(2, late)) == [
             facts.AnswerStale("agent-2:1", bench.core.ledger.height, late.data.hex())
@@ -140,14 +140,14 @@ def test_the_second_good_answer_is_stale_and_that_is_no_fault() -> None:
 
 def test_an_answer_to_an_earlier_header_on_the_same_tip_is_as_good() -> None:
     bench = CoordinatorBench()
-    early = solved(bench.headers[1])
+    early = solve_header(bench.headers[1])
     bench.waits(100.0)
     assert of(Persist, list(bench.answer(1, early)))
 
 
 def test_an_agent_may_date_its_header_anew() -> None:
     bench = CoordinatorBench()
-    answer = solved(bench.headers[1].with_timestamp(int(UNIX) + 60))
+    answer = solve_header(bench.headers[1].with_timestamp(int(UNIX) + 60))
     assert of(Persist, list(bench.answer(1, answer)))
     assert bench.headers[1].timestamp == UNIX + 60, "the median of one block"
 
@@ -204,8 +204,8 @@ def test_a_clock_that_is_set_back_stops_nothing() -> None:
 def test_low_hashes_alone_are_worth_nothing(rule: str, fields: dict[str, object]) -> None:
     bench = CoordinatorBench()
     forged = bench.forge(1, **fields)
-    while not EASY.admits(Block(forged).rank):  # An easier target: low enough all the same.
-        forged = solved(forged, forged.nonce + 1)
+    while not EASY.admits(HeaderBlock(forged).rank):  # An easier target: low enough all the same.
+        forged = solve_header(forged, forged.nonce + 1)
     effects = bench.answer(1, forged)
     refused = told(effects)[0]
     assert isinstance(refused, facts.AnswerRefused)
@@ -224,7 +224,7 @@ def test_garbage_costs_one_hash_and_ends_the_connection(garbage: Header) -> None
     effects = bench.answer(1, garbage)
     (why,) = closed(effects).values()
     assert "is above the target" in why
-    assert not bench.answer(1, solved(bench.headers[1])), "it was told to go"
+    assert not bench.answer(1, solve_header(bench.headers[1])), "it was told to go"
     assert not bench.happens(Disconnected(1, "hung up"))
 
 
@@ -273,7 +273,7 @@ def test_a_replay_of_the_last_block_is_stale_and_then_too_much() -> None:
     bench = CoordinatorBench(agents=2)
     for _ in range(3):
         bench.solve(2)
-    answer = solved(bench.headers[1])
+    answer = solve_header(bench.headers[1])
     bench.answer(1, answer)
     # It was sent five headers, and has answered one.
     for _ in range(4):
@@ -293,7 +293,7 @@ def test_a_flood_of_stale_answers_that_took_work_is_a_flood_all_the_same() -> No
     bench.solve(2)
     nonce, answers, ended = 0, 0, False
     while not ended:
-        answer = solved(first, nonce)
+        answer = solve_header(first, nonce)
         nonce = answer.nonce + 1
         answers += 1
         ended = bool(closed(bench.answer(1, answer)))
@@ -305,7 +305,9 @@ def test_a_stale_answer_must_have_its_work_too() -> None:
     bench = CoordinatorBench()
     header = bench.headers[1]
     bench.solve(2)
-    lazy = next(h for h in map(header.with_nonce, range(99)) if not EASY.admits(Block(h).rank))
+    lazy = next(
+        h for h in map(header.with_nonce, range(99)) if not EASY.admits(HeaderBlock(h).rank)
+    )
     (refused, _) = told(bench.answer(1, lazy))
     assert isinstance(refused, facts.AnswerRefused)
     assert refused.rule == "work"
@@ -338,7 +340,7 @@ def test_a_header_that_begins_and_does_not_end_costs_its_sender() -> None:
 
 def test_messages_from_unknown_peers_are_ignored() -> None:
     bench = CoordinatorBench()
-    assert not bench.answer(7, solved(bench.headers[1]))
+    assert not bench.answer(7, solve_header(bench.headers[1]))
     assert not bench.happens(Disconnected(7, "who?"))
     assert not bench.happens(Received(1, "what?"))
     assert not bench.happens(Tick())

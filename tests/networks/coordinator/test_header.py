@@ -19,8 +19,8 @@ from nonsuch.networks.coordinator.header import (
     STOCK_TARGET,
     TIMESTAMP_MAX,
     VERSION,
-    Block,
     Header,
+    HeaderBlock,
 )
 from nonsuch.networks.coordinator.records import decode_record, encode_record
 from nonsuch.work.target import TARGET_MAX, Target
@@ -38,11 +38,11 @@ headers = st.binary(min_size=HEADER_BYTES, max_size=HEADER_BYTES).map(Header)
 def test_headers_of_other_programs_are_solved_as_they_are_there(vector: dict[str, str]) -> None:
     header = Header(bytes.fromhex(vector["header"]))
     assert (header.version, header.target, header.nonce) == (VERSION, STOCK_TARGET, 0)
-    assert Block(header).id.hex() == vector["unsolved_hash"]
+    assert HeaderBlock(header).id.hex() == vector["unsolved_hash"]
     proof = nonsuch.first(header.puzzle, header.target, start=header.nonce, threads=1)
     assert proof is not None
     answer = header.with_nonce(proof.nonce)
-    block = Block(answer)
+    block = HeaderBlock(answer)
     assert answer.nonce == int(vector["nonce"])
     assert block.id.hex() == vector["hash"] == proof.hexdigest
     assert header.target.admits(block.rank)
@@ -71,7 +71,7 @@ def test_every_field_comes_back_as_it_was_written(
     assert header.timestamp == timestamp
     assert header.target == target
     assert header.nonce == nonce
-    block = Block(header)
+    block = HeaderBlock(header)
     assert (block.parent, block.timestamp, block.target) == (parent, timestamp, target)
     assert (block.work, block.size) == (target.work, HEADER_BYTES)
 
@@ -79,7 +79,7 @@ def test_every_field_comes_back_as_it_was_written(
 @given(headers)
 def test_the_hash_is_sha256_twice_however_it_is_come_by(header: Header) -> None:
     digest = sha256(sha256(header.data).digest()).digest()
-    block = Block(header)
+    block = HeaderBlock(header)
     assert block.id == digest == header.puzzle.digest(header.nonce)
     assert block.rank == header.puzzle.rank(digest) == int.from_bytes(digest, "big")
 
@@ -131,6 +131,8 @@ def test_a_target_of_zero_is_none() -> None:
 
 def test_a_block_takes_a_third_of_a_kilobyte() -> None:
     with traced_memory() as memory:
-        blocks = [Block(Header(number.to_bytes(HEADER_BYTES, "big"))) for number in range(1000)]
+        blocks = [
+            HeaderBlock(Header(number.to_bytes(HEADER_BYTES, "big"))) for number in range(1000)
+        ]
         taken, _ = memory()
     assert taken < 342 * len(blocks)

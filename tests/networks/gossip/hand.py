@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from nonsuch.networks.gossip.messages import ROOT, Announcement, Block
+from nonsuch.networks.gossip.messages import ROOT, Announcement, GossipBlock
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.node import Connected, Effect, Persist, Received, Search, Searched, Send, Started
@@ -16,22 +16,22 @@ EASY = Target(2**253)
 """Eight hashes a block."""
 
 
-def mined(data: bytes, parent: bytes = ROOT, first: int = 0) -> Block:
+def mined(data: bytes, parent: bytes = ROOT, first: int = 0) -> GossipBlock:
     """A block with work, the first p_o_w from some number on."""
     puzzle = gossip(data, parent)
     nonce = next(n for n in range(first, 2**32) if EASY.admits(puzzle.prove(n).rank))
-    return Block(data, parent, nonce.to_bytes(8, "big"), EASY.work)
+    return GossipBlock(data, parent, nonce.to_bytes(8, "big"), EASY.work)
 
 
-def lazy(data: bytes, parent: bytes = ROOT) -> Block:
+def lazy(data: bytes, parent: bytes = ROOT) -> GossipBlock:
     """A block without."""
     puzzle = gossip(data, parent)
     nonce = next(n for n in range(2**32) if not EASY.admits(puzzle.prove(n).rank))
-    return Block(data, parent, nonce.to_bytes(8, "big"), EASY.work)
+    return GossipBlock(data, parent, nonce.to_bytes(8, "big"), EASY.work)
 
 
-def chain(count: int, parent: bytes = ROOT, name: bytes = b"block") -> list[Block]:
-    blocks: list[Block] = []
+def chain(count: int, parent: bytes = ROOT, name: bytes = b"block") -> list[GossipBlock]:
+    blocks: list[GossipBlock] = []
     for number in range(count):
         blocks.append(mined(b"%b %d" % (name, number), blocks[-1].id if blocks else parent))
     return blocks
@@ -47,7 +47,7 @@ class Hand(Bench[Miner]):
         for number in range(1, peers + 1):
             self.happens(Connected(number, f"host-{number}:5000", "gossip"))
 
-    def hear(self, block: Block, peer: int = 1) -> list[Effect]:
+    def hear(self, block: GossipBlock, peer: int = 1) -> list[Effect]:
         return self.happens(Received(peer, block.announcement))
 
     def mine(self) -> list[Effect]:
@@ -66,10 +66,10 @@ class Hand(Bench[Miner]):
         return self.search is None
 
     @property
-    def tip(self) -> Block | None:
+    def tip(self) -> GossipBlock | None:
         return None if self.core.tree.tip is None else self.core.tree.tip.block
 
-    def stands_on(self, block: Block) -> bool:
+    def stands_on(self, block: GossipBlock) -> bool:
         return self.tip is not None and self.tip.id == block.id
 
     def tip_data(self) -> bytes:

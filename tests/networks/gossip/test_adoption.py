@@ -7,7 +7,7 @@ import pytest
 from nonsuch.cli.node_dashboard import ChainView
 from nonsuch.networks.gossip import facts
 from nonsuch.networks.gossip.cli.blocktree import draw_tree
-from nonsuch.networks.gossip.messages import Block, Payload
+from nonsuch.networks.gossip.messages import GossipBlock, Payload
 from nonsuch.networks.gossip.missed_blocks import ADOPTED_SECONDS
 from nonsuch.node import LOCAL, STRANGER, Received
 from tests.networks.bench import told
@@ -20,7 +20,7 @@ def miner(**settings: object) -> Hand:
     return Hand(**{"peers": 2, "uniform": False, "mines": True, "name": "ours", **settings})
 
 
-def hear_slowly(hand: Hand, blocks: list[Block], seconds: float = 5.0) -> None:
+def hear_slowly(hand: Hand, blocks: list[GossipBlock], seconds: float = 5.0) -> None:
     for block in blocks:
         hand.hear(block, peer=STRANGER)
         hand.waits(seconds)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from nonsuch.networks.gossip import facts
-from nonsuch.networks.gossip.messages import Block
+from nonsuch.networks.gossip.messages import GossipBlock
 from nonsuch.networks.gossip.missed_blocks import HELPED_SECONDS, LEAD_BLOCKS, LISTENING_SECONDS
 from nonsuch.networks.gossip.third_party import GREETED_SECONDS
 from nonsuch.node import STRANGER
@@ -37,7 +37,7 @@ def ours(count: int) -> list[bytes]:
     return [b"ours %08d" % (number + 1) for number in range(count)]
 
 
-def forged(count: int) -> list[Block]:
+def forged(count: int) -> list[GossipBlock]:
     return chain(count, bytes(range(32)), b"forged")
 
 

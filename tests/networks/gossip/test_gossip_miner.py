@@ -10,7 +10,7 @@ import pytest
 from nonsuch.chain.tree import SIBLINGS_MAX
 from nonsuch.errors import LocalError
 from nonsuch.networks.gossip import facts, miner, tcp_fallback
-from nonsuch.networks.gossip.messages import Block, Payload
+from nonsuch.networks.gossip.messages import GossipBlock, Payload
 from nonsuch.networks.gossip.propagation import (
     ANSWER_BURST,
     ANSWER_RATE,
@@ -83,7 +83,7 @@ def test_a_block_without_work_is_not_even_an_orphan() -> None:
 
 def test_the_report_of_a_block_without_work_names_the_mistake() -> None:
     hand = Hand(target=Target(2**240))
-    blocks = (Block(b"tea", bytes(32), nonce.to_bytes(8, "big"), 1) for nonce in range(2**20))
+    blocks = (GossipBlock(b"tea", bytes(32), nonce.to_bytes(8, "big"), 1) for nonce in range(2**20))
     block = next(each for each in blocks if each.id.endswith(bytes(2)))
     (fact,) = told(hand.hear(block), facts.PeerMisbehaves)
     assert fact.reason.endswith("; it meets the target only if the hash is read little-endian")
@@ -146,7 +146,7 @@ def test_one_makes_the_genesis_and_the_others_wait() -> None:
     assert maker.search.puzzle == gossip(b"genesis")
     effects = maker.mine()
     assert [peer for peer, _ in sent(effects)] == [1, 2]
-    other.hear(Block.of(sent(effects)[0][1], EASY.work))
+    other.hear(GossipBlock.of(sent(effects)[0][1], EASY.work))
     assert other.search is not None
 
 
@@ -212,7 +212,7 @@ def test_a_peer_without_blocks_gets_a_genesis() -> None:
 
 
 def test_an_answer_with_long_blocks_is_as_short_as_others() -> None:
-    blocks: list[Block] = []
+    blocks: list[GossipBlock] = []
     for number in range(20):
         blocks.append(mined(bytes([number]) * 4096, *(each.id for each in blocks[-1:])))
     hand = Hand()
@@ -361,7 +361,7 @@ def test_its_own_block_wins_a_tie() -> None:
     search = hand.search
     assert search is not None
     nonce = next(n for n in search.nonces if EASY.admits(search.puzzle.prove(n).rank))
-    own = Block(search.puzzle.prefix[:-32], genesis.id, nonce.to_bytes(8, "big"), EASY.work)
+    own = GossipBlock(search.puzzle.prefix[:-32], genesis.id, nonce.to_bytes(8, "big"), EASY.work)
     hand.mine()
     assert hand.stands_on(own)
     hand.hear(mined(b"a rival", genesis.id))

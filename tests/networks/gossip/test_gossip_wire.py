@@ -19,7 +19,7 @@ from nonsuch.networks.gossip.messages import (
     DATA_BYTES_MAX,
     ROOT,
     Announcement,
-    Block,
+    GossipBlock,
     decode_record,
     encode_record,
 )
@@ -50,7 +50,7 @@ def test_blocks_of_other_programs_have_the_hash_that_they_have_there(
     datagram = json.dumps({"data": data, "previous": vector["previous"], "p_o_w": vector["p_o_w"]})
     (announcement,) = GossipWire().feed(datagram.encode())
     assert isinstance(announcement, Announcement)
-    block = Block.of(announcement, 1)
+    block = GossipBlock.of(announcement, 1)
     assert block.id.hex() == vector["hash"]
     assert Target(2 ** int(str(vector["target_log2"]))).admits(block.rank)
     assert block.parent == ROOT
@@ -64,7 +64,7 @@ def test_every_block_comes_back_as_it_was_sent(announcement: Announcement) -> No
     assert GossipWire().feed(datagram) == [announcement]
     assert datagram == json.dumps(json.loads(datagram)).encode(), "keys and separators"
     assert len(datagram) <= 5670
-    assert Block.of(announcement, 1).datagram_bytes == len(datagram)
+    assert GossipBlock.of(announcement, 1).datagram_bytes == len(datagram)
     assert decode_record(encode_record(announcement)) == announcement
 
 

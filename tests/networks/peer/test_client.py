@@ -8,7 +8,7 @@ import pytest
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer import facts, messages
-from nonsuch.networks.peer.client import Answer, Client, Request
+from nonsuch.networks.peer.client import Answer, PeerClient, Request
 from nonsuch.networks.peer.dialects import messages as dialect
 from nonsuch.node import (
     Close,
@@ -30,14 +30,14 @@ SUBMIT = messages.SubmitTransaction("abcd1234", "hello", 1)
 DONE: list[Effect] = [Close(1, "done"), Finish()]
 
 
-class Desk(Bench[Client]):
+class Desk(Bench[PeerClient]):
     """A client without a peer."""
 
     def __init__(
         self, request: Request = SUBMIT, *, patient: bool = False, contact_seconds: float = 0.0
     ) -> None:
         rng, options = random.Random(0), {"patient": patient, "contact_seconds": contact_seconds}
-        super().__init__(Client(request, rng, name="c", **options))
+        super().__init__(PeerClient(request, rng, name="c", **options))
 
 
 def of(kind: type[Effect], effects: list[Effect]) -> list[Effect]:

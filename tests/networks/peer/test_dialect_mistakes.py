@@ -48,7 +48,7 @@ def test_two_proofs_of_one_miner_are_evidence_enough():
 
 
 def test_one_proof_for_each_formula_is_explained_and_no_other():
-    named = [number for number in range(1, 1000) if proof_mistakes.explained([(100, number)])]
+    named = [number for number in range(1, 1000) if proof_mistakes.explain_proofs([(100, number)])]
     assert len(named) == len(proof_mistakes.FORMULAS)
 
 

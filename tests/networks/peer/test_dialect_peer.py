@@ -18,7 +18,7 @@ import pytest
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
-from nonsuch.networks.peer.cli.peer import _Speech
+from nonsuch.networks.peer.cli.peer import _Protocol
 from nonsuch.networks.peer.dialects import ledger as records
 from nonsuch.networks.peer.dialects.messages import (
     ANSWER_BYTES_MAX,
@@ -46,7 +46,7 @@ from nonsuch.networks.peer.dialects.text import TextClientWire, TextServerWire
 from nonsuch.networks.peer.original import current_hash, genesis
 from nonsuch.networks.peer.original_chain import OriginalChain
 from nonsuch.networks.peer.settings import PeerSettings
-from nonsuch.networks.peer.shared_state import Session
+from nonsuch.networks.peer.shared_state import PeerSession
 from nonsuch.node import (
     LOCAL,
     Cancel,
@@ -312,7 +312,7 @@ def test_a_chain_that_many_ask_for_is_printed_once(dialect: str, wire: Callable[
 
 
 def test_a_client_is_shown_no_more_at_once_than_it_may_leave_unread() -> None:
-    session = Session(1, "10.0.0.1:5", 0.0, heard_at=0.0)
+    session = PeerSession(1, "10.0.0.1:5", 0.0, heard_at=0.0)
     shown = [session.may_ask(0.0, ANSWER_BYTES_MAX // 4) for _ in range(6)]
     assert shown == [True] * 4 + [False] * 2
     assert session.may_ask(1.0, ANSWER_BYTES_MAX), "the longest chain is shown after a second"
@@ -609,8 +609,8 @@ def test_dates_follow_the_system_into_summer_time(monkeypatch: pytest.MonkeyPatc
             # It begins on day 318 at 22:13:22, two seconds after `UNIX`.
             patch.setenv("TZ", "XYZ0ABC,J318/22:13:22,J360")
             time.tzset()
-            core = _Speech("text").core(PeerSettings(mines=False))
-            desk = Desk(dialect="text", zone=core._dates._zone)
+            core = _Protocol("text").core(PeerSettings(mines=False))
+            desk = Desk(dialect="text", zone=core._timestamps._zone)
             desk.waits(4)
             assert desk.blocks[0].timestamp == "2023-11-14 22:13:20.000000"
             assert date_of_next_block(desk) == "2023-11-14 23:13:24.000000"

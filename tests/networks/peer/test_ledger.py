@@ -17,7 +17,7 @@ from nonsuch.chain.validation import (
     WrongGenesis,
 )
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, Block, Transaction, genesis_block
-from nonsuch.networks.peer.ledger import Ledger, TransactionConfirmed, TransactionTooNew
+from nonsuch.networks.peer.ledger import PeerLedger, TransactionConfirmed, TransactionTooNew
 from nonsuch.networks.peer.records import BlockKept
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.work.target import Target
@@ -28,34 +28,34 @@ UNIX = 1_700_000_000.0
 
 
 @pytest.fixture
-def ledger() -> Ledger:
-    return Ledger(SETTINGS)
+def ledger() -> PeerLedger:
+    return PeerLedger(SETTINGS)
 
 
 def said(number: int) -> Transaction:
     return Transaction("abcd1234", f"number {number}", number)
 
 
-def put(ledger: Ledger, *blocks: Block) -> list[object]:
+def put(ledger: PeerLedger, *blocks: Block) -> list[object]:
     changes = [ledger.connect(block, 1, UNIX)[0] for block in blocks]
     ledger.check()
     return list(changes)
 
 
-def test_a_chain_grows(ledger: Ledger) -> None:
+def test_a_chain_grows(ledger: PeerLedger) -> None:
     blocks = make_blocks(ledger.genesis, 3)
     assert put(ledger, *blocks) == [Extended(block) for block in blocks]
     assert ledger.tip.block is blocks[-1]
     assert all(ledger.is_confirmed(key) for block in blocks for key in block.keys)
 
 
-def test_another_genesis_is_another_network(ledger: Ledger) -> None:
+def test_another_genesis_is_another_network(ledger: PeerLedger) -> None:
     (change,) = put(ledger, genesis_block("another", SETTINGS.target))
     assert isinstance(change, Invalid)
     assert isinstance(change.error, WrongGenesis)
 
 
-def test_a_transaction_is_once_on_a_branch(ledger: Ledger) -> None:
+def test_a_transaction_is_once_on_a_branch(ledger: PeerLedger) -> None:
     first, second = make_blocks(ledger.genesis, 2)
     put(ledger, first, second)
     (again,) = make_blocks(second, 1, transactions=first.transactions)
@@ -64,7 +64,7 @@ def test_a_transaction_is_once_on_a_branch(ledger: Ledger) -> None:
     assert isinstance(change.error, DoubleTransaction)
 
 
-def test_a_transaction_may_be_on_two_branches(ledger: Ledger) -> None:
+def test_a_transaction_may_be_on_two_branches(ledger: PeerLedger) -> None:
     (one,) = make_blocks(ledger.genesis, 1)
     (other,) = make_blocks(ledger.genesis, 1, transactions=one.transactions, timestamp=1)
     (behind,) = make_blocks(other, 1)
@@ -77,16 +77,16 @@ def test_a_transaction_may_be_on_two_branches(ledger: Ledger) -> None:
 
 
 def test_of_two_tips_with_as_much_work_the_smaller_id_is_the_tip() -> None:
-    genesis = Ledger(SETTINGS).genesis
+    genesis = PeerLedger(SETTINGS).genesis
     rivals = [make_blocks(genesis, 1, f"rival {number}")[0] for number in range(6)]
     wanted = min(block.id for block in rivals)
     for seed in range(20):
-        ledger = Ledger(SETTINGS)
+        ledger = PeerLedger(SETTINGS)
         put(ledger, *random.Random(seed).sample(rivals, len(rivals)))
         assert ledger.tip.block.id == wanted
 
 
-def test_a_block_is_from_after_the_past_and_not_from_the_future(ledger: Ledger) -> None:
+def test_a_block_is_from_after_the_past_and_not_from_the_future(ledger: PeerLedger) -> None:
     blocks = make_blocks(ledger.genesis, 12)
     put(ledger, *blocks)
     median = blocks[-6].header.timestamp
@@ -101,7 +101,7 @@ def test_a_block_is_from_after_the_past_and_not_from_the_future(ledger: Ledger) 
 # What waits.
 
 
-def test_what_is_accepted_waits_once(ledger: Ledger) -> None:
+def test_what_is_accepted_waits_once(ledger: PeerLedger) -> None:
     ledger.submit(said(1), UNIX)
     with pytest.raises(TransactionKnown):
         ledger.submit(said(1), UNIX)
@@ -110,14 +110,14 @@ def test_what_is_accepted_waits_once(ledger: Ledger) -> None:
     assert list(ledger.waiting) == [said(1)]
 
 
-def test_a_full_pool_refuses(ledger: Ledger) -> None:
+def test_a_full_pool_refuses(ledger: PeerLedger) -> None:
     for number in range(SETTINGS.waiting_max):
         ledger.submit(said(number), UNIX)
     with pytest.raises(MempoolFull):
         ledger.submit(said(100), UNIX)
 
 
-def test_a_block_takes_the_first_five_and_the_sixth_waits(ledger: Ledger) -> None:
+def test_a_block_takes_the_first_five_and_the_sixth_waits(ledger: PeerLedger) -> None:
     for number in range(BLOCK_TRANSACTIONS - 1):
         ledger.submit(said(number), UNIX)
         assert ledger.template(UNIX) is None
@@ -137,7 +137,7 @@ def test_a_block_takes_the_first_five_and_the_sixth_waits(ledger: Ledger) -> Non
         ledger.submit(said(0), UNIX)
 
 
-def test_a_reorganisation_returns_what_it_takes_out(ledger: Ledger) -> None:
+def test_a_reorganisation_returns_what_it_takes_out(ledger: PeerLedger) -> None:
     (short,) = make_blocks(ledger.genesis, 1, "short")
     put(ledger, short)
     ledger.submit(said(1), UNIX)
@@ -153,7 +153,7 @@ def test_a_reorganisation_returns_what_it_takes_out(ledger: Ledger) -> None:
     assert ledger.reorgs >= 2
 
 
-def test_no_template_is_from_the_future(ledger: Ledger) -> None:
+def test_no_template_is_from_the_future(ledger: PeerLedger) -> None:
     for number in range(5):
         ledger.submit(said(number), UNIX)
     put(ledger, *(make_blocks(ledger.genesis, 1, timestamp=int(UNIX) + 7000)))
@@ -168,14 +168,14 @@ def test_no_template_is_from_the_future(ledger: Ledger) -> None:
 def test_equal_pools_have_equal_digests_and_others_tell_what_is_missing(
     one: set[int], other: set[int]
 ) -> None:
-    ours, theirs = Ledger(SETTINGS), Ledger(SETTINGS)
+    ours, theirs = PeerLedger(SETTINGS), PeerLedger(SETTINGS)
     for ledger, numbers in ((ours, sorted(one)), (theirs, sorted(other, reverse=True))):
         for number in numbers:
             ledger.submit(said(number), UNIX)
     assert (ours.digest == theirs.digest) == (one == other)
-    missing = ours.unknown_to(theirs.known, 100)
+    missing = ours.unknown_to(theirs.short_keys, 100)
     assert {transaction.timestamp for transaction in missing} == one - other
-    assert len(ours.unknown_to(theirs.known, 3)) == min(3, len(one - other))
+    assert len(ours.unknown_to(theirs.short_keys, 3)) == min(3, len(one - other))
 
 
 @pytest.mark.slow
@@ -183,7 +183,7 @@ def test_equal_pools_have_equal_digests_and_others_tell_what_is_missing(
 @given(st.randoms(use_true_random=False), st.integers(1, 30))
 def test_a_replayed_ledger_has_the_same_state(rng: random.Random, count: int) -> None:
     """Branches that share transactions, and reorganisations back and forth; read from disk."""
-    ledger = Ledger(SETTINGS)
+    ledger = PeerLedger(SETTINGS)
     grown, kept = [ledger.genesis], []
     for _ in range(count):
         five = None
@@ -194,7 +194,7 @@ def test_a_replayed_ledger_has_the_same_state(rng: random.Random, count: int) ->
         if not isinstance(change, Invalid):
             grown.append(block)
             kept.append(BlockKept.of(block) if rng.random() < 0.8 else BlockKept(block.data))
-    again = Ledger(SETTINGS)
+    again = PeerLedger(SETTINGS)
     again.restore_blocks(kept)
     again.check()
     assert [entry.block.id for entry in again.tree] == [entry.block.id for entry in ledger.tree]
@@ -212,13 +212,13 @@ def test_a_replayed_ledger_has_the_same_state(rng: random.Random, count: int) ->
 @settings(max_examples=40)
 @given(st.randoms(use_true_random=False), st.integers(1, 25))
 def test_peers_with_the_same_blocks_have_the_same_chain(rng: random.Random, count: int) -> None:
-    ledger = Ledger(SETTINGS)
+    ledger = PeerLedger(SETTINGS)
     grown = [ledger.genesis]
     for _ in range(count):
         grown += make_blocks(rng.choice(grown[-4:]), 1)
     tips, pools = set(), set()
     for _ in range(3):
-        ledger = Ledger(SETTINGS)
+        ledger = PeerLedger(SETTINGS)
         waiting = rng.sample(grown[1:], len(grown) - 1)
         while waiting:
             ready = next(block for block in waiting if block.parent in ledger.tree)

@@ -20,7 +20,7 @@ from nonsuch.live.journal import Journal
 from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.block import Block, BlockForm, Header, Transaction, target_of_bits
 from nonsuch.networks.peer.cli.requests import format_answer
-from nonsuch.networks.peer.client_requests import TOO_FAST, is_near
+from nonsuch.networks.peer.client_requests import TOO_FAST, is_local
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.propagation import work_bytes
 from nonsuch.networks.peer.settings import PeerSettings
@@ -180,7 +180,7 @@ def test_a_peer_that_falls_silent_is_let_go_and_one_that_beats_is_not() -> None:
     for _ in range(8):
         effects = desk.waits(5)
         closed += of(Close, effects)
-        desk.hears(alive, desk.peer._relay.heartbeat())
+        desk.hears(alive, desk.peer._propagation.heartbeat())
     assert closed == [Close(silent, "silent for 30 s")]
 
 
@@ -376,7 +376,7 @@ def test_pools_are_reconciled_by_what_is_missing() -> None:
     tip = desk.peer.ledger.tip
     other = Desk()
     other.submits(2, 3, 4)
-    theirs = other.peer._relay.heartbeat()
+    theirs = other.peer._propagation.heartbeat()
     assert theirs.tip == tip.block.id
     (question,) = sent(desk.hears(peer, theirs), peer)
     assert isinstance(question, messages.AskTransactions)
@@ -385,7 +385,9 @@ def test_pools_are_reconciled_by_what_is_missing() -> None:
     assert sent(other.hears(asker, question), asker) == [messages.Transactions((transaction(4),))]
     desk.hears(peer, messages.Transactions((transaction(4),)))
     other.submits(1)
-    assert desk.hears(peer, other.peer._relay.heartbeat()) == [], "now there is nothing to say"
+    assert desk.hears(peer, other.peer._propagation.heartbeat()) == [], (
+        "now there is nothing to say"
+    )
 
 
 # Blocks.
@@ -565,7 +567,7 @@ def test_only_clients_on_the_same_machine_may_stop_it() -> None:
     ],
 )
 def test_what_is_the_same_machine(address: str, loopback: bool) -> None:
-    assert is_near(address) is loopback
+    assert is_local(address) is loopback
 
 
 def test_what_a_client_asks_too_fast_is_refused_in_its_place() -> None:

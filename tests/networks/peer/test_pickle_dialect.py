@@ -23,8 +23,8 @@ from nonsuch.live.tcp import Wire
 from nonsuch.networks.peer.dialects.messages import (
     ANSWER_BYTES_MAX,
     BLOCKS_MAX,
+    MEMPOOL_MAX,
     NUMBER_MAX,
-    POOL_MAX,
     REQUEST_BYTES_MAX,
     Answer,
     Block,
@@ -43,8 +43,8 @@ from nonsuch.networks.peer.dialects.messages import (
     Verdict,
 )
 from nonsuch.networks.peer.dialects.pickle import PickleClientWire, PickleReader, PickleServerWire
-from nonsuch.networks.peer.dialects.plain_blocks import NESTING_MAX, VALUES_MAX, plain
-from nonsuch.networks.peer.dialects.wires import ASKED_MAX
+from nonsuch.networks.peer.dialects.plain_blocks import NESTING_MAX, VALUES_MAX, block_as_dict
+from nonsuch.networks.peer.dialects.wires import UNANSWERED_MAX
 from tests.networks.peer.strategies import answers, numbers, requests, segments, texts
 
 ROOT = Path(__file__).parents[3]
@@ -133,8 +133,8 @@ def test_answers_are_what_other_programs_send(name: str) -> None:
         (Reward(True), "Reward"),
         (Reward(False), "No Reward"),
         (Chain(()), "[]"),
-        (CHAIN_OF_TWO, str([plain(BLOCK), plain(BLOCK)])),
-        (HeartbeatAnswer((ENTRY,), (BLOCK,), True), ([ENTRY], [plain(BLOCK)], True)),
+        (CHAIN_OF_TWO, str([block_as_dict(BLOCK), block_as_dict(BLOCK)])),
+        (HeartbeatAnswer((ENTRY,), (BLOCK,), True), ([ENTRY], [block_as_dict(BLOCK)], True)),
     ],
     ids=lambda each: type(each).__name__,
 )
@@ -144,7 +144,7 @@ def test_other_programs_unpickle_our_answers(answer: Answer, value: object) -> N
 
 def test_a_block_has_the_keys_that_other_programs_look_for() -> None:
     keys = ["index", "timestamp", "transaction", "proof", "previousHash", "currentHash"]
-    assert list(plain(BLOCK)) == keys
+    assert list(block_as_dict(BLOCK)) == keys
 
 
 def test_python_3_14_pickles_with_another_protocol_if_it_is_not_told() -> None:
@@ -269,28 +269,44 @@ def test_what_is_no_request(value: object, reason: str) -> None:
         (GetChain(), [], "expected a text, not list"),
         (GetChain(), "[1]", "invalid chain: Expected `object`, got `int`"),
         (GetChain(), "{}", "invalid chain: Expected `array`"),
-        (GetChain(), str([plain(BLOCK)] * (BLOCKS_MAX + 1)), "invalid chain: .*length <= 4096"),
+        (
+            GetChain(),
+            str([block_as_dict(BLOCK)] * (BLOCKS_MAX + 1)),
+            "invalid chain: .*length <= 4096",
+        ),
         (Heartbeat(), [], "invalid heartbeat: Expected `array` of length 3"),
         (Heartbeat(), ([], None), "invalid heartbeat: Expected `array` of length 3"),
         (Heartbeat(), ([], None, 1), "invalid heartbeat: Expected `bool`"),
         (Heartbeat(), ({}, None, True), "invalid heartbeat: Expected `array`"),
         (Heartbeat(), ([("x",)], None, True), "invalid heartbeat: Expected `array` of length 2"),
         (Heartbeat(), ([("x", "y" * 1025)], None, True), "length <= 1024"),
-        (Heartbeat(), ([ENTRY] * (POOL_MAX + 1), None, True), "length <= 1024"),
-        (Heartbeat(), ([], [plain(BLOCK)] * (BLOCKS_MAX + 1), True), "length <= 4096"),
-        (Heartbeat(), ([], [plain(BLOCK) | {"proof": -1}], True), "Expected `int` >= 0"),
-        (Heartbeat(), ([], [plain(BLOCK) | {"index": "1"}], True), "Expected `int`, got `str`"),
-        (Heartbeat(), ([], [plain(BLOCK) | {"transaction": "tx"}], True), "Expected `array`"),
-        (Heartbeat(), ([], [plain(BLOCK) | {"transaction": ["x"] * 129}], True), "length <= 128"),
+        (Heartbeat(), ([ENTRY] * (MEMPOOL_MAX + 1), None, True), "length <= 1024"),
+        (Heartbeat(), ([], [block_as_dict(BLOCK)] * (BLOCKS_MAX + 1), True), "length <= 4096"),
+        (Heartbeat(), ([], [block_as_dict(BLOCK) | {"proof": -1}], True), "Expected `int` >= 0"),
+        (
+            Heartbeat(),
+            ([], [block_as_dict(BLOCK) | {"index": "1"}], True),
+            "Expected `int`, got `str`",
+        ),
+        (
+            Heartbeat(),
+            ([], [block_as_dict(BLOCK) | {"transaction": "tx"}], True),
+            "Expected `array`",
+        ),
+        (
+            Heartbeat(),
+            ([], [block_as_dict(BLOCK) | {"transaction": ["x"] * 129}], True),
+            "length <= 128",
+        ),
         (Heartbeat(), ([], [{"index": 1}], True), "missing required field `timestamp`"),
         (
             Heartbeat(),
-            ([], [plain(BLOCK) | {"transaction": ["x", ENTRY]}], True),
+            ([], [block_as_dict(BLOCK) | {"transaction": ["x", ENTRY]}], True),
             "only some .* a t",
         ),
         (
             Heartbeat(),
-            ([], [plain(BLOCK) | {"transaction": ["x" * 1025]}], True),
+            ([], [block_as_dict(BLOCK) | {"transaction": ["x" * 1025]}], True),
             "more than 1024 c",
         ),
     ],
@@ -302,7 +318,7 @@ def test_what_is_no_answer(request_: Request, value: object, reason: str) -> Non
 
 
 def test_fields_that_we_do_not_know_are_skipped() -> None:
-    value: object = ([], [plain(BLOCK) | {"nonce": 7, "miner": ["x", {"y": None}]}], True)
+    value: object = ([], [block_as_dict(BLOCK) | {"nonce": 7, "miner": ["x", {"y": None}]}], True)
     assert asking(Heartbeat()).feed(pickled(value)) == [HeartbeatAnswer((), (BLOCK,), True)]
 
 
@@ -328,7 +344,7 @@ def test_after_goodbye_the_other_end_may_say_what_it_likes() -> None:
 
 
 def test_only_so_many_requests_may_wait() -> None:
-    client = asking(*[GetProof()] * ASKED_MAX)
+    client = asking(*[GetProof()] * UNANSWERED_MAX)
     with pytest.raises(LocalError, match="16 requests already wait"):
         client.encode(GetProof())
     assert client.feed(said(Proof(5))) == [Proof(5)]
@@ -556,7 +572,7 @@ def test_deep_nests_without_marks_are_taken_apart_again() -> None:
 
 
 def test_one_block_four_thousand_times_is_as_large_as_it_says() -> None:
-    block = plain(BLOCK) | {"transaction": ["x"] * 64}
+    block = block_as_dict(BLOCK) | {"transaction": ["x"] * 64}
     (answer,) = asking(Heartbeat()).feed(pickled(([], [block] * BLOCKS_MAX, True)))
     assert isinstance(answer, HeartbeatAnswer)
     assert answer.chain is not None

@@ -41,10 +41,10 @@ from nonsuch.networks.peer.dialects.messages import (
 from nonsuch.networks.peer.dialects.plain_blocks import (
     NESTING_MAX,
     VALUES_MAX,
+    block_as_dict,
     chain_of_text,
     chain_text,
     json_chain_text,
-    plain,
 )
 from nonsuch.networks.peer.dialects.text import TextClientWire, TextServerWire
 from tests.networks.peer.strategies import blocks, contents, numbers, requests, segments
@@ -105,8 +105,8 @@ def test_requests_are_what_other_programs_send(text: str, request_: Request) -> 
         (Reward(True), "Reward"),
         (Reward(False), "No reward"),
         (Chain(()), "[]"),
-        (Chain((BLOCK, BLOCK)), json.dumps([plain(BLOCK), plain(BLOCK)])),
-        (HeartbeatAnswer((), (BLOCK,), True), json.dumps([plain(BLOCK)])),
+        (Chain((BLOCK, BLOCK)), json.dumps([block_as_dict(BLOCK), block_as_dict(BLOCK)])),
+        (HeartbeatAnswer((), (BLOCK,), True), json.dumps([block_as_dict(BLOCK)])),
         (HeartbeatAnswer((("tx", "when"),), None, False), "[]"),
     ],
     ids=lambda each: type(each).__name__ if isinstance(each, Answer) else "",
@@ -214,7 +214,7 @@ def test_a_long_segment_means_the_same_if_the_node_reads_it_in_parts(
     wire = TextServerWire()
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(tcp, "PIECE_BYTES", piece)
-        read = [message for part in tcp._reads(wire, segment) for message in part()]
+        read = [message for part in tcp._split_into_reads(wire, segment) for message in part()]
     assert read == TextServerWire().feed(segment)
 
 
@@ -325,7 +325,7 @@ def test_what_is_no_request(stream: str | bytes, reason: str) -> None:
         (GetChain(), "None", "expected a list"),
         (GetChain(), b"['\xff']", "not UTF-8"),
         (GetChain(), "[1]", "invalid chain: Expected `object`"),
-        (GetChain(), str([plain(BLOCK)] * (BLOCKS_MAX + 1)), "length <= 4096"),
+        (GetChain(), str([block_as_dict(BLOCK)] * (BLOCKS_MAX + 1)), "length <= 4096"),
     ],
     ids=lambda each: str(each)[:20],
 )
@@ -390,7 +390,7 @@ def test_a_long_list_comes_in_many_segments() -> None:
 @given(CHAINS)
 def test_a_chain_is_printed_as_python_does_and_read_again(chain: tuple[Block, ...]) -> None:
     text = chain_text(chain)
-    assert ast.literal_eval(text) == [plain(block) for block in chain]
+    assert ast.literal_eval(text) == [block_as_dict(block) for block in chain]
     assert chain_of_text(text) == chain
 
 
@@ -400,7 +400,7 @@ def test_a_chain_is_printed_as_python_does_and_read_again(chain: tuple[Block, ..
 )
 def test_a_chain_means_the_same_to_every_published_program(chain: tuple[Block, ...]) -> None:
     text = json_chain_text(chain)
-    shown = [plain(block) | {"currentHash": block.current_hash} for block in chain]
+    shown = [block_as_dict(block) | {"currentHash": block.current_hash} for block in chain]
     assert json.loads(text) == ast.literal_eval(text) == shown
     assert json.loads(text.replace("'", '"').replace("None", "null")) == shown
     assert chain_of_text(text) == chain
@@ -409,18 +409,18 @@ def test_a_chain_means_the_same_to_every_published_program(chain: tuple[Block, .
 def test_only_our_own_peers_see_the_mark_in_a_heartbeat() -> None:
     answer = HeartbeatAnswer(None, (BLOCK,), True, nonsuch=True)
     data = said(answer)
-    assert json.loads(data) == ast.literal_eval(data.decode()) == [plain(BLOCK)]
+    assert json.loads(data) == ast.literal_eval(data.decode()) == [block_as_dict(BLOCK)]
     assert heard(asking(Heartbeat()), [data]) == [answer]
     unmarked = HeartbeatAnswer(None, (BLOCK,), True)
     assert heard(asking(Heartbeat()), [said(unmarked)]) == [unmarked]
 
 
 def test_a_list_in_json_reads_the_same() -> None:
-    assert chain_of_text(json.dumps([plain(BLOCK)], indent=4)) == (BLOCK,)
+    assert chain_of_text(json.dumps([block_as_dict(BLOCK)], indent=4)) == (BLOCK,)
 
 
 def test_a_comma_behind_the_last_item_does_no_harm() -> None:
-    assert chain_of_text(str([plain(BLOCK)]).replace("]}]", "],},]")) == (BLOCK,)
+    assert chain_of_text(str([block_as_dict(BLOCK)]).replace("]}]", "],},]")) == (BLOCK,)
 
 
 def in_a_block(quoted: str) -> str:

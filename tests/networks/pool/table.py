@@ -20,8 +20,8 @@ from nonsuch.networks.pool.messages import (
 )
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
-from nonsuch.networks.pool.relay import GatheringPool
-from nonsuch.networks.pool.scenarios.cheats import Cheat
+from nonsuch.networks.pool.relay import RelayPool
+from nonsuch.networks.pool.scenarios.cheats import PoolCheat
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.node import (
@@ -196,7 +196,7 @@ class Table(Bench[Pool]):
             self.searches_itself()
 
 
-RelayTable = functools.partial(Table, kind=GatheringPool)
+RelayTable = functools.partial(Table, kind=RelayPool)
 
 
 class Seat:
@@ -267,7 +267,7 @@ class Seat:
 
 def lies_as(kind: str) -> Callable[[Result], Result]:
     rng = random.Random(kind)
-    return Cheat(Miner(Hello("miner"), rng), kind, rng).changed
+    return PoolCheat(Miner(Hello("miner"), rng), kind, rng).changed
 
 
 def cheats(table: Table) -> list[str]:

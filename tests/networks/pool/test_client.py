@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.client import Client, Wish
+from nonsuch.networks.pool.client import Client
 from nonsuch.networks.pool.messages import (
     Answer,
     Ask,
@@ -18,6 +18,7 @@ from nonsuch.networks.pool.messages import (
     PuzzleForm,
     Refused,
     Report,
+    Request,
     Status,
     Submit,
     Watch,
@@ -62,7 +63,7 @@ class Desk:
 
     def __init__(
         self,
-        wish: Wish = LOWEST_WISH,
+        wish: Request = LOWEST_WISH,
         *,
         stays: bool = True,
         patient: bool = False,
@@ -98,7 +99,7 @@ class Desk:
         return self.happens(Tick())
 
 
-def connected(wish: Wish = LOWEST_WISH, *, stays: bool = True) -> Desk:
+def connected(wish: Request = LOWEST_WISH, *, stays: bool = True) -> Desk:
     desk = Desk(wish, stays=stays)
     desk.happens(Started())
     desk.connects()

@@ -31,14 +31,14 @@ from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.records import JobGone, decode_record, encode_record
 from nonsuch.networks.pool.relay import Relay
-from nonsuch.networks.pool.scenarios.cheats import Cheat
-from nonsuch.networks.pool.scenarios.hash_functions import Play
+from nonsuch.networks.pool.scenarios.cheats import PoolCheat
+from nonsuch.networks.pool.scenarios.hash_functions import HashesScenario
 from nonsuch.networks.pool.settings import PoolSettings
-from nonsuch.networks.pool.submitting.requests import check_answered
+from nonsuch.networks.pool.submitting.requests import raise_if_failed
 from nonsuch.node import Connected, Received, Search, Started
-from nonsuch.scenarios.cores import Edited
+from nonsuch.scenarios.cores import TamperingCore
 from nonsuch.sim.world import World
-from nonsuch.text.addresses import Place
+from nonsuch.text.addresses import HostPort
 from nonsuch.work.hashes import hash_function
 from tests.networks.pool.table import (
     FORM,
@@ -127,7 +127,7 @@ def test_the_refusal_of_an_earlier_pool_is_explained(words: str) -> None:
     for event in (Started(), Connected(1, "pool:1"), Received(1, refusal)):
         client.handle(event, 0.0)
     with pytest.raises(LocalError, match="earlier release, and does not know"):
-        check_answered(client, Place("pool", 1))
+        raise_if_failed(client, HostPort("pool", 1))
 
 
 def test_a_function_of_ones_own_is_not_sent() -> None:
@@ -283,7 +283,7 @@ def test_an_auditor_keeps_its_rate_while_its_result_waits_for_the_pools_check() 
     miners = [up_to_date(table, name) for name in "ab"]
     table.client().says(submit(63, puzzle=SLOW))
     stranger = up_to_date(table, "stranger")
-    while not any(number in table.pool.desk.given for number in stranger.leases):
+    while not any(number in table.pool.desk.leased for number in stranger.leases):
         table.now += 0.01
         next(miner for miner in miners if miner.leases).works()
         while table.searches:
@@ -317,7 +317,7 @@ def test_a_job_of_which_no_share_was_named_is_searched_again() -> None:
 
 
 def world_with(*jobs, checks: bool = True) -> World:
-    world = World(1, ranks=Play.ranks, checks=checks, advanced_seconds=1.0)
+    world = World(1, ranks=HashesScenario.ranks, checks=checks, advanced_seconds=1.0)
     world.add("pool", lambda: Pool(PoolSettings(), world.new_rng()), listens=True, hash_rate=1000)
     for job in jobs:
         client = Client(Hello("client"), job, world.new_rng())
@@ -327,7 +327,7 @@ def world_with(*jobs, checks: bool = True) -> World:
 
 def add_miner(world: World, name: str, *, dials="pool", cheat="", rate=1000, **options) -> None:
     miner = Miner(Hello("miner", name=name, rate=rate), world.new_rng(), **options)
-    core = Cheat(miner, cheat, world.new_rng()) if cheat else miner
+    core = PoolCheat(miner, cheat, world.new_rng()) if cheat else miner
     world.add(name, lambda: core, hash_rate=rate, dials=dials)
 
 
@@ -366,7 +366,7 @@ def test_checks_take_the_same_time_if_a_miner_has_generated_code(gain: int) -> N
     world = world_with(submit(10**9, puzzle=SLOWER), checks=False)
     shares = []
 
-    class Counting(Edited):
+    class Counting(TamperingCore):
         def edit(self, send):
             shares.extend(send.message.nonces if isinstance(send.message, Result) else ())
             return [send]
@@ -404,4 +404,4 @@ def test_a_relay_declines_a_job_until_a_miner_comes_that_has_its_function() -> N
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, 1, 3, 4, 7, 118, 557])
 def test_the_scenario_ends_well(seed: int) -> None:
-    assert Play(seed).run().seconds < 400
+    assert HashesScenario(seed).run().seconds < 400

@@ -22,8 +22,8 @@ from nonsuch.networks.pool.liteminer.gob import (
     MESSAGE_BYTES_MAX,
     Decoder,
     Encoder,
-    Kind,
-    Message,
+    GobMessage,
+    MessageType,
 )
 
 ROOT = Path(__file__).parents[3]
@@ -35,7 +35,7 @@ DATA = ROOT / "tests" / "data"
 
 class MessageVector(msgspec.Struct):
     name: str
-    fields: Message
+    fields: GobMessage
     bytes: str
 
 
@@ -105,7 +105,7 @@ def value(content: bytes, type_id: int = 65) -> bytes:
     return framed(signed(type_id) + content)
 
 
-def decoded(stream: bytes) -> list[Message]:
+def decoded(stream: bytes) -> list[GobMessage]:
     """All of a stream; it must end where a message does."""
     decoder = Decoder()
     messages = list(decoder.feed(stream))
@@ -120,7 +120,7 @@ def refusal(stream: bytes) -> str:
     return str(error.value)
 
 
-def encoded(*messages: Message) -> bytes:
+def encoded(*messages: GobMessage) -> bytes:
     encoder = Encoder()
     return b"".join(encoder.encode(message) for message in messages)
 
@@ -137,7 +137,7 @@ def test_vector(vector: MessageVector) -> None:
     decoder = Decoder()
     assert list(decoder.feed(DESCRIPTOR)) == []
     assert list(decoder.feed(expected)) == [vector.fields]
-    assert Kind(vector.fields.type).name.replace("_", "") == vector.name.upper()
+    assert MessageType(vector.fields.type).name.replace("_", "") == vector.name.upper()
 
 
 def test_the_descriptor_is_what_its_parts_say() -> None:
@@ -147,7 +147,7 @@ def test_the_descriptor_is_what_its_parts_say() -> None:
 
 
 def test_every_kind_has_a_vector() -> None:
-    assert {vector.fields.type for vector in VECTORS.messages} == set(Kind)
+    assert {vector.fields.type for vector in VECTORS.messages} == set(MessageType)
 
 
 @pytest.mark.parametrize("pieces", DIRECTIONS)
@@ -160,25 +160,25 @@ def test_recorded_direction(pieces: list[bytes]) -> None:
 
 
 def test_recorded_session_tells_its_story() -> None:
-    def kinds(pieces: list[str]) -> list[Kind]:
-        return [Kind(message.type) for message in decoded(bytes.fromhex("".join(pieces)))]
+    def kinds(pieces: list[str]) -> list[MessageType]:
+        return [MessageType(message.type) for message in decoded(bytes.fromhex("".join(pieces)))]
 
     by_name = {each.who: each for each in SESSION.connections}
-    asked = [Kind.CLIENT_HELLO, Kind.TRANSACTION]
+    asked = [MessageType.CLIENT_HELLO, MessageType.TRANSACTION]
     assert kinds(by_name["client"].to_pool) == asked
-    assert kinds(by_name["client"].from_pool) == [Kind.PROOF_OF_WORK]
-    assert kinds(by_name["client without miners"].from_pool) == [Kind.ERROR]
-    assert kinds(by_name["client turned away"].from_pool) == [Kind.BUSY_POOL]
+    assert kinds(by_name["client"].from_pool) == [MessageType.PROOF_OF_WORK]
+    assert kinds(by_name["client without miners"].from_pool) == [MessageType.ERROR]
+    assert kinds(by_name["client turned away"].from_pool) == [MessageType.BUSY_POOL]
     mined = kinds(by_name["miner"].to_pool)
-    assert mined[0] == Kind.MINER_HELLO
-    assert set(mined[1:]) == {Kind.STATUS_UPDATE, Kind.PROOF_OF_WORK}
-    assert mined.count(Kind.PROOF_OF_WORK) == len(by_name["miner"].from_pool) == 3
+    assert mined[0] == MessageType.MINER_HELLO
+    assert set(mined[1:]) == {MessageType.STATUS_UPDATE, MessageType.PROOF_OF_WORK}
+    assert mined.count(MessageType.PROOF_OF_WORK) == len(by_name["miner"].from_pool) == 3
 
 
 def test_recorded_proofs_are_true() -> None:
     everything = [piece for each in SESSION.connections for piece in (each.to_pool, each.from_pool)]
     messages = [m for pieces in everything for m in decoded(bytes.fromhex("".join(pieces)))]
-    proofs = [message for message in messages if message.type == Kind.PROOF_OF_WORK]
+    proofs = [message for message in messages if message.type == MessageType.PROOF_OF_WORK]
     assert len(proofs) == 5
     for proof in proofs:
         digest = hashlib.sha256(f"{proof.data} {proof.nonce}".encode()).digest()
@@ -191,21 +191,21 @@ def other(name: str) -> bytes:
 
 def test_go_struct_with_other_order_and_more_fields() -> None:
     assert decoded(other("extended")) == [
-        Message(),
-        Message(type=6, data="bradfitz", upper=9999, nonce=7),
-        Message(type=-3, data="é", upper=2**64 - 1),
+        GobMessage(),
+        GobMessage(type=6, data="bradfitz", upper=9999, nonce=7),
+        GobMessage(type=-3, data="é", upper=2**64 - 1),
     ]
 
 
 def test_go_struct_with_fewer_fields() -> None:
-    assert decoded(other("short")) == [Message(type=2, data="No miners connected"), Message()]
+    assert decoded(other("short")) == [GobMessage(type=2, data="No miners connected"), GobMessage()]
 
 
 def test_two_go_structs_in_one_stream() -> None:
     assert decoded(other("two")) == [
-        Message(type=2, data="one"),
-        Message(type=6, data="two", upper=3),
-        Message(type=2, data="three"),
+        GobMessage(type=2, data="one"),
+        GobMessage(type=6, data="two", upper=3),
+        GobMessage(type=2, data="three"),
     ]
 
 
@@ -227,7 +227,7 @@ def test_go_stream_of_something_else(name: str, reason: str) -> None:
 # What goes in comes out, however it is cut.
 
 messages = st.builds(
-    Message,
+    GobMessage,
     type=st.integers(-(2**63), 2**63 - 1),
     data=st.text(st.characters(exclude_categories=["Cs"]), max_size=300),
     lower=st.integers(0, 2**64 - 1),
@@ -239,12 +239,12 @@ messages = st.builds(
 
 
 @given(st.lists(messages, max_size=5))
-def test_round_trip(sent: list[Message]) -> None:
+def test_round_trip(sent: list[GobMessage]) -> None:
     assert decoded(encoded(*sent)) == sent
 
 
 @given(st.lists(messages, min_size=1, max_size=3), st.data())
-def test_segmentation_does_not_matter(sent: list[Message], data: st.DataObject) -> None:
+def test_segmentation_does_not_matter(sent: list[GobMessage], data: st.DataObject) -> None:
     stream = encoded(*sent)
     cuts = sorted(data.draw(st.lists(st.integers(0, len(stream)), max_size=8)))
     pieces = [stream[a:b] for a, b in zip([0, *cuts], [*cuts, len(stream)], strict=True)]
@@ -273,7 +273,7 @@ def test_a_decoder_holds_what_is_unfinished() -> None:
     decoder = Decoder()
     list(decoder.feed(DESCRIPTOR + bytes.fromhex("05ff8201")))
     assert len(decoder._buffer) == 4
-    assert list(decoder.feed(bytes.fromhex("0200"))) == [Message(type=1)]
+    assert list(decoder.feed(bytes.fromhex("0200"))) == [GobMessage(type=1)]
     assert not decoder._buffer
 
 
@@ -284,32 +284,32 @@ def test_a_decoder_holds_what_is_unfinished() -> None:
 @pytest.mark.parametrize("number", [-1, 2**64])
 def test_unsigned_field_that_does_not_fit(field: str, number: int) -> None:
     with pytest.raises(LocalError, match="64 bits"):
-        Encoder().encode(msgspec.structs.replace(Message(), **{field: number}))
+        Encoder().encode(msgspec.structs.replace(GobMessage(), **{field: number}))
 
 
 @pytest.mark.parametrize("number", [-(2**63) - 1, 2**63, 2**1000])
 def test_type_that_does_not_fit(number: int) -> None:
     with pytest.raises(LocalError, match="64 bits"):
-        Encoder().encode(Message(type=number))
+        Encoder().encode(GobMessage(type=number))
 
 
 def test_data_that_does_not_fit() -> None:
     longest = "é" * (DATA_BYTES_MAX // 2) + "x"
-    assert decoded(encoded(Message(data=longest))) == [Message(data=longest)]
+    assert decoded(encoded(GobMessage(data=longest))) == [GobMessage(data=longest)]
     with pytest.raises(LocalError, match="65536 bytes"):
-        Encoder().encode(Message(data=longest + "x"))
+        Encoder().encode(GobMessage(data=longest + "x"))
 
 
 def test_data_that_utf8_cannot_write() -> None:
     with pytest.raises(LocalError, match="surrogate"):
-        Encoder().encode(Message(data="\ud800"))
+        Encoder().encode(GobMessage(data="\ud800"))
 
 
 def test_a_refused_message_leaves_the_stream_as_it_was() -> None:
     encoder = Encoder()
     with pytest.raises(LocalError):
-        encoder.encode(Message(upper=2**64))
-    assert encoder.encode(Message()) == DESCRIPTOR + bytes.fromhex("03ff8200")
+        encoder.encode(GobMessage(upper=2**64))
+    assert encoder.encode(GobMessage()) == DESCRIPTOR + bytes.fromhex("03ff8200")
 
 
 # By the peer's own descriptor.
@@ -317,13 +317,13 @@ def test_a_refused_message_leaves_the_stream_as_it_was() -> None:
 
 def test_another_type_id() -> None:
     stream = described(("Type", INT), type_id=2**40) + value(b"\1\2\0", type_id=2**40)
-    assert decoded(stream) == [Message(type=1)]
+    assert decoded(stream) == [GobMessage(type=1)]
 
 
 def test_explicit_zeros_and_numbers_with_leading_zeros() -> None:
     stream = described(("Type", INT), ("Upper", UINT))
     stream += value(b"\1\0\1\0\0") + value(b"\1\xff\x0c\1\xf8" + (9).to_bytes(8, "big") + b"\0")
-    assert decoded(stream) == [Message(), Message(type=6, upper=9)]
+    assert decoded(stream) == [GobMessage(), GobMessage(type=6, upper=9)]
 
 
 def test_all_simple_kinds_are_skipped() -> None:
@@ -331,17 +331,17 @@ def test_all_simple_kinds_are_skipped() -> None:
     extras += [("Key", OCTETS), ("Note", STRING)]
     skipped = b"\1\1" + b"\1\3" + b"\1\5" + b"\1\xfe\xf0\x3f" + b"\1\2\xff\xfe" + b"\1\1x"
     stream = described(*extras, ("Nonce", UINT)) + value(skipped + b"\1\7\0")
-    assert decoded(stream) == [Message(nonce=7)]
+    assert decoded(stream) == [GobMessage(nonce=7)]
 
 
 def test_a_struct_without_fields_is_all_zero() -> None:
     # Go, too, refuses only a struct that has fields of which none is known.
-    assert decoded(described() + value(b"\0")) == [Message()]
+    assert decoded(described() + value(b"\0")) == [GobMessage()]
 
 
 @pytest.mark.parametrize("number", [-(2**63), -1, 8, 2**63 - 1])
 def test_any_type_is_decoded_as_it_is(number: int) -> None:
-    assert decoded(encoded(Message(type=number))) == [Message(type=number)]
+    assert decoded(encoded(GobMessage(type=number))) == [GobMessage(type=number)]
 
 
 # What is refused, and why.
@@ -402,7 +402,7 @@ def test_refused(stream: bytes, reason: str) -> None:
 
 def test_fields_of_a_descriptor_are_capped() -> None:
     names = [("Type", INT), *((f"Extra{number}", INT) for number in range(FIELDS_MAX))]
-    assert decoded(described(*names[:FIELDS_MAX]) + value(b"\0")) == [Message()]
+    assert decoded(described(*names[:FIELDS_MAX]) + value(b"\0")) == [GobMessage()]
     assert f"a struct of {FIELDS_MAX + 1} fields" in refusal(described(*names))
 
 
@@ -420,7 +420,7 @@ def test_descriptors_are_capped() -> None:
 
 def test_data_is_capped() -> None:
     content = b"\1" + text("x" * DATA_BYTES_MAX) + b"\0"
-    assert decoded(DATA_ONLY + value(content)) == [Message(data="x" * DATA_BYTES_MAX)]
+    assert decoded(DATA_ONLY + value(content)) == [GobMessage(data="x" * DATA_BYTES_MAX)]
     content = b"\1" + text("x" * (DATA_BYTES_MAX + 1)) + b"\0"
     assert f"a text of {DATA_BYTES_MAX + 1} bytes" in refusal(DATA_ONLY + value(content))
 
@@ -432,7 +432,7 @@ def test_a_message_is_capped_and_so_is_what_is_held() -> None:
     decoder = Decoder()
     assert list(decoder.feed(WITH_NOTE + longest[:-1])) == []
     assert len(decoder._buffer) == len(longest) - 1
-    assert list(decoder.feed(longest[-1:] + longest)) == [Message(), Message()]
+    assert list(decoder.feed(longest[-1:] + longest)) == [GobMessage(), GobMessage()]
     assert not decoder._buffer
     too_long = value(b"\2" + text("x" * (MESSAGE_BYTES_MAX - overhead + 1)) + b"\0")
     assert f"a gob message of {MESSAGE_BYTES_MAX + 1} bytes" in refusal(WITH_NOTE + too_long[:4])
@@ -440,7 +440,7 @@ def test_a_message_is_capped_and_so_is_what_is_held() -> None:
 
 def test_messages_before_a_fault_come_if_they_came_before_it() -> None:
     decoder = Decoder()
-    assert list(decoder.feed(encoded(Message(type=1)))) == [Message(type=1)]
+    assert list(decoder.feed(encoded(GobMessage(type=1)))) == [GobMessage(type=1)]
     with pytest.raises(RemoteProtocolError):
         list(decoder.feed(b"\0"))
 

@@ -130,13 +130,13 @@ def pieces(parts: list[str]) -> list[bytes]:
     return [bytes.fromhex(part) for part in parts]
 
 
-def said(kind: gob.Kind, **fields: int | str) -> bytes:
+def said(kind: gob.MessageType, **fields: int | str) -> bytes:
     """A stream of this one message."""
-    message = msgspec.convert({"type": int(kind), **fields}, gob.Message)
+    message = msgspec.convert({"type": int(kind), **fields}, gob.GobMessage)
     return gob.Encoder().encode(message)
 
 
-def heard(data: bytes) -> list[gob.Message]:
+def heard(data: bytes) -> list[gob.GobMessage]:
     return list(gob.Decoder().feed(data))
 
 
@@ -154,7 +154,9 @@ def test_our_miner_speaks_as_go_does() -> None:
 
 
 def _job_of(data: bytes) -> str:
-    first = LiteMinerMinerWire().feed(said(gob.Kind.MINE_REQUEST, data=data.decode(), upper=1))[0]
+    first = LiteMinerMinerWire().feed(
+        said(gob.MessageType.MINE_REQUEST, data=data.decode(), upper=1)
+    )[0]
     assert isinstance(first, Lease)
     return first.job
 
@@ -227,14 +229,14 @@ def test_a_client_says_its_transaction_once_a_connection() -> None:
 def test_a_puzzle_comes_once_and_is_said_each_time() -> None:
     wire = LiteMinerPoolWire("s")
     first = heard(wire.encode(Lease(1, "job", 0, 10, 0, puzzle=BRADFITZ)))
-    assert first == [gob.Message(5, "bradfitz", 0, 10)]
+    assert first == [gob.GobMessage(5, "bradfitz", 0, 10)]
     assert wire.encode(Lease(2, "job", 10, 10, 0)).endswith(bytes.fromhex("010a011400"))
 
 
 def test_only_who_has_reason_to_may_send_long_messages() -> None:
     text, goes = "x" * 50_000, gob.Encoder()
-    hello = goes.encode(gob.Message(gob.Kind.CLIENT_HELLO))
-    transaction = goes.encode(gob.Message(gob.Kind.TRANSACTION, text, upper=9))
+    hello = goes.encode(gob.GobMessage(gob.MessageType.CLIENT_HELLO))
+    transaction = goes.encode(gob.GobMessage(gob.MessageType.TRANSACTION, text, upper=9))
     client = LiteMinerPoolWire("s")
     heard_there = client.feed(hello + transaction)
     assert [type(message) for message in heard_there] == [Hello, Submit]
@@ -242,48 +244,55 @@ def test_only_who_has_reason_to_may_send_long_messages() -> None:
         LiteMinerPoolWire("s").feed(transaction[:200] + hello[:5])
 
     miner, goes = LiteMinerPoolWire("s"), gob.Encoder()
-    assert miner.feed(goes.encode(gob.Message(gob.Kind.MINER_HELLO))) == [Hello("miner")]
+    assert miner.feed(goes.encode(gob.GobMessage(gob.MessageType.MINER_HELLO))) == [Hello("miner")]
     puzzle = liteminer(text.encode())
     miner.encode(Lease(1, "job", 0, 10, 0, puzzle=PuzzleForm.of(puzzle)))
     value = puzzle.compared(puzzle.digest(3))
-    proof = goes.encode(gob.Message(gob.Kind.PROOF_OF_WORK, text, nonce=3, hash=value))
+    proof = goes.encode(gob.GobMessage(gob.MessageType.PROOF_OF_WORK, text, nonce=3, hash=value))
     assert miner.feed(proof) == [Result(1, 10, (3,), value)]
 
 
 # What no honest peer says.
 
 
-def too_long(kind: gob.Kind) -> bytes:
+def too_long(kind: gob.MessageType) -> bytes:
     """A message whose text has one byte too many, which our own encoder refuses."""
     size = DATA_BYTES_MAX + 1
-    values = [gob._signed(kind), gob._unsigned(size) + b"x" * size]
-    content = gob._signed(gob._TYPE_ID) + gob._struct(values)
-    return gob._DESCRIPTOR + gob._unsigned(len(content)) + content
+    values = [gob._encode_signed(kind), gob._encode_unsigned(size) + b"x" * size]
+    content = gob._encode_signed(gob._TYPE_ID) + gob._encode_struct(values)
+    return gob._DESCRIPTOR + gob._encode_unsigned(len(content)) + content
 
 
 WRONG = {
-    "a miner that is told to be a miner": (LiteMinerMinerWire, said(gob.Kind.MINER_HELLO)),
-    "a miner that is given a proof": (LiteMinerMinerWire, said(gob.Kind.PROOF_OF_WORK)),
+    "a miner that is told to be a miner": (LiteMinerMinerWire, said(gob.MessageType.MINER_HELLO)),
+    "a miner that is given a proof": (LiteMinerMinerWire, said(gob.MessageType.PROOF_OF_WORK)),
     "a miner that hears of an unknown type": (
         LiteMinerMinerWire,
-        gob.Encoder().encode(gob.Message(99)),
+        gob.Encoder().encode(gob.GobMessage(99)),
     ),
     "a miner that is to go backwards": (
         LiteMinerMinerWire,
-        said(gob.Kind.MINE_REQUEST, data="x", lower=5, upper=4),
+        said(gob.MessageType.MINE_REQUEST, data="x", lower=5, upper=4),
     ),
     "a miner with a text that is too long": (
         LiteMinerMinerWire,
-        too_long(gob.Kind.MINE_REQUEST),
+        too_long(gob.MessageType.MINE_REQUEST),
     ),
-    "a client that is given work": (LiteMinerClientWire, said(gob.Kind.MINE_REQUEST)),
-    "a client with an answer to nothing": (LiteMinerClientWire, said(gob.Kind.PROOF_OF_WORK)),
-    "a pool that is busy": (partial(LiteMinerPoolWire, "s"), said(gob.Kind.BUSY_POOL)),
-    "a pool that is told an error": (partial(LiteMinerPoolWire, "s"), said(gob.Kind.ERROR)),
-    "a pool that is given work": (partial(LiteMinerPoolWire, "s"), said(gob.Kind.MINE_REQUEST)),
+    "a client that is given work": (LiteMinerClientWire, said(gob.MessageType.MINE_REQUEST)),
+    "a client with an answer to nothing": (
+        LiteMinerClientWire,
+        said(gob.MessageType.PROOF_OF_WORK),
+    ),
+    "a pool that is busy": (partial(LiteMinerPoolWire, "s"), said(gob.MessageType.BUSY_POOL)),
+    "a pool that is told an error": (partial(LiteMinerPoolWire, "s"), said(gob.MessageType.ERROR)),
+    "a pool that is given work": (
+        partial(LiteMinerPoolWire, "s"),
+        said(gob.MessageType.MINE_REQUEST),
+    ),
     "a pool with a text that is too long": (
         partial(LiteMinerPoolWire, "s"),
-        said(gob.Kind.CLIENT_HELLO) + too_long(gob.Kind.TRANSACTION).removeprefix(gob._DESCRIPTOR),
+        said(gob.MessageType.CLIENT_HELLO)
+        + too_long(gob.MessageType.TRANSACTION).removeprefix(gob._DESCRIPTOR),
     ),
 }
 
@@ -297,7 +306,7 @@ def test_what_makes_no_sense_is_an_error_of_the_peers(end: Callable[[], Wire], d
 def test_a_pool_that_sends_request_after_request() -> None:
     wire = LiteMinerMinerWire()
     encoder = gob.Encoder()
-    request = gob.Message(5, "x", 0, 10)
+    request = gob.GobMessage(5, "x", 0, 10)
     for _ in range(OUTSTANDING_MAX):
         assert len(wire.feed(encoder.encode(request))) == 1
     with pytest.raises(RemoteProtocolError, match="more than 16 requests"):
@@ -308,7 +317,7 @@ def answered(last: int, nonce: int, digest: int) -> object:
     """What our client hears of a pool's answer to "bradfitz" up to `last`."""
     wire = LiteMinerClientWire()
     wire.encode(Submit("job", BRADFITZ, 0, last))
-    (message,) = wire.feed(said(gob.Kind.PROOF_OF_WORK, nonce=nonce, hash=digest))
+    (message,) = wire.feed(said(gob.MessageType.PROOF_OF_WORK, nonce=nonce, hash=digest))
     return message
 
 
@@ -336,7 +345,7 @@ def test_a_hash_lower_than_that_of_its_nonce_proves_the_answer_wrong() -> None:
 @pytest.mark.parametrize("lower", [0, 77, NONCE_MAX])
 def test_an_empty_range_is_answered_with_a_true_hash(lower: int) -> None:
     wire = LiteMinerMinerWire()
-    request = said(gob.Kind.MINE_REQUEST, data="x", lower=lower, upper=lower)
+    request = said(gob.MessageType.MINE_REQUEST, data="x", lower=lower, upper=lower)
     lease = wire.feed(request)[0]
     assert isinstance(lease, Lease)
     assert (lease.start, lease.count) == (lower, 1)
@@ -347,7 +356,7 @@ def test_an_empty_range_is_answered_with_a_true_hash(lower: int) -> None:
     puzzle = liteminer(b"x")
     value = puzzle.compared(puzzle.digest(lower))
     assert heard(wire.encode(Result(lease.lease, lower + 1, (lower,)))) == [
-        gob.Message(3, "x", nonce=lower, hash=value)
+        gob.GobMessage(3, "x", nonce=lower, hash=value)
     ]
 
 
@@ -380,7 +389,7 @@ def test_a_recorded_miner_and_our_pools_end() -> None:
         assert result.stop == request.upper
 
 
-def _messages(parts: list[str]) -> list[list[gob.Message]]:
+def _messages(parts: list[str]) -> list[list[gob.GobMessage]]:
     decoder = gob.Decoder()
     return [list(decoder.feed(part)) for part in pieces(parts)]
 
@@ -396,7 +405,7 @@ def test_a_recorded_pool_and_our_miners_end() -> None:
         assert isinstance(lease, Lease)
         for part in answers:
             message = part[0]
-            if message.type == gob.Kind.PROOF_OF_WORK:
+            if message.type == gob.MessageType.PROOF_OF_WORK:
                 stop = lease.start + lease.count
                 outward.append(wire.encode(Result(lease.lease, stop, (message.nonce,))))
                 break
@@ -617,7 +626,7 @@ def test_two_miners_answer_a_client(vector: Vector) -> None:
     assert client.answer.nonce == vector.nonce
     assert line.finished
     assert heard(line.received) == [
-        gob.Message(3, vector.message, nonce=vector.nonce, hash=vector.value)
+        gob.GobMessage(3, vector.message, nonce=vector.nonce, hash=vector.value)
     ]
     assert room.cheats == []
 
@@ -632,7 +641,7 @@ def test_a_foreign_miner_searches_ranges_with_or_without_their_ends(
     puzzle = liteminer(b"bradfitz")
     miner = room.program(go("MinerHello"))
     encoder, seen = gob.Encoder(), 0
-    encoder.encode(gob.Message(1))  # It has said hello.
+    encoder.encode(gob.GobMessage(1))  # It has said hello.
     while True:
         requests = heard(miner.received)
         if len(requests) == seen:
@@ -642,7 +651,7 @@ def test_a_foreign_miner_searches_ranges_with_or_without_their_ends(
         assert request.upper <= 9999
         nonces = range(request.lower, request.upper + inclusive)
         value, nonce = min((puzzle.compared(puzzle.digest(n)), n) for n in nonces)
-        proof = gob.Message(3, "bradfitz", nonce=nonce, hash=value)
+        proof = gob.GobMessage(3, "bradfitz", nonce=nonce, hash=value)
         room.says(miner, encoder.encode(proof))
         room.finish()
     assert seen == 40
@@ -676,17 +685,18 @@ def test_no_miners_is_no_reason_to_turn_a_client_away() -> None:
 def test_a_client_may_ask_for_all_there_is() -> None:
     room = Room(PoolSettings(blind_audit_fraction=0, shard_nonces=2**62))
     client = room.program(
-        go("ClientHello"), said(gob.Kind.TRANSACTION, data="x", upper=NONCE_MAX)[len(DESCRIPTOR) :]
+        go("ClientHello"),
+        said(gob.MessageType.TRANSACTION, data="x", upper=NONCE_MAX)[len(DESCRIPTOR) :],
     )
     miner = room.program(go("MinerHello"))
-    assert heard(miner.received) == [gob.Message(5, "x", 0, 2**62)]
+    assert heard(miner.received) == [gob.GobMessage(5, "x", 0, 2**62)]
     puzzle = liteminer(b"x")
     encoder = gob.Encoder()
-    encoder.encode(gob.Message(1))
+    encoder.encode(gob.GobMessage(1))
     for number in range(4):
         nonce = number << 62
         value = puzzle.compared(puzzle.digest(nonce))
-        room.says(miner, encoder.encode(gob.Message(3, "x", nonce=nonce, hash=value)))
+        room.says(miner, encoder.encode(gob.GobMessage(3, "x", nonce=nonce, hash=value)))
         # So high a hash is hardly the lowest of so many, and the pool has a look at them itself.
         task, search = room.searches.popitem()
         assert search.nonces == range(nonce, min(nonce + 2**62, NONCE_MAX))
@@ -701,9 +711,9 @@ def test_a_client_may_ask_for_all_there_is() -> None:
 @pytest.mark.slow
 def test_a_client_that_asks_too_fast_hears_an_error_for_each_text_too_many() -> None:
     room = Room(PoolSettings(jobs_per_client_max=1000))
-    text = said(gob.Kind.TRANSACTION, data="x", upper=100)[len(DESCRIPTOR) :]
+    text = said(gob.MessageType.TRANSACTION, data="x", upper=100)[len(DESCRIPTOR) :]
     client = room.program(go("ClientHello"), *[text] * (WORDS_MAX + 30))
-    assert heard(client.received) == [gob.Message(int(gob.Kind.ERROR), TOO_FAST)] * 30
+    assert heard(client.received) == [gob.GobMessage(int(gob.MessageType.ERROR), TOO_FAST)] * 30
 
 
 def test_a_client_leaves_and_takes_its_job_along() -> None:
@@ -744,7 +754,7 @@ def test_a_frozen_miner_is_dropped_and_told_why() -> None:
     room.passes(3.0)
     assert not miner.up
     reason = "silent for 3 s while it held leases"
-    assert heard(miner.received)[-1] == gob.Message(2, reason)
+    assert heard(miner.received)[-1] == gob.GobMessage(2, reason)
     room.miner()
     room.finish()
     assert len([fact for fact in room.facts if isinstance(fact, facts.JobFinished)]) == 1
@@ -774,7 +784,7 @@ def test_a_miner_that_lies_about_a_hash(nonce: int, value: int) -> None:
     room = Room()
     miner = room.program(go("MinerHello"))
     room.client("bradfitz", 9999)
-    lie = said(gob.Kind.PROOF_OF_WORK, data="bradfitz", nonce=nonce, hash=value)
+    lie = said(gob.MessageType.PROOF_OF_WORK, data="bradfitz", nonce=nonce, hash=value)
     room.says(miner, lie[len(DESCRIPTOR) :])
     assert not miner.up
     assert len(room.cheats) == 1
@@ -833,6 +843,6 @@ def test_our_client_does_not_believe_a_nonce_from_outside(nonce: int) -> None:
         if isinstance(effect, Send):
             wire.encode(effect.message)
     value = puzzle.compared(puzzle.digest(nonce))
-    for message in wire.feed(said(gob.Kind.PROOF_OF_WORK, nonce=nonce, hash=value)):
+    for message in wire.feed(said(gob.MessageType.PROOF_OF_WORK, nonce=nonce, hash=value)):
         core.handle(Received(1, message), 0.0)
     assert core.failure is not None

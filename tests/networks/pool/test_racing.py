@@ -7,7 +7,7 @@ from collections import Counter
 import pytest
 
 from nonsuch.networks.pool.messages import Capacity, Lease, Revoke
-from nonsuch.networks.pool.server import job_queue, scheduler
+from nonsuch.networks.pool.server import scheduler, shard_size
 from nonsuch.networks.pool.server.miner_record import MinerRecord
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.work.presets import liteminer
@@ -110,7 +110,7 @@ def test_a_miner_cannot_make_one_job_dearer_than_all_others(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """It never returns what is of one kind, until nobody could be slower at that."""
-    monkeypatch.setattr(job_queue, "FIRST_NONCES", 500)
+    monkeypatch.setattr(shard_size, "FIRST_NONCES", 500)
     table = Table(TRUSTING)
     client, honest = table.client(), Diligent(table)
     client.says(submit(10**9, job="A"))
@@ -163,13 +163,13 @@ def test_idle_miners_of_the_older_wire_are_not_asked_for_each_result_of_the_othe
     idle = [table.miner(wire="liteminer") for _ in range(200)]
     client.says(submit(10**6))
     refilled: list[str] = []
-    refill = scheduler.Serving.refill
+    refill = scheduler.Scheduler.refill
 
-    def watched(giver: scheduler.Serving, miner: MinerRecord) -> int:
+    def watched(giver: scheduler.Scheduler, miner: MinerRecord) -> int:
         refilled.append(miner.wire)
         return refill(giver, miner)
 
-    monkeypatch.setattr(scheduler.Serving, "refill", watched)
+    monkeypatch.setattr(scheduler.Scheduler, "refill", watched)
     for _ in range(10):
         table.passes(table.now + 0.1)
         miner.works()

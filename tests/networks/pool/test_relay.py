@@ -30,8 +30,8 @@ from nonsuch.networks.pool.messages import (
 from nonsuch.networks.pool.records import JobOpened, JobSnapshot, ShardDone
 from nonsuch.networks.pool.relay import Relay
 from nonsuch.networks.pool.server import client_jobs
-from nonsuch.networks.pool.server.audit_queue import Audit, AuditDesk
-from nonsuch.networks.pool.server.connected_miners import Peer, Roster
+from nonsuch.networks.pool.server.audit_queue import Audit, AuditQueue
+from nonsuch.networks.pool.server.connected_miners import ConnectedMiners, PoolSession
 from nonsuch.networks.pool.server.job import Job, Shard
 from nonsuch.networks.pool.server.miner_record import LeaseRecord, MinerRecord, Unaudited
 from nonsuch.networks.pool.server.result_validation import Scan, quota_for
@@ -622,14 +622,14 @@ def test_a_piece_that_passes_does_not_vouch_for_the_leases_before_it() -> None:
     assert told.redone >= lease.count
 
 
-def seated(roster: Roster, number: int, rate: float) -> MinerRecord:
+def seated(roster: ConnectedMiners, number: int, rate: float) -> MinerRecord:
     """A miner that has shown how fast it is."""
-    peer = Peer(number, f"host-{number}:1", 0.0, wire="nonsuch")
+    peer = PoolSession(number, f"host-{number}:1", 0.0, wire="nonsuch")
     miner = roster.add_miner(peer, Hello("miner", name=f"miner-{number}"), 0.0)
     job = Job(JobOpened("job", FORM, 0, 10**6, None), 0.0)
     shard = Shard(0, int(rate), [1])
     lease = LeaseRecord(1, job, shard, miner, None, 0.0, 0, shard.stop, 1.0)
-    roster.returned(lease, shard.count, 1.0)
+    roster.on_result(lease, shard.count, 1.0)
     return miner
 
 
@@ -639,17 +639,17 @@ def audit_of(suspect: MinerRecord, count: int) -> Audit:
 
 
 def test_an_audit_waits_a_while_for_an_auditor_who_is_not_slow() -> None:
-    roster = Roster()
-    desk = AuditDesk(PIECES, roster)
+    roster = ConnectedMiners()
+    desk = AuditQueue(PIECES, roster)
     suspect, slow, fast = (seated(roster, *each) for each in ((1, 1000), (2, 10), (3, 1000)))
     for now, asks, gets in ((0.0, slow, False), (0.0, fast, True), (3.0, slow, True)):
         audit = audit_of(suspect, 1000)
         desk.add(audit)
-        assert (desk.take_for(asks, now) is audit) == gets
+        assert (desk.pop_for(asks, now) is audit) == gets
         desk.drop(suspect=suspect)
     short = audit_of(suspect, 20)
     desk.add(short)
-    assert desk.take_for(slow, 0.0) is short
+    assert desk.pop_for(slow, 0.0) is short
 
 
 def test_suspect_and_auditor_are_caught_by_one_audit_while_others_are_idle() -> None:
@@ -708,11 +708,11 @@ def test_an_idle_miner_takes_over_an_audit_that_another_is_slow_to_do() -> None:
 
 @given(st.integers(1, 10**6), st.integers(1, 10**4), st.floats(1e-9, 1))
 def test_pieces_are_cut_for_those_who_audit(count: int, rate: int, fraction: float) -> None:
-    roster = Roster()
-    desk = AuditDesk(PIECES, roster)
+    roster = ConnectedMiners()
+    desk = AuditQueue(PIECES, roster)
     suspect = seated(roster, 1, 1000)
     seated(roster, 2, rate)
-    pieces = desk.pieces(
+    pieces = desk.piece_count(
         suspect, Job(JobOpened("job", FORM, 0, 10**15, None), 0.0), count, fraction
     )
     assert 1 <= pieces <= count
@@ -725,21 +725,21 @@ def test_pieces_are_cut_for_those_who_audit(count: int, rate: int, fraction: flo
 
 
 def test_an_auditor_that_is_much_slower_gets_a_part_that_takes_it_no_longer() -> None:
-    roster = Roster()
+    roster = ConnectedMiners()
     suspect, slow = seated(roster, 1, 10**6), seated(roster, 2, 1000.0)
-    rng, desk = random.Random(1), AuditDesk(PIECES, roster)
+    rng, desk = random.Random(1), AuditQueue(PIECES, roster)
     starts = set()
     for _ in range(20):
         audit = audit_of(suspect, 10**6)
         audit.scan = Scan(10**6, tuple(range(0, 10**6, 500)), None)
-        desk.fit(audit, slow.speed.pace(audit.job), rng)
+        desk.shorten_to_rate(audit, slow.speed.rate_for(audit.job), rng)
         starts.add(audit.start)
         assert audit.count == 3000, "three shards of a second"
         assert len(audit.scan.shares) == 6
         assert {audit.start <= share < audit.stop for share in audit.scan.shares} == {True}
     assert len(starts) == 20, "the suspect cannot tell which part"
     whole = audit_of(suspect, 10**6)
-    AuditDesk(PoolSettings(audit_fraction=1.0), roster).fit(whole, 1000.0, rng)
+    AuditQueue(PoolSettings(audit_fraction=1.0), roster).shorten_to_rate(whole, 1000.0, rng)
     assert whole.is_whole, "everything is searched again"
 
 

@@ -290,7 +290,7 @@ def test_the_rates_of_a_miner_are_kept_for_the_kinds_that_it_searched_last() -> 
         ],
     )
     for number, job in enumerate(kinds):
-        speed.follow(job, 100 + number, number, number, number + 1.0)
-    rates = [speed.pace(job) for job in kinds]
+        speed.measure(job, 100 + number, number, number, number + 1.0)
+    rates = [speed.rate_for(job) for job in kinds]
     assert rates[-1 - KINDS_MAX :] == [100.0 + number for number in range(19 - KINDS_MAX, 20)]
     assert not any(rates[: -1 - KINDS_MAX])

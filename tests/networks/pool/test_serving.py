@@ -11,7 +11,7 @@ from nonsuch.live.tcp import WRITE_BYTES_MAX
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import MESSAGE_BYTES_MAX, Capacity, Lease, Result, Withdraw
 from nonsuch.networks.pool.server import scheduler
-from nonsuch.networks.pool.server.miner_record import PUZZLE_BYTES_UNREAD_MAX, Speed
+from nonsuch.networks.pool.server.miner_record import PUZZLE_BYTES_UNREAD_MAX, MinerRecord, Speed
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.work.nonce import SquareDifference
 from nonsuch.work.presets import liteminer, plain
@@ -151,13 +151,13 @@ def test_a_shard_takes_a_slot_as_long_as_it_should() -> None:
         miner.says(Capacity(slots, 0, seconds))
         miner.leases.clear()
         table.pool.roster.miners[miner.number].speed.measured = True
-        table.pool.roster.shown_slots += slots
+        table.pool.roster.measured_slots += slots
         miner.beats()
         job = table.pool.jobs["job"]
         held = table.pool.roster.miners[miner.number]
         for _ in range(slots):
-            held.speed.follow(job, 20_000, 0.0, 0.0, 20.0)
-        count = table.pool.dispatcher.shard_nonces(job, held.speed)
+            held.speed.measure(job, 20_000, 0.0, 0.0, 20.0)
+        count = table.pool.shard_size.nonces(job, held, job.book.free)
         assert count == pytest.approx(1000 * expected, rel=0.05)
 
 
@@ -166,10 +166,11 @@ def relay_of_1000_hashes(hint):
     table = Table()
     table.client().says(submit(2**50))
     job, speed, seconds = table.pool.jobs["job"], Speed(hint, lease_seconds=20.0), []
+    relay = MinerRecord(1, "relay", "nonsuch", "relay", True, speed)
     for _ in range(16):
-        count, now = table.pool.dispatcher.shard_nonces(job, speed), sum(seconds)
+        count, now = table.pool.shard_size.nonces(job, relay, job.book.free), sum(seconds)
         seconds.append(count / 1000)
-        speed.follow(job, count, now, now, sum(seconds))
+        speed.measure(job, count, now, now, sum(seconds))
     return job, speed, seconds
 
 
@@ -183,8 +184,8 @@ def test_a_wrong_first_rate_gives_a_relay_no_lease_of_minutes(hint):
 def test_two_results_of_a_relay_that_come_together_do_not_multiply_its_rate():
     job, speed, seconds = relay_of_1000_hashes(1000.0)
     now = sum(seconds)
-    speed.follow(job, 20_000, now, now, now + 39)
-    speed.follow(job, 20_000, now, now + 39, now + 40)
+    speed.measure(job, 20_000, now, now, now + 39)
+    speed.measure(job, 20_000, now, now + 39, now + 40)
     assert speed.rate == pytest.approx(1000, rel=0.25)
 
 

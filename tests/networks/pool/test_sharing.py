@@ -48,7 +48,7 @@ def unchecked(monkeypatch):
     """To check 200 jobs after each event would take most of the time."""
     monkeypatch.setattr("nonsuch.networks.pool.pool.Pool.check_invariants", lambda _: None)
     monkeypatch.setattr(
-        "nonsuch.networks.pool.job_tracker.Tracker.check_invariants", lambda _: None
+        "nonsuch.networks.pool.job_tracker.JobTracker.check_invariants", lambda _: None
     )
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from nonsuch import Puzzle, Target
-from nonsuch.networks.pool.server.lease_reports import target_words
+from nonsuch.networks.pool.server.lease_reports import format_target
 
 TEXT = Puzzle(b"text")
 
@@ -19,4 +19,4 @@ TEXT = Puzzle(b"text")
     ],
 )
 def test_a_target_is_named_by_its_digits_or_its_bounds(question, words):
-    assert target_words(*question) == f"a hash {words}"
+    assert format_target(*question) == f"a hash {words}"

@@ -85,7 +85,7 @@ def test_a_crowd_is_reported_in_part_and_its_job_in_outline(
 
 def test_short_gaps_are_left_out_of_an_outline() -> None:
     done = [range(10), range(12, 20), range(25, 30)]
-    assert watched._joined(done, 5) == [(0, 20), (25, 30)]
+    assert watched._join_ranges(done, 5) == [(0, 20), (25, 30)]
 
 
 def test_a_pool_says_what_its_journal_has() -> None:

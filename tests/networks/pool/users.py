@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from nonsuch.networks.pool.job_tracker import Tracker
+from nonsuch.networks.pool.job_tracker import JobTracker
 from nonsuch.networks.pool.messages import Answer, Ended, Hello, Status
 from nonsuch.node import LOCAL, Received
 from tests.networks.pool.table import submit
@@ -14,7 +14,7 @@ class User:
         self.world, self.name = network.world, name
         self.heard, self.status, self.ends = [], {}, {}
         hello = Hello("client", token=token, name=name, person=person or name)
-        self.core = Tracker(hello, self.world.new_rng(), **patience)
+        self.core = JobTracker(hello, self.world.new_rng(), **patience)
         self.world.add(name, lambda: wrap(self.core), dials="pool", local=self._hears)
         self.world.run(self.world.seconds + 0.001)
 

@@ -278,7 +278,7 @@ def _claim(number: int = 1, /, **changes: object) -> messages.Claim:
 def test_a_true_claim_is_written() -> None:
     away = Away()
     stranger(away, HELLO, _claim())
-    assert away.track.entries == [PROOF.plain()]
+    assert away.track.entries == [PROOF.as_dict()]
 
 
 @pytest.mark.parametrize(

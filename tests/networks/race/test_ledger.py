@@ -14,7 +14,7 @@ from nonsuch.errors import LocalError
 from nonsuch.networks.race import ledger_requests
 from nonsuch.networks.race.ledger import Entry, key_of, time_text
 from nonsuch.networks.race.ledger_position import LedgerIndex, newest_marks
-from nonsuch.networks.race.ledger_requests import RaceLedger, WaitingQuestions, Watches
+from nonsuch.networks.race.ledger_requests import ServedLedger, WaitingQuestions, Watches
 from nonsuch.networks.race.messages import (
     MARKS_MAX,
     NAME_MAX,
@@ -44,7 +44,7 @@ def entry(node: str = "Node1", text: str = T, ended: str = ENDED) -> Entry:
 
 def mark(*nodes: str, text: str = T) -> bytes:
     """Of the last of entries of one text."""
-    return LedgerIndex([entry(node, text).plain() for node in nodes]).mark(text, len(nodes))
+    return LedgerIndex([entry(node, text).as_dict() for node in nodes]).mark(text, len(nodes))
 
 
 def claim(node: str = "Node1", text: str = T, number: int = 1, since: int = 0) -> Claim:
@@ -55,16 +55,16 @@ def claim(node: str = "Node1", text: str = T, number: int = 1, since: int = 0) -
 
 
 def test_a_generation_is_what_the_first_entry_is() -> None:
-    empty, one = LedgerIndex(), LedgerIndex([entry().plain()])
+    empty, one = LedgerIndex(), LedgerIndex([entry().as_dict()])
     assert empty.generation == ""
     assert len(one.generation) == 64
-    assert LedgerIndex([entry().plain(), entry("Node2").plain()]).generation == one.generation
-    assert LedgerIndex([entry("Node2").plain()]).generation != one.generation
-    assert LedgerIndex([dict(reversed(entry().plain().items()))]).generation == one.generation
+    assert LedgerIndex([entry().as_dict(), entry("Node2").as_dict()]).generation == one.generation
+    assert LedgerIndex([entry("Node2").as_dict()]).generation != one.generation
+    assert LedgerIndex([dict(reversed(entry().as_dict().items()))]).generation == one.generation
 
 
 def test_what_is_new_is_added_and_what_is_another_ledger_is_read_anew() -> None:
-    entries = [entry(text=f"text {number}").plain() for number in range(5)]
+    entries = [entry(text=f"text {number}").as_dict() for number in range(5)]
     ledger = LedgerIndex(entries[:2])
     ledger.update(entries)
     assert len(ledger) == 5
@@ -88,12 +88,12 @@ def test_what_is_new_is_added_and_what_is_another_ledger_is_read_anew() -> None:
 )
 def test_a_damaged_ledger_is_told_where_and_what_to_do(damaged: object, reason: str) -> None:
     with pytest.raises(LocalError, match=reason) as raised:
-        LedgerIndex([entry().plain(), damaged])  # type: ignore[list-item]  # a file may hold anything
+        LedgerIndex([entry().as_dict(), damaged])  # type: ignore[list-item]  # a file may hold anything
     assert "repair the ledger, or move it away" in str(raised.value)
 
 
 def test_an_entry_has_its_keys_in_order() -> None:
-    assert list(entry().plain()) == [
+    assert list(entry().as_dict()) == [
         "node",
         "transaction_data",
         "nonce",
@@ -119,14 +119,14 @@ class Served:
     def __init__(self, *entries: dict[str, object]) -> None:
         self.entries = list(entries)
         self.posted: list[Claim] = []
-        self.ledger = RaceLedger()
+        self.ledger = ServedLedger()
 
     def says(self, *requests: Question | Asked) -> list[Answer | Told]:
         """Ask all of this, under one lock; without a question, only look at the file."""
         assert all(self.ledger.ask(request) for request in requests)
-        self.ledger.begin(len(requests))
+        self.ledger.begin_turn(len(requests))
         self.entries += self.ledger.serve(self.entries, self.posted)
-        return self.ledger.finish()
+        return self.ledger.finish_turn()
 
     @property
     def generation(self) -> str:
@@ -139,11 +139,11 @@ def test_the_first_wins_and_the_others_lose() -> None:
     assert won == Won(0, served.generation, 1, key_of(T), mark("Node1"))
     (lost,) = served.says(claim("Node2"))
     assert lost == Lost(0, served.generation, 1, key_of(T), "Node1", mark("Node1"), ENDED)
-    assert served.entries == [entry("Node1").plain()]
+    assert served.entries == [entry("Node1").as_dict()]
 
 
 def test_only_the_posted_claims_of_the_same_race_are_compared() -> None:
-    served = Served(entry("old").plain())
+    served = Served(entry("old").as_dict())
     ours = claim("Node1", number=2)
     served.posted = [
         Claim(0, "", 0, 1, entry("earlier race", T, STARTED)),
@@ -152,7 +152,7 @@ def test_only_the_posted_claims_of_the_same_race_are_compared() -> None:
         ours,
     ]
     served.says(ours)
-    assert served.entries[1:] == [ours.entry.plain()]
+    assert served.entries[1:] == [ours.entry.as_dict()]
 
 
 @pytest.mark.parametrize("is_posted", [False, True])
@@ -164,7 +164,7 @@ def test_a_node_of_a_keeper_gains_nothing_by_an_early_end_time(is_posted: bool) 
         served.says(lie)
     else:
         served.says(Asked(1, claim()), lie)
-    assert served.entries == [entry().plain()]
+    assert served.entries == [entry().as_dict()]
 
 
 def test_the_same_claim_sent_twice_has_won_twice_and_is_written_once() -> None:
@@ -187,7 +187,7 @@ def test_a_text_that_comes_again_is_another_race() -> None:
 
 
 def test_a_node_that_joins_in_the_middle_counts_from_there() -> None:
-    served = Served(entry("old").plain(), entry("old").plain(), entry("old", "other").plain())
+    served = Served(entry("old").as_dict(), entry("old").as_dict(), entry("old", "other").as_dict())
     (joined,) = served.says(Join(5))
     seen = mark("old") + mark("old", "old") + mark("old", text="other")
     assert joined == Joined(5, served.generation, 3, seen)
@@ -211,7 +211,7 @@ def test_a_node_that_joins_in_the_middle_counts_from_there() -> None:
 def test_a_node_that_knows_another_ledger_is_told_so(
     generation: str, since: int, number: int
 ) -> None:
-    served = Served(entry("old").plain())
+    served = Served(entry("old").as_dict())
     replaced = Replaced(7, served.generation)
     assert served.says(Claim(7, generation, since, number, entry())) == [replaced]
     assert served.says(Enter(7, generation, since, number, T)) == [replaced]
@@ -248,7 +248,7 @@ def test_an_entry_that_another_program_wrote_is_noticed() -> None:
     served = Served()
     served.says(Enter(0, "", 0, 1, T))
     served.says(Enter(0, "", 0, 1, "other"))
-    served.entries.append(entry("\ud800" + "n" * 200).plain())
+    served.entries.append(entry("\ud800" + "n" * 200).as_dict())
     (lost,) = served.says()
     assert isinstance(lost, Lost)
     assert lost.winner == "?" + "n" * (NAME_MAX - 1), "as it can travel"
@@ -256,7 +256,7 @@ def test_an_entry_that_another_program_wrote_is_noticed() -> None:
 
 
 def test_a_ledger_that_is_replaced_is_noticed_once_a_node() -> None:
-    served = Served(entry("old").plain())
+    served = Served(entry("old").as_dict())
     generation = served.generation
     for seat in (1, 2):
         for text in ("a", "b"):
@@ -315,7 +315,7 @@ ARRIVALS = st.lists(st.tuples(st.integers(0, 2), st.sampled_from("ab")), max_siz
 def test_any_order_gives_one_winner_a_race(
     arrivals: list[tuple[int, str]], steps: list[tuple[int, str, bool]], old: int
 ) -> None:
-    served = Served(*(entry("old", text).plain() for text in "aba"[:old]))
+    served = Served(*(entry("old", text).as_dict() for text in "aba"[:old]))
     nodes = [Runner(f"Node{number}", served) for number in range(3)]
     for who, text in arrivals:
         nodes[who].left[text] += 1
@@ -345,7 +345,7 @@ def test_a_ledger_that_is_replaced_has_no_more_winners_than_races(
         nodes[who].races(text, twice=twice)
     waiting = {text: max(node.left[text] for node in nodes) for text in "ab"}
     most = Counter(text for _, text in arrivals)
-    served.entries[:] = [entry("new", text).plain() for text in "ab"[:new]]
+    served.entries[:] = [entry("new", text).as_dict() for text in "ab"[:new]]
     for who, text, twice in after:
         nodes[who].races(text, twice=twice)
     for node in nodes:
@@ -366,7 +366,7 @@ def test_a_ledger_that_went_back_has_one_winner_for_each_race_that_follows(
     old: int,
     left: int,
 ) -> None:
-    served = Served(*(entry("old", text, str(at)).plain() for at, text in enumerate("aba"[:old])))
+    served = Served(*(entry("old", text, str(at)).as_dict() for at, text in enumerate("aba"[:old])))
     nodes = [Runner(f"Node{number}", served) for number in range(3)]
     for who, text in arrivals:
         nodes[who].left[text] += 1
@@ -412,7 +412,7 @@ def test_a_ledger_that_went_back_and_grew_again_is_noticed_all_the_same() -> Non
 def test_a_node_without_marks_that_are_left_counts_the_entries(races: int) -> None:
     """An earlier release has kept none, and of many races the last are kept."""
     seen = b"" if races == 3 else mark("gone") * MARKS_MAX
-    served = Served(entry("old").plain(), entry("old").plain())
+    served = Served(entry("old").as_dict(), entry("old").as_dict())
     won = served.says(Claim(0, served.generation, 0, races + 1, entry(), seen))
     assert isinstance(won[0], Won)
     assert len(served.entries) == 3
@@ -429,9 +429,9 @@ def test_a_claim_costs_the_same_however_long_the_ledger_is() -> None:
             return super().get(key, default)
 
     rng = random.Random(1)
-    entries = [Watched(entry(text=str(rng.random())).plain()) for _ in range(1000)]
+    entries = [Watched(entry(text=str(rng.random())).as_dict()) for _ in range(1000)]
     ledger = LedgerIndex(entries)
-    entries.append(Watched(entry(text="new").plain()))
+    entries.append(Watched(entry(text="new").as_dict()))
     looked = 0
     ledger.update(entries)
     watches = Watches()
@@ -448,11 +448,11 @@ def test_what_waits_is_served_in_its_order_and_again_until_it_is_on_disk() -> No
     asked: list[Question | Asked]
     asked = [Join(0), Enter(0, "", 0, 1, T), claim("Node1"), Asked(7, claim("Node2")), Leave()]
     assert all(waiting.add(each, watches) for each in asked)
-    assert waiting.first(2) == asked[:2]
-    assert waiting.first(3) == asked[:3], "the file could not be written"
-    waiting.served()
-    assert waiting.first(9) == asked[3:]
-    waiting.served()
+    assert waiting.take_oldest(2) == asked[:2]
+    assert waiting.take_oldest(3) == asked[:3], "the file could not be written"
+    waiting.drop_served()
+    assert waiting.take_oldest(9) == asked[3:]
+    waiting.drop_served()
     assert not waiting
 
 
@@ -463,7 +463,7 @@ def test_a_node_that_leaves_loses_everything_but_its_claims() -> None:
         waiting.add(Asked(seat, Enter(0, "", 0, 1, T)), watches)
         waiting.add(Asked(seat, claim(f"Node{seat}")), watches)
     waiting.add(Asked(1, Leave()), watches)
-    assert waiting.first(9) == [
+    assert waiting.take_oldest(9) == [
         Asked(1, claim("Node1")),
         Asked(2, Join(0)),
         Asked(2, Enter(0, "", 0, 1, T)),
@@ -475,13 +475,13 @@ def test_a_node_that_leaves_is_forgotten_if_it_may_watch_a_race() -> None:
     waiting, watches, ledger = WaitingQuestions(), Watches(), LedgerIndex()
     leave = Asked(1, Leave())
     waiting.add(Asked(1, Enter(0, "", 0, 1, T)), watches)
-    (enter,) = waiting.first(1)
+    (enter,) = waiting.take_oldest(1)
     waiting.add(leave, watches)  # In the middle: it may be too late to take the question back.
     watches.handle(enter, ledger)
-    waiting.served()
-    assert waiting.first(9) == [leave]
+    waiting.drop_served()
+    assert waiting.take_oldest(9) == [leave]
     watches.handle(leave, ledger)
-    waiting.served()
+    waiting.drop_served()
     assert watches.watches == 0
     waiting.add(leave, watches)
     assert not waiting
@@ -505,8 +505,8 @@ def test_so_much_of_a_keepers_nodes_waits_and_no_more(monkeypatch: pytest.Monkey
     waiting.add(Asked(1, Leave()), watches)
     assert waiting.add(Asked(11, Join(0)), watches)
     assert not waiting.add(Asked(12, Join(0)), watches)
-    waiting.first(9)
-    waiting.served()
+    waiting.take_oldest(9)
+    waiting.drop_served()
     assert not waiting.add(
         Asked(13, Enter(0, "", 0, 1, "x" * 9 * ledger_requests.QUESTION_BYTES)), watches
     )
@@ -519,12 +519,12 @@ def test_a_turn_that_could_not_be_written_has_changed_nothing() -> None:
     served = Served()
     served.says(Asked(1, Enter(0, "", 0, 1, T)))
     served.ledger.ask(claim("Node2"))
-    served.ledger.begin(1)
+    served.ledger.begin_turn(1)
     assert len(served.ledger.serve(served.entries)) == 1
     assert (served.ledger.questions, served.ledger.watches) == (1, 1)
-    served.ledger.begin(1)
+    served.ledger.begin_turn(1)
     served.entries += served.ledger.serve(served.entries)
-    won, lost = served.ledger.finish()
+    won, lost = served.ledger.finish_turn()
     assert isinstance(won, Won)
     assert isinstance(lost, Told)
     assert (lost.connection, len(served.entries)) == (1, 1)
@@ -532,9 +532,9 @@ def test_a_turn_that_could_not_be_written_has_changed_nothing() -> None:
 
 
 def test_an_emptied_file_is_noticed_though_the_turn_before_could_not_be_written() -> None:
-    served = Served(entry("old").plain())
+    served = Served(entry("old").as_dict())
     served.says(Asked(1, Enter(0, served.generation, 1, 1, T)))
     served.entries.clear()
-    served.ledger.begin(0)
+    served.ledger.begin_turn(0)
     served.ledger.serve(served.entries)
     assert served.says() == [Told(1, Replaced(0, ""))]

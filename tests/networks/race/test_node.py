@@ -387,7 +387,7 @@ def test_one_of_three_wins_and_the_others_stop_at_once() -> None:
     assert (completed.nonce, completed.at) == (154, UNIX + 0.5)
     assert won == facts.RaceWon(T, 1)
     assert isinstance(updated, facts.LedgerUpdated)
-    assert updated.entry.plain() == first.track.entries[0]
+    assert updated.entry.as_dict() == first.track.entries[0]
     for machine in (first, third):
         assert machine.facts[-1] == facts.RaceStopped(T, 1, "Node2", 0.5, UNIX + 0.5)
         assert isinstance(machine.effects[-1], Emit)
@@ -523,7 +523,7 @@ def test_an_unanswered_claim_is_sent_again_unchanged() -> None:
     before.finds()
     (*_, claim) = before.asked
     assert isinstance(claim, Claim)
-    track.entries.append(claim.entry.plain())  # The ledger has it; then the node is killed.
+    track.entries.append(claim.entry.as_dict())  # The ledger has it; then the node is killed.
     track.serves = True
     after = track.add("Node1", node())
     assert after.searches == {}
@@ -542,7 +542,7 @@ def test_a_node_wins_if_another_process_writes_its_claim() -> None:
     track.serves = False
     machine.finds()
     (claim,) = machine.asked
-    track.entries.append(claim.entry.plain())
+    track.entries.append(claim.entry.as_dict())
     track.look()
     track.serves = True
     track.settle()

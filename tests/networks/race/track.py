@@ -11,7 +11,7 @@ import random
 from collections import deque
 from datetime import UTC
 
-from nonsuch.networks.race.ledger_requests import RaceLedger
+from nonsuch.networks.race.ledger_requests import ServedLedger
 from nonsuch.networks.race.messages import Asked, End, Fragment, Question, Reply
 from nonsuch.networks.race.node import RaceNode, RaceStatistics
 from nonsuch.networks.race.settings import RaceSettings
@@ -55,7 +55,7 @@ class Machine(Bench[Core]):
         self.sent: list[tuple[int, object]] = []
         self.dials = 0
         self.peer = 0
-        self.ledger = RaceLedger()
+        self.ledger = ServedLedger()
 
     def carry_out(self, effect: Effect) -> None:
         super().carry_out(effect)
@@ -149,10 +149,10 @@ class Track:
             self.look()
 
     def _turn(self, machine: Machine) -> list[dict[str, object]]:
-        machine.ledger.begin(1)
+        machine.ledger.begin_turn(1)
         entries = machine.ledger.serve(self.entries)
         self.entries += entries
-        for answer in machine.ledger.finish():
+        for answer in machine.ledger.finish_turn():
             machine.happens(Received(LOCAL, answer))
         return entries
 

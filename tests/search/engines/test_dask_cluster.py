@@ -21,7 +21,7 @@ from distributed import Client, Security
 
 from nonsuch.search.engines import dask_clusters
 from nonsuch.search.engines.dask import DaskEngine, open_dask
-from nonsuch.search.engines.dask_clusters import at_address
+from nonsuch.search.engines.dask_clusters import connector_for
 from tests.search.engines.dask_processes import (
     PATIENCE_SECONDS,
     DaskProcesses,
@@ -215,10 +215,10 @@ def test_a_worker_without_nonsuch_is_said_so(
 
 
 def test_only_this_machine_is_reached_without_encryption(monkeypatch: pytest.MonkeyPatch) -> None:
-    # `at_address` only says how to connect: nothing is sent from here.
+    # `connector_for` only says how to connect: nothing is sent from here.
     for host in ("10.1.2.3", "scheduler", "[2001:db8::1]"):
         with pytest.raises(LocalError, match=r"could run code.*tls://.*--insecure"):
-            at_address(f"dask://{host}:8786", insecure=False)
+            connector_for(f"dask://{host}:8786", insecure=False)
     monkeypatch.setattr(dask_clusters, "CONNECT_SECONDS", 0.2)
     for host in ("127.0.0.1", "localhost", "[::1]"):
         with pytest.raises(LocalError, match="cannot reach"):
@@ -228,20 +228,20 @@ def test_only_this_machine_is_reached_without_encryption(monkeypatch: pytest.Mon
 def test_an_address_is_a_host_and_a_port() -> None:
     for address in ("dask://", "dask://:8786", "dask://host:no", "dask://h:1/x", "tls://a@b:1"):
         with pytest.raises(LocalError, match="HOST:PORT"):
-            at_address(address, insecure=True)
+            connector_for(address, insecure=True)
     for address in ("ucx://host:1", "", "dask", "dask://[::1", "dask://h:99999", "dask://h:0"):
         with pytest.raises(LocalError, match="HOST:PORT"):
-            at_address(address, insecure=True)
+            connector_for(address, insecure=True)
     with pytest.raises(LocalError) as refused:
-        at_address("dask://anna:secret@host", insecure=True)
+        connector_for("dask://anna:secret@host", insecure=True)
     assert "secret" not in str(refused.value)
 
 
 def test_a_number_is_a_port_of_this_machine_and_not_a_cluster_elsewhere() -> None:
-    connect = at_address("dask://8786", insecure=False)
+    connect = connector_for("dask://8786", insecure=False)
     assert connect.args[0] == "tcp://127.0.0.1:8786"
     with pytest.raises(LocalError, match="HOST:PORT"):
-        at_address("dask://10.1:8786", insecure=True)
+        connector_for("dask://10.1:8786", insecure=True)
 
 
 class Certificates:
@@ -315,7 +315,7 @@ def test_a_certificate_that_is_missing_has_its_setting_named(certificates: Certi
             dask.config.set({**settings, setting: None}),
             pytest.raises(LocalError, match=f"set {variable}, or {setting}"),
         ):
-            at_address("tls://scheduler:8786", insecure=False)
+            connector_for("tls://scheduler:8786", insecure=False)
 
 
 def test_a_certificate_that_cannot_be_read_is_said_so(
@@ -327,13 +327,13 @@ def test_a_certificate_that_cannot_be_read_is_said_so(
             dask.config.set(missing),
             pytest.raises(LocalError, match="cannot read"),
         ):
-            at_address("tls://scheduler:8786", insecure=False)
+            connector_for("tls://scheduler:8786", insecure=False)
     nonsense = tmp_path / "nonsense.pem"
     nonsense.write_text("nonsense")
     for setting in certificates.settings:
         wrong = {**certificates.settings, setting: str(nonsense)}
         with dask.config.set(wrong), pytest.raises(LocalError, match="not usable"):
-            at_address("tls://scheduler:8786", insecure=False)
+            connector_for("tls://scheduler:8786", insecure=False)
 
 
 def test_settings_that_want_encryption_are_heeded() -> None:

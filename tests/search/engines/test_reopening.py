@@ -10,7 +10,7 @@ from typing import ParamSpec, TypeVar
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.search.engines.resilient_executor import LOSSES_MAX, Reopening
+from nonsuch.search.engines.resilient_executor import LOSSES_MAX, ResilientExecutor
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -69,7 +69,7 @@ class Hall:
         self.benches: list[Bench] = []
         self.failures: list[BaseException] = []
         self._more = threading.Semaphore(0)
-        self.executor = Reopening(self._make, (Lost,), "the bench", (Dropped,))
+        self.executor = ResilientExecutor(self._make, (Lost,), "the bench", (Dropped,))
         assert self._more.acquire(timeout=30)
 
     def _make(self) -> Bench:
@@ -184,7 +184,7 @@ def test_a_late_answer_that_comes_while_its_call_is_sent_again_counts_too() -> N
         benches.append(Slow())
         return benches[-1]
 
-    executor = Reopening(make, (Lost,), "the bench")
+    executor = ResilientExecutor(make, (Lost,), "the bench")
     early, late = executor.submit(pow, 2, 2), executor.submit(pow, 2, 3)
     benches[0].calls[0][1].set_exception(Lost())
     assert late.result(30) == 8
@@ -225,7 +225,7 @@ def test_an_executor_that_is_made_after_the_end_is_shut_down_too() -> None:
             executor.shutdown(wait=False)
         return benches[-1]
 
-    executor = Reopening(make, (Lost,), "the bench")
+    executor = ResilientExecutor(make, (Lost,), "the bench")
     future = executor.submit(pow, 1, 1)
     benches[0].break_down()
     executor.shutdown()  # It waits for the thread that makes the second bench.

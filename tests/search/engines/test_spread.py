@@ -19,7 +19,7 @@ from nonsuch.search.engines.distributed_search import (
     FAILURES_MAX,
     OVERDUE_A_SLOT_MAX,
     PROBES_MAX,
-    Spreader,
+    PieceDispatcher,
     search_on,
 )
 from nonsuch.search.engines.engine import Answer, Piece, perform
@@ -113,7 +113,7 @@ def test_in_whatever_order_answers_come_the_outcome_is_that_of_one_search(
     goal: Goal, start: int, count: int, seed: int
 ) -> None:
     table, nonces = Table(), range(start, start + count)
-    running = Spreader(table).start(PUZZLE, nonces, goal)
+    running = PieceDispatcher(table).start(PUZZLE, nonces, goal)
     table.do_all(random.Random(seed))
     outcome, expected = running.outcome.result(0), search(PUZZLE, nonces, goal)
     assert (outcome.proof, outcome.shares) == (expected.proof, expected.shares)
@@ -127,7 +127,7 @@ def test_in_whatever_order_answers_come_the_outcome_is_that_of_one_search(
 def test_pieces_grow_to_two_seconds_and_shrink_at_the_end() -> None:
     table = Table(slots=2)
     stop = 40 * int(RATE * PIECE_SECONDS)
-    Spreader(table).start(PUZZLE, range(stop), Lowest())
+    PieceDispatcher(table).start(PUZZLE, range(stop), Lowest())
     assert [piece.stop - piece.start for piece in table.sent] == [FIRST_NONCES] * 4
     while pieces := table.open_pieces():
         table.say(pieces[0], whole(pieces[0]))
@@ -143,7 +143,7 @@ def test_twice_the_slots_are_in_flight_of_all_searches_together_and_few_while_th
     None
 ):
     table = Table(slots=1000)
-    spreader = Spreader(table)
+    spreader = PieceDispatcher(table)
     first = spreader.start(PUZZLE, range(2**60), Lowest())
     second = spreader.start(PUZZLE, range(2**60), Lowest())
     assert len(table.open_pieces()) == PROBES_MAX
@@ -162,7 +162,7 @@ def test_twice_the_slots_are_in_flight_of_all_searches_together_and_few_while_th
 
 def test_what_is_as_short_as_a_piece_is_one_piece() -> None:
     table = Table(slots=8)
-    spreader = Spreader(table)
+    spreader = PieceDispatcher(table)
     warm = spreader.start(PUZZLE, range(30 * RATE), Lowest())
     while pieces := table.open_pieces():
         table.say(pieces[0], whole(pieces[0]))
@@ -176,7 +176,7 @@ def test_what_is_as_short_as_a_piece_is_one_piece() -> None:
 
 def test_slots_come_and_go() -> None:
     table = Table(slots=0)
-    spreader = Spreader(table)
+    spreader = PieceDispatcher(table)
     running = spreader.start(PUZZLE, range(8 * FIRST_NONCES), Lowest())
     spreader.review()
     assert table.sent == []
@@ -196,7 +196,7 @@ def test_a_piece_that_takes_far_too_long_goes_to_another_worker_and_the_first_an
     None
 ):
     table, now = Table(slots=1), [0.0]
-    spreader = Spreader(table, lambda: now[0])
+    spreader = PieceDispatcher(table, lambda: now[0])
     running = spreader.start(PUZZLE, range(2 * FIRST_NONCES), Lowest())
     frozen, other = table.open_pieces()
     stuck = table.pieces.pop(frozen)
@@ -224,7 +224,7 @@ def test_a_scheduler_that_is_frozen_is_not_given_ever_more(
     slots_max = 200
     monkeypatch.setattr(distributed_search, "SLOTS_MAX", slots_max)
     table, now = Table(slots=2 * slots_max), [0.0]
-    spreader = Spreader(table, lambda: now[0])
+    spreader = PieceDispatcher(table, lambda: now[0])
     running = spreader.start(PUZZLE, range(2**60), Lowest())
     while len(table.sent) < 2_000:
         piece = next(iter(table.pieces))
@@ -270,7 +270,7 @@ class Inline(Executor):
 def test_answers_that_come_at_once_pile_nothing_up() -> None:
     inline = Inline()
     inline.count = 0
-    spreader = Spreader(inline)
+    spreader = PieceDispatcher(inline)
     count = 2 * sys.getrecursionlimit()
     searches = [spreader.start(PUZZLE, range(n, n + 2), Lowest()) for n in range(count)]
     inline.count = 1
@@ -305,7 +305,7 @@ class Broken(Inline):
 def test_an_engine_that_takes_no_pieces_ends_the_search_in_words(
     returns: object, told: str
 ) -> None:
-    running = Spreader(Broken(returns)).start(PUZZLE, range(100), Lowest())
+    running = PieceDispatcher(Broken(returns)).start(PUZZLE, range(100), Lowest())
     with pytest.raises(LocalError, match=told):
         running.outcome.result(0)
 
@@ -334,7 +334,7 @@ NOT_A_PROOF = First(Target(2**256 // 10**12))
 )
 def test_an_answer_that_cannot_be_is_not_believed(lie: Callable[[Piece], Answer]) -> None:
     table = Table(slots=1)
-    spreader = Spreader(table)
+    spreader = PieceDispatcher(table)
     running = spreader.start(PUZZLE, range(FIRST_NONCES), NOT_A_PROOF)
     (piece,) = table.open_pieces()
     table.say(piece, lie(piece))
@@ -352,7 +352,7 @@ def test_an_answer_that_cannot_be_is_not_believed(lie: Callable[[Piece], Answer]
 @pytest.mark.parametrize("seconds", [float("nan"), float("inf"), 5e-324, -1.0, 0.0])
 def test_an_impossible_time_stops_no_search(seconds: float) -> None:
     table = Table(slots=1)
-    running = Spreader(table).start(PUZZLE, range(20 * FIRST_NONCES), Lowest())
+    running = PieceDispatcher(table).start(PUZZLE, range(20 * FIRST_NONCES), Lowest())
     while pieces := table.open_pieces():
         table.say(pieces[0], whole(pieces[0])._replace(seconds=seconds))
     assert not running.outcome.result(0).stopped
@@ -360,7 +360,7 @@ def test_an_impossible_time_stops_no_search(seconds: float) -> None:
 
 def test_shares_that_are_none_and_a_lowest_that_is_missing_are_not_believed() -> None:
     table = Table(slots=1)
-    spreader = Spreader(table)
+    spreader = PieceDispatcher(table)
     spreader.start(PUZZLE, range(100), Shares(Target(2**250)))
     (piece,) = table.open_pieces()
     table.say(piece, whole(piece)._replace(shares=(50, 51, 52)))
@@ -374,7 +374,7 @@ def test_shares_that_are_none_and_a_lowest_that_is_missing_are_not_believed() ->
 
 def test_errors_of_workers_are_tried_again_and_those_of_the_search_are_not() -> None:
     table = Table(slots=1)
-    spreader = Spreader(table)
+    spreader = PieceDispatcher(table)
     running = spreader.start(PUZZLE, range(100), Lowest())
     (piece,) = table.open_pieces()
     table.pieces.pop(piece).set_exception(MemoryError("too much"))
@@ -389,7 +389,7 @@ def test_errors_of_workers_are_tried_again_and_those_of_the_search_are_not() -> 
 
 def test_a_halted_search_keeps_its_nonces_and_a_cancelled_one_does_not() -> None:
     table = Table(slots=1)
-    spreader = Spreader(table)
+    spreader = PieceDispatcher(table)
     halted = spreader.start(PUZZLE, range(2**40), Lowest())
     cancelled = spreader.start(PUZZLE, range(2**40), Lowest())
     first = table.open_pieces()[0]
@@ -410,7 +410,7 @@ def test_a_halted_search_keeps_its_nonces_and_a_cancelled_one_does_not() -> None
 
 def test_a_halted_search_without_an_answer_ends_with_its_present_result() -> None:
     table = Table(slots=1)
-    spreader = Spreader(table)
+    spreader = PieceDispatcher(table)
     running = spreader.start(PUZZLE, range(2**40), Lowest())
     table.do(table.open_pieces()[0])
     spreader.halt(running)
@@ -420,7 +420,7 @@ def test_a_halted_search_without_an_answer_ends_with_its_present_result() -> Non
 
 
 def test_a_halted_search_without_workers_ends_at_once() -> None:
-    spreader = Spreader(Table(slots=0))
+    spreader = PieceDispatcher(Table(slots=0))
     running = spreader.start(PUZZLE, range(100), Lowest())
     spreader.halt(running)
     assert running.outcome.result(0).stopped
@@ -435,7 +435,7 @@ SLOW = Puzzle("slow", hash="scrypt:n=131072,r=8")
 
 def test_pieces_of_a_slow_function_have_a_few_nonces_from_the_start() -> None:
     table = Table(slots=2)
-    running = Spreader(table).start(SLOW, range(200), Shares(Target(2**256 - 1)))
+    running = PieceDispatcher(table).start(SLOW, range(200), Shares(Target(2**256 - 1)))
     while pieces := table.open_pieces():
         nonces = tuple(range(pieces[0].start, pieces[0].stop))
         # No digest is true: had one been computed here, the best proof would have it.
@@ -450,7 +450,7 @@ def test_pieces_of_a_slow_function_have_a_few_nonces_from_the_start() -> None:
 
 def test_a_costly_proof_that_ends_a_search_is_checked() -> None:
     table = Table(slots=1)
-    running = Spreader(table).start(Puzzle(hash="scrypt"), range(9), First(Target(1)))
+    running = PieceDispatcher(table).start(Puzzle(hash="scrypt"), range(9), First(Target(1)))
     table.say(table.sent[0], whole(table.sent[0])._replace(proof=0, digest=bytes(32)))
     table.do_all(random.Random(1))
     assert running.outcome.result(0).proof is None
@@ -460,9 +460,9 @@ def test_workers_of_this_machine_keep_to_its_memory(monkeypatch: pytest.MonkeyPa
     monkeypatch.setattr(machine, "memory_limit", lambda: 600 << 20)
     table, elsewhere = Table(slots=8), Table(slots=8)
     table.shares_memory = True
-    Spreader(elsewhere).start(SLOW, range(20), Lowest())
+    PieceDispatcher(elsewhere).start(SLOW, range(20), Lowest())
     assert len(elsewhere.sent) == 8 * WINDOW
-    spreader = Spreader(table)
+    spreader = PieceDispatcher(table)
     searches = [spreader.start(SLOW, range(20), Lowest()) for _ in range(3)]
     while pieces := table.open_pieces():
         assert len(pieces) <= 2
@@ -475,14 +475,14 @@ def test_all_tables_of_a_worker_count(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(machine, "processor_count", lambda: 1)
     table = Table(slots=8)
     table.shares_memory = True
-    Spreader(table).start(Puzzle(hash="scrypt:n=16384,r=8"), range(999), Lowest())
+    PieceDispatcher(table).start(Puzzle(hash="scrypt:n=16384,r=8"), range(999), Lowest())
     assert len(table.sent) == 300 // (9 * 16)
 
 
 def test_an_engine_says_that_it_cannot_send_a_lambda() -> None:
     puzzle = Puzzle(hash=lambda text: text.ljust(50)[:8])
     with pytest.raises(LocalError, match="table cannot send the function <lambda> to its workers"):
-        Spreader(Table()).start(puzzle, range(9), Lowest())
+        PieceDispatcher(Table()).start(puzzle, range(9), Lowest())
 
 
 def test_this_process_searches_nonces_whose_class_no_worker_can_import() -> None:

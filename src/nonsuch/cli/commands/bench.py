@@ -11,7 +11,7 @@ from nonsuch.cli.options import option
 from nonsuch.cli.terminal import live_line, output, print_result
 from nonsuch.search.measure import CASES, Case, Comparison, compare
 from nonsuch.text.formatting import format_rate
-from nonsuch.text.tables import align_columns
+from nonsuch.text.rows import align_columns
 
 SECONDS_MAX = 3600.0
 ROUNDS_MAX = 1000

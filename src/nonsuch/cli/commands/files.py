@@ -16,7 +16,7 @@ from nonsuch.errors import as_local_error
 from nonsuch.system import programs, quoting
 from nonsuch.system.durable_files import has_content, write_common
 from nonsuch.text.program_name import program
-from nonsuch.text.tables import align_columns
+from nonsuch.text.rows import align_columns
 
 
 class Sample(NamedTuple):

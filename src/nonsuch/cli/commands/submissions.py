@@ -38,7 +38,7 @@ from nonsuch.system.files import MOMENT_SECONDS, InUse, is_in_use
 from nonsuch.system.open_files import count_with_files, files_advice
 from nonsuch.text.csv_files import table_bytes
 from nonsuch.text.formatting import plural
-from nonsuch.text.tables import align_columns
+from nonsuch.text.rows import align_columns
 
 TABLE = "marks.csv"
 REPORTS = "reports"

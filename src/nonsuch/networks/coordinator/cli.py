@@ -41,7 +41,7 @@ from nonsuch.networks.coordinator.wire import HeaderWire
 from nonsuch.protocols import service_detection
 from nonsuch.text.addresses import HostPort, host_of, own_host
 from nonsuch.text.formatting import format_count, format_duration, format_rate, plural
-from nonsuch.text.tables import align_columns
+from nonsuch.text.rows import align_columns
 from nonsuch.web.node_reports import NodeSeen, NodesSeen
 
 COORDINATOR_PORT = service_detection.COORDINATOR.port
@@ -65,7 +65,7 @@ class AgentEnded(msgspec.Struct, frozen=True):
     status: int
 
 
-@joinable(JoinMethod("agents", WITHOUT_TOKEN, "{program} agent {place}", COORDINATOR_PORT))
+@joinable(JoinMethod("agents", WITHOUT_TOKEN, "{program} agent {address}", COORDINATOR_PORT))
 def coordinator(
     host: options.Host = "127.0.0.1",
     port: Annotated[int, options.port("Port for agents")] = COORDINATOR_PORT,

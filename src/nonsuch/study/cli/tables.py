@@ -23,7 +23,7 @@ from nonsuch.study.verify import is_wrong
 from nonsuch.text.encodings import escape_controls
 from nonsuch.text.formatting import format_count
 from nonsuch.text.program_name import option_of
-from nonsuch.text.tables import Table, align_columns
+from nonsuch.text.rows import Table, align_columns
 
 HELP_WIDTH = 78
 OPTION_WIDTH = 22

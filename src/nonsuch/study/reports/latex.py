@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from html.entities import html5
 
 from nonsuch.text.encodings import escape_controls
-from nonsuch.text.tables import Table, has_words
+from nonsuch.text.rows import Table, has_words
 
 _GREEK = (
     *("alpha", "beta", "gamma", "delta", "epsilon", "zeta", "eta", "theta", "iota", "kappa"),

@@ -27,7 +27,7 @@ from nonsuch.text.csv_files import as_text
 from nonsuch.text.drawing import write_file
 from nonsuch.text.encodings import escape_controls
 from nonsuch.text.formatting import format_count
-from nonsuch.text.tables import Table
+from nonsuch.text.rows import Table
 
 TABLE_SUFFIXES = (".csv", ".json", ".tex")
 

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin.miner import facts
 from nonsuch.networks.bitcoin.miner.link import Login
-from nonsuch.networks.bitcoin.miner.miner import Miner
-from nonsuch.networks.bitcoin.scenarios.bitcoin import Play
+from nonsuch.networks.bitcoin.miner.miner import StratumMiner
+from nonsuch.networks.bitcoin.scenarios.bitcoin import BitcoinScenario
 from nonsuch.networks.bitcoin.stratum2 import messages as v2
 from nonsuch.networks.bitcoin.stratum2.keys import PoolAddress, key_text
 from nonsuch.networks.bitcoin.stratum2.wires import EitherPoolWire, EncryptedMinerWire
@@ -29,12 +29,12 @@ TIP = v2.SetNewPrevHash(CHANNEL, 1, bytes(32), UNIX, 0x1B00FFFF)
 OPENED = v2.ExtendedOpened(1, CHANNEL, ANY_TARGET, 16, b"mine", GROUP)
 
 
-class MinerBench(Bench[Miner]):
+class MinerBench(Bench[StratumMiner]):
     """A miner whose pool is moved by hand. `sent` are its messages."""
 
     def __init__(self, login: Login = LOGIN, key: bytes = KEY) -> None:
         pool = PoolAddress("pool.example", 3334, key)
-        super().__init__(Miner(login, random.Random(0), pool, UNIX))
+        super().__init__(StratumMiner(login, random.Random(0), pool, UNIX))
         self.sent: list[object] = []
         self.peer = 0
         self.happens(Started())
@@ -238,4 +238,4 @@ def test_a_user_must_fit_into_its_message() -> None:
 @pytest.mark.parametrize("seed", [0, 1, 2])
 def test_both_versions_get_over_all_trouble_in_virtual_time_with_encryption(seed: int) -> None:
     wires = lambda: EncryptedMinerWire(KEY, RANDOM), lambda: EitherPoolWire(RESPONDER)
-    assert Play(seed, wires).run().blocks
+    assert BitcoinScenario(seed, wires).run().blocks

@@ -73,7 +73,7 @@ def test_the_signatures_of_bip_340() -> None:
         assert noise.is_signed(key, digest, signature) == (each["verification result"] == "TRUE")
         if secret := raw(each["secret key"]):
             assert noise.public_key(secret) == key
-            assert noise.signed(secret, digest, raw(each["aux_rand"])) == signature
+            assert noise.sign_digest(secret, digest, raw(each["aux_rand"])) == signature
 
 
 HANDSHAKE = DATA["handshake"]

@@ -85,7 +85,7 @@ def test_a_line_of_stratum_v1_is_read_as_without_the_extra(line: bytes) -> None:
     [
         (b"GET / HTTP/1.1\r\n\r\n", "not a Stratum message"),
         *((line, "not a Stratum message") for line in (b"hello\n", b"[]\n", b"\xef\xbb\xbf{}\n")),
-        (service_detection.QUESTION, "not a Stratum message"),
+        (service_detection.HTTP_PROBE, "not a Stratum message"),
         (b"\x16\x03\x01\x02\x00\x01" + RANDOM(200) + b"\n", "not a Stratum message"),
         (bytes.fromhex("00000034000000020002000500"), "without encryption"),
     ],

@@ -74,7 +74,7 @@ class MinerEnded(Struct, frozen=True):
     JoinMethod(
         "miners",
         "--host 0.0.0.0 lets",
-        "{program} bitcoin miner {place} --user NAME",
+        "{program} bitcoin miner {address} --user NAME",
         service_detection.STRATUM.port,
         remark="devices, such as a Bitaxe, connect to port {port} of {host}",
     )

@@ -62,7 +62,7 @@ REPORT_SECONDS = 1.0
 MinerPort = Annotated[int, options.port("Port for miners")]
 
 
-@joinable(JoinMethod("miners", "--host 0.0.0.0 lets", "stratum+{tcp}://{place}"))
+@joinable(JoinMethod("miners", "--host 0.0.0.0 lets", "stratum+{tcp}://{address}"))
 def pool(
     node: NodeUrls,
     address: str = SETTINGS.address,

@@ -6,7 +6,7 @@ import random
 
 from nonsuch.errors import LocalError
 from nonsuch.fleets.localhost import HOST, LocalHost
-from nonsuch.fleets.processes import Arguments, EmitFact, LiarOrder, Ports, ProcessFleet, at
+from nonsuch.fleets.processes import Arguments, EmitFact, Order, Ports, ProcessFleet, at
 from nonsuch.live.driver import Node
 from nonsuch.live.run import answered_in_time
 from nonsuch.live.tcp import Address
@@ -24,7 +24,7 @@ COOKIE = "node.cookie"
 """The file with the password of the Bitcoin node."""
 
 
-def _create_cheat_node(order: LiarOrder, emit: EmitFact) -> Node:
+def _create_cheat_node(order: Order, emit: EmitFact) -> Node:
     cheat = BitcoinCheat(StratumMiner(Login(stratum_user(order.name)), random.Random()))
     pool = Address(HOST, order.ports[0], lambda: MinerWire(HOST))
     return Node(cheat, dial=pool, threads=order.threads, observe=emit)

@@ -35,7 +35,7 @@ WORKERS_MAX = 20_000
 """Twice as many as connections by default. With two times this number, the pool forgets half."""
 
 RECORDS_MIN = 4096
-RECORDS_EACH = 4
+RECORDS_PER_WORKER = 4
 """After this many records, and this many for each worker, one for each worker replaces them."""
 
 SILENT_SECONDS = 600.0
@@ -168,7 +168,7 @@ class Workers:
         if worker is None:
             now = self._core.now
             worker = self._workers[name] = Worker(name, began=now, seen=now, kept_at=now)
-            self._records_max = max(RECORDS_MIN, RECORDS_EACH * len(self._workers))
+            self._records_max = max(RECORDS_MIN, RECORDS_PER_WORKER * len(self._workers))
         return worker
 
     # Shares.
@@ -258,7 +258,7 @@ class Workers:
         if len(self._workers) > WORKERS_MAX:
             self._drop_smallest_workers()
         self._records = len(self._workers)
-        self._records_max = max(RECORDS_MIN, RECORDS_EACH * self._records)
+        self._records_max = max(RECORDS_MIN, RECORDS_PER_WORKER * self._records)
         write = self._core.replace
         for worker in self:
             write(WORKERS_SUBJECT, worker.record())

@@ -65,13 +65,13 @@ WORKERS = 4
 BLOCK_WORK = 1000
 """Expected hashes for a block: all miners together need some seven seconds."""
 
-SHARING_EACH = 3
+SHARING_EVERY = 3
 """In every third seed, the miners share their blocks."""
 
-STRATUM2_EACH = 3
+STRATUM2_EVERY = 3
 """Every third miner speaks Stratum V2; the seed says which."""
 
-IMPATIENT_EACH = 4
+IMPATIENT_EVERY = 4
 OUTAGE_SECONDS = 3.0
 """In every fourth seed, the pool closes its port after this short time without its node."""
 
@@ -134,10 +134,10 @@ class BitcoinScenario(Scenario[BitcoinStory]):
             share_seconds=3.0,
             job_seconds=rng.choice([5.0, 30.0]),
             block_seconds=5.0,
-            share=seed % SHARING_EACH == 0,
-            share_window=WINDOWS[seed // SHARING_EACH % 2],
+            share=seed % SHARING_EVERY == 0,
+            share_window=WINDOWS[seed // SHARING_EVERY % 2],
         )
-        if seed % IMPATIENT_EACH == 1:
+        if seed % IMPATIENT_EVERY == 1:
             self._settings = replace(self._settings, outage_seconds=OUTAGE_SECONDS)
         bits = REGTEST_BITS if self._settings.is_regtest else Target.from_work(BLOCK_WORK).bits
         self._node = SimulatedNode(world, bits, rng.choice(ANSWER_SECONDS_MAX))
@@ -146,7 +146,7 @@ class BitcoinScenario(Scenario[BitcoinStory]):
         names = self.member_names(len(HASH_RATES))
         self._users = {name: f"{rng.choice(list(SCRIPTS))}.{name}" for name in names}
         self._cluster = names[-1] if rng.random() < 0.3 else None
-        self._add_nodes(names[seed % STRATUM2_EACH :: STRATUM2_EACH], stratum2)
+        self._add_nodes(names[seed % STRATUM2_EVERY :: STRATUM2_EVERY], stratum2)
 
     def _add_nodes(self, speakers: Sequence[str], stratum2: Wires) -> None:
         """Add the pool and the miners. The `speakers` speak Stratum V2."""

@@ -22,7 +22,7 @@ from nonsuch.system import quoting
 from nonsuch.system.durable_files import write_private
 from nonsuch.text.addresses import HostPort
 from nonsuch.text.program_name import as_typed
-from nonsuch.text.tables import align_columns
+from nonsuch.text.rows import align_columns
 
 __all__ = ["Chosen", "Listed", "read_people"]
 

@@ -58,7 +58,7 @@ _NO_MINING = dict.fromkeys(
     JoinMethod(
         "miners",
         "0.0.0.0 as its ADDRESS lets",
-        "{program} gossip 0.0.0.0 {place}",
+        "{program} gossip 0.0.0.0 {address}",
         same=("target", "genesis_hash", "parent_field"),
     )
 )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 
 from nonsuch.fleets.localhost import HOST
-from nonsuch.fleets.processes import Arguments, EmitFact, LiarOrder, Ports, ProcessFleet, at
+from nonsuch.fleets.processes import Arguments, EmitFact, Order, Ports, ProcessFleet, at
 from nonsuch.live.driver import Node
 from nonsuch.live.udp import Datagrams
 from nonsuch.networks.gossip.fleets import FIRST, lazy_cheat
@@ -16,7 +16,7 @@ from nonsuch.web.fleet import ProcessReady
 from nonsuch.work.target import Target
 
 
-def _create_liar_node(order: LiarOrder, notify: EmitFact) -> Node:
+def _create_liar_node(order: Order, notify: EmitFact) -> Node:
     core = lazy_cheat(Target(int(order.target)), random.Random())
     peers = Datagrams(HOST, order.port, tuple((HOST, port) for port in order.ports), GossipWire)
     return Node(core, datagrams=peers, ready=lambda _node: notify(ProcessReady(order.name)))

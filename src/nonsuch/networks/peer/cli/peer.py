@@ -79,7 +79,7 @@ SETTINGS = options.options_of(PeerSettings())
     JoinMethod(
         "peers",
         WITHOUT_TOKEN,
-        "{program} peer NAME 6000 {name}@{place}",
+        "{program} peer NAME 6000 {name}@{address}",
         same=("network", "target", "dialect"),
     )
 )

@@ -9,7 +9,7 @@ from nonsuch.cli.terminal import printable
 from nonsuch.networks.pool.cli.progress import expected_of, has_end
 from nonsuch.networks.pool.statistics import JobStatistics
 from nonsuch.text.formatting import format_age, format_characters, format_count, format_part, plural
-from nonsuch.text.tables import align_columns, shorten_to_width, width_of
+from nonsuch.text.rows import align_columns, shorten_to_width, width_of
 
 JOB_WIDTH_MAX = 16
 """That of the ids of `submit`. People copy ids, so a longer one is never shortened: if the table is

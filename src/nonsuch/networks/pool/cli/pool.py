@@ -67,7 +67,7 @@ SETTINGS = options.options_of(PoolSettings())
 
 
 _MINERS = JoinMethod(
-    "miners", WITH_TOKEN, "{program} miner {place} --name NAME", POOL_PORT, is_secret=True
+    "miners", WITH_TOKEN, "{program} miner {address} --name NAME", POOL_PORT, is_secret=True
 )
 
 

@@ -34,7 +34,7 @@ from nonsuch.text.formatting import (
     format_hashes,
     format_rate,
 )
-from nonsuch.text.tables import align_columns
+from nonsuch.text.rows import align_columns
 from nonsuch.work.templates import characters_of
 
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from nonsuch.errors import LocalError
 from nonsuch.fleets.base import CLIENT
 from nonsuch.fleets.localhost import HOST
-from nonsuch.fleets.processes import Arguments, EmitFact, LiarOrder, Ports, ProcessFleet, at
+from nonsuch.fleets.processes import Arguments, EmitFact, Order, Ports, ProcessFleet, at
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address
 from nonsuch.networks.pool.client import Client
@@ -39,7 +39,7 @@ def _pool_address(port: int) -> Address:
     return Address(HOST, port, lambda: PoolWire(accepts_puzzles=True))
 
 
-def _create_lying_miner(order: LiarOrder, emit: EmitFact) -> Node:
+def _create_lying_miner(order: Order, emit: EmitFact) -> Node:
     rng, token = random.Random(), os.environ.get(order.token_variable, "")
     hello = Hello("miner", token=token, name=order.name, threads=order.threads, rate=order.rate)
     core = lazy_liar(Miner(hello, rng), rng)

@@ -22,7 +22,7 @@ from nonsuch.networks.race.ledgers.entries import Entry
 from nonsuch.text.drawing import SUFFIXES, validate_output_path, write_file
 from nonsuch.text.figure_files import encode_figure, new_figure, require_matplotlib
 from nonsuch.text.formatting import plural
-from nonsuch.text.tables import align_columns
+from nonsuch.text.rows import align_columns
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure

@@ -71,7 +71,7 @@ Insecure = Annotated[bool, options.insecure("clients")]
 _KEEPER = JoinMethod(
     "nodes",
     WITH_TOKEN,
-    "{program} race node NAME 5000 --keeper {place}",
+    "{program} race node NAME 5000 --keeper {address}",
     service_detection.KEEPER.port,
     ("difficulty",),
     is_secret=True,
@@ -79,7 +79,7 @@ _KEEPER = JoinMethod(
 CLIENTS = JoinMethod(
     "clients",
     WITHOUT_TOKEN,
-    '{program} race send "Your transaction data" {places}',
+    '{program} race send "Your transaction data" {addresses}',
     also=("keep", _KEEPER),
 )
 """How others send a transaction, and use the ledger that a node keeps for them."""

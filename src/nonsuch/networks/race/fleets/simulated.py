@@ -83,8 +83,8 @@ class RaceSimulation(RaceFleet, SimulatedFleet):
             return client
         raise LocalError(f"{CLIENTS_MAX:,} transactions are on their way: let some time pass")
 
-    def hear(self, told: Told) -> None:
+    def hear(self, emitted: Told) -> None:
         """A transaction needs time to reach a node, so `send` cannot report all refusals."""
-        if isinstance(told.fact, TransactionRefused):
-            self.warnings.append(f"{told.node} refused a transaction: {told.fact.reason}")
-        super().hear(told)
+        if isinstance(emitted.fact, TransactionRefused):
+            self.warnings.append(f"{emitted.node} refused a transaction: {emitted.fact.reason}")
+        super().hear(emitted)
