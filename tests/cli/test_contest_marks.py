@@ -24,7 +24,7 @@ from nonsuch.networks.contest.cli.marks_tables import (
 )
 from nonsuch.networks.contest.controls import Finish, NewRound
 from nonsuch.networks.contest.marks import FAST, Results
-from nonsuch.networks.contest.namechain import NameChainWire
+from nonsuch.networks.contest.namechain_wire import NameChainWire
 from nonsuch.networks.contest.records import decode_record, encode_record
 from nonsuch.networks.contest.student_matching import Person
 from nonsuch.node import Persist

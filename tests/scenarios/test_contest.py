@@ -44,9 +44,9 @@ def replies_at_once(core, peer, message):
     ("owner", "name", "fault", "seed", "complaint"),
     [
         (tasks, "RULES", FIRST_RULES, 13, "4, 'overtakes.*have .* points, not"),
-        (Marks, "_validate_branch", lambda *_: None, 17, "points, not|lost in a finished task"),
-        (Marks, "_validate_find_text", lambda *_: None, 9, "pays twice|wrong first word"),
-        (Judge, "_validate_form", lambda *_: None, 1, "for another person"),
+        (Marks, "_reject_old_fork", lambda *_: None, 17, "points, not|lost in a finished task"),
+        (Marks, "_validate_find_prefix", lambda *_: None, 9, "pays twice|wrong first word"),
+        (Judge, "_validate_submission", lambda *_: None, 1, "for another person"),
         (Contest, "send", replies_at_once, 0, "an answer that is not on the disk"),
         (Contest, "replace", lambda *_: None, 0, "the contest went back"),
     ],

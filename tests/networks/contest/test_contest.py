@@ -10,7 +10,7 @@ import pytest
 from nonsuch.errors import LocalError
 from nonsuch.networks.contest import controls, facts
 from nonsuch.networks.contest.chainfile import answers_of, header, line_of, results_of
-from nonsuch.networks.contest.namechain import NameChainWire
+from nonsuch.networks.contest.namechain_wire import NameChainWire
 from nonsuch.networks.contest.records import Answer
 from nonsuch.networks.contest.student_matching import Person
 from nonsuch.networks.contest.tasks import SHARE_SECONDS

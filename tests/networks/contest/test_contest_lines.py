@@ -26,7 +26,7 @@ from nonsuch.networks.contest.messages import (
     Welcome,
     Work,
 )
-from nonsuch.networks.contest.namechain import NameChainScoresWire, NameChainWire
+from nonsuch.networks.contest.namechain_wire import NameChainScoresWire, NameChainWire
 from nonsuch.networks.contest.wire import END_SECONDS, TYPING_SECONDS, LineWire, PlayerWire
 from nonsuch.node import Received
 from tests.networks.contest.room import GENESIS, Room, found

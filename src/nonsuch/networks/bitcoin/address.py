@@ -146,10 +146,10 @@ def read_address(text: str) -> Address:
         return _parse_segwit_address(text)
     if _BASE58.fullmatch(text) or from_base58check(text, _BASE58_BYTES):
         return _parse_base58_address(text)
-    raise _diagnose_text(text)
+    raise _describe_non_address(text)
 
 
-def _diagnose_text(text: str) -> LocalError:
+def _describe_non_address(text: str) -> LocalError:
     """What a text is that is not a Bitcoin address."""
     for shape, what in _FOREIGN_FORMATS.items():
         if shape.fullmatch(text):
@@ -203,7 +203,7 @@ def format_address(script: bytes, chain: str) -> str:
     if len(script) < 4 or script[1] != len(script) - 2 or 0 < script[0] <= 0x50:
         return ""
     version = max(0, script[0] - 0x50)
-    if version > _VERSION_MAX or not _is_program_size(version, len(script) - 2):
+    if version > _VERSION_MAX or not _is_valid_program_size(version, len(script) - 2):
         return ""
     return _encode_segwit(_prefix_for_chain(_HUMAN_PARTS, chain), version, script[2:])
 
@@ -256,7 +256,7 @@ def _parse_segwit_address(text: str) -> Address:
     if _bech32_checksum(human, symbols) != residue or version > _VERSION_MAX:
         raise _mistyped_error(text)
     program = _symbols_to_bytes(data)
-    if program is None or not _is_program_size(version, len(program)):
+    if program is None or not _is_valid_program_size(version, len(program)):
         raise _mistyped_error(text)
     opcode = 0x50 + version if version else 0
     return Address(bytes([opcode, len(program)]) + program, _HUMAN_PARTS[human])
@@ -286,7 +286,7 @@ def _symbols_to_bytes(symbols: list[int]) -> bytes | None:
     return (number >> spare).to_bytes(size, "big")
 
 
-def _is_program_size(version: int, size: int) -> bool:
+def _is_valid_program_size(version: int, size: int) -> bool:
     """BIP 141: a program has 2 to 40 bytes, in version 0 exactly 20 or 32."""
     return 2 <= size <= 40 and (version > 0 or size in (20, 32))
 

@@ -85,7 +85,7 @@ class Coinbase(msgspec.Struct, frozen=True):
         """
         height, auxiliary, commitment = template.height, template.auxiliary, template.commitment
         texts = tag, mark
-        head, after, end = _fixed_parts(height, auxiliary, texts, extranonce_bytes, commitment)
+        head, after, end = _common_parts(height, auxiliary, texts, extranonce_bytes, commitment)
         paid = ((template.reward, pays),) if isinstance(pays, bytes) else pays
         count = compact_size(len(paid) + bool(commitment))
         tail = b"".join([after, count, *[_encode_output(*output) for output in paid], end])
@@ -141,7 +141,7 @@ def compact_size(number: int) -> bytes:
 
 
 @lru_cache(maxsize=16)
-def _fixed_parts(
+def _common_parts(
     height: int,
     auxiliary: bytes,
     texts: tuple[bytes, ...],

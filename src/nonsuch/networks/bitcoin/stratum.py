@@ -110,12 +110,12 @@ class _LineWire:
         Raises `RemoteProtocolError` for a line that is not a message. The connection must then end.
         """
         *lines, self._buffer = (self._buffer + data).split(b"\n")
-        decoded = (self._decode_line(line) for line in lines if self._has_text(line))
+        decoded = (self._decode_line(line) for line in lines if self._is_nonblank_line(line))
         parsed = [self._parse_message(line) for line in decoded]
-        self._has_text(self._buffer)
+        self._is_nonblank_line(self._buffer)
         return parsed
 
-    def _has_text(self, line: bytes) -> bool:
+    def _is_nonblank_line(self, line: bytes) -> bool:
         """Whether a line is not blank. Raises `RemoteProtocolError` if it is too long."""
         if len(line) > self._line_bytes_max:
             raise RemoteProtocolError(f"a line of more than {self._line_bytes_max} bytes")
@@ -228,14 +228,14 @@ class PoolWire(_LineWire):
 
     def feed(self, data: bytes) -> list[object]:
         """Take received bytes, as above. The first ones show if a device speaks Stratum V2."""
-        if self._extranonce2_size and not self._buffer and (share := self._parse_usual_share(data)):
+        if self._extranonce2_size and not self._buffer and (share := self._parse_share_fast(data)):
             return [share]
         if not self._has_received and is_stratum2_key(data):
             raise RemoteProtocolError(OTHER_VERSION)
         self._has_received = True
         return super().feed(data)
 
-    def _parse_usual_share(self, data: bytes) -> messages.Submit | None:
+    def _parse_share_fast(self, data: bytes) -> messages.Submit | None:
         """The share, if these bytes are one short line without any odd habit, as nearly all are.
 
         The general way gives the same message, but takes more than twice as long.
@@ -352,7 +352,7 @@ def _configure_result(message: messages.Configured) -> dict[str, bool | str]:
 @lru_cache(maxsize=16)
 def _encode_notify(job: messages.Notify) -> bytes:
     """The line of a job. A pool sends the same job to thousands of miners at once."""
-    before, after = _encode_block_fields(
+    before, after = _encode_common_job_fields(
         job.parent, job.branches, job.version, job.bits, job.timestamp, job.is_clean
     )
     coinbase = msgspec.json.encode((job.coinbase1.hex(), job.coinbase2.hex()))[1:-1]
@@ -361,7 +361,7 @@ def _encode_notify(job: messages.Notify) -> bytes:
 
 
 @lru_cache(maxsize=16)
-def _encode_block_fields(
+def _encode_common_job_fields(
     parent: bytes,
     branches: tuple[bytes, ...],
     version: int,

@@ -11,7 +11,7 @@ from nonsuch.registry import Command, Network
 
 _BELOW = {
     "students": Command(".cli.students:students", "Show how a list is read, and make slips"),
-    "check": Command(".cli.check:check", "Compute the marks of a contest again"),
+    "check": Command(".cli.check_marks:check", "Compute the marks of a contest again"),
 }
 _STARTERS = ("miner.py", "miner.mjs", "Miner.java", "miner.c", "miner.sh", "talk.py")
 

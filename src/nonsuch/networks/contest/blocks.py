@@ -105,7 +105,7 @@ def split(text: str) -> Parts:
         raise Refusal("block", "use ASCII characters only: letters, digits and punctuation")
     match = _PARTS.fullmatch(text)
     if match is None:
-        raise Refusal("block", _describe_wrong_form(text))
+        raise Refusal("block", _format_advice(text))
     first, name, nonce = match.groups()
     if len(nonce) > NONCE_CHARACTERS_MAX:
         raise Refusal(
@@ -114,7 +114,7 @@ def split(text: str) -> Parts:
     return Parts(text, first, name, nonce, hash_of(text))
 
 
-def _describe_wrong_form(text: str) -> str:
+def _format_advice(text: str) -> str:
     words = text.split()
     if len(words) == 3:
         return "put exactly one space between the three words, and none before or after them"
@@ -150,14 +150,14 @@ def count_bits_advice(bits: int) -> str:
 
 def mistake_in(answers: Sequence[Parts], bits: int) -> str:
     """The mistake with which all these answers have their zero bits; empty if it is unknown."""
-    tried = [_digests_by_mistake(parts) for parts in answers]
+    tried = [_typical_wrong_hashes(parts) for parts in answers]
     for mistake in tried[0]:
         if all(any(has_bits(digest, bits) for digest in digests[mistake]) for digests in tried):
             return mistake
     return ""
 
 
-def _digests_by_mistake(parts: Parts) -> dict[str, list[bytes]]:
+def _typical_wrong_hashes(parts: Parts) -> dict[str, list[bytes]]:
     first, name, nonce, text = parts.first, parts.name, parts.nonce, parts.text
     variants = {
         "hashes a newline too; leave it out (printf %s)": [f"{text}\n", f"{text}\r\n"],

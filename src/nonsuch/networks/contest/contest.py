@@ -20,37 +20,15 @@ from nonsuch import core
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.basics.token_buckets import Budget
 from nonsuch.core import Server
-from nonsuch.networks.contest import controls, facts
+from nonsuch.networks.contest import controls, facts, messages, records
 from nonsuch.networks.contest.blocks import Refusal, split
 from nonsuch.networks.contest.judge import Judge
 from nonsuch.networks.contest.lesson import Lesson
 from nonsuch.networks.contest.marks import TASKS, Marks, Results, missing_names
-from nonsuch.networks.contest.messages import (
-    Ask,
-    Block,
-    End,
-    Hello,
-    Question,
-    Refused,
-    Table,
-    Tip,
-    TipAsked,
-    Unfinished,
-    Unreadable,
-    Welcome,
-)
-from nonsuch.networks.contest.namechain import NameChainScoresWire, NameChainWire
+from nonsuch.networks.contest.messages import Question, Welcome
+from nonsuch.networks.contest.namechain_wire import NameChainScoresWire, NameChainWire
 from nonsuch.networks.contest.people import Listing, People, Player
-from nonsuch.networks.contest.records import (
-    NAMECHAIN,
-    PROGRAM,
-    PROVIDED,
-    ROSTER_SUBJECT,
-    Answer,
-    Enrolled,
-    Roster,
-    Stage,
-)
+from nonsuch.networks.contest.records import PROGRAM, PROVIDED, Answer, Enrolled, Roster, Stage
 from nonsuch.networks.contest.scoreboard import Scoreboard
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.networks.contest.statistics import ContestStatistics
@@ -181,7 +159,7 @@ class Contest(Server[ContestSession]):
         if self._listing.gradebook:
             columns, *rows = self._listing.gradebook
             self.roster = Roster(columns, dict(zip(enrolment.words, rows, strict=False)))
-            self.replace(ROSTER_SUBJECT, self.roster)
+            self.replace(records.ROSTER_SUBJECT, self.roster)
             enrolled = (player.record for player in self.people)
             if missing := missing_names(self.marks, self.roster, enrolled):
                 self.emit(facts.StudentsMissing(missing))
@@ -217,26 +195,26 @@ class Contest(Server[ContestSession]):
             return
         rate = self._settings.lines_second
         is_client = event.wire == NameChainWire.name
-        lines = self._client_line_budget(event.address) if is_client else Budget(rate, rate)
+        lines = self._namechain_rate_limit(event.address) if is_client else Budget(rate, rate)
         role = CLIENT if is_client else ""
         if self.admit(ContestSession(event.peer, event.address, self.now, role, lines=lines)):
-            self._limit_strangers(event)
+            self._limit_anonymous(event)
 
-    def _limit_strangers(self, event: Connected) -> None:
+    def _limit_anonymous(self, event: Connected) -> None:
         """Some programs connect again and again and never hang up: they would fill the contest."""
         strangers = self._strangers.setdefault(host_of(event.address), {})
         strangers[event.peer] = None
         if len(strangers) > self._settings.strangers_each:
             self.drop(self.sessions[next(iter(strangers))], "too many connections without HELLO")
 
-    def _forget_stranger(self, session: ContestSession) -> None:
+    def _untrack_anonymous(self, session: ContestSession) -> None:
         host = host_of(session.address)
         if strangers := self._strangers.get(host):
             strangers.pop(session.number, None)
             if not strangers:
                 del self._strangers[host]
 
-    def _client_line_budget(self, address: str) -> Budget:
+    def _namechain_rate_limit(self, address: str) -> Budget:
         """Clients of NameChain have a new connection for each line."""
         host, rate = host_of(address), self._settings.lines_second
         rate *= self._settings.connections_each
@@ -246,13 +224,13 @@ class Contest(Server[ContestSession]):
 
     def last_word(self, reason: str, *, final: bool) -> object:
         """Say why the connection ends."""
-        return Refused("connection", reason)
+        return messages.Refused("connection", reason)
 
     def left(self, session: ContestSession, why: str) -> None:
         """A person with other connections is still here."""
         self.cancel((session.number, "slow"))
         self.cancel((session.number, "hint"))
-        self._forget_stranger(session)
+        self._untrack_anonymous(session)
         player = session.player
         if player is None:
             return
@@ -269,11 +247,11 @@ class Contest(Server[ContestSession]):
 
     def take(self, session: ContestSession, message: object) -> None:
         """Answer a line, unless the person has sent too many."""
-        if isinstance(message, End):
+        if isinstance(message, messages.End):
             if session.left_out:
                 self._send_slow_down(session)
-            self._release_if_open(session, "it hung up")
-        elif isinstance(message, Unfinished):
+            self._close_if_open(session, "it hung up")
+        elif isinstance(message, messages.Unfinished):
             key = session.number, "hint"
             self.at_silence(self.now + message.seconds, partial(self._hint_newline, session), key)
         else:
@@ -288,7 +266,7 @@ class Contest(Server[ContestSession]):
                 self.at(self.now + SLOW_SECONDS, partial(self._end_throttling, session), key)
             session.left_out += 1
             if session.left_out > LEFT_OUT_MAX:
-                self._bar_flooder(session)
+                self._ban_flooder(session)
             return
         if player is not None:
             player.heard_unix = self.unix
@@ -297,9 +275,9 @@ class Contest(Server[ContestSession]):
         except Refusal as refusal:
             self._send_refusal(session, refusal)
             if isinstance(refusal, ConnectionLimit):
-                self._release_if_open(session, str(refusal))
+                self._close_if_open(session, str(refusal))
         if session.role == CLIENT:
-            self._release_if_open(session, "the client has its answer")
+            self._close_if_open(session, "the client has its answer")
 
     def _hint_newline(self, session: ContestSession) -> None:
         """Say once that a line lacks its end. The line still counts when its end comes."""
@@ -309,13 +287,13 @@ class Contest(Server[ContestSession]):
                 session, Refusal("line", r"the line has no newline: send \n, or press Enter")
             )
 
-    def _bar_flooder(self, session: ContestSession) -> None:
+    def _ban_flooder(self, session: ContestSession) -> None:
         if session.player is not None:
             session.player.barred_until = self.now + BARRED_SECONDS
         self._send_slow_down(session)
-        self._release_if_open(session, "it sent too many lines")
+        self._close_if_open(session, "it sent too many lines")
 
-    def _release_if_open(self, session: ContestSession, why: str) -> None:
+    def _close_if_open(self, session: ContestSession, why: str) -> None:
         if session.number in self.sessions:
             self.release(session, why)
 
@@ -332,11 +310,11 @@ class Contest(Server[ContestSession]):
         why = f"{count} left out; {allowed} lines a second are allowed"
         self._send_refusal(session, Refusal("slow down", why))
         if session.role == CLIENT:
-            self._release_if_open(session, "the client has its answer")
+            self._close_if_open(session, "the client has its answer")
 
     def _send_refusal(self, session: ContestSession, refusal: Refusal) -> None:
         self.counts["refused"] += 1
-        self.send(session.number, Refused(refusal.rule, str(refusal)))
+        self.send(session.number, messages.Refused(refusal.rule, str(refusal)))
         reason = refusal.public
         if (player := session.player) is not None:
             player.refused += 1
@@ -346,25 +324,25 @@ class Contest(Server[ContestSession]):
 
     def _on_message(self, session: ContestSession, player: Player | None, message: object) -> None:
         match message:
-            case Hello():
+            case messages.Hello():
                 self._on_hello(session, message)
-            case Ask(what=what):
+            case messages.Ask(what=what):
                 self._on_question(session, player, what)
-            case Unreadable(rule=rule, why=why, public=public):
+            case messages.Unreadable(rule=rule, why=why, public=public):
                 raise Refusal(rule, why, public)
-            case TipAsked():
-                self.send(session.number, Tip(self.marks.tip.block.text))
-            case Block(text=text) if session.role == CLIENT:
+            case messages.TipAsked():
+                self.send(session.number, messages.Tip(self.marks.tip.block.text))
+            case messages.Block(text=text) if session.role == CLIENT:
                 credited = self.people.player_named_in(split(text).name)
-                self._lesson.marked.judge(credited, text, session.number, NAMECHAIN)
+                self._lesson.marked.judge(credited, text, session.number, records.NAMECHAIN)
                 credited.is_visitor = True
-            case Block(text=text):
+            case messages.Block(text=text):
                 sender = _require_player(player)
                 self._judge_of(session).judge(sender, text, session.number, session.by)
             case _:
                 pass
 
-    def _on_hello(self, session: ContestSession, hello: Hello) -> None:
+    def _on_hello(self, session: ContestSession, hello: messages.Hello) -> None:
         host = host_of(session.address)
         player, is_new = self.people.find(hello.text, host, self.now)
         if session.player is player:
@@ -382,7 +360,7 @@ class Contest(Server[ContestSession]):
         player.refusal = ""
         player.heard_unix = self.unix
         player.sessions[session.number] = self._judge_of(session).is_outside
-        self._forget_stranger(session)
+        self._untrack_anonymous(session)
         self.greeted(session, "player")
         if len(player.sessions) == 1:
             name, word = player.person.name, player.word
@@ -421,11 +399,11 @@ class Contest(Server[ContestSession]):
             case "bye":
                 self.release(session, "the player said bye")
             case "help":
-                self.send(session.number, Table("help", tuple((line,) for line in HELP)))
+                self.send(session.number, messages.Table("help", tuple((line,) for line in HELP)))
             case "score":
-                self.send(session.number, Table("score", self._scoreboard.scores()))
+                self.send(session.number, messages.Table("score", self._scoreboard.scores()))
             case "chain":
-                self.send(session.number, Table("chain", _last_blocks(judge.marks)))
+                self.send(session.number, messages.Table("chain", _last_blocks(judge.marks)))
             case "work":
                 judge.require_running(_require_player(player))
                 judge.send_work(_require_player(player), [session.number])

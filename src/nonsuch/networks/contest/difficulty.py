@@ -59,14 +59,14 @@ class Retargeter:
         """Count the time from here on: nothing was searched before."""
         self.since, self._times = now, ()
 
-    def _next_level_at(self, now: float) -> float:
+    def _next_zero_bits_at(self, now: float) -> float:
         spent = max(0.0, now - self.since) / self.goal_seconds
         spent += (BLOCKS - 1) * max(0.0, spent - LONG)
         return min(BITS_MAX, max(BITS_MIN, self.level + (1 - spent) / BLOCKS))
 
     def exact_level(self, now: float) -> float:
         """The level now. It does not rise before the next block."""
-        return min(self.level, self._next_level_at(now))
+        return min(self.level, self._next_zero_bits_at(now))
 
     def bits(self, now: float) -> int:
         """The zero bits that a block needs now."""
@@ -85,7 +85,7 @@ class Retargeter:
     def on_block(self, now: float) -> None:
         """A block was found."""
         bits = self.bits(now)
-        self.level = self._next_level_at(now)
+        self.level = self._next_zero_bits_at(now)
         self._times = (*self._times, self.since)[-HASTY_BLOCKS:]
         seconds = now - self._times[0]
         if len(self._times) == HASTY_BLOCKS and seconds < HASTE * self.goal_seconds:

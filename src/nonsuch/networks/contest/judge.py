@@ -94,7 +94,7 @@ class Judge:
         self.activities.set_paused(self._core.now, paused=self.marks.stage.paused)
         for player in self._people:
             self.send_work_or_halt(player, self.sessions_of(player))
-        self._schedule_easing()
+        self._schedule_lower_bits()
 
     # Work.
 
@@ -118,7 +118,7 @@ class Judge:
     def _send_work_to_all(self) -> None:
         for player in self._people:
             self.send_work(player, self.sessions_of(player))
-        self._schedule_easing()
+        self._schedule_lower_bits()
 
     def send_work(self, player: Player, sessions: Sequence[int]) -> None:
         """Send a player its work, at these connections."""
@@ -128,7 +128,7 @@ class Judge:
             for number in sessions:
                 self._core.send(number, work)
 
-    def _schedule_easing(self) -> None:
+    def _schedule_lower_bits(self) -> None:
         """Plan the time when a block needs fewer zero bits, if none comes."""
         self._core.at(self._core.now + self.tasks.changes_at(self.at) - self.at, self._lower_bits)
 
@@ -138,7 +138,7 @@ class Judge:
             self._send_work_to_all()
         else:
             self.tasks.restart_clock(self.at)  # The next players begin where the last ones were.
-            self._schedule_easing()
+            self._schedule_lower_bits()
 
     # Answers.
 
@@ -151,7 +151,7 @@ class Judge:
         """Judge an answer that came from this connection. Raises `Refusal` if it does not count."""
         self.require_running(player)
         player.heard_unix = self._core.unix
-        self._validate_form(text, player)
+        self._validate_submission(text, player)
         tip, answer = self.marks.tip, self.tasks.answer(player.word, text, self.at)
         answer = structs.replace(answer, by=by, outside=self.is_outside, most=self.tasks.most)
         outcome = self._results.add(answer)
@@ -168,7 +168,7 @@ class Judge:
             # Many programs send an answer, and then wait for work.
             self.send_work(player, [session])
 
-    def _validate_form(self, text: str, player: Player) -> None:
+    def _validate_submission(self, text: str, player: Player) -> None:
         if len(self.marks.answers) >= ANSWERS_MAX:
             raise Refusal("full", "the contest cannot keep more answers; tell the lecturer")
         if len(text) > self._settings.block_characters_max:

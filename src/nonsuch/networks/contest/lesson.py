@@ -14,20 +14,13 @@ from msgspec import structs
 
 from nonsuch.core import BaseCore
 from nonsuch.errors import LocalError
-from nonsuch.networks.contest import facts
+from nonsuch.networks.contest import facts, records
 from nonsuch.networks.contest.blocks import Refusal, split
 from nonsuch.networks.contest.judge import Judge
 from nonsuch.networks.contest.marks import FIND, START, TASKS, Results
 from nonsuch.networks.contest.messages import TaskChanged
 from nonsuch.networks.contest.people import People, Player
-from nonsuch.networks.contest.records import (
-    ANSWERS_SUBJECT,
-    PROVIDED,
-    RULES,
-    TASK_SUBJECT,
-    Answer,
-    Stage,
-)
+from nonsuch.networks.contest.records import PROVIDED, Answer, Stage
 from nonsuch.networks.contest.settings import ContestSettings
 
 CONTEST_NAME = "contest"
@@ -103,9 +96,9 @@ class Lesson:
         beginning = f"{tip} {CONTEST_NAME} {rng.getrandbits(64)}"
         texts = (f"{beginning}{number}" for number in itertools.count())
         text = next(text for text in texts if split(text).bits >= START_BITS)
-        answer = Answer(at, 1, START, START_BITS, START_BITS, text, RULES)
+        answer = Answer(at, 1, START, START_BITS, START_BITS, text, records.RULES)
         self.results.add(answer)
-        self._core.keep(ANSWERS_SUBJECT, answer)
+        self._core.keep(records.ANSWERS_SUBJECT, answer)
 
     # The tasks.
 
@@ -140,23 +133,23 @@ class Lesson:
             self.choose(FIND)
         elif stage.paused:
             began = facts.TaskBegan(stage.round, stage.task, TASKS[stage.task])
-            self._switch_run_state(structs.replace(stage, paused=False), began)
+            self._pause_resume_or_end(structs.replace(stage, paused=False), began)
 
     def pause(self) -> None:
         """Refuse all answers for a while."""
         stage = self.stage
         if not stage.paused:
             paused = facts.TaskPaused(stage.round, stage.task, TASKS[stage.task])
-            self._switch_run_state(structs.replace(stage, paused=True), paused)
+            self._pause_resume_or_end(structs.replace(stage, paused=True), paused)
 
     def finish(self) -> None:
         """End the round: its points are final."""
         stage = self.stage
         if not stage.finished:
             ended = structs.replace(stage, paused=True, finished=True)
-            self._switch_run_state(ended, facts.ContestFinished(stage.round))
+            self._pause_resume_or_end(ended, facts.ContestFinished(stage.round))
 
-    def _switch_run_state(self, stage: Stage, fact: object) -> None:
+    def _pause_resume_or_end(self, stage: Stage, fact: object) -> None:
         self._save_stage(stage)
         self._core.emit(fact)
         for judge in self.judges:
@@ -164,7 +157,7 @@ class Lesson:
 
     def _save_stage(self, stage: Stage) -> None:
         self.results.begin(stage)
-        self._core.replace(TASK_SUBJECT, stage)
+        self._core.replace(records.TASK_SUBJECT, stage)
 
     def mute(self, player: Player, *, muted: bool) -> None:
         """Refuse the answers of a person, or take them again."""

@@ -159,14 +159,14 @@ class Marks:
 
     def _validate_and_score(self, answer: Answer, parts: Parts) -> Outcome:
         if answer.task == FIND:
-            self._validate_find_text(parts)
+            self._validate_find_prefix(parts)
             validate_bits(parts, answer.bits)
             standing = self.standing(parts.name)
             standing.texts.add(parts.first)
             return self._credit_answer(standing, answer, 1.0)
         parent = self._allowed_parent(parts)
         if answer.task == ATTACK and answer.rules > FIRST_RULES:
-            self._validate_branch(parent)
+            self._reject_old_fork(parent)
         validate_bits(parts, answer.bits)
         if parts.digest in self.tree or parts.digest in self._shares.get(parent.block.id, ()):
             raise Refusal("double", "this block was sent before; try other nonces")
@@ -194,7 +194,7 @@ class Marks:
         standing.hashes[answer.task - 1] += target_of(answer.bits).work
         return Outcome(points)
 
-    def _validate_find_text(self, parts: Parts) -> None:
+    def _validate_find_prefix(self, parts: Parts) -> None:
         texts = texts_of(self.stage.round)
         if parts.first not in texts:
             advice = f"begin with one of {', '.join(texts)}"
@@ -231,7 +231,7 @@ class Marks:
             why += f", and the chain has {tip.height} now: read all lines, and use the last WORK"
         raise Refusal("old", f"{self.tree.best(height).block.name} {why}", f"a player {why}")
 
-    def _validate_branch(self, parent: Entry[TextBlock]) -> None:
+    def _reject_old_fork(self, parent: Entry[TextBlock]) -> None:
         """Raise `Refusal` if the branch of this block has left the chain before this task began."""
         fork = self.tree.fork(parent)
         if fork is None or fork.height < self.base:
@@ -253,10 +253,10 @@ class Marks:
         change = self.tree.connect(block)[0]
         if isinstance(change, Duplicate):  # The tree had no room for it.
             raise Refusal("double", "this branch was abandoned; begin another one")
-        replaced = self._score_change(change, answer.rules)
+        replaced = self._rescore_chain_change(change, answer.rules)
         return Outcome(0.0 if answer.task == FAST else 1.0, self.tree.entry(block.id), replaced)
 
-    def _score_change(self, change: Change[TextBlock], rules: int) -> int:
+    def _rescore_chain_change(self, change: Change[TextBlock], rules: int) -> int:
         """Count the blocks that a change has brought into the chain, and those that have left it.
 
         Returns how many have left.

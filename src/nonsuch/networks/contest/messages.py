@@ -106,7 +106,7 @@ class Table(msgspec.Struct, frozen=True):
     rows: tuple[tuple[str, ...], ...]
 
 
-# Contest → client of NameChain, see `namechain`.
+# Contest → client of NameChain, see `namechain_wire`.
 
 
 class Tip(msgspec.Struct, frozen=True):

@@ -84,7 +84,7 @@ class Enrolment(NamedTuple):
     doubts: defaultdict[Callable[[str], object], list[str]]
 
 
-def _block_names_for(name: str) -> Iterator[str]:
+def _block_name_candidates(name: str) -> Iterator[str]:
     """Names in blocks that this person may get, the best first."""
     first, whole = word_of(name.partition(" ")[0]), word_of(name) or "student"
     if first:
@@ -134,7 +134,7 @@ class People:
         for index, (person, first) in enumerate(zip(self._listed, firsts, strict=True)):
             player = earlier.get(index)
             if player is None:
-                player = self._add_listed(person, is_alone=counts[first] == 1)
+                player = self._add_listed_student(person, is_alone=counts[first] == 1)
                 enrolment.changed.append(player)
                 if person.name in gone:
                     enrolment.doubts[facts.NamesakesAdded].append(person.name)
@@ -147,8 +147,8 @@ class People:
             enrolment.words.append(player.word)
         return enrolment
 
-    def _add_listed(self, person: Person, *, is_alone: bool) -> Player:
-        words = _block_names_for(person.name)
+    def _add_listed_student(self, person: Person, *, is_alone: bool) -> Player:
+        words = _block_name_candidates(person.name)
         if not is_alone:
             next(words)
         word = next(word for word in words if word not in self.by_word)
@@ -171,7 +171,7 @@ class People:
             if compare_digest(known_code.encode(), code.encode()):
                 return player, False
         if self._settings.takes_free_names:
-            return self._player_by_free_name(text)
+            return self._find_or_add_by_name(text)
         wrong.spend(now)
         self._wrong_code_budgets[host] = wrong
         if not text:
@@ -198,7 +198,7 @@ class People:
         if not self._settings.takes_free_names:
             self.find(text, host, now)
 
-    def _player_by_free_name(self, text: str) -> tuple[Player, bool]:
+    def _find_or_add_by_name(self, text: str) -> tuple[Player, bool]:
         word = word_of(text)
         if not word:
             raise Refusal("name", "write HELLO and a name with letters from a to z")
@@ -206,7 +206,7 @@ class People:
         if player is None:
             if self.shows_code(text):
                 raise Refusal("name", "write HELLO and your code alone, without other words")
-            self._require_room()
+            self._require_capacity()
             player = self._new_player(Person(text[:NAME_CHARACTERS_MAX]), word, is_listed=False)
             self.enter(player)
             return player, True
@@ -227,14 +227,14 @@ class People:
             raise Refusal("name", f"{name[:NAME_CHARACTERS_MAX]} is not on the lecturer's list")
         if len(name) > NAME_CHARACTERS_MAX:
             raise Refusal("block", f"a name has at most {NAME_CHARACTERS_MAX} characters")
-        self._require_room()
+        self._require_capacity()
         return self._new_player(Person(name), name, is_listed=False)
 
     def enter(self, player: Player) -> None:
         """Add a person whose first block has counted."""
         self.by_word[player.word] = player
 
-    def _require_room(self) -> None:
+    def _require_capacity(self) -> None:
         if len(self.by_word) >= self._settings.people_max:
             raise Refusal("full", f"the contest has {len(self.by_word)} people, its limit")
 

@@ -108,8 +108,8 @@ class Tasks:
         stage = self._marks.stage
         if stage.task == FIND:
             done = self._marks.peek_standing(word).texts
-            left = (text for text in self._bits_by_text() if text not in done)
-            return next((Work(text, self._bits_by_text()[text]) for text in left), None)
+            left = (text for text in self._find_task_bits() if text not in done)
+            return next((Work(text, self._find_task_bits()[text]) for text in left), None)
         bits = self.bits(unix)
         if stage.task == FAST:
             shares = self._share_bits_of(word, unix)
@@ -121,7 +121,7 @@ class Tasks:
         """The record of a player's answer, if it counts."""
         stage, bits = self._marks.stage, self.bits(unix)
         if stage.task == FIND:
-            needed = self._bits_by_text().get(text.partition(" ")[0], 0)
+            needed = self._find_task_bits().get(text.partition(" ")[0], 0)
             return Answer(unix, stage.round, stage.task, needed, 0, text, RULES)
         needed = bits
         if stage.task == FAST:
@@ -144,7 +144,7 @@ class Tasks:
         """Assert that only people with these names have shares."""
         assert self._shares.keys() <= words
 
-    def _bits_by_text(self) -> dict[str, int]:
+    def _find_task_bits(self) -> dict[str, int]:
         return dict(zip(texts_of(self._marks.stage.round), FIND_BITS, strict=True))
 
     def _share_bits_of(self, word: str, unix: float) -> _ShareBits:

@@ -144,14 +144,14 @@ class LineWire:
         *pieces, rest = _END.split(self._buffer)
         parsed: list[object] = []
         for piece, end in zip(pieces[::2], pieces[1::2], strict=True):
-            line = _line_as_meant(self._drop_if_too_long(piece, parsed))
+            line = _clean_typed_line(self._drop_if_too_long(piece, parsed))
             self._skipped = 0
             if line.strip():
                 # The LF of a CRLF may come later. It then ends an empty line.
                 self._line_end = b"\r\n" if end == b"\r" else b"\n"
                 parsed.append(self._parse_line(line))
         self._buffer = self._drop_if_too_long(rest, parsed)
-        return parsed + self._unfinished_notice(data)
+        return parsed + self._partial_line_timeout(data)
 
     def end(self) -> list[object]:
         """The player sends no more: its last line may lack an end."""
@@ -187,10 +187,10 @@ class LineWire:
             raise RemoteProtocolError(f"a line of more than {SKIPPED_BYTES_MAX} bytes")
         return b""
 
-    def _unfinished_notice(self, data: bytes) -> list[object]:
+    def _partial_line_timeout(self, data: bytes) -> list[object]:
         """How long the contest should wait for the end of a line, after these bytes."""
         was_unfinished = self._is_unfinished
-        self._is_unfinished = bool(_line_as_meant(self._buffer).strip())
+        self._is_unfinished = bool(_clean_typed_line(self._buffer).strip())
         if self._is_unfinished:
             return [Unfinished(TYPING_SECONDS if len(data) <= KEY_BYTES_MAX else END_SECONDS)]
         return [Unfinished(math.inf)] if was_unfinished else []
@@ -213,7 +213,7 @@ class LineWire:
         return len(lines).to_bytes(2, "big") + lines if self._uses_write_utf else lines
 
 
-def _line_as_meant(line: bytes) -> str:
+def _clean_typed_line(line: bytes) -> str:
     """The text that a line means: without what programs add, and what a person has erased."""
     text = _decode_line(_TELNET.sub(b"", line).strip(b"\0").removeprefix(_MARK))
     line_text, *later = _ERASE.split(text)

@@ -8,25 +8,14 @@ from typing import Annotated, cast
 
 import msgspec
 
-from nonsuch.cli import options
+from nonsuch.cli import options, serving
 from nonsuch.cli.access import check_strangers, parse_address
 from nonsuch.cli.inputs import chosen_target
 from nonsuch.cli.join_instructions import WITHOUT_TOKEN, JoinMethod, joinable
 from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.node_dashboard import NodeDashboard, Page, dashboard_token
 from nonsuch.cli.options import argument, option
-from nonsuch.cli.serving import (
-    Job,
-    Service,
-    connections_possible,
-    display_job,
-    new_rng,
-    open_journal,
-    opened_engine,
-    origin_seconds,
-    send_time,
-    serve_metrics,
-)
+from nonsuch.cli.serving import Job, Service, display_job, new_rng
 from nonsuch.cli.terminal import is_shown_live, live_line, live_picture
 from nonsuch.live.child_processes import Child, Children
 from nonsuch.live.driver import Node
@@ -113,10 +102,10 @@ def coordinator(
         spacing_seconds=spacing_seconds,
         period_blocks=period_blocks,
         half_life_seconds=half_life_seconds,
-        agents_max=connections_possible(connections, log),
+        agents_max=serving.connections_possible(connections, log),
     )
-    opened = open_journal(journal, records, "coordinator", "coordinator", port)
-    core = Coordinator(settings, new_rng(), origin_seconds())
+    opened = serving.open_journal(journal, records, "coordinator", "coordinator", port)
+    core = Coordinator(settings, new_rng(), serving.origin_seconds())
     title = f"Coordinator on {socket.gethostname()}"
     name = settings.name
     watching = NodeDashboard(
@@ -125,7 +114,7 @@ def coordinator(
         log,
         look=lambda now: [_dashboard_agents(core.statistics(now))],
     )
-    jobs: list[Job] = [send_time, serve_metrics(metrics, core.statistics, log)]
+    jobs: list[Job] = [serving.send_time, serving.serve_metrics(metrics, core.statistics, log)]
     if agents:
         jobs.append(lambda node: _run_agents(agents, log, node))
     if is_shown_live():
@@ -157,7 +146,7 @@ def agent(
     core = Agent(AgentSettings(), new_rng())
     log = fact_logger(json=json, verbose=verbose or json)
     line = display_job(lambda _now: _agent_status_line(core, host_port), live_line)
-    with opened_engine(engine, threads, insecure=insecure, device=device) as opened:
+    with serving.opened_engine(engine, threads, insecure=insecure, device=device) as opened:
         return Service(core, log, line, dial=Address(*host_port, HeaderWire), engine=opened).run()
 
 

@@ -15,18 +15,11 @@ from __future__ import annotations
 
 from collections import deque
 
+from nonsuch.chain import validation
 from nonsuch.chain.orphans import OrphanLimits
 from nonsuch.chain.retarget import Asert, Fixed, Periodic, Retarget
 from nonsuch.chain.tree import BlockTree, Entry, Extended, Invalid
-from nonsuch.chain.validation import (
-    MEDIAN_BLOCKS,
-    InvalidBlock,
-    TimestampTooOld,
-    WrongTarget,
-    WrongVersion,
-    check_parent,
-    check_work,
-)
+from nonsuch.chain.validation import TimestampTooOld, WrongTarget, WrongVersion
 from nonsuch.errors import LocalError
 from nonsuch.networks.coordinator.header import ID_BYTES, ROOT, Header, HeaderBlock
 from nonsuch.networks.coordinator.settings import CoordinatorSettings
@@ -41,7 +34,7 @@ class HeaderLedger:
         none = OrphanLimits(count=0, bytes=0, per_source=0)
         self.tree: BlockTree[HeaderBlock] = BlockTree(ROOT, self._validate_block, orphans=none)
         self._settings = settings
-        self._timestamps: deque[int] = deque(maxlen=MEDIAN_BLOCKS)
+        self._timestamps: deque[int] = deque(maxlen=validation.MEDIAN_BLOCKS)
         self._rule = _retarget_rule(settings, 0)
         self._update_target_and_time()
 
@@ -58,8 +51,8 @@ class HeaderLedger:
 
     def append(self, block: HeaderBlock) -> None:
         """Add a block to the chain. Raises an `InvalidBlock` if it breaks a rule."""
-        check_parent(block.parent, self.tip)
-        check_work(block.rank, self.target)
+        validation.check_parent(block.parent, self.tip)
+        validation.check_work(block.rank, self.target)
         change = self.tree.connect(block)[0]
         if isinstance(change, Invalid):
             raise change.error
@@ -75,7 +68,7 @@ class HeaderLedger:
             if not isinstance(record, Header):
                 raise LocalError(f"{type(record).__name__} is not a header")
             self.append(HeaderBlock(record))
-        except (InvalidBlock, LocalError) as error:
+        except (validation.InvalidBlock, LocalError) as error:
             raise LocalError(
                 f"record {number} of the journal is invalid: {error}; if the chain was made with"
                 " another target or retargeting, use those settings, or start a new journal"

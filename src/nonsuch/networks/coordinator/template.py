@@ -66,7 +66,7 @@ class HeaderTemplate:
         self.parent = ledger.tip
         self.height = ledger.height + 1
         self.target = ledger.target
-        self.strides = _stride_count(ledger.target.work)
+        self.strides = _agents_per_root(ledger.target.work)
         self._stride_nonces = NONCE_COUNT // self.strides
         self._first_extranonce = first_extranonce
         self._roots: set[bytes] = set()
@@ -117,7 +117,7 @@ class HeaderTemplate:
         assert self.strides * self._stride_nonces == NONCE_COUNT
 
 
-def _stride_count(work: int) -> int:
+def _agents_per_root(work: int) -> int:
     """How many agents share a root, a power of two."""
     fit = NONCE_COUNT // (STRIDE_WORKS * work)
     return min(STRIDES_MAX, 1 << max(0, fit.bit_length() - 1))

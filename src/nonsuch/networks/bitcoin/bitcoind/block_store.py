@@ -80,12 +80,12 @@ class BlockStore:
             blocks = self._journal.read()
         except JournalDamaged as error:
             raise self._damage_error(error) from None
-        self._require_block_count(len(blocks), was_cut=self._journal.was_cut or not blocks)
+        self._reject_truncated_file(len(blocks), was_cut=self._journal.was_cut or not blocks)
         for block in blocks:
             self._replay_block(_as_bytes(block), on_block)
         if not blocks and earlier is not None:
             self._import_legacy_blocks(earlier, on_block)
-        self._write_count_mark()
+        self._save_block_count()
 
     def _find_legacy_files(self) -> Path | None:
         replay, blocks = self.folder / REPLAY, self.folder / BLOCKS
@@ -120,12 +120,13 @@ class BlockStore:
                 f" restore COPY {self.path}), or {_OTHER}"
             )
 
-    def _require_block_count(self, count: int, *, was_cut: bool) -> None:
+    def _reject_truncated_file(self, count: int, *, was_cut: bool) -> None:
         """Raise `LocalError` if more than an interrupted write is missing at the end of the file.
 
         An older copy has fewer blocks too, but it was not cut.
         """
-        lock, wanted = self.folder / LOCK, _parse_count_mark(read_at(self._lock, MARK_BYTES_MAX, 0))
+        lock = self.folder / LOCK
+        wanted = _parse_block_count(read_at(self._lock, MARK_BYTES_MAX, 0))
         if was_cut and (wanted is None or count < wanted):
             why = f"the file of the chain, {self.path}, has {count} of {wanted} blocks"
             if wanted is None:
@@ -136,7 +137,7 @@ class BlockStore:
             raise JournalDamaged(why, self.path, way_out)
         self._count = count
 
-    def _write_count_mark(self) -> None:
+    def _save_block_count(self) -> None:
         """From now on, the file of the chain must be there, with this number of blocks."""
         with contextlib.suppress(OSError):  # The disk may be full. The next start tries again.
             mark = f"{CHAIN} {self._count:012}".encode()
@@ -164,18 +165,18 @@ class BlockStore:
             self._commit_to_journal([Persist(SUBJECT, block) for block in self._waiting])
             self._count += len(self._waiting)
             self._waiting.clear()
-            self._write_count_mark()
+            self._save_block_count()
 
     def replace(self, blocks: Iterable[bytes]) -> None:
         """Keep these blocks in place of all others. After a crash there are either all or none."""
         effects = [Persist(SUBJECT, block) for block in blocks]
         self._count = min(self._count, len(effects))
-        self._write_count_mark()
+        self._save_block_count()
         sync(self._lock)
         self._commit_to_journal([Persist(SUBJECT, None, replaces=True), *effects])
         self._count = len(effects)
         self._waiting.clear()
-        self._write_count_mark()
+        self._save_block_count()
 
     def _commit_to_journal(self, effects: Iterable[Persist]) -> None:
         assert self._journal is not None, "`read` has opened it"
@@ -195,7 +196,7 @@ class BlockStore:
             os.close(self._lock)
 
 
-def _parse_count_mark(mark: bytes) -> int | None:
+def _parse_block_count(mark: bytes) -> int | None:
     """The number of blocks in the contents of `LOCK`; None if these have changed."""
     match = _MARK.fullmatch(mark)
     if match is None:
@@ -216,7 +217,7 @@ def _read_legacy_blocks(path: Path) -> Iterator[bytes]:
     for file in files:
         data = _read_file(file)
         end = 0
-        for block in _split_blocks(_undo_xor(data, key)):
+        for block in _split_blocks(_deobfuscate(data, key)):
             end += HEAD_BYTES + len(block)
             yield block
         is_last = path.is_dir() and file == files[-1]
@@ -233,7 +234,7 @@ def _read_file(file: Path) -> bytes:
         return file.read_bytes()
 
 
-def _undo_xor(data: bytes, key: bytes) -> bytes:
+def _deobfuscate(data: bytes, key: bytes) -> bytes:
     """Bitcoin Core combines its files with a random key, so that no virus scanner finds a virus."""
     if not any(key):
         return data

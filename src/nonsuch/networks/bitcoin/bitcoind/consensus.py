@@ -44,7 +44,7 @@ class Consensus:
         """The names of the verdicts on the last blocks."""
         self._failure = kernel.ProcessBlockException
         self._closing = contextlib.ExitStack()
-        path = str(self._closing.enter_context(temporary_folder(_folder_with_room(folder))))
+        path = str(self._closing.enter_context(temporary_folder(_folder_with_free_space(folder))))
         self._folder = Path(path).parent
         seen = kernel.ValidationInterfaceCallbacks(block_checked=self._on_block_checked)
         self._context = kernel.make_context(kernel.ChainType.REGTEST, validation_callbacks=seen)
@@ -87,7 +87,7 @@ class Consensus:
         self._closing.close()
 
 
-def _folder_with_room(folder: Path | None) -> Path:
+def _folder_with_free_space(folder: Path | None) -> Path:
     """The first folder with enough room. Files of processes that were killed are removed there."""
     folders = ascii_folders([*_candidate_folders(folder)])
     for candidate in folders:

@@ -16,7 +16,8 @@ import msgspec
 
 from nonsuch.errors import LocalError
 from nonsuch.live.journal import CHECK_SECONDS
-from nonsuch.networks.bitcoin.bitcoind.blocks import BlockEntry, ParsedBlock
+from nonsuch.networks.bitcoin.bitcoind import templates
+from nonsuch.networks.bitcoin.bitcoind.block_types import BlockEntry, ParsedBlock
 from nonsuch.networks.bitcoin.bitcoind.dry_run import DryRun
 from nonsuch.networks.bitcoin.bitcoind.facts import BlockAdded, BlockInvalidated, BlockRefused
 from nonsuch.networks.bitcoin.bitcoind.interface import (
@@ -31,12 +32,7 @@ from nonsuch.networks.bitcoin.bitcoind.mempool import Mempool
 from nonsuch.networks.bitcoin.bitcoind.random_payments import ANYONE, PAYMENTS_MAX, Payer, Payment
 from nonsuch.networks.bitcoin.bitcoind.regtest import VALID, Regtest
 from nonsuch.networks.bitcoin.bitcoind.reject_reasons import reject_reason
-from nonsuch.networks.bitcoin.bitcoind.templates import (
-    COMMITMENT,
-    BlockBuilder,
-    solve_header,
-    template_json,
-)
+from nonsuch.networks.bitcoin.bitcoind.templates import template_json
 from nonsuch.networks.bitcoin.bitcoind.utxo_set import UtxoSet
 from nonsuch.networks.bitcoin.block import hash_text
 from nonsuch.networks.bitcoin.coinbase import MATURITY, Coinbase
@@ -68,9 +64,9 @@ class EmbeddedNode:
             raise LocalError(f"transactions must be 0 to {PAYMENTS_MAX}, not {transactions}")
         self.blocks = Regtest(folder)
         coins = UtxoSet(self.blocks)
-        self.mempool = Mempool(coins, self._may_mine_payments)
+        self.mempool = Mempool(coins, self._are_payments_valid)
         self._payer = Payer(coins, transactions)
-        self._builder = BlockBuilder(self.blocks)
+        self._builder = templates.BlockBuilder(self.blocks)
         self._dry_run = DryRun(self.blocks)
         self._clock = clock
         self._grown = asyncio.Event()
@@ -92,7 +88,7 @@ class EmbeddedNode:
         With the id of a template, the node waits until there is a better one.
         """
         await self.wait_until(lambda: self.blocks.tip.hash != longpollid)
-        template = template_json(self.blocks, self._next_payments(), int(self._clock()))
+        template = template_json(self.blocks, self._next_block_txs(), int(self._clock()))
         return msgspec.json.encode(template)
 
     async def has_grown(self, template: Template, seconds: float) -> bool:
@@ -153,11 +149,11 @@ class EmbeddedNode:
         Raises another `LocalError` if the disk is full. The block may be sent again.
         """
         self.blocks.write()  # The disk may have been full before.
-        answer = self._add_unsaved(data)
+        answer = self._add_block_in_memory(data)
         self.blocks.write()
         return answer
 
-    def _add_unsaved(self, data: bytes) -> str | None:
+    def _add_block_in_memory(self, data: bytes) -> str | None:
         block = _add_coinbase_witness(self.blocks.parse(data))
         is_known = self.blocks.find(block.hash) is not None
         before = self.blocks.tip
@@ -180,7 +176,7 @@ class EmbeddedNode:
             return "inconclusive-not-best-prevblk"
         if own.bits != REGTEST_BITS:
             return "bad-diffbits"
-        whole = msgspec.structs.replace(block, header=solve_header(block.header))
+        whole = msgspec.structs.replace(block, header=templates.solve_header(block.header))
         verdict = self._dry_run.validate(whole.data)
         return None if verdict == VALID else self._reject_reason(verdict, whole)
 
@@ -203,7 +199,7 @@ class EmbeddedNode:
         return self._builder.build(script, payments, int(self._clock()))
 
     def _mine_block(self, script: bytes) -> str:
-        if why := self._add_unsaved(self.build(self._next_payments(), script)):
+        if why := self._add_block_in_memory(self.build(self._next_block_txs(), script)):
             raise LocalError(f"cannot mine another block now: {reason_with_advice(why)}")
         return self.blocks.tip.hash
 
@@ -230,23 +226,23 @@ class EmbeddedNode:
 
     # Templates.
 
-    def _next_payments(self) -> tuple[Payment, ...]:
+    def _next_block_txs(self) -> tuple[Payment, ...]:
         """The transactions for the next block: those that callers have sent, and our own."""
         sent = self.mempool.payments()
         return (*sent, *self._payer.payments(self.mempool.spent_outputs()))
 
-    def _may_mine_payments(self, payments: Sequence[Payment]) -> bool:
+    def _are_payments_valid(self, payments: Sequence[Payment]) -> bool:
         return self._dry_run.validate(self.build(payments, ANYONE)) == VALID
 
     def _reject_reason(self, verdict: str, block: ParsedBlock) -> str:
-        fees = {tx.id: tx.fee for tx in self._next_payments()}
+        fees = {tx.id: tx.fee for tx in self._next_block_txs()}
         return reject_reason(verdict, block, self.blocks, fees)
 
 
 def _add_coinbase_witness(block: ParsedBlock) -> ParsedBlock:
     """The block with the witness of its coinbase, which Bitcoin Core adds if it is missing."""
     plain = block.coinbase
-    if COMMITMENT not in plain or plain[4:6] == b"\x00\x01":
+    if templates.COMMITMENT not in plain or plain[4:6] == b"\x00\x01":
         return block
     whole = Coinbase(plain, b"", 0, has_witness=True).in_block(b"")
     return msgspec.structs.replace(block, coinbase=whole)

@@ -189,14 +189,14 @@ class FallbackNode:
             if node is self._used:
                 continue
             try:
-                await self._switch_if_better(node)
+                await self._switch_to_better_node(node)
             except NodeUnusable as error:
                 why = str(error)
                 if self._troubles.get(node.address) != why:
                     self._emit(SpareFailed(node.address, why))
                 self._troubles[node.address] = why
 
-    async def _switch_if_better(self, node: RpcNode) -> None:
+    async def _switch_to_better_node(self, node: RpcNode) -> None:
         """Use a node that is earlier in the list, or stays ahead. Raises `NodeUnusable`."""
         height = await self._probe_height(node)
         if self._nodes.index(node) < self._nodes.index(self._used):

@@ -15,17 +15,9 @@ from collections.abc import Callable
 from msgspec import Struct
 
 from nonsuch.errors import NonsuchError
+from nonsuch.networks.bitcoin import node_messages
 from nonsuch.networks.bitcoin.bitcoind.interface import BitcoinNode
-from nonsuch.networks.bitcoin.node_messages import (
-    BlockAsked,
-    BlockJudged,
-    ChainAsked,
-    ChainTold,
-    FoundBlock,
-    NewTemplate,
-    NodeTold,
-    ToNode,
-)
+from nonsuch.networks.bitcoin.node_messages import BlockJudged, FoundBlock
 from nonsuch.networks.bitcoin.template import Template
 
 POLL_SECONDS = 1.0
@@ -45,7 +37,7 @@ SUBMIT_SECONDS = 600.0
 async def follow(
     node: BitcoinNode,
     deliver: Callable[[object], None],
-    blocks: asyncio.Queue[ToNode],
+    blocks: asyncio.Queue[node_messages.ToNode],
     *,
     poll_seconds: float = POLL_SECONDS,
     refresh_seconds: float = REFRESH_SECONDS,
@@ -59,10 +51,10 @@ async def follow(
         tasks.create_task(_TemplateWatcher(node, deliver, poll_seconds, refresh_seconds).run())
         while True:
             block = await blocks.get()
-            if isinstance(block, BlockAsked):  # No found block waits for the answer.
-                tasks.create_task(_check_block(node, deliver, block))
-            elif isinstance(block, ChainAsked):
-                tasks.create_task(_deliver_chain(node, deliver, block))
+            if isinstance(block, node_messages.BlockAsked):  # No found block waits for the answer.
+                tasks.create_task(_report_won_or_lost(node, deliver, block))
+            elif isinstance(block, node_messages.ChainAsked):
+                tasks.create_task(_fetch_mined_blocks(node, deliver, block))
             else:
                 deliver(await _submit_with_retries(node, block, poll_seconds, submit_seconds))
 
@@ -86,12 +78,12 @@ class _TemplateWatcher(Struct, eq=False):
                 await asyncio.sleep(self.poll_seconds)
             else:
                 self._report_trouble("")
-                self.deliver(NewTemplate(self.latest))
+                self.deliver(node_messages.NewTemplate(self.latest))
 
     def _report_trouble(self, why: str) -> None:
         if why != self.last_trouble:
             self.last_trouble = why
-            self.deliver(NodeTold(why))
+            self.deliver(node_messages.NodeTold(why))
 
     async def _next_template(self) -> Template:
         """The next template: at once after an error, otherwise when there is a reason for it."""
@@ -118,18 +110,18 @@ class _TemplateWatcher(Struct, eq=False):
                 await asyncio.sleep(self.poll_seconds)
 
 
-async def _check_block(
-    node: BitcoinNode, deliver: Callable[[object], None], query: BlockAsked
+async def _report_won_or_lost(
+    node: BitcoinNode, deliver: Callable[[object], None], query: node_messages.BlockAsked
 ) -> None:
     with contextlib.suppress(NonsuchError):  # The core asks again when the chain grows.
         deliver(BlockJudged(query.number, "won" if await node.has(query.hash) else "lost"))
 
 
-async def _deliver_chain(
-    node: BitcoinNode, deliver: Callable[[object], None], query: ChainAsked
+async def _fetch_mined_blocks(
+    node: BitcoinNode, deliver: Callable[[object], None], query: node_messages.ChainAsked
 ) -> None:
     with contextlib.suppress(NonsuchError):  # The core asks again when the chain grows.
-        deliver(ChainTold(await node.blocks_from(query.height)))
+        deliver(node_messages.ChainTold(await node.blocks_from(query.height)))
 
 
 async def _submit_with_retries(

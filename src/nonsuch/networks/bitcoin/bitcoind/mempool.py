@@ -61,10 +61,10 @@ class Mempool:
             payment = self._view.payment(tx)
             if not self._may_mine((*self.payments(), payment)):
                 raise MempoolRefusal("a signature is wrong, or a lock time is not over")
-            self._add_waiting(tx, payment)
+            self._add_transaction(tx, payment)
         return tx.id
 
-    def _add_waiting(self, tx: RawTransaction, payment: Payment) -> None:
+    def _add_transaction(self, tx: RawTransaction, payment: Payment) -> None:
         self._view.add(tx, payment)
         self._waiting[tx.id] = tx, payment
 
@@ -76,7 +76,7 @@ class Mempool:
         self._tip = self._coins.tip
         candidates = [*self._gone, *(tx for tx, _payment in self._waiting.values())]
         self._rebuild_from(candidates)
-        while wrong := self._first_invalid_id([payment for _tx, payment in self._waiting.values()]):
+        while wrong := self._first_bad_txid([payment for _tx, payment in self._waiting.values()]):
             candidates = [tx for tx in candidates if tx.id != wrong]
             self._rebuild_from(candidates)
 
@@ -85,11 +85,11 @@ class Mempool:
         self._gone.clear()
         for tx in candidates:
             try:
-                self._add_waiting(tx, self._view.payment(tx))
+                self._add_transaction(tx, self._view.payment(tx))
             except MempoolRefusal:
                 self._gone.append(tx)
 
-    def _first_invalid_id(self, payments: Sequence[Payment]) -> bytes:
+    def _first_bad_txid(self, payments: Sequence[Payment]) -> bytes:
         """The id of the first transaction that no block can have; empty without one."""
         if not payments or self._may_mine(payments):
             return b""

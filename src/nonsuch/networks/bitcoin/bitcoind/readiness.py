@@ -52,8 +52,8 @@ async def check_node(node: RpcNode, address: str) -> Readiness:
     except LocalError as error:
         problems.append(str(error))
         settings, pays = PoolSettings(chain="regtest"), ""  # The rest can be tried without it.
-    largest, why = await _propose_blocks(node, settings)
-    others, warnings = await _check_rights_and_work(node)
+    largest, why = await _test_proposals(node, settings)
+    others, warnings = await _check_rights_and_chainwork(node)
     result = Readiness(
         node.chain, pays, problems=tuple(filter(None, (*problems, why, *others))), warnings=warnings
     )
@@ -63,7 +63,7 @@ async def check_node(node: RpcNode, address: str) -> Readiness:
     return replace(result, height=template.height, reward=template.reward, coinbase_bytes=size)
 
 
-async def _check_rights_and_work(node: RpcNode) -> tuple[tuple[str, ...], tuple[str, ...]]:
+async def _check_rights_and_chainwork(node: RpcNode) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Problems and warnings about the user's rights, and about the chain's proof of work."""
     problems: list[str] = []
     warnings: list[str] = []
@@ -83,14 +83,14 @@ async def _check_rights_and_work(node: RpcNode) -> tuple[tuple[str, ...], tuple[
     return tuple(problems), tuple(warnings)
 
 
-async def _propose_blocks(node: RpcNode, settings: PoolSettings) -> tuple[MiningJob | None, str]:
+async def _test_proposals(node: RpcNode, settings: PoolSettings) -> tuple[MiningJob | None, str]:
     """The next block with its largest coinbase, and why a pool cannot mine it; empty if it can."""
     largest: MiningJob | None = None
     answer: str | None = None
     try:
         for _ in range(TRIES):
             template = await node.template()
-            solo, largest = _solo_job(template, settings), _largest_job(template)
+            solo, largest = _solo_job(template, settings), _largest_coinbase_job(template)
             answer = await node.propose(_block_hex(solo)) or await node.propose(_block_hex(largest))
             if answer != TOO_OLD:
                 break
@@ -115,7 +115,7 @@ def _solo_job(template: Template, settings: PoolSettings) -> MiningJob:
     return work.job(settings.payee.script)
 
 
-def _largest_job(template: Template) -> MiningJob:
+def _largest_coinbase_job(template: Template) -> MiningJob:
     """A job that many addresses share. Its tag fills the room that their outputs leave."""
     job = _sample_work(template, b"/").job(SHARED.script)
     left = min(job.bytes_left, COINBASE_BYTES[SHARED.script] - job.coinbase.size)

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from nonsuch.errors import LocalError, install_advice
 from nonsuch.networks.bitcoin.bitcoind.block_store import BlockStore
-from nonsuch.networks.bitcoin.bitcoind.blocks import BlockEntry, ParsedBlock
+from nonsuch.networks.bitcoin.bitcoind.block_types import BlockEntry, ParsedBlock
 from nonsuch.networks.bitcoin.bitcoind.consensus import Consensus
 from nonsuch.networks.bitcoin.bitcoind.transactions import read_block
 from nonsuch.networks.bitcoin.block import HEADER_BYTES, hash_text
@@ -76,9 +76,9 @@ class Regtest:
 
     def _replay_block(self, block: bytes) -> None:
         """Take a block that was valid before. Raises `InvalidBlock` if it has changed."""
-        parsed = self._kernel_block(block)
+        parsed = self._to_kernel_block(block)
         try:
-            self._process_block(parsed)
+            self._validate_and_record(parsed)
         except LocalError as error:
             raise _NotDamaged(str(error)) from None
         verdict = self._consensus.verdicts.get(str(parsed.block_hash), VALID)
@@ -87,7 +87,7 @@ class Regtest:
         if verdict != VALID:
             raise InvalidBlock(f"its next block is invalid ({verdict})")
 
-    def _process_block(self, block: pbk.Block) -> bool:
+    def _validate_and_record(self, block: pbk.Block) -> bool:
         is_new = self._consensus.validate(block)
         if is_new:
             self._seen.append(str(block.block_hash))
@@ -159,7 +159,7 @@ class Regtest:
         for a known block, and for a block of a branch that is not longer than the best. The kernel
         judges such a branch when it becomes longer; `about` is then the hash of an earlier block.
         """
-        parsed = self._kernel_block(block)
+        parsed = self._to_kernel_block(block)
         block_hash = str(parsed.block_hash)
         if self._invalidated.find(block_hash):
             return "CACHED_INVALID"
@@ -168,7 +168,7 @@ class Regtest:
         if self._is_stuck:
             self._rebuild_chain([*self._valid_blocks()])
         try:
-            is_new = self._process_block(parsed)
+            is_new = self._validate_and_record(parsed)
         except LocalError:
             self._is_stuck = True
             raise
@@ -208,7 +208,7 @@ class Regtest:
         new = Consensus(self._kernel, self._folder)
         try:
             for block in blocks:
-                new.validate(self._kernel_block(block))
+                new.validate(self._to_kernel_block(block))
             if self._store is not None:
                 self._store.replace(blocks)
         except LocalError:
@@ -235,7 +235,7 @@ class Regtest:
 
     def parse(self, block: bytes) -> ParsedBlock:
         """The parts of a block. Raises `InvalidBlock` for other bytes."""
-        parsed = self._kernel_block(block)
+        parsed = self._to_kernel_block(block)
         size = len(parsed.transactions)
         coinbase = bytes(parsed.transactions[0]) if size else b""
         count, rest = compact_size(size), block[HEADER_BYTES:]
@@ -264,10 +264,10 @@ class Regtest:
         kernel = self._kernel
         parameters = kernel.ChainParameters(kernel.ChainType.REGTEST)
         flags = kernel.BlockCheckFlags.MERKLE
-        state = self._kernel_block(block).check(parameters.consensus_params, flags)
+        state = self._to_kernel_block(block).check(parameters.consensus_params, flags)
         return bool(state.block_validation_result != kernel.BlockValidationResult.MUTATED)
 
-    def _kernel_block(self, block: bytes) -> pbk.Block:
+    def _to_kernel_block(self, block: bytes) -> pbk.Block:
         try:
             return self._kernel.Block(block)
         except RuntimeError:

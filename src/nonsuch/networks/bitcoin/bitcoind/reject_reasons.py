@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from nonsuch.networks.bitcoin.bitcoind.blocks import BlockEntry, ParsedBlock
+from nonsuch.networks.bitcoin.bitcoind.block_types import BlockEntry, ParsedBlock
 from nonsuch.networks.bitcoin.bitcoind.regtest import Regtest
 from nonsuch.networks.bitcoin.bitcoind.templates import COMMITMENT, TARGET, subsidy
 from nonsuch.networks.bitcoin.bitcoind.transactions import NO_OUTPUT, read_block
@@ -41,16 +41,16 @@ def reject_reason(
     parent = chain.find(hash_text(block.header[4:36]))
     match verdict:
         case "INVALID_HEADER" if parent is not None:
-            return _header_reason(block, parent, chain.median(parent))
+            return _why_header_fails(block, parent, chain.median(parent))
         case "MUTATED":
-            return _witness_reason(block, chain)
+            return _why_witness_fails(block, chain)
         case "CONSENSUS" if parent is not None:
-            return _coinbase_reason(block, parent.height + 1, known_fees)
+            return _why_coinbase_fails(block, parent.height + 1, known_fees)
         case _:
             return _CLASSES.get(verdict, _UNKNOWN)
 
 
-def _header_reason(block: ParsedBlock, parent: BlockEntry, median: int) -> str:
+def _why_header_fails(block: ParsedBlock, parent: BlockEntry, median: int) -> str:
     own = BlockEntry.of(block.header, parent.height + 1, is_active=False)
     rank = int.from_bytes(sha256d(block.header), "little")
     if own.bits != REGTEST_BITS or not TARGET.admits(rank):
@@ -62,13 +62,13 @@ def _header_reason(block: ParsedBlock, parent: BlockEntry, median: int) -> str:
     return _UNKNOWN
 
 
-def _witness_reason(block: ParsedBlock, chain: Regtest) -> str:
+def _why_witness_fails(block: ParsedBlock, chain: Regtest) -> str:
     if not chain.is_root_right(block.data):
         return "bad-txnmrklroot"
     return "bad-witness-merkle-match" if COMMITMENT in block.coinbase else "unexpected-witness"
 
 
-def _coinbase_reason(block: ParsedBlock, height: int, known_fees: Mapping[bytes, int]) -> str:
+def _why_coinbase_fails(block: ParsedBlock, height: int, known_fees: Mapping[bytes, int]) -> str:
     if not block.coinbase:
         return "bad-blk-length"
     coinbase, *others = read_block(block.data)

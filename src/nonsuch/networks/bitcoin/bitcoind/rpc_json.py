@@ -8,7 +8,7 @@ from __future__ import annotations
 from msgspec import Raw
 
 from nonsuch.networks.bitcoin.address import format_address
-from nonsuch.networks.bitcoin.bitcoind.blocks import BlockEntry
+from nonsuch.networks.bitcoin.bitcoind.block_types import BlockEntry
 from nonsuch.networks.bitcoin.bitcoind.regtest import Regtest
 from nonsuch.networks.bitcoin.bitcoind.transactions import (
     NO_OUTPUT,

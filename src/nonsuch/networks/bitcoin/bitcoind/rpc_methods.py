@@ -10,18 +10,12 @@ from msgspec import Raw, Struct
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin.address import output_script
-from nonsuch.networks.bitcoin.bitcoind.blocks import BlockEntry
+from nonsuch.networks.bitcoin.bitcoind import rpc_json
+from nonsuch.networks.bitcoin.bitcoind.block_types import BlockEntry
 from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
 from nonsuch.networks.bitcoin.bitcoind.mempool import KNOWN, MISSING, MempoolRefusal
 from nonsuch.networks.bitcoin.bitcoind.random_payments import Payment
 from nonsuch.networks.bitcoin.bitcoind.regtest import InvalidBlock
-from nonsuch.networks.bitcoin.bitcoind.rpc_json import (
-    block_json,
-    chainwork_hex,
-    difficulty_json,
-    header_json,
-    transaction_json,
-)
 from nonsuch.networks.bitcoin.bitcoind.transactions import (
     InvalidTransaction,
     RawTransaction,
@@ -211,7 +205,7 @@ class RpcMethods:
 
     async def _on_getmininginfo(self, _params: _Params) -> object:
         tip = self._blocks.tip
-        difficulty = difficulty_json(tip)
+        difficulty = rpc_json.difficulty_json(tip)
         return {
             "blocks": tip.height,
             **difficulty,
@@ -235,7 +229,7 @@ class RpcMethods:
         tx = _decode_transaction(params.next("hexstring", str))
         if not params.next("iswitness", bool, True) and any(txin.witness for txin in tx.inputs):
             raise RpcError(UNREADABLE, "TX decode failed. It has witnesses")
-        return transaction_json(tx)
+        return rpc_json.transaction_json(tx)
 
     async def _on_getrawmempool(self, _params: _Params) -> object:
         return [hash_text(tx.id) for tx in self._node.mempool.payments()]
@@ -280,7 +274,7 @@ class RpcMethods:
     # The chain.
 
     async def _on_getdifficulty(self, _params: _Params) -> object:
-        return difficulty_json(self._blocks.tip)["difficulty"]
+        return rpc_json.difficulty_json(self._blocks.tip)["difficulty"]
 
     async def _on_getbestblockhash(self, _params: _Params) -> object:
         return self._blocks.tip.hash
@@ -301,12 +295,12 @@ class RpcMethods:
             "blocks": tip.height,
             "headers": tip.height,
             "bestblockhash": tip.hash,
-            **difficulty_json(tip),
+            **rpc_json.difficulty_json(tip),
             "time": tip.timestamp,
             "mediantime": self._blocks.median(tip),
             "verificationprogress": 1,
             "initialblockdownload": False,
-            "chainwork": chainwork_hex(tip),
+            "chainwork": rpc_json.chainwork_hex(tip),
             "size_on_disk": 0,
             "pruned": False,
             "warnings": [],
@@ -315,7 +309,7 @@ class RpcMethods:
     async def _on_getblockheader(self, params: _Params) -> object:
         entry = self._require_block(params.next("blockhash", str))
         is_wanted = params.next("verbose", bool, True)
-        return header_json(self._blocks, entry) if is_wanted else entry.header.hex()
+        return rpc_json.header_json(self._blocks, entry) if is_wanted else entry.header.hex()
 
     async def _on_getblock(self, params: _Params) -> object:
         entry = self._require_block(params.next("blockhash", str))
@@ -324,7 +318,7 @@ class RpcMethods:
             raise RpcError(INVALID_PARAMETER, f"verbosity must be 0, 1 or 2 here, not {verbosity}")
         if not verbosity:
             return self._blocks.data(entry.hash).hex()
-        return block_json(self._blocks, entry, is_whole=verbosity == 2)
+        return rpc_json.block_json(self._blocks, entry, is_whole=verbosity == 2)
 
     async def _on_getrawtransaction(self, params: _Params) -> object:
         txid = params.next("txid", str)

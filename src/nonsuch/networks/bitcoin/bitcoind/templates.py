@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from nonsuch.networks.bitcoin.bitcoind.blocks import BlockEntry
+from nonsuch.networks.bitcoin.bitcoind.block_types import BlockEntry
 from nonsuch.networks.bitcoin.bitcoind.random_payments import Payment
 from nonsuch.networks.bitcoin.bitcoind.regtest import Regtest
 from nonsuch.networks.bitcoin.block import MiningJob, hash_text

@@ -16,13 +16,8 @@ from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
 from nonsuch.networks.bitcoin.bitcoind.transactions import read_block
 from nonsuch.networks.bitcoin.cli.node_access import CookieFile, NodeUrl, PasswordFile, node_at
 from nonsuch.networks.bitcoin.cli.pool import journal_names
+from nonsuch.networks.bitcoin.pool import share_audit
 from nonsuch.networks.bitcoin.pool.records import BlockKept, decode_record
-from nonsuch.networks.bitcoin.pool.share_audit import (
-    EARLIER_ADDRESSES_MAX,
-    SharedBlock,
-    shared_blocks,
-    unexplained_blocks,
-)
 from nonsuch.networks.bitcoin.template import format_btc, test_coins_note
 from nonsuch.protocols import service_detection
 from nonsuch.system.event_loop import run_in_loop
@@ -59,8 +54,8 @@ async def _audit_blocks(node: RpcNode, journal: str | None, port: int) -> int:
     if not path.exists():
         raise LocalError(f"there is no journal {path}: name that of the pool (--journal PATH)")
     records = tuple(map(decode_record, records_of(path)))  # The pool may be writing it.
-    blocks = shared_blocks(records)
-    for lost in unexplained_blocks(records):
+    blocks = share_audit.shared_blocks(records)
+    for lost in share_audit.unexplained_blocks(records):
         output.print(printable(_block_heading(lost)))
         output.print(
             "verdict  unknown: the pool was killed before its journal had the work for this block"
@@ -84,7 +79,7 @@ async def _audit_blocks(node: RpcNode, journal: str | None, port: int) -> int:
     return EXIT_NO if has_problem else 0
 
 
-async def _block_problems(node: RpcNode, shared: SharedBlock) -> tuple[str, ...]:
+async def _block_problems(node: RpcNode, shared: share_audit.SharedBlock) -> tuple[str, ...]:
     try:
         data = await node.block(shared.block.hash)
     except NodeUnusable as error:
@@ -97,7 +92,7 @@ def _block_heading(block: BlockKept) -> str:
     return f"block    {format_count(block.height)}  {block.hash}"
 
 
-def _payment_lines(shared: SharedBlock, chain: str) -> Iterator[str]:
+def _payment_lines(shared: share_audit.SharedBlock, chain: str) -> Iterator[str]:
     yield _block_heading(shared.block)
     for pay in shared.payments:
         why = "" if pay.paid == pay.earned else f"  (earned {format_btc(pay.earned)}; lots drawn)"
@@ -106,5 +101,5 @@ def _payment_lines(shared: SharedBlock, chain: str) -> Iterator[str]:
     if shared.may_lack_addresses:
         yield (
             "note     an earlier version made this block: it counted only the"
-            f" {EARLIER_ADDRESSES_MAX} addresses with the most work"
+            f" {share_audit.EARLIER_ADDRESSES_MAX} addresses with the most work"
         )

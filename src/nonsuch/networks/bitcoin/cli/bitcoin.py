@@ -132,7 +132,7 @@ def bitcoin(
             core,
             own,
             versions.run,
-            _print_miner_settings,
+            _print_how_to_connect,
             lambda _node: chain.keep(),
             *([own.run] if miner else []),
             listener=versions.listener(host, port),
@@ -143,7 +143,7 @@ def bitcoin(
         run_in_loop(chain.close())
 
 
-async def _print_miner_settings(node: Node) -> None:
+async def _print_how_to_connect(node: Node) -> None:
     """Print what a miner on this machine needs. If others can connect, `joinable` does that."""
     address = HostPort(*node.addresses[0])
     if is_for_people() and is_loopback(address.host):

@@ -12,19 +12,11 @@ from typing import Annotated
 import typer
 
 from nonsuch import __version__, reporting
-from nonsuch.cli import options
+from nonsuch.cli import options, serving
 from nonsuch.cli.access import client_tls, parse_address
 from nonsuch.cli.logs import fact_logger
 from nonsuch.cli.options import argument, flag, option
-from nonsuch.cli.serving import (
-    Service,
-    display_job,
-    new_rng,
-    opened_engine,
-    origin_seconds,
-    send_capacity,
-    send_time,
-)
+from nonsuch.cli.serving import Service, new_rng
 from nonsuch.cli.terminal import live_line
 from nonsuch.errors import LocalError, check_text
 from nonsuch.live.tcp import Address
@@ -105,16 +97,16 @@ def miner(
     # Only some processors gain by it. This one stands for those of a cluster too.
     rolls = not no_version_rolling and engine != GPU and device is None and shares_words()
     login = Login(user, password, difficulty, f"nonsuch/{__version__}", rolls)
-    core = StratumMiner(login, new_rng(), stratum2, origin_seconds())
+    core = StratumMiner(login, new_rng(), stratum2, serving.origin_seconds())
     secure = client_tls(tls=tls or is_secure, authority=tls_ca)
     ports = _Ports(Address(*address, wire, secure, needed=True))
     log = fact_logger(json=json, verbose=verbose or json)
     if stratum2 and not stratum2.key:
         log(PoolUnchecked())
-    line = display_job(lambda now: _status_line(core.statistics(now), address), live_line)
-    with opened_engine(engine, threads, insecure=insecure, device=device) as opened:
-        capacity = partial(send_capacity, engine=opened, emit=log)
-        service = Service(core, log, capacity, line, send_time, dial=ports, engine=opened)
+    line = serving.display_job(lambda now: _status_line(core.statistics(now), address), live_line)
+    with serving.opened_engine(engine, threads, insecure=insecure, device=device) as opened:
+        capacity = partial(serving.send_capacity, engine=opened, emit=log)
+        service = Service(core, log, capacity, line, serving.send_time, dial=ports, engine=opened)
         return service.run(refused=refused)
 
 

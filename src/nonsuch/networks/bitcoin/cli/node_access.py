@@ -140,13 +140,13 @@ def doctor(
 
     Example: nonsuch bitcoin doctor --node http://127.0.0.1:8332 --cookie .cookie --address ADDRESS
     """
-    readiness = run_in_loop(_open_and_check(node_at(node, cookie, password_file), address))
+    readiness = run_in_loop(_check_readiness(node_at(node, cookie, password_file), address))
     for line in _readiness_lines(readiness):
         output.print(printable(line))
     return EXIT_NO if readiness.problems else 0
 
 
-async def _open_and_check(node: RpcNode, address: str) -> Readiness:
+async def _check_readiness(node: RpcNode, address: str) -> Readiness:
     try:
         await node.open()
     except NodeUnusable as error:

@@ -67,7 +67,7 @@ class Notices:
         match fact:
             case facts.BestImproved(of_all=True):
                 text = f"New best share: difficulty {format_difficulty(fact.difficulty)}, by"
-                self._delay_sentence("best", f"{text} {_sanitize_name(fact.worker)}.", now)
+                self._delay_notice("best", f"{text} {_sanitize_name(fact.worker)}.", now)
             case facts.WorkerSilent():
                 text = "No more shares from {names}."
                 self._note_worker(fact.worker, "silent", text, "back", now)
@@ -82,20 +82,20 @@ class Notices:
             case facts.NodeLost() | NodeAwaited():
                 if not self._is_node_lost:
                     text = f"The Bitcoin node does not serve the pool: {fact.why.rstrip('.')}."
-                    self._delay_sentence("node", text, now)
+                    self._delay_notice("node", text, now)
             case facts.NodeReached():
                 self._on_node_back()
             case facts.PortClosed():
                 text = "The pool refuses miners until a Bitcoin node works."
-                self._delay_sentence("closed", text, now)
+                self._delay_notice("closed", text, now)
             case facts.PortOpened():
                 self._held.pop("closed", None)
             case facts.NodeChanged():
                 text = f"The pool uses the Bitcoin node at {fact.node} now: {fact.why.rstrip('.')}."
-                self._delay_sentence("changed", text, now)
+                self._delay_notice("changed", text, now)
             case facts.SpareFailed():
                 text = f"The pool cannot use its other Bitcoin node: {fact.why.rstrip('.')}."
-                self._delay_sentence("spare", text, now)
+                self._delay_notice("spare", text, now)
             case _:
                 return False
         return True
@@ -124,7 +124,7 @@ class Notices:
             return -math.inf
         return min((held.until for held in self._held.values()), default=math.inf)
 
-    def _delay_sentence(self, key: str, text: str, now: float) -> _Held:
+    def _delay_notice(self, key: str, text: str, now: float) -> _Held:
         """Send this within a minute, instead of what is held with the same key."""
         held = self._held.setdefault(key, _Held(now + HELD_SECONDS, text))
         held.text = text
@@ -139,7 +139,7 @@ class Notices:
             if not before.names:
                 del self._held[opposite]
             return
-        names = self._delay_sentence(key, text, now).names
+        names = self._delay_notice(key, text, now).names
         if len(names) < NAMES_MAX:
             names[name] = None
 

@@ -97,7 +97,7 @@ class Notifier:
                 await self._queue_due_texts()
             finally:
                 if last_seconds:
-                    await self._flush_senders(sending, last_seconds)
+                    await self._send_last_texts(sending, last_seconds)
 
     async def _queue_due_texts(self) -> None:
         has_news = self._has_news = asyncio.Event()
@@ -109,7 +109,7 @@ class Notifier:
                 async with asyncio.timeout_at(self._notices.due_at):
                     await has_news.wait()
 
-    async def _flush_senders(self, sending: Sequence[asyncio.Task[None]], seconds: float) -> None:
+    async def _send_last_texts(self, sending: Sequence[asyncio.Task[None]], seconds: float) -> None:
         for text in self._notices.pop_final(_loop_time()):
             self._queue_text(text)
         for sender in self._senders:

@@ -8,25 +8,14 @@ from typing import Annotated
 
 import msgspec
 
-from nonsuch.cli import options
+from nonsuch.cli import options, serving
 from nonsuch.cli.access import server_tls
 from nonsuch.cli.facts import Stopped
 from nonsuch.cli.join_instructions import JoinMethod, joinable
 from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.node_dashboard import NodeDashboard, Page, dashboard_token
 from nonsuch.cli.options import option
-from nonsuch.cli.serving import (
-    Job,
-    Service,
-    connections_possible,
-    display_job,
-    journal_path,
-    new_rng,
-    open_journal,
-    origin_seconds,
-    send_time,
-    serve_metrics,
-)
+from nonsuch.cli.serving import Job, Service, journal_path, new_rng, open_journal, origin_seconds
 from nonsuch.cli.terminal import live_line
 from nonsuch.live.child_processes import has_parent
 from nonsuch.live.driver import Node
@@ -35,13 +24,7 @@ from nonsuch.live.tcp import Listener
 from nonsuch.networks.bitcoin.bitcoind.fallback import FallbackNode
 from nonsuch.networks.bitcoin.bitcoind.follower import follow
 from nonsuch.networks.bitcoin.bitcoind.interface import BitcoinNode
-from nonsuch.networks.bitcoin.cli.node_access import (
-    CookieFiles,
-    NodeUrls,
-    PasswordFile,
-    nodes_at,
-    wait_for_node,
-)
+from nonsuch.networks.bitcoin.cli import node_access
 from nonsuch.networks.bitcoin.cli.notifications import Commands, Notifier, Urls
 from nonsuch.networks.bitcoin.cli.stratum2_key import KeyFile, StratumVersions
 from nonsuch.networks.bitcoin.node_messages import ToNode
@@ -64,15 +47,15 @@ MinerPort = Annotated[int, options.port("Port for miners")]
 
 @joinable(JoinMethod("miners", "--host 0.0.0.0 lets", "stratum+{tcp}://{address}"))
 def pool(
-    node: NodeUrls,
+    node: node_access.NodeUrls,
     address: str = SETTINGS.address,
     tag: str = SETTINGS.tag,
     share: Annotated[
         bool, options.flag("Rewards shared among all miners by their work (PPLNS)", "--share")
     ] = False,
     share_window: float = SETTINGS.share_window,
-    cookie: CookieFiles = None,
-    password_file: PasswordFile = None,
+    cookie: node_access.CookieFiles = None,
+    password_file: node_access.PasswordFile = None,
     host: options.Host = "127.0.0.1",
     port: MinerPort = service_detection.STRATUM.port,
     difficulty: Annotated[
@@ -112,11 +95,11 @@ def pool(
     notifier = Notifier(notify, notify_command, log)
     tls = server_tls(tls_cert, tls_key)
     own_payee(address, "regtest")  # Report a typing error before the node names its chain.
-    nodes = nodes_at(node, cookie, password_file)
+    nodes = node_access.nodes_at(node, cookie, password_file)
     versions = StratumVersions(key_file, journal_path(journal) if journal else None, log, tls)
     fallback = FallbackNode(nodes, notifier.log)
     source = nodes[0] if len(nodes) == 1 else fallback
-    if not wait_for_node(source, notifier.log, notifier.send):
+    if not node_access.wait_for_node(source, notifier.log, notifier.send):
         log(Stopped())
         return 0
     notifier.set_chain(source.chain)
@@ -128,7 +111,7 @@ def pool(
         share_window=share_window,
         difficulty=difficulty,
         block_seconds=block_seconds,
-        connections_max=connections_possible(connections, log),
+        connections_max=serving.connections_possible(connections, log),
     )
     core = StratumPool(settings, new_rng(), origin_seconds(), generated_hash(), versions.key)
     title = f"Bitcoin pool on {socket.gethostname()}"
@@ -142,7 +125,7 @@ def pool(
         source,
         core,
         log,
-        serve_metrics(metrics, core.measured, log, core.report),
+        serving.serve_metrics(metrics, core.measured, log, core.report),
         notifier.run,
         versions.run,
         *([lambda _node: fallback.watch()] if len(nodes) > 1 else []),
@@ -189,8 +172,8 @@ def run_pool(
         core,
         log,
         follow_node,
-        send_time,
-        display_job(lambda now: _status_line(core.statistics(now)), live_line),
+        serving.send_time,
+        serving.display_job(lambda now: _status_line(core.statistics(now)), live_line),
         *jobs,
         watching=watching,
         listeners=[listener],

@@ -36,11 +36,11 @@ class BitcoinFleet(ControlledFleet):
         """See `Fleet`."""
         async with self._acting:
             self._check_awake(PLAN.source)
-            blocks = await self._replace_last_blocks()
+            blocks = await self._force_reorg()
             text = f"{plural(blocks, 'block')} gave way to a longer branch of {blocks + 1}."
             self.tell(Asked(f"The chain was reorganised: {text}"))
         return f"The chain was reorganised: {text}"
 
     @abstractmethod
-    async def _replace_last_blocks(self) -> int:
+    async def _force_reorg(self) -> int:
         """Replace the last blocks of the chain by a longer branch. Returns how many."""

@@ -64,7 +64,7 @@ class BitcoinProcesses(BitcoinFleet, ProcessFleet):
         address = self._members["pool"].address
         return f"any program on this machine that speaks Stratum can mine too: {address}"
 
-    async def _replace_last_blocks(self) -> int:
+    async def _force_reorg(self) -> int:
         address = f"http://{at(self.host.port(PLAN.source))}"
         async with answered_in_time():
             node = await RpcNode.connect(address, cookie=self.host.file(COOKIE))

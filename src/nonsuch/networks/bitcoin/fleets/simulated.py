@@ -73,7 +73,7 @@ class BitcoinSimulation(BitcoinFleet, SimulatedFleet):
             idle_seconds=IDLE_SHARES * share_seconds,
         )
 
-    async def _replace_last_blocks(self) -> int:
+    async def _force_reorg(self) -> int:
         return self.node.reorganise(REPLACED_BLOCKS)
 
 

@@ -191,13 +191,13 @@ class Stratum1Link(BaseLink):
         has_hung_up = self.peer != 0 and not self.has_lasted
         super().disconnected(event)
         if has_hung_up:
-            self._omit_unanswered_request()
+            self._disable_ignored_request()
         self._requests.clear()
         wanted_at = self._core.now + self._wait_seconds
         self._wait_seconds = 0.0
         self._core.at(max(wanted_at, self._core.planned_at(self.dial)), self.dial)
 
-    def _omit_unanswered_request(self) -> None:
+    def _disable_ignored_request(self) -> None:
         """If an optional request has no answer, it may be why the pool has hung up."""
         for request in self._requests.values():
             if method := _OPTIONAL.get(type(request)):

@@ -130,7 +130,7 @@ class StratumMiner(Caller):
         self._shares.forget()
         self._rolling.forget(was_answer_due=self.link.answers_at_once)
         self._stop_rolling_if_failed()
-        self._forget_work()
+        self._abandon_job()
 
     def settle(self) -> None:
         """Stop searching as soon as this miner has ended the connection itself."""
@@ -157,7 +157,7 @@ class StratumMiner(Caller):
             self.link.reset_silence_timer()
         match message:
             case messages.Accepted() | messages.Refused():
-                self._on_answer(message)
+                self._on_share_answer(message)
             case messages.Notify():
                 self._on_job(message)
             case messages.SetDifficulty(difficulty=difficulty) if difficulty != self._difficulty:
@@ -172,9 +172,9 @@ class StratumMiner(Caller):
             case messages.Configured() | messages.SetVersionMask():
                 self._on_version_mask(message)
             case _:
-                self._on_request(message)
+                self._on_control_message(message)
 
-    def _on_request(self, message: object) -> None:
+    def _on_control_message(self, message: object) -> None:
         """Messages that have nothing to do with the work."""
         match message:
             case messages.Ping(id=request):
@@ -195,7 +195,7 @@ class StratumMiner(Caller):
             case _:
                 pass
 
-    def _on_answer(self, answer: messages.Accepted | messages.Refused) -> None:
+    def _on_share_answer(self, answer: messages.Accepted | messages.Refused) -> None:
         if not self._shares.count_answer(answer):
             return
         self._rolling.on_answer(answer, self._work)
@@ -227,7 +227,7 @@ class StratumMiner(Caller):
             Target.from_bits(job.bits)
         except LocalError as error:
             if job.is_clean:
-                self._forget_work()
+                self._abandon_job()
             self._report_bad_job(str(error))
             return
         self._reported_bad_job = False
@@ -236,7 +236,7 @@ class StratumMiner(Caller):
         work = self._work = Work(
             job, self._extranonce, limit, self._headers, self.now, self._rolling.mask
         )
-        outdated = [n for n, task in self._searches.items() if self._is_outdated(task, work)]
+        outdated = [n for n, task in self._searches.items() if self._is_search_outdated(task, work)]
         self._cancel_searches(outdated)
         self._start_searches()
         self.emit(facts.JobTaken(job.job, job.is_clean))
@@ -246,7 +246,7 @@ class StratumMiner(Caller):
             self._reported_bad_job = True
             self.emit(facts.JobRefused(reason))
 
-    def _is_outdated(self, task: _Task, new: Work) -> bool:
+    def _is_search_outdated(self, task: _Task, new: Work) -> bool:
         old = task.header.work
         has_changed = new.job.is_clean or new.limit != old.limit or new.extranonce != old.extranonce
         return has_changed or self._slots <= 1 or new.since > old.since + OLD_SECONDS
@@ -287,7 +287,7 @@ class StratumMiner(Caller):
             del self._searches[number]
             self.do(Cancel(number))
 
-    def _forget_work(self) -> None:
+    def _abandon_job(self) -> None:
         """Stop all searches, because their shares would be useless."""
         self._work = None
         self._meter.pause()

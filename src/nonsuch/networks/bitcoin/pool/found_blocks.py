@@ -25,16 +25,10 @@ from collections.abc import Sequence
 import msgspec
 
 from nonsuch.core import BaseCore
+from nonsuch.networks.bitcoin import node_messages
 from nonsuch.networks.bitcoin.block import MiningJob
 from nonsuch.networks.bitcoin.coinbase import MATURITY, Outputs, push_data
-from nonsuch.networks.bitcoin.node_messages import (
-    BlockAsked,
-    BlockJudged,
-    ChainAsked,
-    FoundBlock,
-    MinedBlock,
-    Result,
-)
+from nonsuch.networks.bitcoin.node_messages import BlockJudged, MinedBlock, Result
 from nonsuch.networks.bitcoin.pool import facts
 from nonsuch.networks.bitcoin.pool.payout import Payee
 from nonsuch.networks.bitcoin.pool.records import (
@@ -140,7 +134,7 @@ class FoundBlocks:
         template, block_hash = candidate.job.template, _format_hash(candidate.rank)
         self._sent_after = template.parent
         data = candidate.job.block(candidate.header, candidate.extranonces)
-        block = self._create_record(block_hash, template.height, candidate.worker, data)
+        block = self._new_block_record(block_hash, template.height, candidate.worker, data)
         timestamp = int.from_bytes(candidate.header[TIMESTAMP], "little")
         pays, shared = candidate.payee.address, None
         if (split := candidate.job.split) is not None:
@@ -153,7 +147,7 @@ class FoundBlocks:
         paid = BlockPaid(self._number, timestamp, pays, template.reward)
         self._save_and_submit(block, paid, shared)
 
-    def _create_record(
+    def _new_block_record(
         self, name: str, height: int, worker: str, data: str = "", result: Result | None = None
     ) -> BlockKept:
         """A block with the next number, and with the hash `name`."""
@@ -191,7 +185,7 @@ class FoundBlocks:
         return {self._settings.address_of(script): value for value, script in outputs}
 
     def _submit_block(self, block: BlockKept) -> None:
-        message = FoundBlock(block.number, block.hash, block.height, block.data)
+        message = node_messages.FoundBlock(block.number, block.hash, block.height, block.data)
         self._core.send(LOCAL, message, at_once=True)
 
     def _delete_oldest_block(self) -> None:
@@ -212,11 +206,11 @@ class FoundBlocks:
         if self._best is None or candidate.rank < self._best.rank:
             self._best = candidate
         if self._core.now < self._next_at:
-            self._core.at(self._next_at, self._submit_best_share)
+            self._core.at(self._next_at, self._submit_best_as_block)
         else:
-            self._submit_best_share()
+            self._submit_best_as_block()
 
-    def _submit_best_share(self) -> None:
+    def _submit_best_as_block(self) -> None:
         best, self._best = self._best, None
         if best is not None:
             self._next_at = self._core.now + self._settings.block_seconds
@@ -234,11 +228,11 @@ class FoundBlocks:
         if self._missed_from is None:
             self._save_height()
         elif self._missed_from < template.height:
-            self._core.send(LOCAL, ChainAsked(self._missed_from))
+            self._core.send(LOCAL, node_messages.ChainAsked(self._missed_from))
         open_questions, self._unanswered = self._unanswered, set()
-        self._query_previous_block(self._number + 1)
+        self._recheck_previous_block(self._number + 1)
         for number in sorted(open_questions - self._unanswered):
-            self._query_block(number)
+            self._ask_if_in_chain(number)
         for block in list(self._blocks.values()):
             if 0 < block.matures_at <= template.height and block.result == "won":
                 block = msgspec.structs.replace(block, matures_at=0)
@@ -259,7 +253,7 @@ class FoundBlocks:
         for mined in blocks:
             if mined.hash in hashes or not mined.script.endswith(push_data(self.mark)):
                 continue
-            block = self._create_record(mined.hash, mined.height, UNKNOWN, result="won")
+            block = self._new_block_record(mined.hash, mined.height, UNKNOWN, result="won")
             reward = sum(value for value, _ in mined.outputs)
             pays = self._describe_payees(mined.outputs)
             self._save_and_submit(block, BlockPaid(self._number, mined.timestamp, pays, reward))
@@ -278,7 +272,7 @@ class FoundBlocks:
         if block is None:
             return
         if block.result is not None:
-            self._on_later_verdict(block, verdict)
+            self._on_recheck_verdict(block, verdict)
             return
         if verdict.result != "won":
             self._sent_after = b""
@@ -286,7 +280,7 @@ class FoundBlocks:
             self._unanswered.add(block.number)
         self._save_verdict(block, verdict)
 
-    def _on_later_verdict(self, block: BlockKept, verdict: BlockJudged) -> None:
+    def _on_recheck_verdict(self, block: BlockKept, verdict: BlockJudged) -> None:
         """The node has answered `BlockAsked`."""
         self._unanswered.discard(block.number)
         if block.result is None or not {block.result, verdict.result} <= _VALID:
@@ -301,19 +295,19 @@ class FoundBlocks:
             self._save_verdict(block, verdict)
         elif block.result == "won":
             return
-        self._query_previous_block(block.number)
+        self._recheck_previous_block(block.number)
 
-    def _query_previous_block(self, number: int) -> None:
+    def _recheck_previous_block(self, number: int) -> None:
         """Ask what has become of the newest valid block before this one."""
         if older := [valid for valid in self._valid_block_numbers() if valid < number]:
-            self._query_block(older[-1])
+            self._ask_if_in_chain(older[-1])
 
     def _valid_block_numbers(self) -> list[int]:
         return sorted(block.number for block in self._blocks.values() if block.result in _VALID)
 
-    def _query_block(self, number: int) -> None:
+    def _ask_if_in_chain(self, number: int) -> None:
         self._unanswered.add(number)
-        self._core.send(LOCAL, BlockAsked(number, self._blocks[number].hash))
+        self._core.send(LOCAL, node_messages.BlockAsked(number, self._blocks[number].hash))
 
     def _save_verdict(self, block: BlockKept, verdict: BlockJudged) -> None:
         self.counts[verdict.result] += 1
@@ -341,7 +335,7 @@ class FoundBlocks:
     def statistics(self) -> tuple[BlockStatistics, ...]:
         """All blocks on disk, the oldest first."""
         return tuple(
-            _describe_block(block, self._paid.get(number), self._rewards_by_address(number))
+            _block_statistics(block, self._paid.get(number), self._rewards_by_address(number))
             for number, block in sorted(self._blocks.items())
         )
 
@@ -354,7 +348,7 @@ class FoundBlocks:
         assert all(number <= self._number for number in self._blocks)
 
 
-def _describe_block(
+def _block_statistics(
     block: BlockKept, paid: BlockPaid | None, parts: dict[str, int]
 ) -> BlockStatistics:
     return BlockStatistics(

@@ -182,7 +182,7 @@ class Jobs:
         """
         Work(0, template, 0, self._settings.tag_bytes, self.mark).check_room()
         self._template, self._template_at = template, self._core.now
-        return self.current is None or not _is_same_block(self.current.template, template)
+        return self.current is None or not _same_parent_and_bits(self.current.template, template)
 
     def renew(self) -> None:
         """Begin the next work, if there is a template."""
@@ -192,7 +192,7 @@ class Jobs:
         timestamp = template.timestamp + int(self._core.now - self._template_at)
         number = self._next << SERIAL_BITS
         work = self._create_work(number, template, min(timestamp, template.timestamp_max))
-        if self.current is None or not _is_same_block(self.current.template, template):
+        if self.current is None or not _same_parent_and_bits(self.current.template, template):
             self.clean_from = number
         self.current = self._works[self._next] = work
         self._next += 1
@@ -226,7 +226,7 @@ class Jobs:
         assert self.current is None or self.clean_from <= self.current.number
 
 
-def _is_same_block(first: Template, second: Template) -> bool:
+def _same_parent_and_bits(first: Template, second: Template) -> bool:
     return (first.parent, first.bits) == (second.parent, second.bits)
 
 

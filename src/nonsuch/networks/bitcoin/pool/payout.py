@@ -108,11 +108,11 @@ def _payee_in_user_name(user: str, chain: str) -> Payee | None:
     for word in _WORD.findall(user):
         with contextlib.suppress(NotAnAddress):
             return Payee(word, _address_script(word, chain))
-    _reject_botched_address(user.strip(), account)
+    _reject_mistyped_address(user.strip(), account)
     return None
 
 
-def _reject_botched_address(user: str, account: str) -> None:
+def _reject_mistyped_address(user: str, account: str) -> None:
     """Raise `LocalError` if a user name without an address was probably meant as one."""
     with contextlib.suppress(NotAnAddress):
         read_address(user)  # It knows what else people use to receive money.

@@ -278,11 +278,11 @@ class StratumPool(Server[MinerSession]):
             rank = ordinary_rank(job, chosen, terms, channel, self._hash_share)
         if rank is None:
             candidate = hash_candidate(job, chosen, channel.worker, channel.rewarded)
-            self._submit_or_validate(channel, terms, candidate, is_stale=is_stale)
+            self._check_block_then_share(channel, terms, candidate, is_stale=is_stale)
             rank = candidate.rank
         self._accept_share(channel, channel.vardiff, terms.difficulty, rank, share)
 
-    def _submit_or_validate(
+    def _check_block_then_share(
         self, channel: Channel, terms: Terms, candidate: Candidate, *, is_stale: bool
     ) -> None:
         """First see whether a share is a block. Raises a `ShareRefusal` if it is nothing."""

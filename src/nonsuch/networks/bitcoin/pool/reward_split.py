@@ -92,12 +92,12 @@ def draw_outputs(
             paid[largest] -= top_up
             small.append((top_up, largest))
             rest += top_up
-        _pay_lottery(small, rest, max(1, min(lots, rest // OUTPUT_MIN)), draw * rest // DRAWS, paid)
+        _raffle_dust(small, rest, max(1, min(lots, rest // OUTPUT_MIN)), draw * rest // DRAWS, paid)
     outputs = [(value, script) for script, value in paid.items() if value]
     return tuple(sorted(outputs, key=_largest_first))
 
 
-def _pay_lottery(
+def _raffle_dust(
     small: list[tuple[int, bytes]], rest: int, lots: int, draw: int, paid: dict[bytes, int]
 ) -> None:
     """Pay `lots` outputs of equal size. `small` lies on a line, and equal steps on it win."""

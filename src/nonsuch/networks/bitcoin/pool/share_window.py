@@ -99,7 +99,7 @@ class ShareWindow:
         part.records += 1
         is_complete = part.total >= self.length / SLICES
         if is_complete or part.records >= SLICE_RECORDS_MAX or len(part.works) > ADDRESSES_MAX:
-            part.works, part.records = self._limit_addresses(part.works), 1
+            part.works, part.records = self._cap_address_count(part.works), 1
             record = WindowWork(number, tuple(part.works.items()))
             self._core.replace(window_subject(number), record)
         else:
@@ -130,9 +130,9 @@ class ShareWindow:
             for script, work in part.works.items():
                 works[script] += work * counted
             room -= part.total
-        return self._limit_addresses(dict(works))
+        return self._cap_address_count(dict(works))
 
-    def _limit_addresses(self, works: dict[bytes, float]) -> dict[bytes, float]:
+    def _cap_address_count(self, works: dict[bytes, float]) -> dict[bytes, float]:
         """The same sum of work for at most `ADDRESSES_MAX` scripts."""
         if len(works) <= ADDRESSES_MAX:
             return works

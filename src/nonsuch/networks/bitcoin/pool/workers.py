@@ -256,7 +256,7 @@ class Workers:
     def _compact_records(self) -> None:
         """Write one record for each worker, in place of all earlier ones."""
         if len(self._workers) > WORKERS_MAX:
-            self._drop_smallest_workers()
+            self._evict_least_active()
         self._records = len(self._workers)
         self._records_max = max(RECORDS_MIN, RECORDS_PER_WORKER * self._records)
         write = self._core.replace
@@ -264,7 +264,7 @@ class Workers:
             write(WORKERS_SUBJECT, worker.record())
             write = self._core.keep
 
-    def _drop_smallest_workers(self) -> None:
+    def _evict_least_active(self) -> None:
         """Forget the workers with the least work, but not the one with the best share."""
         remaining = [max(self, key=lambda worker: worker.best), *self.largest(WORKERS_MAX - 1)]
         before, self._workers = self._workers, {worker.name: worker for worker in remaining}

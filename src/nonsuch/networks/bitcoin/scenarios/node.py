@@ -14,17 +14,9 @@ from functools import partial
 from io import BytesIO
 from typing import NamedTuple
 
+from nonsuch.networks.bitcoin import node_messages
 from nonsuch.networks.bitcoin.merkle import merkle_branches
-from nonsuch.networks.bitcoin.node_messages import (
-    BlockAsked,
-    BlockJudged,
-    ChainAsked,
-    ChainTold,
-    FoundBlock,
-    MinedBlock,
-    NewTemplate,
-    NodeTold,
-)
+from nonsuch.networks.bitcoin.node_messages import BlockJudged, ChainTold, FoundBlock, MinedBlock
 from nonsuch.networks.bitcoin.template import Template
 from nonsuch.node import LOCAL, Core, Received
 from nonsuch.scenarios.base import Broken
@@ -89,7 +81,7 @@ class SimulatedNode:
 
     def grow(self) -> None:
         """Another miner has found the next block."""
-        self._add_foreign_block(self.tip)
+        self._add_rival_block(self.tip)
 
     def reorganise(self, blocks: int = 1) -> int:
         """Replace the last blocks by one more. Returns how many were replaced."""
@@ -98,14 +90,14 @@ class SimulatedNode:
         for _ in range(replaced):
             last = self._blocks[last].parent
         for _ in range(replaced + 1):
-            last = self._add_foreign_block(last)
+            last = self._add_rival_block(last)
         return replaced
 
     def leave(self, seconds: float) -> None:
         """Do not answer for a while."""
         self._away_until = self.world.seconds + seconds
 
-    def _add_foreign_block(self, parent: bytes) -> bytes:
+    def _add_rival_block(self, parent: bytes) -> bytes:
         block = self.world.rng.randbytes(32)
         self._add_block(block, parent, self._timestamp_after(parent))
         return block
@@ -275,11 +267,11 @@ class Follower:
 
     def send(self, message: object) -> None:
         """The core has a message for the node."""
-        if isinstance(message, BlockAsked):
-            self._schedule(self._random_delay(), partial(self._look_up_block, message))
+        if isinstance(message, node_messages.BlockAsked):
+            self._schedule(self._random_delay(), partial(self._report_won_or_lost, message))
             return
-        if isinstance(message, ChainAsked):
-            self._schedule(self._random_delay(), partial(self._deliver_chain, message.height))
+        if isinstance(message, node_messages.ChainAsked):
+            self._schedule(self._random_delay(), partial(self._fetch_mined_blocks, message.height))
             return
         assert isinstance(message, FoundBlock), "a pool sends nothing else"
         late_at = self._world.seconds + SUBMIT_SECONDS
@@ -295,12 +287,12 @@ class Follower:
             verdict = BlockJudged(block.number, "unreached", AWAY)
         self._schedule(self._random_delay(), partial(self._deliver_to_pool, verdict))
 
-    def _look_up_block(self, query: BlockAsked) -> None:
+    def _report_won_or_lost(self, query: node_messages.BlockAsked) -> None:
         if self._node.answers:
             verdict = BlockJudged(query.number, "won" if self._node.has(query.hash) else "lost")
             self._schedule(self._random_delay(), partial(self._deliver_to_pool, verdict))
 
-    def _deliver_chain(self, height: int) -> None:
+    def _fetch_mined_blocks(self, height: int) -> None:
         if self._node.answers:
             blocks = self._node.blocks_from(height)
             self._schedule(self._random_delay(), partial(self._deliver_to_pool, ChainTold(blocks)))
@@ -314,9 +306,9 @@ class Follower:
         why = AWAY if template is None else ""
         if why != self._last_trouble:
             self._last_trouble = why
-            self._deliver_to_pool(NodeTold(why))
+            self._deliver_to_pool(node_messages.NodeTold(why))
         if template is not None:
-            self._deliver_to_pool(NewTemplate(template))
+            self._deliver_to_pool(node_messages.NewTemplate(template))
         self._schedule(POLL_SECONDS, self._poll_template)
 
     def _deliver_to_pool(self, message: object) -> None:

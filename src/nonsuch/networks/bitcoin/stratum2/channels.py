@@ -131,7 +131,7 @@ class Channels:
             case v2.CloseChannel() as closing, Stage.SET_UP:
                 self._on_close_channel(session, closing)
             case v2.Unknown(), _:
-                self._charge_request(session)
+                self._penalise_request(session)
             case _, Stage.SET_UP:
                 raise Unexpected(message, "from a miner")
             case _:
@@ -140,7 +140,7 @@ class Channels:
     def _send(self, session: MinerSession, message: v2.Message) -> None:
         self._core.send(session.number, message, at_once=True)
 
-    def _charge_request(self, session: MinerSession) -> None:
+    def _penalise_request(self, session: MinerSession) -> None:
         self._core.charge(session, REQUEST_COST, "too many requests")
 
     def _on_setup(self, session: MinerSession, setup: v2.SetupConnection) -> None:
@@ -213,7 +213,7 @@ class Channels:
 
     def _refuse_request(self, session: MinerSession, answer: v2.Message) -> None:
         self._send(session, answer)
-        self._charge_request(session)
+        self._penalise_request(session)
 
     # Changes.
 
@@ -247,7 +247,7 @@ class Channels:
         for channel in closed:
             self._miners.leave(channel, "it closed its channel")
         if not any(channel.shares for channel in closed):
-            self._charge_request(session)
+            self._penalise_request(session)
 
     def charge(
         self, session: MinerSession, channel: NumberedChannel, cost: int, reason: str
@@ -262,7 +262,7 @@ class Channels:
             return
         self._send(session, v2.CloseChannel(channel.number, Error.ERRORS))
         self._miners.leave(session.channels.pop(channel.number), reason)
-        self._charge_request(session)
+        self._penalise_request(session)
 
 
 def _why_setup_fails(setup: v2.SetupConnection) -> tuple[v2.SetupRefused, str] | None:

@@ -111,10 +111,10 @@ class Stratum2Link(BaseLink):
             case v2.Unknown():
                 pass
             case v2.Reconnect():
-                return (self._translate_reconnect(message),)
+                return (self._reconnect_to_v1(message),)
             case _ if awaited is None:
                 self.reset_silence_timer()
-                return self._translate_work(message)
+                return self._work_message_to_v1(message)
             case v2.SetupRefused(code=code):
                 self._close_or_give_up(f"the pool refuses the connection: {code or NO_REASON}")
             case v2.OpenRefused(code=code):
@@ -173,7 +173,7 @@ class Stratum2Link(BaseLink):
         self._was_known, self._refusal = True, ""
         self.reset_silence_timer()
         self.welcomed()
-        return self._translate_target(answer.target)
+        return self._target_to_v1(answer.target)
 
     def _close_or_give_up(self, why: str, *, is_final: bool = False) -> None:
         """End the connection. If the reason `is_final` and the pool never served it, the miner too.
@@ -189,24 +189,24 @@ class Stratum2Link(BaseLink):
         self.tell_lost(why)
         self.close(why)
 
-    def _translate_reconnect(self, request: v2.Reconnect) -> v1.Reconnect | v1.Invalid:
+    def _reconnect_to_v1(self, request: v2.Reconnect) -> v1.Reconnect | v1.Invalid:
         if fault := redirect_fault(self._pool.host, request.host):
             return v1.Invalid(v1.NO_ID, "Reconnect", fault)
         return v1.Reconnect(request.host, request.port)
 
     # Work.
 
-    def _translate_work(self, message: object) -> Sequence[object]:
+    def _work_message_to_v1(self, message: object) -> Sequence[object]:
         channel = self._channel
         match message:
             case v2.ExtendedJob(timestamp=None):
                 channel.futures[message.job] = message, channel.prefix
             case v2.ExtendedJob(timestamp=int(timestamp)) if channel.tip is not None:
-                return self._translate_job(message, channel.prefix, channel.tip, timestamp)
+                return self._job_to_v1(message, channel.prefix, channel.tip, timestamp)
             case v2.SetNewPrevHash():
                 return self._on_new_prev_hash(message)
             case v2.SetTarget():
-                return self._translate_target(message.target)
+                return self._target_to_v1(message.target)
             case v2.SetExtranoncePrefix():
                 channel.prefix = message.extranonce_prefix
             case v2.SharesAccepted():
@@ -220,7 +220,7 @@ class Stratum2Link(BaseLink):
                 pass
         return ()
 
-    def _translate_target(self, data: bytes) -> Sequence[object]:
+    def _target_to_v1(self, data: bytes) -> Sequence[object]:
         target = v2.read_target(data)
         # Ten digits hide that the target of 0.001 is a whole number.
         difficulty = None if target is None else read_difficulty(float(f"{target.difficulty:.10g}"))
@@ -236,9 +236,9 @@ class Stratum2Link(BaseLink):
         if future is None:
             self.close(f"the pool has begun the job {tip.job}, which it never sent")
             return ()
-        return self._translate_job(*future, tip, tip.timestamp)
+        return self._job_to_v1(*future, tip, tip.timestamp)
 
-    def _translate_job(
+    def _job_to_v1(
         self, job: v2.ExtendedJob, prefix: bytes, tip: v2.SetNewPrevHash, timestamp: int
     ) -> Sequence[object]:
         """A job that begins now, after its extranonces and its version mask."""

@@ -15,26 +15,17 @@ import re
 
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.bitcoin.stratum import KEY_BYTES, REQUEST_BYTES_MAX, PoolWire, is_stratum2_key
-from nonsuch.networks.bitcoin.stratum2 import codec
+from nonsuch.networks.bitcoin.stratum2 import codec, noise
 from nonsuch.networks.bitcoin.stratum2.messages import Hello, KeyShown, Message
-from nonsuch.networks.bitcoin.stratum2.noise import (
-    ANSWER_BYTES,
-    TAG_BYTES,
-    Cipher,
-    Initiator,
-    RandomBytes,
-    Responder,
-    new_pair,
-)
 from nonsuch.protocols.service_detection import STRATUM
 
-PAYLOAD_BYTES_MAX = 2**16 - 1 - TAG_BYTES
+PAYLOAD_BYTES_MAX = 2**16 - 1 - noise.TAG_BYTES
 """Longest payload of a pool: what is encrypted in one piece. A Bitaxe takes 8,192 bytes."""
 
 NO_HANDSHAKE = "the answer is not a handshake of Stratum V2"
 UNENCRYPTED = "this device speaks Stratum V2 without encryption; turn that on in its settings"
 
-_HEADER_BYTES = codec.HEADER_BYTES + TAG_BYTES
+_HEADER_BYTES = codec.HEADER_BYTES + noise.TAG_BYTES
 
 _TEXT = re.compile(
     rb"[\t\r\n -~]{16}|\s*(\{.*\}|\[.*\]|[A-Za-z]{3}[ -~]*)\r?\n|\xef\xbb\xbf|HEAD /"
@@ -58,8 +49,8 @@ class _EncryptedWire:
         self._wanted = first_bytes
         self._bytes_max = payload_bytes_max
         self._rest = self._header = b""
-        self._reading: Cipher | None = None
-        self._writing: Cipher | None = None
+        self._reading: noise.Cipher | None = None
+        self._writing: noise.Cipher | None = None
 
     def feed(self, data: bytes) -> list[object]:
         """Take received bytes; return the messages that are complete.
@@ -87,7 +78,7 @@ class _EncryptedWire:
         if size > self._bytes_max:
             raise RemoteProtocolError(f"a message of more than {self._bytes_max} bytes")
         if size:
-            self._header, self._wanted = header, size + TAG_BYTES
+            self._header, self._wanted = header, size + noise.TAG_BYTES
         else:  # An empty payload has no tag either.
             messages.append(codec.decode(header, b""))
 
@@ -108,7 +99,7 @@ class EncryptedPoolWire(_EncryptedWire):
 
     __slots__ = ("_answer", "_responder")
 
-    def __init__(self, responder: Responder) -> None:
+    def __init__(self, responder: noise.Responder) -> None:
         super().__init__(KEY_BYTES, REQUEST_BYTES_MAX)
         self._responder = responder
         self._answer = b""
@@ -130,9 +121,9 @@ class EncryptedMinerWire(_EncryptedWire):
 
     __slots__ = ("_authority", "_initiator")
 
-    def __init__(self, authority: bytes, random: RandomBytes) -> None:
-        super().__init__(ANSWER_BYTES, PAYLOAD_BYTES_MAX)
-        self._initiator = Initiator(*new_pair(random))
+    def __init__(self, authority: bytes, random: noise.RandomBytes) -> None:
+        super().__init__(noise.ANSWER_BYTES, PAYLOAD_BYTES_MAX)
+        self._initiator = noise.Initiator(*noise.new_pair(random))
         self._authority = authority
 
     def _read_handshake(self, data: bytes) -> KeyShown:
@@ -155,7 +146,7 @@ class EitherPoolWire:
     name = PoolWire.name
     service = STRATUM
 
-    def __init__(self, responder: Responder) -> None:
+    def __init__(self, responder: noise.Responder) -> None:
         self._responder = responder
         self._first = b""
         self._wire: PoolWire | EncryptedPoolWire | None = None

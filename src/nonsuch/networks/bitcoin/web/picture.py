@@ -12,17 +12,8 @@ import re
 from collections import Counter
 
 from nonsuch.networks.bitcoin.difficulty import format_difficulty
-from nonsuch.networks.bitcoin.pool import facts
+from nonsuch.networks.bitcoin.pool import facts, statistics
 from nonsuch.networks.bitcoin.pool.json_report import SHARED_SHOWN_MAX
-from nonsuch.networks.bitcoin.pool.statistics import (
-    BlockStatistics,
-    MinerStatistics,
-    PoolStatistics,
-    PoolUrl,
-    PoolWeek,
-    Sharing,
-    WorkerStatistics,
-)
 from nonsuch.networks.bitcoin.pool.workers import WEEKS_MAX
 from nonsuch.networks.bitcoin.template import format_reward
 from nonsuch.networks.bitcoin.web import rows
@@ -49,7 +40,7 @@ LOOK_SECONDS_MAX = 2.0
 _ADDRESS = re.compile(r"[0-9A-Za-z]{30,}")
 """Nearly all addresses are longer: they have 34 to 62 characters."""
 
-_Miners = dict[str, list[MinerStatistics]]
+_Miners = dict[str, list[statistics.MinerStatistics]]
 """The connected miners of each worker."""
 
 _STATES: dict[str, rows.FoundState] = {"won": "won", "lost": "lost", "refused": "refused"}
@@ -74,7 +65,7 @@ class BitcoinPart(Part):
         self.miners = Table("pool_totals", PoolTotals, 1)
         self.totals = Single("bitcoin_totals", rows.BitcoinTotals())
         for handler in self.handlers.values():
-            handler.hears = self._may_be_pool
+            handler.hears = self._may_come_from_pool
 
     def summary(self) -> str:
         """See `Part`."""
@@ -93,7 +84,7 @@ class BitcoinPart(Part):
         counts = f"{format_count(total.shares)} shares, {plural(total.won, 'block')} won"
         return f"Block {total.height:,} is searched{who}{fast}; {counts}."
 
-    def _may_be_pool(self, name: str) -> bool:
+    def _may_come_from_pool(self, name: str) -> bool:
         """Miners and Bitcoin nodes of the fleet have facts with the same names as the pool's."""
         row = self._board.nodes.get(name)
         return row is None or row.role == "pool" or not self._board.is_own(name)
@@ -265,7 +256,7 @@ class BitcoinPart(Part):
 
     # The state of the pool, once a second.
 
-    def _on_statistics(self, now: Observation, fact: PoolStatistics) -> None:
+    def _on_statistics(self, now: Observation, fact: statistics.PoolStatistics) -> None:
         total, causes = self.totals.change(), dict(fact.refused)
         total.chain, total.shares = fact.chain, fact.shares
         total.port_closed = not fact.port_open
@@ -279,22 +270,22 @@ class BitcoinPart(Part):
         miners: _Miners = {}
         for miner in fact.miners_described[:SEEN_MAX]:
             miners.setdefault(self._display_name(miner.worker), []).append(miner)
-        self._show_blocks(fact.blocks_described)
+        self._add_missing_blocks(fact.blocks_described)
         self._show_workers(now, miners, workers)
-        self._show_nodes(now, miners)
+        self._show_miners_as_nodes(now, miners)
         if fact.sharing is not None:
-            self._show_sharing(fact.sharing)
+            self._show_reward_split(fact.sharing)
 
-    def _on_pool_url(self, now: Observation, fact: PoolUrl) -> None:
+    def _on_pool_url(self, now: Observation, fact: statistics.PoolUrl) -> None:
         self.totals.change().url = fact.url
 
-    def _show_sharing(self, sharing: Sharing) -> None:
+    def _show_reward_split(self, sharing: statistics.Sharing) -> None:
         total = self.totals.change()
         total.share_window, total.share_filled = sharing.hashes, sharing.filled
         parts = {part.address: rows.SharedPart(part.part, part.reward) for part in sharing.parts}
         self.shared.replace(parts)
 
-    def _show_blocks(self, blocks: tuple[BlockStatistics, ...]) -> None:
+    def _add_missing_blocks(self, blocks: tuple[statistics.BlockStatistics, ...]) -> None:
         """Add the blocks that no fact has reported."""
         for block in blocks:
             if block.block not in self.blocks.rows:
@@ -304,7 +295,7 @@ class BitcoinPart(Part):
                 row.reward = block.reward or None
 
     def _show_workers(
-        self, now: Observation, miners: _Miners, workers: dict[str, WorkerStatistics]
+        self, now: Observation, miners: _Miners, workers: dict[str, statistics.WorkerStatistics]
     ) -> None:
         """Show the workers of these miners, and all others that have sent a share.
 
@@ -342,7 +333,7 @@ class BitcoinPart(Part):
                 self._board.travel(now, name, "", "answer")
         self.workers.replace(shown)
 
-    def _on_week(self, now: Observation, fact: PoolWeek) -> None:
+    def _on_week_history(self, now: Observation, fact: statistics.PoolWeek) -> None:
         """Show the last week of the pool, whose key is empty, and of its busiest workers."""
         weeks = {self._display_name(name): rates for name, rates in fact.workers.items()}
         self.weeks.replace(
@@ -352,7 +343,7 @@ class BitcoinPart(Part):
             }
         )
 
-    def _show_nodes(self, now: Observation, miners: _Miners) -> None:
+    def _show_miners_as_nodes(self, now: Observation, miners: _Miners) -> None:
         rates = {name: _round_rate(sum(m.rate for m in group)) for name, group in miners.items()}
         seen = (
             NodeSeen(name, "miner", group[0].address, rate=rates[name])

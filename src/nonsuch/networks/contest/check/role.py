@@ -34,7 +34,7 @@ SHARES, DOUBLES_MAX = 3, 50
 """Several threads, or a search that goes on after `NO double`, may repeat some shares."""
 
 
-def _work_for_block(number: int, bits: int = EASY_BITS) -> Work:
+def _sample_work(number: int, bits: int = EASY_BITS) -> Work:
     return Work("00000" + hash_of(f"block {number}").hex()[5:], bits)
 
 
@@ -54,7 +54,7 @@ async def _collect_answers(contest: MockContest, bits: Sequence[int]) -> list[Pa
     return answers
 
 
-def _sent_and_came(parts: Parts, bits: int) -> tuple[str, str]:
+def _work_and_reply_texts(parts: Parts, bits: int) -> tuple[str, str]:
     return f"WORK {parts.first} {bits}", f"BLOCK {parts.text}\nits hash is {parts.digest.hex()}"
 
 
@@ -83,7 +83,7 @@ class ContestMiner(Role):
         )
         # A program may also find many zero bits whatever the work says.
         if has_digits and min(parts.bits for parts in answers) < 4 * max(FIRST_BITS):
-            sent, came = _sent_and_came(answers[-1], FIRST_BITS[-1])
+            sent, came = _work_and_reply_texts(answers[-1], FIRST_BITS[-1])
             raise Wrong(
                 "Your program looks for BITS zeros in hex, but one hex digit is 4 bits."
                 " The first text of a contest would take 4 billion tries.",
@@ -112,7 +112,7 @@ class ContestMiner(Role):
             if (fewest := min(parts.bits for parts in answers)) >= bits // 2:
                 cause = f"your search already ends at {fewest}"
             cause = mistake_in(answers, bits) or cause
-            sent, came = _sent_and_came(lacking[0], bits)
+            sent, came = _work_and_reply_texts(lacking[0], bits)
             text = f"Your hashes do not begin with {bits} zero bits: {cause}."
             raise Wrong(text, sent=sent, came=came)
 
@@ -123,14 +123,14 @@ class ContestMiner(Role):
         answers = await _collect_answers(contest, ODD_BITS)
         for parts, bits in zip(answers, ODD_BITS, strict=True):
             if not has_bits(parts.digest, bits):
-                sent, came = _sent_and_came(parts, bits)
+                sent, came = _work_and_reply_texts(parts, bits)
                 text = f"Your hash has {parts.bits} of {bits} zero bits; {count_bits_advice(bits)}."
                 raise Wrong(text, sent=sent, came=came)
 
     @step("It mines on the hash of the last block", blocks, weight=2)
     async def mine(self, trial: Trial) -> None:
         """The task *mine*: the next work is the hash of the program's own block."""
-        contest = await _start_contest(trial, MINE, _work_for_block(1))
+        contest = await _start_contest(trial, MINE, _sample_work(1))
         block = await contest.block()
         contest.reply(Accepted(2))
         contest.broadcast(Work(block.digest.hex(), EASY_BITS))
@@ -139,23 +139,23 @@ class ContestMiner(Role):
     @step("It continues after NO", mine)
     async def refusal(self, trial: Trial) -> None:
         """The new work is under way when the block comes, so it goes before the refusal."""
-        contest = await _start_contest(trial, MINE, _work_for_block(1))
+        contest = await _start_contest(trial, MINE, _sample_work(1))
         await contest.block()
-        contest.broadcast(_work_for_block(2))
+        contest.broadcast(_sample_work(2))
         contest.reply(Refused("old", "anna has found block 2 before you"))
         for number in (3, 4):
             await contest.block(
                 "Your program sends no block after a line with NO. It must continue."
             )
             contest.reply(Accepted(number))
-            contest.broadcast(_work_for_block(number))
+            contest.broadcast(_sample_work(number))
 
     @step("A new WORK replaces the old one", mine, weight=2)
     async def new_work(self, trial: Trial) -> None:
         """The first work takes minutes or hours."""
-        contest = await _start_contest(trial, MINE, _work_for_block(1, HARD_BITS))
+        contest = await _start_contest(trial, MINE, _sample_work(1, HARD_BITS))
         await trial.pause(PIECE_SECONDS)
-        contest.broadcast(_work_for_block(2))
+        contest.broadcast(_sample_work(2))
         if not await trial.wait(contest.next_block, NEW_WORK_SECONDS):
             text = (
                 "Your program ignores a new WORK while it searches. Read lines during the search."
@@ -165,9 +165,9 @@ class ContestMiner(Role):
     @step("Lines may arrive together, or in pieces", new_work)
     async def lines(self, trial: Trial) -> None:
         """TCP has no messages."""
-        contest = await _start_contest(trial, MINE, _work_for_block(1, HARD_BITS))
+        contest = await _start_contest(trial, MINE, _sample_work(1, HARD_BITS))
         await trial.pause(PIECE_SECONDS)
-        contest.broadcast(_work_for_block(2, HARD_BITS), _work_for_block(3))
+        contest.broadcast(_sample_work(2, HARD_BITS), _sample_work(3))
         if not await trial.wait(contest.next_block, NEW_WORK_SECONDS):
             raise Wrong(
                 "Your program misses the second of two lines that come together."
@@ -176,7 +176,7 @@ class ContestMiner(Role):
             )
         contest.reply(Accepted(4))
         await trial.pause(PIECE_SECONDS)
-        await contest.send_in_pieces(_work_for_block(4))
+        await contest.send_in_pieces(_sample_work(4))
         await contest.block(
             "Your program loses a line that comes in two pieces. Read up to the newline."
         )
@@ -184,7 +184,7 @@ class ContestMiner(Role):
     @step("It finds several shares for the same WORK", mine)
     async def fast(self, trial: Trial) -> None:
         """The task *fast*. As in a contest, no work follows a refusal."""
-        contest = await _start_contest(trial, FAST, _work_for_block(1))
+        contest = await _start_contest(trial, FAST, _sample_work(1))
         twice = "Your program sends the same share again. Continue with other nonces."
         shares: set[str] = set()
         doubles = 0
@@ -207,13 +207,13 @@ class ContestMiner(Role):
         contest.reply(Accepted(1))
         contest.broadcast(PAUSED)
         await trial.pause(PIECE_SECONDS)
-        contest.broadcast(TaskChanged(MINE, "mine"), _work_for_block(1))
+        contest.broadcast(TaskChanged(MINE, "mine"), _sample_work(1))
         await contest.block("Your program sends no block after the lines NO pause and TASK.")
 
     @step("It reconnects if the contest restarts", mine, advice=True)
     async def reconnect(self, trial: Trial) -> None:
         """The program waits for an answer when its connection ends."""
-        contest = await _start_contest(trial, MINE, _work_for_block(1))
+        contest = await _start_contest(trial, MINE, _sample_work(1))
         await contest.block()
         count = len(contest.players)
         for link in contest.players:

@@ -10,26 +10,17 @@ from typing import Annotated
 import msgspec
 import typer
 
-from nonsuch.cli import options
+from nonsuch.cli import options, serving
 from nonsuch.cli.access import read_token
 from nonsuch.cli.join_instructions import JoinMethod, joinable
 from nonsuch.cli.logs import fact_logger
 from nonsuch.cli.node_dashboard import Page
 from nonsuch.cli.options import flag, is_typed, option, refuse_useless
-from nonsuch.cli.serving import (
-    Job,
-    Service,
-    connections_possible,
-    new_rng,
-    open_journal,
-    origin_seconds,
-    send_time,
-    serve_metrics,
-)
+from nonsuch.cli.serving import Job, Service
 from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
-from nonsuch.networks.contest import namechain as mit
+from nonsuch.networks.contest import namechain_wire as mit
 from nonsuch.networks.contest import records
 from nonsuch.networks.contest.cli.dashboard import LecturerPage, lasting_token
 from nonsuch.networks.contest.cli.file_audit import read_task
@@ -133,7 +124,7 @@ def contest(
         marks_all=mark_all,
         points_max=_parse_max_points("0" if max_points is None else max_points),
         takes_free_names=students is None,
-        connections_max=connections_possible(ContestSettings().connections_max, log),
+        connections_max=serving.connections_possible(ContestSettings().connections_max, log),
     )
     if namechain:
         settings = msgspec.structs.replace(
@@ -154,14 +145,14 @@ def contest(
         separator = listed.separator
         for fact in facts_of(students, chosen, listed):
             log(fact)
-    journal = None if data is None else open_journal(data / JOURNAL, records, "contest")
+    journal = None if data is None else serving.open_journal(data / JOURNAL, records, "contest")
     if journal is None:
         log(PointsNotKept())
     miners = {secrets.token_hex(16): name for name in PRACTICE} if practice else {}
     people += (Person(name, code, records.BUILT_IN) for code, name in miners.items())
     reached = None if data is None else read_task(data)
-    core = Contest(settings, new_rng(), origin_seconds(), people, listing, reached)
-    jobs: list[Job] = [send_time, serve_metrics(metrics, core.statistics, log)]
+    core = Contest(settings, serving.new_rng(), serving.origin_seconds(), people, listing, reached)
+    jobs: list[Job] = [serving.send_time, serving.serve_metrics(metrics, core.statistics, log)]
     jobs += (_practice_miner_job(code, PRACTICE[name]) for code, name in miners.items())
     if data is not None:
         jobs.append(MarksFiles(core, data, separator).keep_up_to_date)
@@ -199,7 +190,7 @@ def _practice_miner_job(code: str, rate: float) -> Job:
     async def run(node: Node) -> None:
         host, port = node.addresses[0]
         contest = Address(own_host(host), port, PlayerWire)
-        core = ContestPlayer(code, new_rng(), rate=rate)
+        core = ContestPlayer(code, serving.new_rng(), rate=rate)
         await Service(core, lambda _: None, dial=contest, threads=1).run_beside(node)
 
     return run

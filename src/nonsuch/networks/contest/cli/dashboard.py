@@ -112,10 +112,10 @@ class LecturerPage(NodeDashboard):
         except LocalError as error:
             return str(error)
 
-    def _join_command(self, node: Node) -> str:
+    def _command_for_joining(self, node: Node) -> str:
         """On a machine alone, a person can still practise."""
         host, port = node.addresses[0]
-        return super()._join_command(node) or f"nc {own_host(host)} {port}"
+        return super()._command_for_joining(node) or f"nc {own_host(host)} {port}"
 
     def _new_browser_mining(self, contest: HostPort) -> Mining:
         from nonsuch.networks.contest.web.browser_miners import (

@@ -144,10 +144,10 @@ def score_faults(scores: Sequence[Score], marks: Marks) -> Iterator[str]:
             yield f"{where}: {SCORES} has {has}, and {CHAIN} has {points[0]} points"
     for score in scores:
         # A person without answers in a round has no points there.
-        yield from _point_faults(score, right.get((score.round, score.word), NOTHING))
+        yield from _score_mismatches(score, right.get((score.round, score.word), NOTHING))
 
 
-def _point_faults(score: Score, right: Sequence[str]) -> Iterator[str]:
+def _score_mismatches(score: Score, right: Sequence[str]) -> Iterator[str]:
     where = f"{score.name}, round {score.round}"
     for title, written, due in zip(("points", *TASKS.values()), score.points, right, strict=True):
         if _parse_number(written) != float(due):

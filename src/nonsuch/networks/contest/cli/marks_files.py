@@ -38,22 +38,9 @@ from nonsuch.networks.contest.cli.marks_tables import (
 )
 from nonsuch.networks.contest.contest import Contest
 from nonsuch.networks.contest.records import Answer, Roster
-from nonsuch.system.durable_files import (
-    Version,
-    first_bytes,
-    spare_names,
-    spares_of,
-    version_at,
-    write_common,
-)
-from nonsuch.system.files import (
-    MOMENT_SECONDS,
-    InUse,
-    remove,
-    replace,
-    retry_while_in_use,
-    wait_until_free,
-)
+from nonsuch.system import durable_files, files
+from nonsuch.system.durable_files import Version, spare_names, version_at, write_common
+from nonsuch.system.files import MOMENT_SECONDS, InUse, retry_while_in_use
 from nonsuch.system.quoting import quote
 from nonsuch.text.csv_files import SEPARATORS
 from nonsuch.text.encodings import read_bytes
@@ -75,7 +62,7 @@ _log = logging.getLogger("nonsuch")
 
 def spares_in(folder: Path) -> list[Path]:
     """The files that a contest has written in place of files with marks that were open."""
-    return [spare for name in MARKS for spare in spares_of(folder / name)]
+    return [spare for name in MARKS for spare in durable_files.spares_of(folder / name)]
 
 
 def back_up_mismatching(folder: Path, answers: Sequence[Answer], roster: Roster | None) -> None:
@@ -97,7 +84,7 @@ def back_up_mismatching(folder: Path, answers: Sequence[Answer], roster: Roster 
     for path in [*(folder / name for name in MARKS), *spares_in(folder)]:
         if path.is_file():
             write_common(copies / path.name, read_bytes(path, file_audit.CHAIN_BYTES_MAX))
-    replace(copies, target)
+    files.replace(copies, target)
     _log.warning(
         f"the files with the marks do not match the journal ({why}): they are kept in"
         f" {target}, and new ones have only the points of the journal"
@@ -192,22 +179,22 @@ class MarksFiles:
         if len(answers) < self._written:
             return  # The last call has overtaken this one.
         for name, data in tables.items():
-            self._write_file_or_spare(name, data)
-        if CHAIN in self._spares or not self._is_untouched(CHAIN):
-            self._write_file_or_spare(CHAIN, chain_bytes(answers))
+            self._write_file_or_copy(name, data)
+        if CHAIN in self._spares or not self._is_file_unedited(CHAIN):
+            self._write_file_or_copy(CHAIN, chain_bytes(answers))
         elif self._written < len(answers):
             try:
                 self._append_bytes(CHAIN, "".join(map(line_of, answers[self._written :])).encode())
             except InUse:
-                self._write_file_or_spare(CHAIN, chain_bytes(answers))
+                self._write_file_or_copy(CHAIN, chain_bytes(answers))
         self._written = len(answers)
 
-    def _write_file_or_spare(self, name: str, data: bytes) -> None:
+    def _write_file_or_copy(self, name: str, data: bytes) -> None:
         path = self._folder / name
         try:
             self._replace_if_changed(name, data)
         except InUse:
-            spare = self._write_spare(path, data)
+            spare = self._write_fallback_copy(path, data)
             if spare != self._spares.get(name):
                 _log.warning(
                     f"{path} is open in another program. It is written when you close it there;"
@@ -218,11 +205,11 @@ class MarksFiles:
         self._spares.pop(name, None)
         for spare in [name for name in self._versions if name.startswith(f"{path.stem}.new-")]:
             with contextlib.suppress(InUse):
-                if self._is_untouched(spare):
-                    remove(self._folder / spare, MOMENT_SECONDS)
+                if self._is_file_unedited(spare):
+                    files.remove(self._folder / spare, MOMENT_SECONDS)
                 del self._versions[spare]
 
-    def _write_spare(self, path: Path, data: bytes) -> str:
+    def _write_fallback_copy(self, path: Path, data: bytes) -> str:
         """People open spare files too, so this takes the first one that is free."""
         names = (new for new in spare_names(path) if new.name in self._versions or not new.exists())
         for spare in itertools.islice(names, SPARES_MAX):
@@ -231,18 +218,18 @@ class MarksFiles:
                 return spare.name
         raise InUse(path)
 
-    def _is_untouched(self, name: str) -> bool:
+    def _is_file_unedited(self, name: str) -> bool:
         version = version_at(self._folder / name)
         return version is not None and version == self._versions.get(name)
 
     def _replace_if_changed(self, name: str, data: bytes) -> None:
         """Write a whole file if it differs. What a person has changed in it meanwhile is kept."""
-        if self._is_untouched(name) and data == self._tables.get(name):
+        if self._is_file_unedited(name) and data == self._tables.get(name):
             return
         path = self._folder / name
-        wait_until_free(path, MOMENT_SECONDS)
-        is_foreign = name in self._versions and path.is_file() and not self._is_untouched(name)
-        if is_foreign and not data.startswith(first_bytes(path, len(data) + 1)):
+        files.wait_until_free(path, MOMENT_SECONDS)
+        is_foreign = name in self._versions and path.is_file() and not self._is_file_unedited(name)
+        if is_foreign and not data.startswith(durable_files.first_bytes(path, len(data) + 1)):
             aside = put_aside(path, "")
             _log.warning(f"another program has changed {path}: that file is now {aside}")
         write_common(path, data)

@@ -125,7 +125,7 @@ def students(
     )
     chosen = Chosen(tuple(name_column or ()), id_column, mail_column)
     listed = read_people(file, chosen, writes=slips is not None)
-    for line in _account_lines(listed):
+    for line in _import_report_lines(listed):
         output.print(printable(line))
     if slips is not None:
         with as_local_error(f"cannot write {slips}"):
@@ -135,7 +135,7 @@ def students(
     return 0
 
 
-def _account_lines(listed: Listed) -> Iterator[str]:
+def _import_report_lines(listed: Listed) -> Iterator[str]:
     """The students first, so that the summary stays on the screen."""
     account = listed.account
     rows = [("row", "name", "ID", "mail"), *([*map(str, student)] for student in account.students)]

@@ -70,14 +70,14 @@ class ContestCheat(PeriodicClient):
         rng, earlier = self._rng, self._earlier_answers
         match self._name:
             case "guesses":
-                return self._try_nonces(work.first, self._name, 0)
+                return self._mine_answer(work.first, self._name, 0)
             case "steals":
                 first, name, nonce = rng.choice(self._answers[-5:]).text.split()
                 return [f"{first} {rng.choice([name, self._name])} {nonce}"]
             case "borrows":
-                return self._try_nonces(work.first, ABSENT, work.bits)
+                return self._mine_answer(work.first, ABSENT, work.bits)
             case "repeats" | "delays" if rng.random() < 0.3:
-                new = self._try_nonces(work.first, self._name, work.bits)
+                new = self._mine_answer(work.first, self._name, work.bits)
                 earlier += new
                 return new if self._name == "repeats" else []
             case "repeats" | "delays":
@@ -85,11 +85,11 @@ class ContestCheat(PeriodicClient):
             case _ if not self._is_behind and rng.random() < 0.6:
                 return []
             case _:
-                new = self._try_nonces(self._own or work.first, self._name, work.bits)
+                new = self._mine_answer(self._own or work.first, self._name, work.bits)
                 self._own = sha256(new[0].encode()).hexdigest() if new else self._own
                 return new
 
-    def _try_nonces(self, first: str, name: str, bits: int) -> list[str]:
+    def _mine_answer(self, first: str, name: str, bits: int) -> list[str]:
         start = self._rng.getrandbits(40)
         texts = (f"{first} {name} {nonce}" for nonce in range(start, start + TRIES))
         return next(([text] for text in texts if has_work(text, bits)), [])

@@ -62,7 +62,7 @@ class ReferenceModel:
         holds = {
             "lacks work": has_work(answer.text, answer.bits),
             "pays twice": key not in self._counted,
-            "has a wrong first word, or wrong bits": self._fits_task(answer, first, last),
+            "has a wrong first word, or wrong bits": self._is_valid_for_task(answer, first, last),
         }
         for fault, is_kept in holds.items():
             if not is_kept:
@@ -71,7 +71,7 @@ class ReferenceModel:
         self.answers.append(answer)
         self._award_points(answer, first, (answer.round, answer.task, name))
 
-    def _fits_task(self, answer: Answer, first: str, last: Answer) -> bool:
+    def _is_valid_for_task(self, answer: Answer, first: str, last: Answer) -> bool:
         """Whether the task takes this first word with these bits. `last` is of the same task."""
         if answer.task == FIND:
             texts = enumerate(FIND_BITS, 5 * answer.round - 4)

@@ -86,11 +86,11 @@ class ContestMining(Mining):
         except Refusal as refusal:
             raise NotAdmitted(str(refusal)) from None
         word = "" if self.people.has_code(visit.name) else word_of(visit.name)
-        if word and self._is_taken(word, visit):
+        if word and self._is_name_taken(word, visit):
             raise NotAdmitted(f"{word} plays on another device now; choose another name")
         return super().visit(visit)
 
-    def _is_taken(self, word: str, visit: Visit) -> bool:
+    def _is_name_taken(self, word: str, visit: Visit) -> bool:
         """Whether the page of another person takes part with this name in blocks."""
         others = (
             tab.code

@@ -64,7 +64,7 @@ def control_of(
     Raises `LocalError` for an unknown task or person.
     """
     if direction in _PLAIN:
-        return _PLAIN[direction], _sentence_for(direction, stage)
+        return _PLAIN[direction], _describe_button_effect(direction, stage)
     if direction == "task":
         if word not in map(str, TASKS):
             raise LocalError(f"there is no task {word[:40]!r}; choose one from 1 to {len(TASKS)}")
@@ -76,7 +76,7 @@ def control_of(
     return controls.Mute(word, is_muted), f"{names[word]} {result}."
 
 
-def _sentence_for(direction: Direction, stage: Stage) -> str:
+def _describe_button_effect(direction: Direction, stage: Stage) -> str:
     match direction:
         case "again":
             return _task_begins_sentence(stage.task, stage)

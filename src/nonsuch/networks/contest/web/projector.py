@@ -56,13 +56,13 @@ def public_facts(people: People, fact: object) -> Iterator[object]:
             by_word = aliases(people)
             shown = [person for person in fact.people if person.word in by_word]
             came = (person for person in shown if person.presence != "absent")
-            yield replace(fact, people=tuple(_anonymised(row, by_word[row.word]) for row in came))
+            yield replace(fact, people=tuple(_mask_status(row, by_word[row.word]) for row in came))
             yield _last_refusals(shown)
         case _:
             pass
 
 
-def _anonymised(person: PersonStatistics, alias: Alias) -> PersonStatistics:
+def _mask_status(person: PersonStatistics, alias: Alias) -> PersonStatistics:
     """A student who has left, is silent or was refused looks like one who only listens."""
     return replace(
         person,
@@ -102,7 +102,7 @@ def aliases(people: People) -> dict[str, Alias]:
 @lru_cache(maxsize=1)
 def short_names(names: tuple[str, ...]) -> tuple[str, ...]:
     """`Anna B.` for `Anna Berg`. Equal ones get more letters, or else a number."""
-    forms = [_short_forms(name) for name in names]
+    forms = [_name_abbreviations(name) for name in names]
     counts = Counter(form for choices in forms for form in set(choices))
     numbers: Counter[str] = Counter()
     short = []
@@ -114,7 +114,7 @@ def short_names(names: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(short)
 
 
-def _short_forms(name: str) -> list[str]:
+def _name_abbreviations(name: str) -> list[str]:
     """The short forms of a name, the shortest first. None spells a surname of several letters."""
     plain = re.sub(r"\(.*\)|@\S*", "", unicodedata.normalize("NFC", name))
     surname, _, first_names = plain.partition(",")

@@ -12,7 +12,7 @@ from dataclasses import replace
 from nonsuch.checking import Link, Role, Trial, Wrong, history_step, step
 from nonsuch.checking.trial import WORK_FACTOR_MAX
 from nonsuch.networks.coordinator.check.agent_histories import TIMESTAMP, HeaderKind, Offer, draw
-from nonsuch.networks.coordinator.check.headers import Inbox, expect_whole, pieces_of
+from nonsuch.networks.coordinator.check.header_inbox import Inbox, expect_whole, pieces_of
 from nonsuch.networks.coordinator.header import HEADER_BYTES, STOCK_TARGET, Header, HeaderBlock
 from nonsuch.networks.coordinator.wire import HeaderWire
 from nonsuch.work.miner_mistakes import SURE_BITS, Attempt, Mistake, mistake_in_work
@@ -216,7 +216,7 @@ def _format_with_hash(answer: Header) -> str:
     return f"{answer}; its hash is {HeaderBlock(answer).id.hex()}"
 
 
-def _attempt_to_diagnose(answer: Header) -> Attempt:
+def _as_hash_attempt(answer: Header) -> Attempt:
     as_sent = answer.with_timestamp(TIMESTAMP).data
     return replace(answer.attempt, others={_TIME: as_sent})
 
@@ -224,7 +224,7 @@ def _attempt_to_diagnose(answer: Header) -> Attempt:
 def _explain_missed_target(answers: list[Header], target: Target) -> str:
     if not any(answer.nonce for answer in answers):
         return "Your agent sends each header back with nonce 0. Send the nonce that you have found."
-    if mistake := mistake_in_work(list(map(_attempt_to_diagnose, answers)), target):
+    if mistake := mistake_in_work(list(map(_as_hash_attempt, answers)), target):
         return f"Your hashes meet the target only {mistake}"
     zeros = min(256 - HeaderBlock(answer).rank.bit_length() for answer in answers)
     if zeros * len(answers) >= SURE_BITS:

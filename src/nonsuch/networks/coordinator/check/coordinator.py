@@ -40,7 +40,7 @@ PROMPT_SECONDS = 0.4
 """A coordinator that sends a header this soon after each solution plays all rounds with one."""
 
 
-def _join_and_lie(first_agent: int, *lies: Lie) -> list[Event]:
+def _new_liar_events(first_agent: int, *lies: Lie) -> list[Event]:
     """Each lie comes from a new agent, since the coordinator may disconnect it."""
     pairs = ((Joins(agent), Lies(agent, lie)) for agent, lie in enumerate(lies, first_agent))
     return [event for pair in pairs for event in pair]
@@ -63,7 +63,7 @@ class CoordinatorRole(Role):
         """Also plays the rounds of the other steps."""
         self._step_findings = {}
         self._opening_finding = None
-        player = await self._play_opening(trial) or await self._play_plain_rounds(trial)
+        player = await self._play_first_rounds(trial) or await self._play_plain_rounds(trial)
         if player.chain.unlinked:
             self._step_findings["parent"] = player.chain.unlinked
         self._plan_histories(trial, player)
@@ -114,7 +114,7 @@ class CoordinatorRole(Role):
         if name in self._step_findings:
             raise self._step_findings[name]
 
-    async def _play_opening(self, trial: Trial) -> AgentsPlayer | None:
+    async def _play_first_rounds(self, trial: Trial) -> AgentsPlayer | None:
         """The player, if the coordinator has passed."""
         player = AgentsPlayer(trial, is_thorough=True)
         await player.start()
@@ -137,10 +137,10 @@ class CoordinatorRole(Role):
             try:
                 await player.play([Solves(1)])
             except Ignored:  # The coordinator may hash wrongly.
-                await player.play([*_join_and_lie(3, Lie.HASHED_ONCE, Lie.REVERSED), Solves(1)])
+                await player.play([*_new_liar_events(3, Lie.HASHED_ONCE, Lie.REVERSED), Solves(1)])
             playing = "false"
             # A coordinator may keep its first answer, or its last.
-            await player.play(_join_and_lie(5, Lie.ABOVE, Lie.LATE, Lie.FOREIGN, Lie.ABOVE))
+            await player.play(_new_liar_events(5, Lie.ABOVE, Lie.LATE, Lie.FOREIGN, Lie.ABOVE))
         except Finding as finding:
             self._step_findings[playing] = finding
         return player

@@ -114,18 +114,18 @@ Event = Joins | Leaves | Lies | Solves | Waits
 
 def draw(random: Random) -> list[Event]:
     """The opening, and then rounds in which anything may happen."""
-    events = list(_draw_opening(random))
+    events = list(_draw_first_rounds(random))
     for _ in range(ROUNDS - OPENING_ROUNDS):
         events += _draw_round(random, events)
     return events
 
 
-def _draw_cuts(random: Random) -> tuple[int, ...]:
+def _draw_split_offsets(random: Random) -> tuple[int, ...]:
     offsets = (1, 4, 36, 80, HEADER_BYTES - NONCE_BYTES, HEADER_BYTES - 1)
     return tuple(sorted(random.sample(offsets, 2)))
 
 
-def _draw_opening(random: Random) -> Iterator[Event]:
+def _draw_first_rounds(random: Random) -> Iterator[Event]:
     """Only one solution counts in a round, so each comes with several difficulties."""
     winner, easier = random.choice((4, 5)), random.sample((Lie.EASIER, Lie.EASIEST), 2)
     yield from map(Joins, range(1, 7))
@@ -133,7 +133,7 @@ def _draw_opening(random: Random) -> Iterator[Event]:
     yield from (Leaves(1, Departure.CRASHES), Leaves(3, Departure.MIDWAY), Joins(7), Joins(8))
     # A coordinator may keep its first answer of a round, or its last: lies come before and after.
     yield from (Lies(9 - winner, easier[0]), Lies(7, Lie.ABOVE))
-    yield from (Solves(winner, cuts=_draw_cuts(random)), Waits())
+    yield from (Solves(winner, cuts=_draw_split_offsets(random)), Waits())
     yield from (Joins(9), Joins(10), Lies(7, Lie.ZEROS), Lies(9, Lie.LATE), Lies(10, Lie.FOREIGN))
     yield from (Lies(9, easier[1]), Lies(10, Lie.UNSOLVED), Lies(winner, Lie.ABOVE), Waits())
     last = Solves(winner, after=Lie.LATE, is_narrow=True, start=STARTS[-1])
@@ -161,7 +161,7 @@ def _draw_round(random: Random, earlier: Sequence[Event]) -> Iterator[Event]:
         solves = Solves(
             agent,
             rival=rival if rival != agent and random.random() < 0.3 else None,
-            cuts=random.choice(((), _draw_cuts(random), _draw_cuts(random)[:1])),
+            cuts=random.choice(((), _draw_split_offsets(random), _draw_split_offsets(random)[:1])),
             after=random.choice((None, None, None, Lie.LATE, Lie.ABOVE)),
             is_narrow=random.random() < 0.5,
             start=random.choice(STARTS),

@@ -22,7 +22,7 @@ from nonsuch.networks.coordinator.check.coordinator_histories import (
     Solves,
     Waits,
 )
-from nonsuch.networks.coordinator.check.headers import Inbox, expect_whole, pieces_of
+from nonsuch.networks.coordinator.check.header_inbox import Inbox, expect_whole, pieces_of
 from nonsuch.networks.coordinator.check.model import (
     ChainModel,
     SentAnswer,
@@ -210,7 +210,7 @@ class AgentsPlayer:
         await self._await_first_headers()
         solving, self._pending = self._pending, None
         if solving:
-            await self._await_block(solving)
+            await self._await_new_tip(solving)
         elif self._has_lied:
             await self._await_header_after_lies()
         self._has_lied = False
@@ -234,7 +234,7 @@ class AgentsPlayer:
         """Each honest agent must get the new tip, and no fewer headers than the others."""
         agents = await self._honest_agents()
         for agent in agents:
-            await self._await_tip(agent)
+            await self._await_tip_at_agent(agent)
         await self._expect_header(
             lambda: all(agent.tip == self._newest_header().parent for agent in agents),
             "Your agents do not get the same header.",
@@ -249,7 +249,7 @@ class AgentsPlayer:
                 )
         self.chain.check_round([agent.inbox.headers[-1] for agent in agents])
 
-    async def _await_tip(self, agent: _Agent) -> None:
+    async def _await_tip_at_agent(self, agent: _Agent) -> None:
         name, link = agent.link.name, agent.link
         await self._expect_header(
             lambda: agent.tip == self._newest_header().parent or link.is_closed,
@@ -323,10 +323,10 @@ class AgentsPlayer:
         link = agent.link
         if not agent.is_honest and (link.is_closed or agent.tip != self._newest_header().parent):
             agent = (await self._honest_agents())[-1]
-        await self._await_tip(agent)
+        await self._await_tip_at_agent(agent)
         return agent
 
-    async def _await_block(self, solving: _PendingSolution) -> None:
+    async def _await_new_tip(self, solving: _PendingSolution) -> None:
         """Wait for a header with a new tip. Solve again if the coordinator has an excuse."""
 
         def is_over() -> bool:
@@ -368,7 +368,7 @@ class AgentsPlayer:
         again, self._pending = self._pending, None
         assert again is not None
         again.is_blameless = False  # Its first solution may have won after all.
-        await self._await_block(again)
+        await self._await_new_tip(again)
 
 
 @dataclass

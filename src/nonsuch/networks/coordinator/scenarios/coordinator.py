@@ -171,7 +171,7 @@ class CoordinatorScenario(Scenario[CoordinatorStory]):
         self._set_hash_rate(0)  # No new blocks, so that the last ones reach the disk.
         world.run(world.seconds + BLOCK_SECONDS)
         self._check_chain_on_disk()
-        self._check_honest_uncharged()
+        self._check_honest_unpunished()
         return CoordinatorStory(
             *self.story_fields(),
             self._coordinator.ledger.height,
@@ -248,7 +248,7 @@ class CoordinatorScenario(Scenario[CoordinatorStory]):
     def _are_cheats_dropped(self) -> bool:
         return {fact.agent for _, fact in self.facts_of(facts.AgentDropped)} >= set(self.cheats)
 
-    def _check_honest_uncharged(self) -> None:
+    def _check_honest_unpunished(self) -> None:
         refused = ((fact.agent, fact.reason) for _, fact in self.facts_of(facts.AnswerRefused))
         dropped = ((fact.agent, fact.reason) for _, fact in self.facts_of(facts.AgentDropped))
         for agent, reason in (*refused, *dropped):

@@ -62,7 +62,7 @@ def read_codes(path: Path, roles: Roles) -> CodesFile:
     """Read a codes file. `roles` are those of today's list."""
     table = read_table(path, [*map(fold_name, _OURS), "pin"], CODES_BYTES_MAX)
     columns = columns_of(table)
-    entries = entries_of(table, columns, _earlier_roles(path.name, columns, roles))
+    entries = entries_of(table, columns, _old_file_column_roles(path.name, columns, roles))
     both = zip(entries, entries_of(table, columns, Roles()), strict=True)
     for at, (entry, stored) in enumerate(both):
         if stored.identity.name:
@@ -70,13 +70,13 @@ def read_codes(path: Path, roles: Roles) -> CodesFile:
         elif not entry.identity.name:
             name = _NUMBERED.sub("", entry.shown)
             entry.identity = msgspec.structs.replace(entry.identity, name=name)
-        elif _is_misread(entry, columns, at):
+        elif _is_name_misread(entry, columns, at):
             entry.shown = ""
     check_codes(path.name, entries)
     return CodesFile(table.columns, entries)
 
 
-def _earlier_roles(file: str, columns: Sequence[Column], today: Roles) -> Roles:
+def _old_file_column_roles(file: str, columns: Sequence[Column], today: Roles) -> Roles:
     """The roles in a file that may lack the columns `KNOWN_BY`: today's, if it has the columns."""
     roles = Roles()
     with suppress(LocalError):
@@ -95,7 +95,7 @@ def _earlier_roles(file: str, columns: Sequence[Column], today: Roles) -> Roles:
     return roles
 
 
-def _is_misread(entry: ListRow, columns: Sequence[Column], at: int) -> bool:
+def _is_name_misread(entry: ListRow, columns: Sequence[Column], at: int) -> bool:
     """Whether the shown name is a number or a part of the name that an earlier version took."""
     shown = _NUMBERED.sub("", entry.shown)
     kinds = [(exact_kind(column.title), first_name_first(column.cells[at])) for column in columns]
@@ -118,7 +118,7 @@ def recall_earlier_codes(
     remarks = []
     by_code = {entry.code.lower(): entry for entry in entries if entry.code}
     left = dict.fromkeys(earlier)
-    pairs = _pair_with_earlier(entries, earlier)
+    pairs = _match_to_old_rows(entries, earlier)
     validate_ids(
         ((new.identity, old.identity) for new, old in pairs), (row.identity for row in entries)
     )
@@ -150,10 +150,10 @@ def recall_earlier_codes(
                 " codes file: give the new student another code, or none"
             )
         del left[old]  # The lecturer has corrected the name.
-    return list(left), [*remarks, *_leftover_remarks(entries, list(left))]
+    return list(left), [*remarks, *_unmatched_row_remarks(entries, list(left))]
 
 
-def _pair_with_earlier(
+def _match_to_old_rows(
     entries: Sequence[ListRow], earlier: Sequence[ListRow]
 ) -> list[tuple[ListRow, ListRow]]:
     """Students with their earlier rows. The surest pairs come first, and then the most similar."""
@@ -182,7 +182,7 @@ def _pair_with_earlier(
     return list(pairs.items())
 
 
-def _leftover_remarks(entries: Sequence[ListRow], left: Sequence[ListRow]) -> Iterator[str]:
+def _unmatched_row_remarks(entries: Sequence[ListRow], left: Sequence[ListRow]) -> Iterator[str]:
     """Remarks about the rows of the codes file that no student has got."""
     matcher = matcher_of(entries)
     for old in left:

@@ -47,14 +47,14 @@ def check(folder: Annotated[Path, argument("FOLDER", "Folder of the contest, fro
     journaled = [record for record in records if isinstance(record, Answer)]
     roster = next((record for record in reversed(records) if isinstance(record, Roster)), None)
     if records:
-        _complete_files(folder, records, journaled, roster)
+        _fill_files_from_journal(folder, records, journaled, roster)
     results = results_of(file_audit.read_answers(folder / CHAIN), CHAIN)
     scores = file_audit.read_scores(folder / SCORES)
     problems = [
         *file_audit.score_faults(scores, results.marks),
-        *_lost_answers(folder, journaled, results.answers),
+        *_locate_missing_answers(folder, journaled, results.answers),
     ]
-    problems += file_audit.name_faults(scores, _names_by_word(records))
+    problems += file_audit.name_faults(scores, _enrolled_names(records))
     compared = SCORES
     if (folder / GRADEBOOK).exists() and roster is not None:
         compared += f" and {GRADEBOOK}"
@@ -92,11 +92,11 @@ def _read_journal(journal: Path) -> list[object]:
             return []
 
 
-def _names_by_word(records: Sequence[object]) -> dict[str, str]:
+def _enrolled_names(records: Sequence[object]) -> dict[str, str]:
     return {record.word: record.name for record in records if isinstance(record, Enrolled)}
 
 
-def _complete_files(
+def _fill_files_from_journal(
     folder: Path, records: Sequence[object], answers: Sequence[Answer], roster: Roster | None
 ) -> None:
     """Add to the files what only the journal has, since the contest was killed or one was open."""
@@ -105,7 +105,7 @@ def _complete_files(
     if (written == whole and not spares) or not whole.startswith(written):
         return  # It is complete, or people have changed it.
     results = results_of(enumerate(answers, 1), JOURNAL)
-    names = _names_by_word(records)
+    names = _enrolled_names(records)
     scores, title = folder / SCORES, title_of(folder.resolve().name)
     separator = file_audit.separator_of(read_table_text(scores) if scores.exists() else "")
     with as_local_error(f"cannot complete the files in {folder}"):
@@ -120,7 +120,7 @@ def _complete_files(
     output.print(f"completed from the journal: {CHAIN} and {SCORES}")
 
 
-def _lost_answers(
+def _locate_missing_answers(
     folder: Path, journaled: Sequence[Answer], answers: Sequence[Answer]
 ) -> Iterator[str]:
     """Where answers are that `chain.txt` lacks."""

@@ -11,15 +11,7 @@ than 99 characters. Source: mit-dci/mas.s62, pset02.
 from __future__ import annotations
 
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.contest.messages import (
-    Accepted,
-    Block,
-    End,
-    Refused,
-    Standings,
-    Tip,
-    TipAsked,
-)
+from nonsuch.networks.contest import messages
 
 PORT = 6262
 SCORES_PORT = 6299
@@ -58,16 +50,16 @@ class NameChainWire:
     def _parse_request(self, line: bytes) -> object:
         self._is_over, self._buffer = True, b""
         text = line.decode("latin-1").strip()
-        return TipAsked() if text.startswith("TRQ") else Block(text)
+        return messages.TipAsked() if text.startswith("TRQ") else messages.Block(text)
 
     def encode(self, message: object) -> bytes:
         """The answer in the words of the original; empty for anything else."""
         match message:
-            case Tip(text=text):
+            case messages.Tip(text=text):
                 return f"{text}\n".encode()
-            case Accepted():
+            case messages.Accepted():
                 return b"Block accepted\n"
-            case Refused(rule=rule, why=why):
+            case messages.Refused(rule=rule, why=why):
                 beginning = "Malformed block error" if rule == MALFORMED else "Block invalid"
                 return f"{beginning}: {why}\n".encode()
             case _:
@@ -87,11 +79,11 @@ class NameChainScoresWire:
 
     def end(self) -> list[object]:
         """The server closes the connection after its answer anyway."""
-        return [End()]
+        return [messages.End()]
 
     def encode(self, message: object) -> bytes:
         """The scores as the original writes them."""
-        if not isinstance(message, Standings):
+        if not isinstance(message, messages.Standings):
             return b""
         ranked = enumerate(message.scores)
         lines = [
