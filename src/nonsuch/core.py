@@ -109,7 +109,7 @@ class BaseCore(node.Checked):
         if self.has_ended:
             return []
         if now > self.now + PAUSE_SECONDS_MIN:
-            self._notice_pause(now)
+            self._detect_process_pause(now)
         self.now = now
         if isinstance(event, node.Received) and event.peer != node.LOCAL:
             self.on_received(event)  # First, because most events are messages.
@@ -120,7 +120,7 @@ class BaseCore(node.Checked):
         effects, self._effects = self._effects, []
         return effects
 
-    def _notice_pause(self, now: float) -> None:
+    def _detect_process_pause(self, now: float) -> None:
         deadline = self.deadline()
         if deadline is not None and now > deadline + PAUSE_SECONDS_MIN:
             self.resumed_at = now
@@ -134,7 +134,7 @@ class BaseCore(node.Checked):
             case node.Advanced():
                 self.on_advanced(event)
             case node.Tick():
-                self._run_due_plans()
+                self._run_due_timers()
             case node.Connected():
                 self.on_connected(event)
             case node.Disconnected():
@@ -275,7 +275,7 @@ class BaseCore(node.Checked):
             heapq.heappop(heap)  # It was replaced, or removed.
         return None
 
-    def _run_due_plans(self) -> None:
+    def _run_due_timers(self) -> None:
         when = self.deadline()
         self._late_seconds = 0.0 if when is None else self.now - when
         while when is not None and when <= self.now:
@@ -378,7 +378,7 @@ class Server(BaseCore, Generic[S]):
     def _dispatch_event(self, event: node.Event) -> None:
         match event:
             case node.Started():
-                self._start_links(event)
+                self._dial_links_at_start(event)
             case node.Connected(dialled=str(name)) if name in self._kept_links:
                 self._on_link_connected(self._kept_links[name], event)
             case node.Disconnected() if self._kept_links:
@@ -389,7 +389,7 @@ class Server(BaseCore, Generic[S]):
             case _:
                 super()._dispatch_event(event)
 
-    def _start_links(self, event: node.Started) -> None:
+    def _dial_links_at_start(self, event: node.Started) -> None:
         self.on_started(event)
         self._dials_links = True
         for link in self._kept_links.values():

@@ -141,7 +141,7 @@ def solve(
     227
     """
     deadline, wanted = deadline_after(timeout), 1 if count is None else _validate_count(count)
-    subject, template = _read_subject(subject, template, file, is_hex=hex, is_binary=binary)
+    subject, template = _read_message(subject, template, file, is_hex=hex, is_binary=binary)
     options = QuestionOptions(
         start=start,
         upto=upto,
@@ -164,16 +164,16 @@ def solve(
     only_waits = is_alone and not is_watched and count is None and checkpoint is None
     if only_waits and (easy := easy_answer(question, threads)) is not None:
         return _first_proof_or_raise(easy, question)
-    series, own_halt = Series(question, wanted), _child_halt(halt)
+    series, own_halt = Series(question, wanted), _linked_halt(halt)
     if pool is not None:
         why = "the pool searches; remove it, or pool"
-        _refuse_given(why, threads=threads, engine=engine, device=device, checkpoint=checkpoint)
-        _refuse_given(why, insecure=insecure or None)
+        _refuse_unused(why, threads=threads, engine=engine, device=device, checkpoint=checkpoint)
+        _refuse_unused(why, insecure=insecure or None)
         stopper = Solver(series, halt=own_halt, deadline=deadline)
         is_due = None if halt is None and timeout is None else stopper.must_stop
         proofs = _search_at_pool(series, pool, token, tls, progress, is_due)
         return _answer_or_raise(series, proofs, halt, is_list=count is not None)
-    _refuse_given("it is for a pool; add pool=", token=token or None, tls=tls or None)
+    _refuse_unused("it is for a pool; add pool=", token=token or None, tls=tls or None)
     with contextlib.ExitStack() as stack:
         saver = None
         if checkpoint is not None:
@@ -220,7 +220,7 @@ async def solve_async(
         merged: SolveOptions = {**options, "progress": progress, "halt": halt}
         return solve(subject, upto, count=count, **merged)
 
-    return await run_in_thread(work, options.get("progress"), _child_halt(options.get("halt")))
+    return await run_in_thread(work, options.get("progress"), _linked_halt(options.get("halt")))
 
 
 # So that `help` and a notebook show each argument.
@@ -271,7 +271,7 @@ def _first_proof_or_raise(proofs: list[Proof], question: Question) -> Proof:
     return proofs[0]
 
 
-def _read_subject(
+def _read_message(
     subject: Input,
     template: bytes | str | None,
     file: File | None,
@@ -317,14 +317,14 @@ def _validate_count(value: object) -> int:
     return count
 
 
-def _child_halt(halt: object) -> Halt:
+def _linked_halt(halt: object) -> Halt:
     """A timeout must not set the caller's flag, which may be that of other searches too."""
     if halt is not None and not isinstance(halt, Halt):
         raise LocalError(f"halt must be a nonsuch.Halt(), not {halt!r:.40}")
     return Halt(halt)
 
 
-def _refuse_given(why: str, **arguments: object) -> None:
+def _refuse_unused(why: str, **arguments: object) -> None:
     for name, value in arguments.items():
         if value is not None:
             raise LocalError(f"{name} is of no use here: {why}")

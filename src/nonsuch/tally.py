@@ -145,10 +145,10 @@ class Tally:
         running = [(search.key, search.hashes()) for search in self._running.values()]
         hashes = self._ended_hashes + sum(count for _, count in running)
         searches, self._ended = self._ended | dict(islice(running, SEARCHES_MAX)), {}
-        rate = self._update_rate(_RateSample(hashes, self._seconds))
+        rate = self._update_hash_rate(_RateSample(hashes, self._seconds))
         return HashesCounted(hashes, rate, bool(running), searches)
 
-    def _update_rate(self, latest: _RateSample) -> float | None:
+    def _update_hash_rate(self, latest: _RateSample) -> float | None:
         samples = self._samples
         samples.append(latest)
         while samples[1].seconds < latest.seconds - RATE_SECONDS:

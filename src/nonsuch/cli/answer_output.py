@@ -16,13 +16,8 @@ from nonsuch.cli import EXIT_NO
 from nonsuch.cli.puzzle_options import PuzzleTask
 from nonsuch.cli.terminal import errors, output, print_json, printable_json, warn
 from nonsuch.search.proof_series import Series
-from nonsuch.text.formatting import (
-    format_count,
-    format_duration,
-    format_hashes,
-    format_rate,
-    plural,
-)
+from nonsuch.text import formatting
+from nonsuch.text.formatting import format_count, format_duration, format_hashes, format_rate
 
 _ONLY_RANK = (
     "a search compares only the first 64 digits of a hash, and the other digits of this one miss"
@@ -89,7 +84,7 @@ class _SearchReport(NamedTuple):
     proofs: list[_ProofFields] | None = None
 
 
-def _encode_json(*records: _ProofFields | _SearchReport) -> str:
+def _merge_into_json(*records: _ProofFields | _SearchReport) -> str:
     """One object with the fields of all records, except those that have their default."""
     from msgspec.json import encode
 
@@ -119,17 +114,17 @@ class AnswerPrinter:
 
     def print(self, *, json: bool) -> int:
         """Print it. Returns the exit code, unless a signal has stopped the search."""
-        for proof in self._proofs_until_error(json=json):
+        for proof in self._yield_proofs_or_report(json=json):
             self._first, self._count = self._first or proof, self._count + 1
             self._are_admitted = self._are_admitted and self.task.admits(proof)
             if not json:
                 self._print_proof(self._proof_fields(proof))
             elif self.task.proofs is not None:
-                text = printable_json(_encode_json(self._proof_fields(proof)))
+                text = printable_json(_merge_into_json(self._proof_fields(proof)))
                 output.print(("," if self._count > 1 else '{"proofs":[') + text, end="")
         return 0 if self._print_report(json=json).found else EXIT_NO
 
-    def _proofs_until_error(self, *, json: bool) -> Iterator[Proof]:
+    def _yield_proofs_or_report(self, *, json: bool) -> Iterator[Proof]:
         try:
             yield from self.proofs
         except (Exception, KeyboardInterrupt):
@@ -146,9 +141,9 @@ class AnswerPrinter:
         if not json:
             self._print_as_text(first, report, source)
         elif self._count and self.task.proofs is not None:
-            print_json("]," + _encode_json(first, report).removeprefix("{"))
+            print_json("]," + _merge_into_json(first, report).removeprefix("{"))
         else:
-            print_json(_encode_json(first, report))
+            print_json(_merge_into_json(first, report))
         if report.warning:
             warn(report.warning)
         return report
@@ -213,7 +208,7 @@ class AnswerPrinter:
         if not report.found:
             errors.print(f"nonsuch: {self._why_not_found()}")
         lines = [] if self._count else [*self._nonce_lines(first)]
-        lines += self._search_lines(report, source)
+        lines += self._search_summary_lines(report, source)
         document = self.task.question.subject.preset.document
         if document is not None and document.advice and self._count:
             lines.append(f"next     {document.advice}")
@@ -223,7 +218,7 @@ class AnswerPrinter:
         if self.series.stopped:
             return "stopped before the whole range was searched"
         if self._count:
-            return f"this range has only {plural(self._count, 'proof')}"
+            return f"this range has only {formatting.plural(self._count, 'proof')}"
         return "no nonce of this range meets the target"
 
     def _nonce_lines(self, fields: _ProofFields) -> Iterator[str]:
@@ -235,7 +230,7 @@ class AnswerPrinter:
         yield self.task.nonce_line(fields.nonce) + ("" if self._count else f"   ({which})")
         yield from self.task.hash_lines(fields.hash, fields.id)
 
-    def _search_lines(self, report: _SearchReport, source: Source) -> Iterator[str]:
+    def _search_summary_lines(self, report: _SearchReport, source: Source) -> Iterator[str]:
         yield from self.task.target_lines()
         yield f"range    {_format_ranges([report.range])}"
         if report.stopped:

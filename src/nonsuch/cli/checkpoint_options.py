@@ -51,7 +51,7 @@ def resume_search(file: Path | None, typed: TypedQuestion | None) -> OpenSearch:
     """Open the saved search of `--resume`, which may name the file, the question, both or none."""
     task = None if typed is None else typed.task()
     if file is None:
-        file = _only_file() if typed is None or task is None else _find_saved_file(typed, task)
+        file = _sole_search() if typed is None or task is None else _find_saved_file(typed, task)
     if (contents := read_search(file)) is None:
         why = "it has no saved search" if file.exists() else "there is no such file"
         raise LocalError(
@@ -74,7 +74,7 @@ def open_search(file: Path, typed: TypedQuestion, task: PuzzleTask) -> OpenSearc
 
 def new_checkpoint(typed: TypedQuestion, task: PuzzleTask) -> Checkpoint:
     """A new file in the state folder. An earlier search for the same question keeps its own."""
-    earlier, key = _furthest_file(typed, task), _question_key(typed, task)[:KEY_CHARACTERS]
+    earlier, key = _furthest_checkpoint(typed, task), _question_key(typed, task)[:KEY_CHARACTERS]
     file = state_folder() / FOLDER / f"{key}-{secrets.token_hex(3)}{SUFFIX}"
     try:
         checkpoint = open_search(file, typed, task).checkpoint
@@ -97,7 +97,7 @@ def _question_key(typed: TypedQuestion, task: PuzzleTask) -> str:
     return key_of(task.question, task.proofs or 1, typed.subject.message)
 
 
-def _newest_files(key: str = "") -> list[Path]:
+def _newest_checkpoints(key: str = "") -> list[Path]:
     dates = {}
     with contextlib.suppress(OSError):
         for file in (state_folder() / FOLDER).glob(f"{key[:KEY_CHARACTERS]}*{SUFFIX}"):
@@ -106,10 +106,10 @@ def _newest_files(key: str = "") -> list[Path]:
     return sorted(dates, key=dates.__getitem__, reverse=True)[:FILES_READ_MAX]
 
 
-def _furthest_file(typed: TypedQuestion, task: PuzzleTask) -> Path | None:
+def _furthest_checkpoint(typed: TypedQuestion, task: PuzzleTask) -> Path | None:
     """Of the undamaged files for this question, the one that has come furthest."""
     key, positions = _question_key(typed, task), {}
-    for file in _newest_files(key):
+    for file in _newest_checkpoints(key):
         with contextlib.suppress(LocalError):
             if (contents := read_search(file)) and contents.search.key == key:
                 positions[file] = contents.position.next_nonce if contents.position else 0
@@ -119,7 +119,7 @@ def _furthest_file(typed: TypedQuestion, task: PuzzleTask) -> Path | None:
 def _find_saved_file(typed: TypedQuestion, task: PuzzleTask) -> Path:
     """A damaged file is returned too, so that its error is shown."""
     key = _question_key(typed, task)
-    file = _furthest_file(typed, task) or next(iter(_newest_files(key)), None)
+    file = _furthest_checkpoint(typed, task) or next(iter(_newest_checkpoints(key)), None)
     if file is None:
         raise LocalError(
             "no search for this question is saved: remove --resume to begin it;"
@@ -128,8 +128,8 @@ def _find_saved_file(typed: TypedQuestion, task: PuzzleTask) -> Path:
     return file
 
 
-def _only_file() -> Path:
-    files = _newest_files()
+def _sole_search() -> Path:
+    files = _newest_checkpoints()
     if not files:
         raise LocalError(
             f"no search is saved in {state_folder() / FOLDER}: a finished or short one leaves no"
@@ -138,12 +138,12 @@ def _only_file() -> Path:
     if len(files) == 1:
         return files[0]
     for file in files:
-        errors.print(printable(f"{_describe_file(file)}\n  {resume_command(file)}", keep="\n"))
+        errors.print(printable(f"{_describe_search(file)}\n  {resume_command(file)}", keep="\n"))
     which = "the newest " if len(files) == FILES_READ_MAX else ""
     raise LocalError(f"these are {which}{len(files)} saved searches: run one of these commands")
 
 
-def _describe_file(file: Path) -> str:
+def _describe_search(file: Path) -> str:
     try:
         contents = read_search(file)
     except LocalError as error:

@@ -181,7 +181,7 @@ class DashboardServer:
 
         app = Dashboard(feed, fleet, self._access, mining=mining, first=self._first)
         served = await serve_on(app, self._listener or listen(self._access.host, self._wanted))
-        app.links.known = partial(self._invitation_to, served)
+        app.links.known = partial(self._invitation_link, served)
         return served
 
     def announce(self, served: RunningDashboard, *more: str) -> None:
@@ -201,7 +201,7 @@ class DashboardServer:
         for remark in (*remarks, *more):
             self._say(f"           {remark}")
         for page, content in registry.find(served.network).pages.items():
-            self._say(f"{page:10} {self._invitation_to(served, page).link}")
+            self._say(f"{page:10} {self._invitation_link(served, page).link}")
             self._say(f"           {content}")
         if served.has_public or (self._access.is_open and self._access.token):
             query = f"token={self._access.token}" if self._access.token else CONTROL
@@ -209,10 +209,10 @@ class DashboardServer:
             self._say(f"control    {url}?{query}")
             self._say(f"           this link has {has}: keep the link for yourself")
         if served.has_mining and not is_loopback(self._access.host):
-            self._say(f"mining     {self._invitation_to(served, 'mine').link}")
+            self._say(f"mining     {self._invitation_link(served, 'mine').link}")
             self._say("           any phone, tablet or laptop that opens this link can mine")
 
-    def _invitation_to(self, served: RunningDashboard, page: str) -> Invitation:
+    def _invitation_link(self, served: RunningDashboard, page: str) -> Invitation:
         from nonsuch.web.device_link import link_to
 
         context = running.get(None)
@@ -226,7 +226,7 @@ class DashboardServer:
         host, port = self._access.host, served.port
         if is_loopback(host):
             # With a further name, others come by a proxy.
-            typed = "" if self._access.names else _options_for_others(makes_token=self._opens_alone)
+            typed = "" if self._access.names else _remote_open_flags(makes_token=self._opens_alone)
             remark = f"only this machine can open it; {typed} lets others in"
             return (served.url, remark) if typed else (served.url,)
         if host not in ANY_ADDRESS:
@@ -238,7 +238,7 @@ class DashboardServer:
         return f"http://{HostPort(own[0].address, port)}/", *address_remarks(own, port)
 
 
-def _options_for_others(*, makes_token: bool) -> str:
+def _remote_open_flags(*, makes_token: bool) -> str:
     """The options of the running command that let others open its dashboard, if they are missing.
 
     A node that lets others in without a token has a dashboard for its own machine.

@@ -70,7 +70,7 @@ def read_message(
     if message is not None and file is not None:
         raise LocalError("give a message or --file, not both")
     if message is not None and message != "-":
-        return hex_message(message, "the message") if hexadecimal else _encode_argument(message)
+        return hex_message(message, "the message") if hexadecimal else _message_as_utf_8(message)
     content, source = _read_file_or_stdin(file)
     if not content and message is None and file is None:
         raise MessageMissing(_NO_MESSAGE + '; use "" for an empty one')
@@ -101,7 +101,7 @@ def _read_bounded(stream: BinaryIO, source: str) -> bytes:
     return content
 
 
-def _encode_argument(message: str) -> bytes:
+def _message_as_utf_8(message: str) -> bytes:
     content = message.encode("utf-8", "surrogateescape")
     try:
         content.decode()

@@ -25,14 +25,9 @@ from nonsuch.live.child_processes import has_parent
 from nonsuch.live.sockets.interfaces import OwnIp, in_container, own_addresses, own_name_advice
 from nonsuch.protocols.tokens import key_of
 from nonsuch.system import quoting
+from nonsuch.text import program_name
 from nonsuch.text.addresses import ANY_ADDRESS, HostPort, is_loopback
-from nonsuch.text.program_name import (
-    as_typed,
-    option_of,
-    program,
-    program_elsewhere,
-    python_elsewhere,
-)
+from nonsuch.text.program_name import as_typed, option_of, program
 
 WITH_TOKEN = "--host 0.0.0.0 --token-file FILE lets"
 WITHOUT_TOKEN = "--host 0.0.0.0 --insecure lets"
@@ -142,14 +137,14 @@ def _invitation_lines(
         own = own_addresses(host)
     if not own:
         return [f"nonsuch: {way.others} on other machines can connect once this one has a network"]
-    return _command_lines(way, context, own, list(dict.fromkeys(port for _host, port in addresses)))
+    return _how_to_join(way, context, own, list(dict.fromkeys(port for _host, port in addresses)))
 
 
-def _command_lines(
+def _how_to_join(
     way: JoinMethod, context: typer.Context, own: Sequence[OwnIp], ports: Sequence[int]
 ) -> list[str]:
     """The command that others type, what they need for it, and remarks."""
-    call = _client_options(context.params, own) if way.is_secret else _ClientOptions(own[0].address)
+    call = _auth_options(context.params, own) if way.is_secret else _ClientOptions(own[0].address)
     address = call.host if ports[0] == way.port else str(HostPort(call.host, ports[0]))
     name = re.sub(r"[^\w-]", "-", str(context.params.get("name")))
     tcp = "tcps" if context.params.get("tls_cert") else "tcp"
@@ -159,20 +154,20 @@ def _command_lines(
         call=f"nc {call.host} {ports[0]}",
         addresses=" ".join(str(HostPort(call.host, port)) for port in ports),
         tcp=tcp,
-        program=program_elsewhere(),
+        program=program_name.program_elsewhere(),
     )
     needed = f"need {' and '.join(call.files)}, and type" if call.files else "type"
     devices = as_typed(way.remark.format(host=call.host, port=ports[0]))
-    python = python_elsewhere() if "{program}" in way.command else ""
+    python = program_name.python_elsewhere() if "{program}" in way.command else ""
     remarks = [python, devices, call.remark, *address_remarks(own, ports[0])]
     return [
         f"nonsuch: {way.others} on other machines {needed}:",
-        f"{_TYPED}{' '.join([command, *call.options, *_shared_options(way, context)])}",
+        f"{_TYPED}{' '.join([command, *call.options, *_matching_options(way, context)])}",
         *(f"nonsuch: {remark}" for remark in remarks if remark),
     ]
 
 
-def _shared_options(way: JoinMethod, context: typer.Context) -> list[str]:
+def _matching_options(way: JoinMethod, context: typer.Context) -> list[str]:
     """The options that all nodes of a network must have in common, if this one has them."""
     typed = (name for name in way.same if is_typed(context, name))
     return [quoting.join_portable([option_of(name), str(context.params[name])]) for name in typed]
@@ -194,7 +189,7 @@ def address_remarks(own: Sequence[OwnIp], port: int) -> list[str]:
 # Tokens and certificates.
 
 
-def _client_options(params: Mapping[str, object], own: Sequence[OwnIp]) -> _ClientOptions:
+def _auth_options(params: Mapping[str, object], own: Sequence[OwnIp]) -> _ClientOptions:
     """How to call a node that has a token, a certificate, both or neither."""
     call = _ClientOptions(own[0].address)
     certificate, key = params.get("tls_cert"), params.get("tls_key")
@@ -259,14 +254,14 @@ TOKEN_FILE = "pool.token"  # the name of the file, not a secret
 
 def public_command(context: typer.Context, *, makes_token: bool) -> str:
     """The command for a shell. If it neither has nor `makes_token`, a line before it makes one."""
-    words = [*quoting.split(context.command_path), *_typed_options(context), *OPEN]
+    words = [*quoting.split(context.command_path), *_retype_used_options(context), *OPEN]
     if makes_token or context.params.get("token_file") or os.environ.get(TOKEN_VARIABLE):
         return quoting.join_command(words)
     command = quoting.join_command([*words, "--token-file", TOKEN_FILE])
     return f"{program()} token {TOKEN_FILE}\n{command}"
 
 
-def _typed_options(context: typer.Context) -> Iterator[str]:
+def _retype_used_options(context: typer.Context) -> Iterator[str]:
     """The options that a person has typed, without those that are replaced.
 
     The commands with such a dashboard, `up` and `pool`, have no arguments.

@@ -155,7 +155,7 @@ class NodeDashboard:
             return
         feed, dashboards = self._opened
         for view in filter(None, (feed, feed.public)):
-            view.describe(structs.replace(view.picture.about, join=self._join_command(node)))
+            view.describe(structs.replace(view.picture.about, join=self._command_for_joining(node)))
         host, port = node.addresses[0]
         address = HostPort(own_host(host), port)
         fleet = self._fleet(feed.picture.about, address)
@@ -169,7 +169,7 @@ class NodeDashboard:
         finally:
             await served.close()
 
-    def _join_command(self, node: Node) -> str:
+    def _command_for_joining(self, node: Node) -> str:
         """What people type to take part; empty if they cannot."""
         return typed_elsewhere(node.addresses)
 

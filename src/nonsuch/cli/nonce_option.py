@@ -64,16 +64,16 @@ def ambiguity_warning(typed: str, shown: Proof, proofs: list[Proof], *, is_valid
             return f"--nonce {digits} is read as characters, which `status` shows as `written`"
         if shown is proofs[0]:
             return ""
-        return f"--nonce {digits} is valid in {_excerpt(shown)}, but not in {_excerpt(proofs[0])}"
-    if len(proofs) == 1 and not _looks_like_characters(digits, encoding):
+        return f"--nonce {digits} is valid in {_snippet(shown)}, but not in {_snippet(proofs[0])}"
+    if len(proofs) == 1 and not _may_be_literal_nonce(digits, encoding):
         return ""
-    remark = f"; {_excerpt(proofs[1])} is invalid too" if len(proofs) > 1 and not is_valid else ""
+    remark = f"; {_snippet(proofs[1])} is invalid too" if len(proofs) > 1 and not is_valid else ""
     if isinstance(encoding, Hex) and digits.isdecimal():
         remark = f"; for hex digits, write 0x{digits}"
-    return f"--nonce {digits} is read as a number, so the hashed text is {_excerpt(shown)}{remark}"
+    return f"--nonce {digits} is read as a number, so the hashed text is {_snippet(shown)}{remark}"
 
 
-def _looks_like_characters(digits: str, encoding: TextEncoding) -> bool:
+def _may_be_literal_nonce(digits: str, encoding: TextEncoding) -> bool:
     if isinstance(encoding, Alphabet | Mask) or re.fullmatch("0[0-9]+", digits):
         return True
     if not isinstance(encoding, Hex) or not re.fullmatch("[0-9a-fA-F]+", digits):
@@ -81,7 +81,7 @@ def _looks_like_characters(digits: str, encoding: TextEncoding) -> bool:
     return not digits.isdecimal() or encoding.width in (None, len(digits))
 
 
-def _excerpt(proof: Proof) -> str:
+def _snippet(proof: Proof) -> str:
     """The hashed text around the nonce, in quotes."""
     puzzle, most = proof.puzzle, SHOWN_BYTES_MAX
     text = puzzle.prefix[-most:] + puzzle.nonce.encode(proof.nonce) + puzzle.suffix[:most]

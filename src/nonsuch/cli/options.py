@@ -88,16 +88,16 @@ class _SettingOptions:
         self._settings = settings
 
     def __getattr__(self, field: str) -> object:
-        setting = _declared_setting(type(self._settings), field)
+        setting = _setting_of_field(type(self._settings), field)
         return _typer_option(setting, getattr(self._settings, field))
 
 
 def text_option(settings: type[Settings], field: str) -> object:
     """The option for a field that the command itself reads from text; None without the option."""
-    return _typer_option(_declared_setting(settings, field))
+    return _typer_option(_setting_of_field(settings, field))
 
 
-def _declared_setting(settings: type[Settings], field: str) -> Setting:
+def _setting_of_field(settings: type[Settings], field: str) -> Setting:
     from nonsuch.settings import declared_settings  # `nonsuch --help` does without its msgspec.
 
     return declared_settings(settings)[field]

@@ -69,10 +69,10 @@ def parse_value(value: object, name: str, declared: Declared, kind: object) -> o
         return number
     if Path in kinds:
         return Path(_expand_home(value))
-    return _expand_home(value) if declared.metavar in FILE_METAVARS else _decode_argument(value)
+    return _expand_home(value) if declared.metavar in FILE_METAVARS else _argument_as_utf_8(value)
 
 
-def _decode_argument(value: str) -> str:
+def _argument_as_utf_8(value: str) -> str:
     """The bytes that were typed, read as UTF-8 in any locale; invalid bytes become surrogates."""
     return os.fsencode(value).decode("utf-8", "surrogateescape")
 

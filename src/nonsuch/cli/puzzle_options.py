@@ -74,7 +74,7 @@ class PuzzleTask(NamedTuple):
         first = None if start is None else parse_nonce(start, "--start", nonces)
         stop = None if upto is None else parse_nonce(upto, "--upto", nonces) + 1
         question = wanted.ask(subject, first, stop, FLAGS, has_count=count is not None)
-        return cls(_with_warnings_printed(question), wanted, count)
+        return cls(_validate_and_warn(question), wanted, count)
 
     @classmethod
     def to_verify(
@@ -82,7 +82,7 @@ class PuzzleTask(NamedTuple):
     ) -> PuzzleTask:
         """The task of `verify`. A nonce outside `question.nonces` is invalid."""
         question = subject.ask(wanted.read(subject, FLAGS) or subject.target, commits=commits)
-        return cls(_with_warnings_printed(question), wanted)
+        return cls(_validate_and_warn(question), wanted)
 
     @property
     def puzzle(self) -> Puzzle:
@@ -165,7 +165,7 @@ class TypedQuestion(NamedTuple):
         return PuzzleTask.to_search(*self)
 
 
-def _with_warnings_printed(question: Question) -> Question:
+def _validate_and_warn(question: Question) -> Question:
     if question.too_many_zeros:  # Python's functions only warn: programs rely on their result.
         raise LocalError(question.too_many_zeros)
     for text in question.warnings():

@@ -139,7 +139,7 @@ class Service:
             `failure`: the reason why another node has refused this one.
         """
         self._invites = True
-        run(self._make_node, self._run_jobs, crowd=crowd)
+        run(self._make_node, self._run_background_jobs, crowd=crowd)
         self._log(Stopped())
         if (why := getattr(self._core, "failure", None)) is not None:
             raise LocalError(f"{refused}: {why}")
@@ -147,7 +147,7 @@ class Service:
 
     async def run_beside(self, _node: Node) -> None:
         """Run as a job of another service, until that one stops."""
-        await _run_concurrently(self._make_node().run(), self._run_jobs())
+        await _run_concurrently(self._make_node().run(), self._run_background_jobs())
 
     def _log_addresses(self, node: Node) -> None:
         for host, port in node.addresses:
@@ -159,7 +159,7 @@ class Service:
             print_invitation(node.addresses)
         self._ready_node.put_nowait(node)
 
-    async def _run_jobs(self) -> None:
+    async def _run_background_jobs(self) -> None:
         """Run the jobs until the node stops, even if all of them end before."""
         node = await self._ready_node.get()
         await _run_concurrently(asyncio.Event().wait(), *(job(node) for job in self._jobs))

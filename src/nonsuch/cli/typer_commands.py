@@ -98,7 +98,7 @@ class _Formatter(Protocol):
     def write_dl(self, rows: Sequence[tuple[str, str]]) -> None: ...
 
 
-def _write_parameters(command: BaseCommand, context: typer.Context, formatter: _Formatter) -> None:
+def _write_param_help(command: BaseCommand, context: typer.Context, formatter: _Formatter) -> None:
     lists: dict[str, list[tuple[str, str]]] = {"Arguments": [], "Options": []}
     for parameter in command.get_params(context):
         if (row := parameter.get_help_record(context)) is None:
@@ -135,7 +135,7 @@ class _LeafCommand(BaseCommand):
 
     def format_options(self, ctx: typer.Context, formatter: _Formatter) -> None:  # type: ignore[override]
         """Write the lists of arguments and options."""
-        _write_parameters(self, ctx, formatter)
+        _write_param_help(self, ctx, formatter)
 
 
 class Listed(Protocol):
@@ -172,7 +172,7 @@ class Group(TyperGroup, BaseCommand):
         for title, summaries in self.commands.sections.items():
             with formatter.section(title):
                 formatter.write_dl([(name.ljust(width), text) for name, text in summaries.items()])
-        _write_parameters(self, ctx, formatter)
+        _write_param_help(self, ctx, formatter)
 
 
 def typer_of(name: str, text: str, kind: type[Group] = Group) -> typer.Typer:

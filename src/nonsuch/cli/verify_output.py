@@ -156,11 +156,11 @@ def _build_report(task: PuzzleTask, proof: Proof, claimed: str | None) -> Verify
         characters=task.characters(proof.nonce),
         function=task.function,
         id=block,
-        fields=_header_fields(proof) if question.subject.preset.takes_blocks else None,
+        fields=_block_header_fields(proof) if question.subject.preset.takes_blocks else None,
     )
 
 
-def _header_fields(proof: Proof) -> list[FieldReport]:
+def _block_header_fields(proof: Proof) -> list[FieldReport]:
     header = proof.puzzle.preimage(proof.nonce)
     return [
         FieldReport(field.keys[0], header[field.span].hex(), bitcoin_header.value_of(field, header))

@@ -64,7 +64,7 @@ DRAWN_ROWS = 16
 T = TypeVar("T")
 
 
-def _pick_argument(handouts: T | None, earlier: T | None, name: str) -> T:
+def _resolve_alias(handouts: T | None, earlier: T | None, name: str) -> T:
     """An argument that has two names: the handout's, `name`, and one of an earlier release."""
     passed = [value for value in (handouts, earlier) if value is not None]
     if len(passed) != 1:
@@ -156,7 +156,7 @@ class Block:
 
     def encode(self) -> bytes:
         """The block as a datagram. The field `p_o_w` is missing until the block has one."""
-        return GossipWire().encode(_announcement_of(self))
+        return GossipWire().encode(_message_for(self))
 
     @staticmethod
     def decode(datagram: bytes | None = None, *, b: bytes | None = None) -> Block:
@@ -164,12 +164,12 @@ class Block:
 
         Raises `RemoteProtocolError` if the datagram is invalid.
         """
-        (announcement,) = GossipWire(needs_work=False).feed(_pick_argument(b, datagram, "b"))
+        (announcement,) = GossipWire(needs_work=False).feed(_resolve_alias(b, datagram, "b"))
         assert isinstance(announcement, Announcement)
         return Block(announcement.data, announcement.previous, announcement.p_o_w)
 
 
-def _announcement_of(block: Block) -> Announcement:
+def _message_for(block: Block) -> Announcement:
     """The message for a block. Students may use a class of their own, at first without a p_o_w."""
     checked = Block(block.data, block.previous_hash, getattr(block, "p_o_w", None))
     return Announcement(checked.data, checked.previous_hash, checked.p_o_w)
@@ -181,7 +181,7 @@ class _TreeBlock(GossipBlock):
     __slots__ = ("original",)
 
     def __init__(self, original: Block, work: int) -> None:
-        announcement = _announcement_of(original)
+        announcement = _message_for(original)
         super().__init__(announcement.data, announcement.previous, announcement.p_o_w, work)
         self.original = original
 
@@ -200,7 +200,7 @@ class BlockChain:
 
     def __init__(self, genesis_block: Block, target: int = TARGET) -> None:
         self.root = genesis_block
-        genesis = _announcement_of(genesis_block)
+        genesis = _message_for(genesis_block)
         self._target = Target(target) if genesis.p_o_w else None
         self._appended: dict[bytes, _TreeBlock] = {}
         self._tree = self._new_tree()
@@ -231,7 +231,7 @@ class BlockChain:
         A block that comes before its parent is added when the parent comes. `new_block` is the
         handout's name for `block`.
         """
-        block = _pick_argument(new_block, block, "new_block")
+        block = _resolve_alias(new_block, block, "new_block")
         target = self._target
         linked = _TreeBlock(block, 1 if target is None else target.work)
         try:
@@ -317,9 +317,9 @@ class Miner:
         )
         self._own = own
         self._parent_field = parent_field
-        self._init_process_state()
+        self._init_unpicklable_parts()
 
-    def _init_process_state(self) -> None:
+    def _init_unpicklable_parts(self) -> None:
         """Make the parts that belong to one process: `_OWN_PARTS`."""
         self._core = Core(self._settings)
         self._wire = GossipWire(self._parent_field)
@@ -331,7 +331,7 @@ class Miner:
 
     def __setstate__(self, state: dict[str, object]) -> None:
         vars(self).update(state)
-        self._init_process_state()
+        self._init_unpicklable_parts()
 
     @property
     def chain(self) -> list[Block]:
@@ -345,7 +345,7 @@ class Miner:
         If this miner runs, and the block has a p_o_w, it is also added to the miner's own tree. May
         be called from any thread.
         """
-        announcement = _announcement_of(block)
+        announcement = _message_for(block)
         if announcement.p_o_w:
             self._call_in_node_thread(lambda node: node.deliver((Received(LOCAL, announcement),)))
         datagram = self._wire.encode(announcement)

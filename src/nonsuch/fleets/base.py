@@ -121,7 +121,7 @@ class ControlledFleet(Fleet, ABC):
         def show(on: bool) -> None:
             self._update_about(recording=on)
 
-        return Recordings(self.feed, self._folder, self._state_facts, self.tell, show)
+        return Recordings(self.feed, self._folder, self._current_state_facts, self.tell, show)
 
     @property
     def members(self) -> list[Member]:
@@ -227,7 +227,7 @@ class ControlledFleet(Fleet, ABC):
         await self._start_node(member.name, lies=False, again=False)
 
     async def _start_node(self, name: str, *, lies: bool, again: bool) -> None:
-        started = _start_fact(self._members[name], lies=lies, again=again)
+        started = _started_fact(self._members[name], lies=lies, again=again)
         self.tell(msgspec.structs.replace(started, counted=self.plan.counts_hashes))
         self._node_states[name] = "up"
         (self.liars.add if lies else self.liars.discard)(name)
@@ -236,14 +236,14 @@ class ControlledFleet(Fleet, ABC):
         except LocalError as error:
             self._on_node_ended(name, str(error))
             raise
-        self._emit_cut_again(name)
+        self._report_still_cut_off(name)
 
     def _on_node_ended(self, name: str, why: str) -> None:
         """Note that a node has ended by itself."""
         self._node_states[name] = "dead"
         self.tell(fleet.ProcessEnded(name, why))
 
-    def _emit_cut_again(self, name: str) -> None:
+    def _report_still_cut_off(self, name: str) -> None:
         """Report again that a node is cut off, after it was started or thawed."""
         if name in self._cut:
             self.tell(fleet.NodeCut(name))
@@ -276,7 +276,7 @@ class ControlledFleet(Fleet, ABC):
             self._do_thaw(name)
             self._node_states[name] = "up"
             self.tell(fleet.ProcessThawed(name))
-            self._emit_cut_again(name)
+            self._report_still_cut_off(name)
         return f"{name} was resumed."
 
     async def restart(self, name: str) -> str:
@@ -293,12 +293,12 @@ class ControlledFleet(Fleet, ABC):
             if name in self.liars:
                 raise LocalError(f"{name} cheats already; restart it, and it is honest again")
             if self._members[name].role != self._about.liar:
-                raise Unsupported(f"{name} cannot cheat: {self._possible_liars_text()}")
+                raise Unsupported(f"{name} cannot cheat: {self._explain_who_can_cheat()}")
             await self._start_node(name, lies=True, again=True)
             self.tell(fleet.LiesTold(name, self.plan.lie))
         return f"{name} was restarted, and cheats: {self.plan.lie}."
 
-    def _possible_liars_text(self) -> str:
+    def _explain_who_can_cheat(self) -> str:
         liar = self._about.liar
         return f"in {self.kind}, only nodes of the kind {liar} can" if liar else "no node here can"
 
@@ -325,7 +325,7 @@ class ControlledFleet(Fleet, ABC):
             self.tell(fleet.NodeMended(name))
         return f"{name} can reach the others again."
 
-    def _next_member(self, role: str) -> Member:
+    def _next_miner_member(self, role: str) -> Member:
         if role != self.plan.role:
             raise LocalError(f"{self.kind} cannot have another {role}")
         if self._member_count(role) >= self.nodes_max:
@@ -346,7 +346,7 @@ class ControlledFleet(Fleet, ABC):
 
     async def _add_node(self, role: str) -> str:
         async with self._acting:
-            member = await self._prepare(self._next_member(role))
+            member = await self._prepare(self._next_miner_member(role))
             self._update_about(title=self._title(self._member_count(role) + 1))
             await self.begin(member)
             if self._cut:
@@ -424,10 +424,10 @@ class ControlledFleet(Fleet, ABC):
 
     # Reports.
 
-    def _state_facts(self) -> Iterator[object]:
+    def _current_state_facts(self) -> Iterator[object]:
         for member in self._members.values():
             life = self._node_states[member.name]
-            yield _start_fact(member, lies=member.name in self.liars)
+            yield _started_fact(member, lies=member.name in self.liars)
             if member.name in self._cut:
                 yield fleet.NodeCut(member.name)
             if life == "dead":
@@ -458,7 +458,7 @@ class ControlledFleet(Fleet, ABC):
             await self.recordings.close()
 
 
-def _start_fact(member: Member, *, lies: bool, again: bool = False) -> fleet.ProcessStarted:
+def _started_fact(member: Member, *, lies: bool, again: bool = False) -> fleet.ProcessStarted:
     return fleet.ProcessStarted(
         member.name,
         member.role,

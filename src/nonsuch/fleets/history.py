@@ -80,21 +80,21 @@ class SimulationHistory(Timeline):
         if self._about().past:  # A request may have returned to the present meanwhile.
             await super()._show_due_observations()
 
-    def _on_end_reached(self) -> None:
+    def _return_to_present(self) -> None:
         if self._about().past:
-            self._change_clock(past=False, end=None)
+            self._publish_clock(past=False, end=None)
             self._show_picture(self._newest)
 
     async def _rebuild_picture_at(self, at: float) -> None:
         if at >= self._end_time:
-            self._on_end_reached()
+            self._return_to_present()
         elif not all(self._checkpoints.values()):
             raise LocalError(
                 "this simulation cannot go back: pickle cannot copy its network's picture"
             )
         else:
             self._set_clock(at)
-            self._change_clock(past=True, end=self._end_time)
+            self._publish_clock(past=True, end=self._end_time)
             await super()._rebuild_picture_at(at)
 
     async def _step_to_next_event(self) -> bool:

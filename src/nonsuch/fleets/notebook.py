@@ -215,17 +215,17 @@ class Simulation:
 
         Like `resume` and `cancel`, this lets virtual time pass until the pool has replied.
         """
-        return self._change_job(self._fleet.pause_job, job)
+        return self._act_on_job(self._fleet.pause_job, job)
 
     def resume(self, job: str) -> str:
         """Let a paused job continue."""
-        return self._change_job(self._fleet.resume_job, job)
+        return self._act_on_job(self._fleet.resume_job, job)
 
     def cancel(self, job: str) -> str:
         """End a job without an answer."""
-        return self._change_job(self._fleet.cancel_job, job)
+        return self._act_on_job(self._fleet.cancel_job, job)
 
-    def _change_job(self, action: Callable[[str], Coroutine[object, None, str]], job: str) -> str:
+    def _act_on_job(self, action: Callable[[str], Coroutine[object, None, str]], job: str) -> str:
         name = _validate_text(job, "a job's id")
         if not 1 <= len(name) <= NAME_CHARACTERS_MAX:
             raise LocalError(f'there is no job {_quote(name)}: table("jobs") has the ids')

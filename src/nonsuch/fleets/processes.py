@@ -173,9 +173,7 @@ class ProcessFleet(ControlledFleet):
         self.total_rate = self.rate = 0.0
         self._update_about(title=self._title(nodes))
         self._processes: dict[str, NodeProcess] = {}
-        self._children = Children(
-            self._on_output_line, self._on_process_exit, end_seconds=END_SECONDS
-        )
+        self._children = Children(self._on_output_line, self._on_node_exit, end_seconds=END_SECONDS)
         self._last_lines: dict[str, str] = {}
         self._listening: dict[str, asyncio.Event] = {}
         self._started: set[str] = set()
@@ -266,7 +264,7 @@ class ProcessFleet(ControlledFleet):
         variables = {TOKEN_VARIABLE: host.token}  # Other users could read it on a command line.
         if self.plan.counts_hashes:
             variables[COUNT_VARIABLE] = "1"
-        child, lying = replace(self._honest_process(member, ports), variables=variables), None
+        child, lying = replace(self._honest_child_command(member, ports), variables=variables), None
         port = host.port(name) if self.members_listen or not is_member else 0
         if is_member and self._about.liar:
             shared = host.threads, self.rate, self.target, TOKEN_VARIABLE
@@ -277,7 +275,7 @@ class ProcessFleet(ControlledFleet):
         self._listening[name] = asyncio.Event()
         return member
 
-    def _honest_process(self, member: Member, ports: Ports) -> Child:
+    def _honest_child_command(self, member: Member, ports: Ports) -> Child:
         reads = self.hub_reads and member.name == self.plan.hub
         return Child(member.name, (*self.arguments(member, ports), "--json"), reads=reads)
 
@@ -359,11 +357,11 @@ class ProcessFleet(ControlledFleet):
             self.host.proxies.open(name)
             self._listening[name].set()
         else:
-            self._replace_addresses(observation.values)
+            self._addresses_to_names(observation.values)
         if listens or name != self.plan.hub:
             self._started.add(name)
 
-    def _replace_addresses(self, values: dict[str, object]) -> None:
+    def _addresses_to_names(self, values: dict[str, object]) -> None:
         for field in _ADDRESS_FIELDS:
             text = values.get(field)
             if isinstance(text, str):
@@ -374,7 +372,7 @@ class ProcessFleet(ControlledFleet):
         self.host.proxies.shut(name)
         self._listening[name].set()
 
-    def _on_process_exit(self, name: str, status: int) -> None:
+    def _on_node_exit(self, name: str, status: int) -> None:
         self._mark_unreachable(name)
         if self._node_states[name] == "dead":
             return

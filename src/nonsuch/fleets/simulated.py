@@ -226,7 +226,7 @@ class SimulatedFleet(ControlledFleet):
         self._rates = rate if isinstance(rate, Sequence) else None
         self.hashes = self._total_hash_rate(rate)
         self.warnings = deque[str](maxlen=WARNINGS_MAX)
-        self._validate_pace(interval)
+        self._validate_rate_and_delay(interval)
         self.target = Target.from_work(max(2, int(self.hashes * self.interval)))
         self._scale = 1.0
         self._user_node: UserNode | None = None
@@ -245,7 +245,7 @@ class SimulatedFleet(ControlledFleet):
             return self.nodes * self.usual_rate or min(self.nodes * RATE_MAX, HASHES / self._speed)
         return math.fsum(rate) if isinstance(rate, Sequence) else self.nodes * rate
 
-    def _validate_pace(self, interval: float | None) -> None:
+    def _validate_rate_and_delay(self, interval: float | None) -> None:
         """Refuse what cannot be simulated, and warn of a delay that is too long for the cores."""
         if interval and not self.plan.block.virtual:
             raise LocalError(f"{self.kind} has no blocks: leave out the interval")
@@ -386,14 +386,14 @@ class SimulatedFleet(ControlledFleet):
                 if due - self.world.seconds > BEHIND_SECONDS * speed:
                     origin, began = self.world.seconds, clock()
                 if self.world.seconds < due:
-                    self._run_slice(due, clock)
+                    self._run_time_slice(due, clock)
                     await asyncio.sleep(REST_SECONDS)
                 else:
                     await asyncio.sleep(SLICE_SECONDS)
         finally:
             measuring.cancel()
 
-    def _run_slice(self, due: float, clock: Callable[[], float]) -> None:
+    def _run_time_slice(self, due: float, clock: Callable[[], float]) -> None:
         """Run one slice. Its virtual time depends on how fast the last ones were."""
         begin = clock()
         until = min(due, self.world.seconds + self._slice_seconds)

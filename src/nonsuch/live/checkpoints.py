@@ -137,10 +137,10 @@ def read_search(path: Path) -> SavedSearch | None:
                 mend = f"nonsuch journal mend {quote(str(path))}"
                 advice = f"keep what stands before the damage ({mend}), or "
                 raise _damage_error(path, damage, advice)
-    return _parse_contents(path, [record for _, _, record in reader.kept()])
+    return _parse_saved_search(path, [record for _, _, record in reader.kept()])
 
 
-def _parse_contents(path: Path, records: Sequence[bytes]) -> SavedSearch | None:
+def _parse_saved_search(path: Path, records: Sequence[bytes]) -> SavedSearch | None:
     if not records:
         return None
     try:
@@ -183,7 +183,7 @@ class Checkpoint:
         read_search(path)  # A journal would repair or convert some files that are not ours.
         self._journal = _open_journal(path)
         try:
-            contents = _parse_contents(path, [*map(_as_bytes, self._journal.read())])
+            contents = _parse_saved_search(path, [*map(_as_bytes, self._journal.read())])
             if contents is None:
                 stamp = question.puzzle.prefix.decode() if question.subject.is_stamp else ""
                 self._journal.commit([Persist("search", Search(VERSION, key, stamp, command))])

@@ -237,19 +237,19 @@ class _Process(asyncio.SubprocessProtocol):
     def pipe_data_received(self, fd: int, data: bytes) -> None:
         *lines, self._partial_line = (self._partial_line + data).split(b"\n")
         for line in lines:
-            self._report_line(line)
+            self._pass_on_output_line(line)
         if len(self._partial_line) >= LINE_BYTES_MAX:
-            self._report_line(self._partial_line)
+            self._pass_on_output_line(self._partial_line)
             self._partial_line = b""
 
-    def _report_line(self, line: bytes) -> None:
+    def _pass_on_output_line(self, line: bytes) -> None:
         line = line.removesuffix(b"\r")
         for start in range(0, max(1, len(line)), LINE_BYTES_MAX):
             self._on_line(self._name, line[start : start + LINE_BYTES_MAX].decode(errors="replace"))
 
     def pipe_connection_lost(self, fd: int, exc: Exception | None) -> None:
         if self._partial_line and fd != 0:
-            self._report_line(self._partial_line)
+            self._pass_on_output_line(self._partial_line)
             self._partial_line = b""
 
     def process_exited(self) -> None:

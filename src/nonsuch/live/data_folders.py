@@ -19,16 +19,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from nonsuch.errors import LocalError, as_local_error
+from nonsuch.system import permissions
 from nonsuch.system.durable_files import discard, draft_path
 from nonsuch.system.files import open_file, remove_folder, replace
 from nonsuch.system.fork_descriptors import close_unshared, keep_from_forks
 from nonsuch.system.locks import try_lock, try_lock_file
-from nonsuch.system.permissions import (
-    create_private,
-    create_private_folder,
-    ensure_private_folder,
-    is_ours,
-)
 
 PREFIX = "nonsuch-"
 LOCK = "owner.lock"
@@ -51,7 +46,7 @@ def temporary_folder(parent: Path | None = None) -> Iterator[Path]:
         remove_abandoned(parent)
         # On Windows, `tempfile` tries two billion names in a folder that it may not write.
         folder = parent.absolute() / f"{PREFIX}{secrets.token_hex(6)}"
-        create_private_folder(folder)
+        permissions.create_private_folder(folder)
     owner = os.getpid()
     try:
         with _hold_owner_lock(folder):
@@ -68,8 +63,9 @@ def kept_folder(folder: Path) -> Iterator[Path]:
     Raises `LocalError` if it is not writable, or if another network uses it.
     """
     with as_local_error(f"cannot use {folder}"):
-        ensure_private_folder(folder)
-        create_private(probe := draft_path(folder / KEPT_LOCK)).close()  # Before any node starts.
+        permissions.ensure_private_folder(folder)
+        probe = draft_path(folder / KEPT_LOCK)
+        permissions.create_private(probe).close()  # Before any node starts.
         discard(probe)
         handle = try_lock_file(folder / KEPT_LOCK, is_private=True)
     if handle is None:
@@ -104,7 +100,7 @@ def remove_abandoned(parent: Path) -> None:
 
 def _is_abandoned(lock: Path) -> bool:
     with contextlib.suppress(OSError):
-        if is_ours(lock.parent) and is_ours(lock):
+        if permissions.is_ours(lock.parent) and permissions.is_ours(lock):
             with lock.open("r+b") as file:
                 return try_lock(file.fileno())
     return False

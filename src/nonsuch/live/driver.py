@@ -171,12 +171,12 @@ class Node:
         if self._ready is not None and not self._ending.is_set():
             self._ready(self)
         if self._journal is not None:
-            await self._run_unless_stopped(self._watch_journal(self._journal))
+            await self._run_unless_stopped(self._watch_journal_file(self._journal))
         await self._ending.wait()
         self.deliver((node.Stopping(),))
         await self._wait_for_commits()
 
-    async def _watch_journal(self, journal: Journal) -> None:
+    async def _watch_journal_file(self, journal: Journal) -> None:
         """Notice that the journal was moved or changed, also while nothing is written."""
         from nonsuch.live.journal import CHECK_SECONDS
 
@@ -239,7 +239,7 @@ class Node:
                 if self._check:
                     node.check_invariants(self.core)
                 self._effects.add(effects)
-            self._flush_effects(now)
+            self._commit_and_send(now)
             if len(self._effects.waiting) > EFFECTS_WAITING_MAX and not self._is_paused:
                 self._pause_reading()
             self._set_timer()
@@ -297,7 +297,7 @@ class Node:
 
     # Effects out.
 
-    def _flush_effects(self, now: float) -> None:
+    def _commit_and_send(self, now: float) -> None:
         """Plan a commit if effects wait for one, and send the messages."""
         if self._is_committing:
             self._is_busy = True

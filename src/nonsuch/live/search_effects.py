@@ -102,39 +102,39 @@ class Searches:
             runner = self._one_thread
         if isinstance(runner, ThreadSearches) and _is_tiny_search(effect):
             self._tiny[effect.task] = effect
-            self._begin_tally(effect, lambda: 0)
+            self._begin_hash_count(effect, lambda: 0)
             if not self._is_tiny_due:
                 self._is_tiny_due = True
                 loop.call_soon(self._run_tiny_searches)
             return
         running = runner.start(effect.puzzle, effect.nonces, effect.goal)
         self._running[effect.task] = running
-        self._begin_tally(effect, lambda: running.snapshot().hashes)
+        self._begin_hash_count(effect, lambda: running.snapshot().hashes)
         running.outcome.add_done_callback(on_done)
         if self._timer is None:
             self._timer = loop.call_later(ADVANCED_SECONDS, self._on_timer)
 
-    def _begin_tally(self, effect: Search, hashes: Callable[[], int]) -> None:
+    def _begin_hash_count(self, effect: Search, hashes: Callable[[], int]) -> None:
         if self._tally is not None:
             self._tally.begin(effect, hashes)
 
-    def _end_tally(self, task: int, hashes: int | None = None) -> None:
+    def _end_hash_count(self, task: int, hashes: int | None = None) -> None:
         if self._tally is not None:
             self._tally.end(task, hashes)
 
     def _run_tiny_searches(self) -> None:
         """The core's messages about all these results leave together."""
-        self._deliver(self._tiny_results(monotonic() + TINY_TURN_SECONDS))
+        self._deliver(self._run_tiny_until(monotonic() + TINY_TURN_SECONDS))
         self._is_tiny_due = bool(self._tiny)
         if self._tiny:
             asyncio.get_running_loop().call_soon(self._run_tiny_searches)
 
-    def _tiny_results(self, until: float) -> Iterator[Searched]:
+    def _run_tiny_until(self, until: float) -> Iterator[Searched]:
         """The core may start or cancel searches after each of them."""
         while self._tiny and monotonic() < until:
             effect = self._tiny.pop(next(iter(self._tiny)))
             searched = _search_inline(effect)
-            self._end_tally(effect.task, searched.stop - effect.nonces.start)
+            self._end_hash_count(effect.task, searched.stop - effect.nonces.start)
             yield searched
 
     def _on_timer(self) -> None:
@@ -152,7 +152,7 @@ class Searches:
 
     def cancel(self, task: int) -> None:
         """Stop a search; the core gets no more events of it."""
-        self._end_tally(task)
+        self._end_hash_count(task)
         self._tiny.pop(task, None)
         self._reported.pop(task, None)
         running = self._running.pop(task, None)
@@ -167,7 +167,7 @@ class Searches:
         if error is not None:
             self._fail(error)
         else:
-            self._end_tally(effect.task, future.result().hashes)
+            self._end_hash_count(effect.task, future.result().hashes)
             self._deliver([_searched_event(effect, future.result())])
 
     def close(self) -> None:

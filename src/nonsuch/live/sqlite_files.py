@@ -113,9 +113,8 @@ def has_moved_frames(log: BinaryIO) -> bool:
     """Whether bytes are missing or were added in a log. SQLite ignores the frames behind them."""
     page_bytes, salts = _LOG.unpack(read_wal_header(log).ljust(_LOG.size, b"\0"))
     frame_bytes, at = _FRAME.size + page_bytes, _FRAME.size - 2 * len(salts)
-    return any(
-        (match.start() - at) % frame_bytes for match in re.finditer(re.escape(salts), log.read())
-    )
+    matches = re.finditer(re.escape(salts), log.read())
+    return any((match.start() - at) % frame_bytes for match in matches)
 
 
 def read_wal_header(log: BinaryIO) -> bytes:
@@ -204,7 +203,7 @@ _BELONGS = {_WRITE_AHEAD: _wal_belongs_to, _ROLLBACK: _rollback_belongs_to}
 
 def wal_path(database: Path) -> Path:
     """The path of a database's PATH-wal, which may not exist."""
-    return _side_file(database, _WRITE_AHEAD)
+    return _path_with_suffix(database, _WRITE_AHEAD)
 
 
 def has_damaged_log(database: Path) -> bool:
@@ -214,7 +213,7 @@ def has_damaged_log(database: Path) -> bool:
     return False
 
 
-def _side_file(database: Path, ending: str) -> Path:
+def _path_with_suffix(database: Path, ending: str) -> Path:
     return database.with_name(database.name + ending)
 
 
@@ -242,7 +241,7 @@ def put_stray_log_aside(database: Path, application: int) -> Path | None:
 
     Databases with another `application_id` belong to other programs: their logs stay.
     """
-    endings = [ending for ending in _BELONGS if _side_file(database, ending).exists()]
+    endings = [ending for ending in _BELONGS if _path_with_suffix(database, ending).exists()]
     if not endings or not database.exists():
         return None
     with lock_if_unused(database) as file:
@@ -251,7 +250,7 @@ def put_stray_log_aside(database: Path, application: int) -> Path | None:
         header = _read_header(file)
         if header and not header.startswith(application.to_bytes(4, "big"), _APPLICATION_AT):
             return None
-        with _side_file(database, endings[0]).open("rb") as log:
+        with _path_with_suffix(database, endings[0]).open("rb") as log:
             if _BELONGS[endings[0]](file, log):
                 return None
         return put_aside(database, endings[0])
@@ -270,7 +269,7 @@ def free_name(database: Path) -> Path:
     """A free name in the same folder, for a database that is to be replaced."""
     names = (database.with_name(f"{database.name}.old-{number}") for number in itertools.count(1))
     return next(
-        name for name in names if not any(_side_file(name, end).exists() for end in _ENDINGS)
+        name for name in names if not any(_path_with_suffix(name, end).exists() for end in _ENDINGS)
     )
 
 
@@ -283,11 +282,11 @@ def put_aside(database: Path, *endings: str, stays: bool = False) -> Path | None
     aside = free_name(database)
     move = _link_or_copy if stays else _rename_if_exists
     moved = [ending for ending in endings or _ENDINGS if move(database, aside, ending)]
-    return _side_file(aside, moved[0]) if moved else None
+    return _path_with_suffix(aside, moved[0]) if moved else None
 
 
 def _link_or_copy(database: Path, aside: Path, ending: str) -> bool:
-    old, new = _side_file(database, ending), _side_file(aside, ending)
+    old, new = _path_with_suffix(database, ending), _path_with_suffix(aside, ending)
     if not old.exists():
         return False
     try:
@@ -303,7 +302,7 @@ def _link_or_copy(database: Path, aside: Path, ending: str) -> bool:
 
 def _rename_if_exists(database: Path, aside: Path, ending: str) -> bool:
     try:
-        replace(_side_file(database, ending), _side_file(aside, ending))
+        replace(_path_with_suffix(database, ending), _path_with_suffix(aside, ending))
     except FileNotFoundError:
         return False
     return True
@@ -312,4 +311,4 @@ def _rename_if_exists(database: Path, aside: Path, ending: str) -> bool:
 def remove_logs(database: Path) -> None:
     """Delete what SQLite had beside a database that was replaced by another file."""
     for ending in filter(None, _ENDINGS):
-        remove(_side_file(database, ending))
+        remove(_path_with_suffix(database, ending))

@@ -141,7 +141,7 @@ class Network:
         first = b"" if connection.is_heard else data
         connection.is_heard = True
         if not (first and self._dialer.rejects_service(connection, first)):
-            self._on_reads(connection, _split_into_reads(connection.wire, data), first)
+            self._on_bytes(connection, _split_into_reads(connection.wire, data), first)
 
     def ended(self, connection: Connection) -> bool:
         """The peer will send no more bytes. Returns whether the connection stays open."""
@@ -149,12 +149,12 @@ class Network:
             return False
         wire = connection.wire
         if isinstance(wire, HalfClosable):
-            self._on_reads(connection, (wire.end,))
+            self._on_bytes(connection, (wire.end,))
             if not connection.has_tls:
                 self._poll_half_closed(connection)
                 return True
         # The transport closes after this call. Over TLS, some of the peer's bytes may still wait.
-        self._serve_peer(connection, math.inf)
+        self._deliver_peer_backlog(connection, math.inf)
         return False
 
     def _poll_half_closed(self, connection: Connection) -> None:
@@ -166,7 +166,7 @@ class Network:
         else:
             asyncio.get_running_loop().call_later(POLL_SECONDS, self._poll_half_closed, connection)
 
-    def _on_reads(self, connection: Connection, reads: Sequence[Read], first: bytes = b"") -> None:
+    def _on_bytes(self, connection: Connection, reads: Sequence[Read], first: bytes = b"") -> None:
         """Handle a single message at once, as most come, and more of them in turns."""
         if connection.waiting is not None:
             connection.waiting.reads.extend(reads)
@@ -174,11 +174,11 @@ class Network:
         messages = self._decode_bytes(connection, reads[0], first)
         if len(reads) > 1 or len(messages) > 1:
             connection.waiting = Unhandled(deque(messages), deque(reads[1:]))
-            self._serve_peer(connection, TURN_SECONDS)
+            self._deliver_peer_backlog(connection, TURN_SECONDS)
         elif messages:
             self._deliver((Received(connection.number, messages[0]),))
 
-    def _serve_peer(self, connection: Connection, seconds: float) -> None:
+    def _deliver_peer_backlog(self, connection: Connection, seconds: float) -> None:
         """Work for this peer for `seconds`, and leave the rest for its next turn."""
         waiting = connection.waiting
         until = monotonic() + seconds
@@ -186,7 +186,7 @@ class Network:
             if not waiting.messages:
                 waiting.messages.extend(self._decode_bytes(connection, waiting.reads.popleft()))
             if waiting.messages:
-                self._deliver(_messages_until(connection.number, waiting.messages, until))
+                self._deliver(_pop_messages_until(connection.number, waiting.messages, until))
             if any(waiting) and monotonic() > until:
                 connection.hold()
                 if not self._busy:
@@ -202,7 +202,7 @@ class Network:
         connection = self._busy.popleft()
         if self._busy:
             asyncio.get_running_loop().call_soon(self._serve_next_busy_peer)
-        self._serve_peer(connection, TURN_SECONDS)
+        self._deliver_peer_backlog(connection, TURN_SECONDS)
         if connection.waiting is None and not self._is_paused:
             connection.go_on()
 
@@ -322,7 +322,7 @@ def _split_into_reads(wire: Wire, data: bytes) -> Sequence[Read]:
     return (*(partial(feed, piece) for piece in pieces), partial(wire.feed, last))
 
 
-def _messages_until(number: int, messages: deque[object], until: float) -> Iterator[Received]:
+def _pop_messages_until(number: int, messages: deque[object], until: float) -> Iterator[Received]:
     """The next messages of this peer, at least one, up to this time."""
     while messages:
         yield Received(number, messages.popleft())

@@ -31,19 +31,11 @@ import socket
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
+from nonsuch import node
 from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.live.sockets.interfaces import SockAddress, look_up
 from nonsuch.live.tcp import reason_of
-from nonsuch.node import (
-    DATAGRAM_BYTES_MAX,
-    STRANGER,
-    Backoff,
-    Connected,
-    Erred,
-    Event,
-    Received,
-    Wire,
-)
+from nonsuch.node import Backoff, Connected, Erred, Event, Received, Wire
 from nonsuch.system.sockets import SHARED, SHARES_PORT, bound_socket
 
 PEERS_MAX = 1024
@@ -134,9 +126,7 @@ class DatagramNetwork:
         self._deliver = deliver
         self._datagrams = datagrams
         self._wire = datagrams.wire()
-        self._peers = [
-            _Peer(number, host, port) for number, (host, port) in enumerate(datagrams.peers, 1)
-        ]
+        self._peers = [_Peer(number, *address) for number, address in enumerate(datagrams.peers, 1)]
         self._numbers: dict[tuple[object, object], int] = {}
         self._socket: socket.socket | None = None
         self._watched: dict[socket.socket, _Peer | None] = {}
@@ -146,7 +136,7 @@ class DatagramNetwork:
         # By port: set when an unknown address sends from it, because a peer may have moved there.
         self._stranger_heard: dict[object, asyncio.Event] = {}
         # One byte longer than allowed, to notice datagrams that are too long.
-        self._buffer = memoryview(bytearray(DATAGRAM_BYTES_MAX + 1))
+        self._buffer = memoryview(bytearray(node.DATAGRAM_BYTES_MAX + 1))
 
     @property
     def addresses(self) -> list[tuple[str, int]]:
@@ -216,7 +206,7 @@ class DatagramNetwork:
             if addresses and peer.address not in addresses:
                 pauses.reset()
                 self._set_peer_address(peer, addresses[0])
-                self._send_last_datagram(peer)
+                self._resend_last_datagram(peer)
             pause = pauses.next_seconds(random.random())
             seconds = pause if addresses else min(pause, UNKNOWN_SECONDS_MAX)
             await self._wait_for_next_look_up(seconds, stranger_heard)
@@ -232,7 +222,7 @@ class DatagramNetwork:
     def _set_peer_address(self, peer: _Peer, address: SockAddress) -> None:
         moved, peer.address = peer.address is not None, address
         if moved:  # Another peer may have its old address now.
-            pairs = ((node.address, node.number) for node in self._peers)
+            pairs = ((other.address, other.number) for other in self._peers)
             self._numbers = {at[:2]: number for at, number in pairs if at is not None}
         else:
             self._numbers[address[0], address[1]] = peer.number
@@ -280,9 +270,9 @@ class DatagramNetwork:
             except OSError:
                 self._on_send_refused(owner)
                 continue
-            number = self._numbers.get(source[:2], STRANGER)
+            number = self._numbers.get(source[:2], node.STRANGER)
             if owner is None:
-                self._on_common_datagram(number, source[1])
+                self._detect_address_change(number, source[1])
             events += self._decode_to_events(number, count)
         if events:
             self._deliver(events)
@@ -291,11 +281,11 @@ class DatagramNetwork:
         """No program has received the last datagram: send it again later."""
         if peer is not None and peer.resend_timer is None:
             loop = asyncio.get_running_loop()
-            peer.resend_timer = loop.call_later(RESEND_SECONDS, self._send_last_datagram, peer)
+            peer.resend_timer = loop.call_later(RESEND_SECONDS, self._resend_last_datagram, peer)
 
-    def _on_common_datagram(self, number: int, port: object) -> None:
+    def _detect_address_change(self, number: int, port: object) -> None:
         """The common socket got a datagram: perhaps the peer or this machine has moved."""
-        if number == STRANGER:
+        if number == node.STRANGER:
             if port in self._stranger_heard:
                 self._stranger_heard[port].set()
             return
@@ -305,7 +295,7 @@ class DatagramNetwork:
             self._renew_peer_socket(peer, peer.address)
 
     def _decode_to_events(self, number: int, count: int) -> Sequence[Event]:
-        if count > DATAGRAM_BYTES_MAX:
+        if count > node.DATAGRAM_BYTES_MAX:
             return (Erred(number, RemoteProtocolError.cost, "the datagram is too long"),)
         try:
             messages = self._wire.feed(bytes(self._buffer[:count]))
@@ -321,9 +311,9 @@ class DatagramNetwork:
         if data:
             peer = self._peers[number - 1]
             peer.last = data
-            self._send_last_datagram(peer)
+            self._resend_last_datagram(peer)
 
-    def _send_last_datagram(self, peer: _Peer) -> None:
+    def _resend_last_datagram(self, peer: _Peer) -> None:
         if peer.resend_timer is not None:
             peer.resend_timer.cancel()
             peer.resend_timer = None

@@ -11,12 +11,8 @@ import secrets
 import socket
 from contextlib import suppress
 
-from nonsuch.system.durable_files import (
-    first_bytes,
-    state_folder,
-    write_private,
-    write_private_once,
-)
+from nonsuch.system import durable_files
+from nonsuch.system.durable_files import first_bytes, state_folder
 from nonsuch.system.permissions import ensure_private_folder
 
 PERSON_BYTES = 16
@@ -47,10 +43,10 @@ def own_user_secret() -> str:
     with suppress(OSError, ValueError):
         ensure_private_folder(file.parent)
         if not file.exists():
-            write_private_once(file, new.encode())
+            durable_files.write_private_once(file, new.encode())
         saved = first_bytes(file, FILE_BYTES_MAX).decode("ascii", "replace").strip()
         saved = saved[:PERSON_CHARACTERS_MAX]
         if saved.isalnum():
             return saved
-        write_private(file, new.encode())  # The file is damaged.
+        durable_files.write_private(file, new.encode())  # The file is damaged.
     return new

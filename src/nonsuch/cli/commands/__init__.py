@@ -43,10 +43,10 @@ class _StderrLogHandler(logging.Handler):
     """Writes each record of the package's log as a dim line on standard error."""
 
     def emit(self, record: logging.LogRecord) -> None:
-        errors.print(f"nonsuch: {_format_message(record.getMessage())}", dim=True)
+        errors.print(f"nonsuch: {_format_stderr_text(record.getMessage())}", dim=True)
 
 
-def _format_message(message: str) -> str:
+def _format_stderr_text(message: str) -> str:
     """A message may name any command, also if `solve` has started without their list."""
     from nonsuch.cli.commands.command_list import own_networks
 
@@ -115,5 +115,5 @@ def _describe_os_error(error: OSError) -> str:
 
 def _print_error(message: str) -> int:
     # The message may contain a peer's text, such as the reason why a pool refuses a miner.
-    print(f"nonsuch: {_format_message(' '.join(message.split()))}", file=sys.stderr)
+    print(f"nonsuch: {_format_stderr_text(' '.join(message.split()))}", file=sys.stderr)
     return EXIT_BAD_INPUT

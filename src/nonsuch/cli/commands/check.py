@@ -151,7 +151,7 @@ def check(
         if submissions is not None:
             example = f"-- {programs.PYTHON} miner.py"
             raise LocalError(f"--submissions needs a command: add one, such as {example}")
-        _print_steps(order)
+        _list_steps_and_points(order)
         return 0
     _validate_program(command[0], is_class=submissions is not None)
     if submissions is not None:
@@ -175,7 +175,7 @@ def check(
     reports: list[CheckReport] = []
 
     async def work() -> None:
-        on_result = (lambda _: None) if json else partial(_print_step, order)
+        on_result = (lambda _: None) if json else partial(_print_step_result, order)
         reports.append(await checked(order, on_result))
 
     with sweeping_on_exit():
@@ -223,19 +223,18 @@ def _parse_weight(item: str) -> tuple[str, float]:
     return name.strip(), points
 
 
-def _print_steps(order: CheckOrder) -> None:
+def _list_steps_and_points(order: CheckOrder) -> None:
     width = max(len(step.name) for step in order.steps) + 2
     for step in order.steps:
-        points = (
-            f"{order.weights.get(step.name, step.weight):g}" if order.requires(step) else "advice"
-        )
+        weight = order.weights.get(step.name, step.weight)
+        points = f"{weight:g}" if order.requires(step) else "advice"
         condition = f" (only with {step.only_with})" if step.only_with else ""
         output.print(f"{points:8}{step.name:{width}}{step.claim}{condition}")
     words = " ".join(["COMMAND", *order.role.arguments])
     output.print(f"\n`{order.typed} -- COMMAND` starts: {words}")
 
 
-def _print_step(order: CheckOrder, result: Result) -> None:
+def _print_step_result(order: CheckOrder, result: Result) -> None:
     if result.verdict is not Verdict.SKIPPED:
         step = f"{result.step:{max(len(listed.name) for listed in order.steps) + 2}}"
         _print_verdict(result.verdict, step, result.text or result.claim, details(result))

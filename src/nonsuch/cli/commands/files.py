@@ -69,7 +69,7 @@ def files(
     Example: nonsuch files form.py
     """
     if name is None:
-        _print_samples()
+        _list_sample_files()
         return 0
     sample, path = _find_sample(name), to / name
     first_line = programs.shebang_line() if sample.is_program else b""
@@ -85,7 +85,7 @@ def files(
     return 0
 
 
-def _print_samples() -> None:
+def _list_sample_files() -> None:
     output.print(align_columns([(name, sample.summary) for name, sample in SAMPLES.items()]))
     output.print(f"\n`{program()} files NAME` writes one into this folder.")
 

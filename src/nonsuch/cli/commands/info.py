@@ -153,9 +153,8 @@ def _gather_info(cases: list[Case], search: Comparison | None = None) -> _Info:
     except KernelUnavailable as reason:
         facts.fallback = str(reason)
     try:
-        facts.gpus = [
-            _measure_gpu(number, gpu, cases) for number, gpu in enumerate(list_adapters(), 1)
-        ]
+        adapters = list_adapters()
+        facts.gpus = [_measure_gpu(number, gpu, cases) for number, gpu in enumerate(adapters, 1)]
         facts.no_gpu = None if facts.gpus else NO_ADAPTER
     except KernelUnavailable as reason:
         facts.no_gpu = str(reason)

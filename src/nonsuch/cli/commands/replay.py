@@ -10,18 +10,9 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from nonsuch import LocalError, registry
-from nonsuch.cli import options
+from nonsuch.cli import dashboards, options
 from nonsuch.cli.access import read_token
-from nonsuch.cli.dashboards import (
-    HEADLESS_USELESS,
-    Aliases,
-    DashboardPort,
-    DashboardServer,
-    Headless,
-    Host,
-    Printer,
-    observation_printer,
-)
+from nonsuch.cli.dashboards import HEADLESS_USELESS, DashboardServer, Printer, observation_printer
 from nonsuch.cli.options import argument, option
 from nonsuch.live.run import run_until_signal
 from nonsuch.text.formatting import format_count, format_duration
@@ -37,11 +28,11 @@ def replay(
     context: typer.Context,
     file: Annotated[Path, argument("FILE", "Recording from `up --record` or from a dashboard")],
     speed: Annotated[float, option("N", "Speed, as a multiple of real time")] = 1.0,
-    port: DashboardPort = None,
-    host: Host = "127.0.0.1",
-    alias: Aliases = None,
+    port: dashboards.DashboardPort = None,
+    host: dashboards.Host = "127.0.0.1",
+    alias: dashboards.Aliases = None,
     token_file: options.OwnTokenFile = None,
-    headless: Headless = False,
+    headless: dashboards.Headless = False,
     json: options.JsonLines = False,
 ) -> int:
     """The dashboard shows any moment of the recording, at any speed, forward and back.
@@ -65,15 +56,15 @@ def replay(
         say(recording.damage)
     if headless:
         options.refuse_useless(context, HEADLESS_USELESS)
-        run_until_signal(lambda: _print_in_real_time(recording, speed, json=json))
+        run_until_signal(lambda: _replay_as_text(recording, speed, json=json))
     else:
         access = Access(host, tuple(alias or ()), read_token(token_file))
-        dashboards = DashboardServer(access, port, say)
-        run_until_signal(lambda: _serve_replay(recording, speed, dashboards, say))
+        server = DashboardServer(access, port, say)
+        run_until_signal(lambda: _serve_replay(recording, speed, server, say))
     return 0
 
 
-async def _print_in_real_time(recording: Recording, speed: float, *, json: bool) -> None:
+async def _replay_as_text(recording: Recording, speed: float, *, json: bool) -> None:
     print_event = observation_printer(recording.header.network, json=json)
     clock = asyncio.get_running_loop().time
     begin = clock()
@@ -110,9 +101,9 @@ async def _serve_page(
 
 
 def learn(
-    port: DashboardPort = None,
-    host: Host = "127.0.0.1",
-    alias: Aliases = None,
+    port: dashboards.DashboardPort = None,
+    host: dashboards.Host = "127.0.0.1",
+    alias: dashboards.Aliases = None,
     token_file: options.OwnTokenFile = None,
 ) -> int:
     """The lesson explains proof of work: hashes, nonces, a blockchain, and consensus among peers.

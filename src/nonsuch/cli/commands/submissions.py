@@ -198,7 +198,7 @@ def _progress_line(marking: Marking, submission: Submission) -> str:
     ) + (f"; see {', '.join(steps)}" if steps else "")
 
 
-def _review_notes(rows: Sequence[Mark]) -> Iterable[str]:
+def _notes_for_teacher(rows: Sequence[Mark]) -> Iterable[str]:
     kinds = {
         "Handed in, but without a mark": [
             row for row in rows if row.points is None and row.verdict != MISSING
@@ -227,7 +227,7 @@ def _print_summary(marking: Marking, table: Path | None, advice: str) -> None:
     counts = Counter(row.verdict for row in marks.rows)
     tally = ", ".join(f"{count} {verdict}" for verdict, count in counts.most_common())
     output.print(f"\n{plural(len(marks.rows), 'row')}: {tally}.")
-    for line in _review_notes(marks.rows):
+    for line in _notes_for_teacher(marks.rows):
         output.print(printable(line))
     if marks.remarks:
         output.print(f"Read the {plural(len(marks.remarks), 'remark')} at the beginning.")

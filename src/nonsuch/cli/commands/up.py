@@ -17,19 +17,9 @@ import msgspec
 import typer
 
 from nonsuch import LocalError, registry
-from nonsuch.cli import EXIT_SIGNAL, importing, options
+from nonsuch.cli import EXIT_SIGNAL, dashboards, importing, options
 from nonsuch.cli.access import read_token
-from nonsuch.cli.dashboards import (
-    HEADLESS_USELESS,
-    Aliases,
-    DashboardPort,
-    DashboardServer,
-    Headless,
-    Host,
-    Printer,
-    new_token,
-    observation_printer,
-)
+from nonsuch.cli.dashboards import HEADLESS_USELESS, DashboardServer, Printer, observation_printer
 from nonsuch.cli.options import flag, option
 from nonsuch.fleets.base import ControlledFleet
 from nonsuch.fleets.localhost import LocalHost
@@ -123,11 +113,11 @@ def up(
     own_node: Annotated[
         Path | None, option("FILE", "Python file whose class Node changes a simulated node")
     ] = None,
-    port: DashboardPort = None,
-    host: Host = "127.0.0.1",
-    alias: Aliases = None,
+    port: dashboards.DashboardPort = None,
+    host: dashboards.Host = "127.0.0.1",
+    alias: dashboards.Aliases = None,
     token_file: options.OwnTokenFile = None,
-    headless: Headless = False,
+    headless: dashboards.Headless = False,
     json: options.JsonLines = False,
     demo: Annotated[
         bool, flag("One job while miners come and go, and its answer", "--demo")
@@ -151,14 +141,14 @@ def up(
     options.refuse_useless(context, _useless_options(kind, headless=headless))
     say = Printer(json=json)
     block_seconds = kind.plan.block.virtual if sim else kind.plan.block.real
-    observer = _exit_printer(say)
+    observer = _node_exit_printer(say)
     if headless or json:
         observer = observation_printer(network, json=json, block_seconds=block_seconds, virtual=sim)
     observer = _demo_step_printer(say) if demo and not json else observer
-    dashboards = None
+    server = None
     if not headless:
-        access = Access(host, tuple(alias or ()), token or new_token(host), control)
-        dashboards = DashboardServer(access, port, say, makes_token=not token)
+        access = Access(host, tuple(alias or ()), token or dashboards.new_token(host), control)
+        server = DashboardServer(access, port, say, makes_token=not token)
     # Recordings from the dashboard never go to the temporary folder.
     recordings = Path.cwd() if data is None else data
 
@@ -186,7 +176,7 @@ def up(
         if not count:
             typed_threads = threads if options.is_typed(context, "threads") else None
             count, node_threads = _default_nodes_and_threads(typed_threads)
-        _validate_nodes(count, device)
+        _validate_nodes_and_gpu(count, device)
         local = LocalHost(
             folder,
             kind.plan.port,
@@ -205,10 +195,10 @@ def up(
     with (
         contextlib.nullcontext(recordings) if sim else _open_data_folder(data, say) as folder,
         # Before any node starts, because the port can be in use.
-        contextlib.nullcontext() if dashboards is None else dashboards.port_taken(),
+        contextlib.nullcontext() if server is None else server.port_taken(),
     ):
         make = simulation if sim else partial(processes, folder)
-        run_until_signal(lambda: _run_fleet(make, record, dashboards, say, token))
+        run_until_signal(lambda: _run_fleet(make, record, server, say, token))
     return 0
 
 
@@ -244,7 +234,7 @@ def _useless_options(kind: type[ControlledFleet], *, headless: bool) -> dict[str
     return {name: why for name, why in useless.items() if name not in kind.uses}
 
 
-def _exit_printer(say: Printer) -> Observer:
+def _node_exit_printer(say: Printer) -> Observer:
     """A function that prints which processes ended by themselves; the dashboard shows the rest."""
     ended = event_name(ProcessEnded)
 
@@ -291,7 +281,7 @@ def _default_nodes_and_threads(threads: int | None) -> tuple[int, int]:
     return math.ceil(processors / threads), threads
 
 
-def _validate_nodes(nodes: int, device: str | None) -> None:
+def _validate_nodes_and_gpu(nodes: int, device: str | None) -> None:
     if nodes > NODES_MAX:
         raise LocalError(
             f"{nodes} processes are too many for one machine: use at most {NODES_MAX}, or --sim"
@@ -313,7 +303,7 @@ def _open_data_folder(data: Path | None, say: Printer) -> Iterator[Path]:
 async def _run_fleet(
     make: Callable[[], ControlledFleet],
     record: Path | None,
-    dashboards: DashboardServer | None,
+    server: DashboardServer | None,
     say: Printer,
     token: str,
 ) -> None:
@@ -324,10 +314,10 @@ async def _run_fleet(
 
     async def open_dashboard() -> None:
         nonlocal served
-        if dashboards is not None:
+        if server is not None:
             with importing():  # This takes about as long as the first node needs to start.
                 import_module("nonsuch.web.server")
-            served = await dashboards.open(fleet.feed, fleet, fleet.mining(token))
+            served = await server.open(fleet.feed, fleet, fleet.mining(token))
 
     try:
         if record is not None:
@@ -335,8 +325,8 @@ async def _run_fleet(
         say(fleet.about().title)
         await fleet.start(open_dashboard)  # This can take seconds.
         _print_nodes(fleet, say)
-        if dashboards is not None and served is not None:
-            dashboards.announce(served, *([] if fleet.about().control else [READ_ONLY]))
+        if server is not None and served is not None:
+            server.announce(served, *([] if fleet.about().control else [READ_ONLY]))
         say("Ctrl-C stops it")
         await fleet.run()
     finally:

@@ -75,7 +75,7 @@ def verify(
             "add --nonce N: the nonce to check, and leave it out of the message; for a block or a"
             " mail that has its own, add --preset bitcoin or --preset hashcash"
         )
-    function, claimed = _split_hash_option(hashes or [])
+    function, claimed = _hash_name_and_digest(hashes or [])
     wanted = TargetOptions(zeros, zero_bits, bits, target, difficulty, begins, least, equals, ends)
     if template is None:
         mail = preset == "hashcash"
@@ -96,7 +96,7 @@ def verify(
     return 0 if _first_valid_verdict(verdicts).report.valid else EXIT_NO
 
 
-def _split_hash_option(values: list[str]) -> tuple[str | None, str | None]:
+def _hash_name_and_digest(values: list[str]) -> tuple[str | None, str | None]:
     """The last name and the last hash among the values of --hash."""
     last = {re.fullmatch(_CLAIM, value.strip()) is not None: value for value in values}
     # An invalid name is refused before the command waits for standard input.
@@ -135,7 +135,7 @@ def _verify_subject(
     own = None if document is None else document.claim(subject.message)
     if own is None or nonce not in (None, own[0]):
         task = PuzzleTask.to_verify(subject, wanted)
-        return _verify_nonce(task, _chosen_nonce(subject, nonce), claimed)
+        return _verify_nonce(task, _typed_or_embedded_nonce(subject, nonce), claimed)
     if subject.is_stamp:
         return _verify_stamp(subject, claimed, wanted)
     # A finished text is checked as it is, with the target that it names.
@@ -143,7 +143,7 @@ def _verify_subject(
     return ProofVerdict.of(task, as_written(own[0], task.puzzle), claimed or own[1] or None)
 
 
-def _chosen_nonce(subject: Subject, typed: str | None) -> str:
+def _typed_or_embedded_nonce(subject: Subject, typed: str | None) -> str:
     if typed is not None:
         return typed
     nonce_of = subject.preset.nonce_of
@@ -173,7 +173,7 @@ def _verify_block(
     subject: Subject, raw: bytes, nonce: str | None, claimed: str | None, wanted: TargetOptions
 ) -> ProofVerdict:
     puzzle = subject.puzzle
-    number = parse_nonce(_chosen_nonce(subject, nonce), "--nonce", puzzle.nonce.count)
+    number = parse_nonce(_typed_or_embedded_nonce(subject, nonce), "--nonce", puzzle.nonce.count)
     # The id in the JSON says nothing about another nonce or function.
     is_usual = puzzle == subject.preset.build(subject.message)
     if claimed is None and is_usual and puzzle.preimage(number).startswith(subject.message):

@@ -20,16 +20,9 @@ from pathlib import Path
 from typing import BinaryIO
 
 from nonsuch.errors import LocalError
-from nonsuch.live.journal import sqlite_format
+from nonsuch.live.journal import lines, sqlite_format
 from nonsuch.live.journal.file import JournalChanged, JournalFile, fault_text, replacing, write_new
-from nonsuch.live.journal.lines import (
-    Damaged,
-    JournalEntry,
-    Reader,
-    Unreadable,
-    has_header,
-    json_string,
-)
+from nonsuch.live.journal.lines import Damaged, JournalEntry, Reader, Unreadable
 from nonsuch.live.sqlite_files import free_name, put_aside, wal_path
 from nonsuch.node import Persist
 from nonsuch.system.files import remove, replace, sync_folder
@@ -90,7 +83,7 @@ class Journal:
             ensure_private_folder(self._real_path.parent)
             self._validate_path()
             stack.enter_context(claimed(self._real_path))
-            file = stack.enter_context(self._convert_sqlite(owner) or open_locked(self._real_path))
+            file = stack.enter_context(self._migrate_sqlite(owner) or open_locked(self._real_path))
             self.owner = self._read_or_write_header(file, owner)
             self._file = JournalFile(path, file, self.owner)
             self._resources = stack.pop_all()
@@ -106,7 +99,7 @@ class Journal:
         try:
             yield
         except sqlite_format.LogDamaged as error:
-            raise self._mendable_damage(f"{cannot}: {error}, and later commits are lost") from None
+            raise self._damage_error(f"{cannot}: {error}, and later commits are lost") from None
         except Damaged as error:
             raise JournalDamaged(f"{cannot}: {error}", self.path) from None
         except Unreadable as error:
@@ -118,7 +111,7 @@ class Journal:
             kind = JournalWithoutLocks if error.strerror == NO_LOCKS else LocalError
             raise kind(f"{cannot}: {fault_text(error)}") from None
 
-    def _mendable_damage(self, why: str) -> JournalDamaged:
+    def _damage_error(self, why: str) -> JournalDamaged:
         mend = f"nonsuch journal mend {quote(str(self.path))}"
         return JournalDamaged(why, self.path, f"keep the commits before the damage ({mend})")
 
@@ -131,16 +124,16 @@ class Journal:
         if not all(os.access(path, os.W_OK) for path in (self._real_path, self._real_path.parent)):
             raise PermissionError
         if not self._real_path.stat().st_size:
-            self._warn_empty("was an empty file")
+            self._warn_of_empty_journal("was an empty file")
 
-    def _warn_empty(self, why: str) -> None:
+    def _warn_of_empty_journal(self, why: str) -> None:
         _log.warning(
             f"the journal {self.path} {why}, and this node starts without records. If it had some,"
             " stop the node and restore a copy"
             f" (nonsuch journal restore COPY {quote(str(self.path))})"
         )
 
-    def _convert_sqlite(self, owner: str) -> BinaryIO | None:
+    def _migrate_sqlite(self, owner: str) -> BinaryIO | None:
         """Write a journal of an earlier release in today's format, and return it locked."""
         if not sqlite_format.is_sqlite(self._real_path):
             return None
@@ -149,7 +142,7 @@ class Journal:
             sqlite_format.lock_unused(self._real_path) as old,
             sqlite_format.merged_copy(self._real_path, old, folder) as (copy, contents),
         ):
-            self._validate_owner(contents.owner, owner)
+            self._validate_node_kind(contents.owner, owner)
             owner = contents.owner or owner
             entries = [
                 JournalEntry(entry.subject, self._reencode_record(entry, number, owner))
@@ -178,7 +171,7 @@ class Journal:
         except DECODING_ERRORS as error:
             raise self._decode_error(error, f"record {number}", owner) from None
 
-    def _validate_owner(self, recorded: str, owner: str) -> None:
+    def _validate_node_kind(self, recorded: str, owner: str) -> None:
         if owner and recorded not in ("", owner):
             raise LocalError(
                 f"{self.path} is the journal of a {recorded}, and this node is a {owner}:"
@@ -188,19 +181,19 @@ class Journal:
     def _read_or_write_header(self, file: BinaryIO, owner: str) -> str:
         """Read the first line, or write it in a new file. Returns the kind of node in it."""
         is_empty = not os.fstat(file.fileno()).st_size
-        self._move_old_log_aside(is_empty=is_empty)
-        if not has_header(file):
+        self._move_old_wal_aside(is_empty=is_empty)
+        if not lines.has_header(file):
             if not is_empty:
                 self._was_cut = True
-                self._warn_empty("ended in its first line")
+                self._warn_of_empty_journal("ended in its first line")
             file.truncate(0)
             write_new(file, owner, ())
             sync_folder(self._real_path.parent)
         recorded = Reader(file).owner
-        self._validate_owner(recorded, owner)
+        self._validate_node_kind(recorded, owner)
         return recorded
 
-    def _move_old_log_aside(self, *, is_empty: bool) -> None:
+    def _move_old_wal_aside(self, *, is_empty: bool) -> None:
         """Rename the log of an earlier release's journal, which was here before this file."""
         log = wal_path(self._real_path)
         if not log.exists():
@@ -221,13 +214,13 @@ class Journal:
         Raises `LocalError` if one cannot be read: a pool must not forget a job.
         """
         with self._explain_io_errors("read"):
-            decode, lines = self._decode, self._file.read()
+            decode, kept = self._decode, self._file.read()
         records: list[object] = []
         try:
-            for _, _, record in lines:
+            for _, _, record in kept:
                 records.append(decode(record))
         except DECODING_ERRORS as error:
-            raise self._decode_error(error, f"line {lines[len(records)][0]}", self.owner) from None
+            raise self._decode_error(error, f"line {kept[len(records)][0]}", self.owner) from None
         return tuple(records)
 
     def _decode_error(self, error: Exception, position: str, owner: str) -> LocalError:
@@ -244,7 +237,7 @@ class Journal:
         encode = self._encode
         entries = [
             JournalEntry(
-                json_string(effect.subject),
+                lines.json_string(effect.subject),
                 None if effect.record is None else encode(effect.record),
                 effect.replaces,
             )
@@ -279,7 +272,7 @@ class Journal:
 
     def _io_error(self, verb: str, error: Exception) -> LocalError:
         if isinstance(error, Damaged):
-            return self._mendable_damage(f"the journal {self.path} is damaged: {error}")
+            return self._damage_error(f"the journal {self.path} is damaged: {error}")
         if isinstance(error, JournalChanged):
             return error
         return LocalError(f"cannot {verb} the journal {self.path}: {fault_text(error)}")

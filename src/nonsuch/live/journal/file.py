@@ -95,7 +95,7 @@ class JournalFile:
         """The lines that none has replaced."""
         if self._version is not None:
             return self._reread()
-        reader = self._adopt_file(self._file, *_read_with_version(self._file))
+        reader = self._adopt_file(self._file, *_stat_and_read(self._file))
         self.was_cut = bool(reader.unfinished) or reader.lacks_line_feed
         if reader.unfinished:
             _log.warning(
@@ -105,7 +105,7 @@ class JournalFile:
         return reader.kept()
 
     def _reread(self) -> list[KeptLine]:
-        same = self._read_if_same(self._file)
+        same = self._read_if_same_commits(self._file)
         if same is None:
             raise self._mark_failed(
                 "another program has written into it, so records may be missing. Start the node"
@@ -113,10 +113,10 @@ class JournalFile:
             )
         return self._adopt_file(self._file, *same).kept()
 
-    def _read_if_same(self, file: BinaryIO) -> tuple[Version, Reader] | None:
+    def _read_if_same_commits(self, file: BinaryIO) -> tuple[Version, Reader] | None:
         """Read a file; None unless it has exactly the commits of this journal."""
         with contextlib.suppress(Damaged, Unreadable):
-            version, reader = _read_with_version(file)
+            version, reader = _stat_and_read(file)
             if reader.checksum == self._checksum:
                 return version, reader
         return None
@@ -214,21 +214,21 @@ class JournalFile:
         """Return once the path names a file with all commits. Usually it takes one system call."""
         if self._failure:
             raise JournalChanged(self._failure)
-        if self._version is None or self._is_at_path():
+        if self._version is None or self._is_still_at_path():
             return
         stopwatch = Stopwatch()
-        while not self._is_at_path():
+        while not self._is_still_at_path():
             lines = self._reread()
             try:
                 self._restore_at_path(lines)
             except (BlockingIOError, FileNotFoundError):  # The other program is still at work.
                 time.sleep(RESTORE_PAUSE_SECONDS)
             except OSError as error:
-                raise self._fail_with_copy(lines, fault_text(error)) from None
-            if stopwatch.read() > RESTORE_SECONDS and not self._is_at_path():
-                raise self._fail_with_copy(lines, "another process uses that path now")
+                raise self._save_copy_and_fail(lines, fault_text(error)) from None
+            if stopwatch.read() > RESTORE_SECONDS and not self._is_still_at_path():
+                raise self._save_copy_and_fail(lines, "another process uses that path now")
 
-    def _is_at_path(self) -> bool:
+    def _is_still_at_path(self) -> bool:
         if KEEPS_OTHERS_OUT:
             return True  # And Windows may report the date of an open file late.
         try:
@@ -247,7 +247,7 @@ class JournalFile:
 
     def _restore_at_path(self, lines: list[KeptLine]) -> None:
         """Have the path name a locked file with these lines again."""
-        if self._is_at_path():
+        if self._is_still_at_path():
             return  # Only the file's date has changed.
         path = self._real_path()
         ensure_private_folder(path.parent)
@@ -255,7 +255,7 @@ class JournalFile:
             raise OSError(errno.EINVAL, "there is no regular file at that path")
         with contextlib.ExitStack() as stack:
             occupant = stack.enter_context(open_locked(path))
-            same = self._read_if_same(occupant)
+            same = self._read_if_same_commits(occupant)
             if same is None:
                 self._displace_other_file(lines, version_of(os.fstat(occupant.fileno())))
                 return
@@ -276,18 +276,17 @@ class JournalFile:
             f" records there again{renamed}. To move or restore a journal, first stop its node"
         )
 
-    def _fail_with_copy(self, lines: list[KeptLine], why: str) -> JournalChanged:
+    def _save_copy_and_fail(self, lines: list[KeptLine], why: str) -> JournalChanged:
         """The open file may have no name any more, and would be lost with this process."""
         cannot = f"it was moved, deleted or replaced, and cannot be written there again ({why})"
         for folder in (self._real_path().parent, None):
             with contextlib.suppress(OSError):
-                saved = (
-                    f"All its records are in {self._save_copy(lines, folder)}: restore that copy"
-                )
+                copy = self._write_rescue_copy(lines, folder)
+                saved = f"All its records are in {copy}: restore that copy"
                 return self._mark_failed(f"{cannot}. {saved}")
         return self._mark_failed(f"{cannot}. No copy can be written either: restore an earlier one")
 
-    def _save_copy(self, lines: list[KeptLine], folder: Path | None) -> Path:
+    def _write_rescue_copy(self, lines: list[KeptLine], folder: Path | None) -> Path:
         """Write a new file in this folder, or in the system's folder for temporary files."""
         handle, name = tempfile.mkstemp(prefix=f"{self._path.name}.saved-", dir=folder)
         with os.fdopen(handle, "wb", buffering=0) as file:
@@ -311,7 +310,7 @@ class JournalFile:
             self._file.close()
 
 
-def _read_with_version(file: BinaryIO) -> tuple[Version, Reader]:
+def _stat_and_read(file: BinaryIO) -> tuple[Version, Reader]:
     version = version_of(os.fstat(file.fileno()))  # First, so that it lacks a change meanwhile.
     reader = Reader(file)
     reader.read()

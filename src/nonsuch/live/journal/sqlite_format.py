@@ -27,18 +27,10 @@ from typing import BinaryIO, NamedTuple
 from zlib import crc32
 
 from nonsuch.errors import LocalError
+from nonsuch.live import sqlite_files
 from nonsuch.live.data_folders import temporary_folder
 from nonsuch.live.journal.lines import Damaged, JournalEntry, Unreadable, json_string
-from nonsuch.live.sqlite_files import (
-    has_damaged_log,
-    has_moved_frames,
-    lock_if_unused,
-    put_stray_log_aside,
-    read_wal_header,
-    wal_frames,
-    wal_path,
-    warn_of_stray_log,
-)
+from nonsuch.live.sqlite_files import read_wal_header, wal_frames, wal_path
 from nonsuch.system.files import open_file, remove, retry_while_in_use, sync
 from nonsuch.system.permissions import create_private
 
@@ -75,8 +67,8 @@ def is_sqlite(journal: Path) -> bool:
 @contextlib.contextmanager
 def lock_unused(journal: Path) -> Iterator[BinaryIO]:
     """Lock a journal while it is converted. Raises `BlockingIOError` if a node uses it."""
-    warn_of_stray_log(journal, APPLICATION_ID)
-    with lock_if_unused(journal) as file:
+    sqlite_files.warn_of_stray_log(journal, APPLICATION_ID)
+    with sqlite_files.lock_if_unused(journal) as file:
         # Another process may have converted it meanwhile.
         if file is None or not os.path.samestat(os.fstat(file.fileno()), journal.stat()):
             raise BlockingIOError
@@ -94,7 +86,7 @@ def merged_copy(
     with temporary_folder(folder) as temporary:
         new = temporary / "journal"
         try:
-            is_whole = _copy_with_log(file, wal_path(journal), new)
+            is_whole = _copy_with_wal(file, wal_path(journal), new)
             if not is_whole and not mends:
                 raise LogDamaged("the log beside it has changed")
             with contextlib.closing(sqlite3.connect(new)) as database:
@@ -117,7 +109,7 @@ def merged_copy(
         yield new, contents
 
 
-def _copy_with_log(file: BinaryIO, log: Path, new: Path) -> bool:
+def _copy_with_wal(file: BinaryIO, log: Path, new: Path) -> bool:
     """Copy a journal with its log, as they were at one moment. Returns whether the log is whole.
 
     A log can also look damaged because a node wrote while it was copied. Another try shows which it
@@ -125,7 +117,7 @@ def _copy_with_log(file: BinaryIO, log: Path, new: Path) -> bool:
     """
     is_damaged = False
     for _ in range(TRIES):
-        before = _read_log_header(log)
+        before = _wal_header_if_any(log)
         for path in (new, wal_path(new)):
             remove(path)
         file.seek(0)
@@ -133,8 +125,8 @@ def _copy_with_log(file: BinaryIO, log: Path, new: Path) -> bool:
             shutil.copyfileobj(file, copy)
         with contextlib.suppress(FileNotFoundError):  # A journal whose node has stopped has none.
             shutil.copyfile(log, wal_path(new))
-        if _read_log_header(log) == before:
-            put_stray_log_aside(new, APPLICATION_ID)
+        if _wal_header_if_any(log) == before:
+            sqlite_files.put_stray_log_aside(new, APPLICATION_ID)
             is_damaged = _merge_loses_commits(new)
             if not is_damaged:
                 return True
@@ -147,19 +139,19 @@ def _merge_loses_commits(journal: Path) -> bool:
     """Have SQLite merge the log. Returns whether it has left out commits."""
     if not wal_path(journal).exists():
         return False
-    if has_damaged_log(journal):
+    if sqlite_files.has_damaged_log(journal):
         return True
     with wal_path(journal).open("rb") as log:
         numbered = enumerate(wal_frames(log), 1)
         ends = [number for number, frame in numbered if frame is not None and frame.is_end]
-        if ends and has_moved_frames(log):
+        if ends and sqlite_files.has_moved_frames(log):
             return True
     with contextlib.closing(sqlite3.connect(journal)) as database:
         _, used, _ = database.execute("PRAGMA wal_checkpoint").fetchone()
     return bool(ends) and ends[-1] > used
 
 
-def _read_log_header(log: Path) -> bytes:
+def _wal_header_if_any(log: Path) -> bytes:
     with contextlib.suppress(FileNotFoundError), log.open("rb") as file:
         return read_wal_header(file)
     return b""
@@ -179,7 +171,7 @@ def _read_database(database: sqlite3.Connection) -> OldJournal:
         raise Damaged("its pages contradict each other")
     if "records" not in tables:
         return OldJournal("", [])
-    owner = _read_owner(database) if version == FORMAT_MAX else ""
+    owner = _read_node_kind(database) if version == FORMAT_MAX else ""
     return OldJournal(owner, list(_read_entries(database, has_seals=version == FORMAT_MAX)))
 
 
@@ -189,7 +181,7 @@ def _query_int(database: sqlite3.Connection, query: str) -> int:
     return number
 
 
-def _read_owner(database: sqlite3.Connection) -> str:
+def _read_node_kind(database: sqlite3.Connection) -> str:
     for owner, seal in database.execute("SELECT owner, seal FROM journal"):
         if isinstance(owner, str) and crc32(owner.encode()) == seal:
             return owner

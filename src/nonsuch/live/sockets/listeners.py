@@ -23,26 +23,13 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple, TypeVar, cast
 
 from nonsuch.errors import LocalError
-from nonsuch.live.sockets.connections import (
-    DIAL_SECONDS,
-    WRITE_BYTES_MAX,
-    Connection,
-    ConnectionHandler,
-    is_plaintext_peer,
-    reason_of,
-)
+from nonsuch.live.sockets import connections
+from nonsuch.live.sockets.connections import DIAL_SECONDS, Connection, ConnectionHandler, reason_of
 from nonsuch.live.sockets.outgoing import validate_port
 from nonsuch.node import Wire
 from nonsuch.protocols import service_detection
-from nonsuch.system.sockets import (
-    REUSE,
-    bound_socket,
-    check_unshared,
-    closed_socket_flags,
-    denied_as_taken,
-    error_text,
-    port_taken_advice,
-)
+from nonsuch.system import sockets
+from nonsuch.system.sockets import REUSE, bound_socket, error_text
 from nonsuch.text.addresses import HostPort, is_loopback, unmap_ipv4
 
 BACKLOG = 4096
@@ -86,7 +73,7 @@ class Listener:
     port: int
     wire: Callable[[], Wire]
     tls: ssl.SSLContext | None = None
-    write_bytes_max: int = WRITE_BYTES_MAX
+    write_bytes_max: int = connections.WRITE_BYTES_MAX
 
 
 class PendingTls(asyncio.Protocol):
@@ -207,7 +194,7 @@ class Listeners:
             server = await open_server(factory, listener.host, validate_port(listener.port))
         except (OSError, OverflowError, UnicodeError) as error:
             address = HostPort(listener.host, listener.port)
-            why = reason_of(error) + _port_advice(error, listener.port)
+            why = reason_of(error) + _advice_if_port_taken(error, listener.port)
             raise LocalError(f"cannot listen on {address}: {why}") from None
         names = [raw.getsockname()[:2] for raw in server.sockets]
         self._addresses |= dict.fromkeys(names)
@@ -257,7 +244,7 @@ class Listeners:
                     ssl_handshake_timeout=DIAL_SECONDS,
                 )
             except ssl.SSLError as error:
-                if is_plaintext_peer(error):
+                if connections.is_plaintext_peer(error):
                     again.send(service_detection.TLS_ALERT)
                     self._log_missing_tls(unmap_ipv4(again.getpeername()[0]))
 
@@ -280,8 +267,8 @@ async def open_server(
     async def listen() -> asyncio.Server:
         if host in ("::", "0.0.0.0"):
             return await loop.create_server(factory, sock=bind_to_all(host, port), backlog=BACKLOG)
-        check_unshared(host, port, socket.SOCK_STREAM)
-        with denied_as_taken():
+        sockets.check_unshared(host, port, socket.SOCK_STREAM)
+        with sockets.denied_as_taken():
             server = await loop.create_server(factory, host, port, backlog=BACKLOG)
         if not server.sockets:  # Event loops skip an address whose socket the system refuses.
             server.close()
@@ -303,9 +290,9 @@ def _new_connection(handler: ConnectionHandler, listener: Listener) -> Connectio
     return Connection(handler, listener.wire(), write_bytes_max=listener.write_bytes_max)
 
 
-def _port_advice(error: BaseException, port: int) -> str:
+def _advice_if_port_taken(error: BaseException, port: int) -> str:
     is_taken = isinstance(error, OSError) and error.errno == errno.EADDRINUSE
-    return port_taken_advice(port) if is_taken else ""
+    return sockets.port_taken_advice(port) if is_taken else ""
 
 
 async def retry_until_free(port: int, listen: Callable[[], Awaitable[T]]) -> T:
@@ -320,7 +307,7 @@ async def retry_until_free(port: int, listen: Callable[[], Awaitable[T]]) -> T:
         try:
             return await listen()
         except OSError as error:
-            ended = list(closed_socket_flags(port))
+            ended = list(sockets.closed_socket_flags(port))
             waits = clock() < began + WAITED_SECONDS and all(ended)
             if error.errno != errno.EADDRINUSE or not waits or (was_unused and not ended):
                 raise

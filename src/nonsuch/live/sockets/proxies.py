@@ -82,13 +82,13 @@ class _TcpProxy:
         try:
             listening = listener_beside(HOST, self.number)
         except OSError:
-            self._listen_later()
+            self._retry_listening_later()
             return
         listening.listen(BACKLOG)
         self._listening = listening
         asyncio.get_running_loop().add_reader(listening, self._accept_connection)
 
-    def _listen_later(self) -> None:
+    def _retry_listening_later(self) -> None:
         asyncio.get_running_loop().call_later(RETRY_SECONDS, self._start_listening)
 
     def _accept_connection(self) -> None:
@@ -99,7 +99,7 @@ class _TcpProxy:
             return  # The caller has hung up already.
         except OSError:
             self._stop_listening()
-            self._listen_later()
+            self._retry_listening_later()
             return
         near.setblocking(False)
         connections = self._link.connections
@@ -131,13 +131,13 @@ class _TcpProxy:
         with near, socket.socket() as far:
             await self._link.mended.wait()
             try:
-                await self._connect_to_neighbour(far)
+                await self._connect_to_target(far)
             except OSError:
                 _reset_connection(near)
                 return
             await self._forward_both_ways(near, far)
 
-    async def _connect_to_neighbour(self, far: socket.socket) -> None:
+    async def _connect_to_target(self, far: socket.socket) -> None:
         far.setblocking(False)
         far.bind((HOST, 0))
         host, number = far.getsockname()

@@ -15,13 +15,8 @@ import ssl
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 
 from nonsuch.errors import LocalError
-from nonsuch.live.sockets.connections import (
-    DIAL_SECONDS,
-    Connection,
-    ConnectionHandler,
-    is_plaintext_peer,
-    reason_of,
-)
+from nonsuch.live.sockets import connections
+from nonsuch.live.sockets.connections import DIAL_SECONDS, Connection, ConnectionHandler, reason_of
 from nonsuch.live.sockets.outgoing import Address, Resolve, connect_host, probe_http, transport_of
 from nonsuch.live.sockets.tls_probe import Unconfirmed, confirm_plaintext, needs_probe
 from nonsuch.node import Disconnected, Event
@@ -97,20 +92,20 @@ class Dialer:
         assert address is not None, f"the core dials {name!r}, which has no address"
         if name not in self._dialling and not self._closing:
             self._dialling.add(name)
-            self._start_task(self._connect_or_report(name, address))
+            self._start_task(self._dial_or_report_failure(name, address))
 
     def _start_task(self, call: Coroutine[None, None, None]) -> None:
         task = asyncio.create_task(call)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _connect_or_report(self, name: str, address: Address) -> None:
+    async def _dial_or_report_failure(self, name: str, address: Address) -> None:
         try:
             await self._connect(name, address)
         except _DialFailed as failure:
             self._dialling.discard(name)
             why = str(failure)
-            if not (failure.is_final and self._fail_if_needed(name, why, failure.found)):
+            if not (failure.is_final and self._fail_if_required(name, why, failure.found)):
                 self._deliver((Disconnected(0, why, name),))
 
     async def _connect(self, name: str, address: Address) -> None:
@@ -131,7 +126,7 @@ class Dialer:
         except TimeoutError:
             raise _DialFailed(silence) from None
         except Unconfirmed as error:
-            raise _probe_failure(error.answer, address) from None
+            raise _failed_probe_error(error.answer, address) from None
         except (OSError, OverflowError) as error:
             advice = _tls_advice(error, address)
             why = advice or _describe_unreachable(error, address)
@@ -166,7 +161,7 @@ class Dialer:
         if name is None or wanted is None or found in (None, wanted):
             return False
         why = service_detection.wrong_service(str(self._book[name]), found, wanted)
-        if not self._fail_if_needed(name, why, found):
+        if not self._fail_if_required(name, why, found):
             self._handler.hang_up(connection.number, why)
         return True
 
@@ -174,7 +169,7 @@ class Dialer:
         """The right service has answered at this address."""
         self._reached.add(name)
 
-    def _fail_if_needed(
+    def _fail_if_required(
         self, name: str, why: str, found: service_detection.Service | None = None
     ) -> bool:
         """Whether the node ends because this address is not what it needs.
@@ -187,7 +182,7 @@ class Dialer:
         return ends
 
 
-def _probe_failure(answer: bytes, address: Address) -> _DialFailed:
+def _failed_probe_error(answer: bytes, address: Address) -> _DialFailed:
     """The failure of a call whose probe got this answer, which is no message."""
     found, wanted = service_detection.detect_service(answer), address.service
     if wanted is not None and found not in (None, wanted):
@@ -228,4 +223,6 @@ def _tls_advice(error: BaseException, address: Address) -> str:
         return service_detection.wrong_certificate(
             str(address), error.verify_message, error.verify_code
         )
-    return service_detection.wrong_tls(str(address)) if is_plaintext_peer(error) else ""
+    if connections.is_plaintext_peer(error):
+        return service_detection.wrong_tls(str(address))
+    return ""
