@@ -130,11 +130,11 @@ class Client(Caller):
         """Send the request."""
         self.heard |= event.wire == LITEMINER  # Such a pool sends no greeting.
         super().on_connected(event)
-        if not self._required_feature:
+        if not self._needed_pool_feature:
             self._send_request()
 
     @property
-    def _required_feature(self) -> str:
+    def _needed_pool_feature(self) -> str:
         """What an earlier pool could not do. Such a request waits for the pool's welcome."""
         request = self.request
         if isinstance(request, messages.Submit) and request.count > 1 and not self._stays:
@@ -202,10 +202,10 @@ class Client(Caller):
 
     def _on_welcome(self, job_version: int) -> None:
         self.job_version = job_version
-        if not self._required_feature:
+        if not self._needed_pool_feature:
             return
         if job_version < messages.JOB_VERSION:
-            self._fail_request(TOO_OLD.format(self._required_feature), "refused")
+            self._fail_request(TOO_OLD.format(self._needed_pool_feature), "refused")
         else:
             self._send_request()
 

@@ -157,14 +157,14 @@ class JobTracker(Caller):
             self._send_submit_or_watch(job)
             return
         job.number, job.rank = next(self._numbers), job.opening.priority
-        if not job.is_held and self._may_use_reserve(job):
+        if not job.is_held and self._may_jump_queue(job):
             self._send_submit_or_watch(job)
         else:
             heapq.heappush(self._unsent, (-job.opening.priority, job.number, job.opening.job))
 
-    def _may_use_reserve(self, job: TrackedJob) -> bool:
+    def _may_jump_queue(self, job: TrackedJob) -> bool:
         """Whether it may use the reserve: it would wait for jobs that should not run before it."""
-        is_refused = self.planned_at(self._offer_next_job) < math.inf
+        is_refused = self.planned_at(self._allow_one_more_job) < math.inf
         if is_refused or not self._room_max <= self._sent < self._jobs_max:
             return False
         if (first := self._next_unsent_job()) and first.rank >= job.rank:
@@ -186,7 +186,7 @@ class JobTracker(Caller):
         if job is None:
             self.send(LOCAL, Decided(change.job))  # It has ended meanwhile.
         elif not isinstance(job.change, messages.Withdraw):
-            job.change, job.is_applied = _merge_changes(job.change, change), False
+            job.change, job.is_applied = _merge_job_changes(job.change, change), False
             if job.is_accepted:
                 self._outbox.append(job.change)
             elif not job.was_sent:
@@ -237,7 +237,7 @@ class JobTracker(Caller):
     def _try_send_request(self, request: messages.Request) -> bool:
         if not isinstance(request, messages.Ask) and request.job not in self._jobs:
             return True
-        if feature := _required_feature(request):
+        if feature := _needed_pool_feature(request):
             if self._welcome is None:
                 return False
             if self._welcome.job_version < messages.JOB_VERSION:
@@ -405,18 +405,18 @@ class JobTracker(Caller):
         elif job.was_sent and not job.is_accepted:
             self._update_sent_counts(job, -1)
             self._room = min(self._sent, self._room_max)
-            if self.planned_at(self._offer_next_job) == math.inf:
+            if self.planned_at(self._allow_one_more_job) == math.inf:
                 seconds = self._backoff.next_seconds(self._rng.random())
-                self.at(self.now + seconds, self._offer_next_job)
+                self.at(self.now + seconds, self._allow_one_more_job)
                 self.emit(facts.PoolRefused("it has too many jobs", False))
             self._change_unsent_job(job)
 
-    def _offer_next_job(self) -> None:
+    def _allow_one_more_job(self) -> None:
         self._room = min(self._room_max, self._sent + 1)
 
     def _raise_job_limit(self) -> None:
         """The pool has accepted a job: offer it one more, unless it has just been full."""
-        if self._room < self._room_max and self.planned_at(self._offer_next_job) == math.inf:
+        if self._room < self._room_max and self.planned_at(self._allow_one_more_job) == math.inf:
             self._room += 1
             if self._room == self._room_max:
                 self._backoff.reset()
@@ -438,7 +438,7 @@ class JobTracker(Caller):
             assert job.was_sent or (job.change is None and not job.is_accepted)
 
 
-def _merge_changes(
+def _merge_job_changes(
     earlier: messages.Schedule | None, later: messages.Schedule | messages.Withdraw
 ) -> messages.Schedule | messages.Withdraw:
     if earlier is None or isinstance(later, messages.Withdraw):
@@ -448,7 +448,7 @@ def _merge_changes(
     return messages.Schedule(later.job, paused, priority)
 
 
-def _required_feature(request: messages.Request) -> str:
+def _needed_pool_feature(request: messages.Request) -> str:
     """What a pool of an earlier release cannot do for this request; empty if it can do all."""
     match request:
         case messages.Submit(count=proofs) if proofs > 1:

@@ -57,14 +57,14 @@ class PoolLink(core.Link):
         elif late:
             late = max(late, now - self.heard_at - self._expected_seconds)
         self.heard_at, self._unanswered, self._delay_seconds = now, 0, min(late, DELAY_SECONDS_MAX)
-        self._restart_timeout()
+        self._reset_silence_timer()
 
     def expect_every(self, seconds: float) -> None:
         """From now on, the pool should send something at least this often; never if infinite."""
         self._expected_seconds = seconds
-        self._restart_timeout()
+        self._reset_silence_timer()
 
-    def _restart_timeout(self) -> None:
+    def _reset_silence_timer(self) -> None:
         doublings = min(DOUBLINGS_MAX, max(0, self._unanswered - 1))
         seconds = (self._expected_seconds + LATE_SECONDS) * 2.0**doublings + 2 * self._delay_seconds
         silent_seconds = self._core.now - self.heard_at + seconds

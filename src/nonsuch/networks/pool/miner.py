@@ -32,12 +32,8 @@ from msgspec.structs import replace
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.core import Caller, Unexpected
 from nonsuch.errors import LocalError, RemoteProtocolError
-from nonsuch.networks.pool import facts, messages
-from nonsuch.networks.pool.heartbeats import (
-    ANSWER_SECONDS_MIN,
-    IDLE_BEAT_SECONDS,
-    idle_beat_seconds,
-)
+from nonsuch.networks.pool import facts, heartbeats, messages
+from nonsuch.networks.pool.heartbeats import IDLE_BEAT_SECONDS
 from nonsuch.networks.pool.link import PoolLink
 from nonsuch.networks.pool.liteminer import LITEMINER
 from nonsuch.networks.pool.settings import HashLimits
@@ -268,9 +264,9 @@ class Miner(Caller):
         self._beat_seconds = max(BEAT_SECONDS_MIN, min(welcome.beat_seconds, IDLE_BEAT_SECONDS))
         promised = welcome.answer_seconds
         # An earlier version promises nothing: its silence means nothing.
-        answer_seconds = max(ANSWER_SECONDS_MIN, promised) if promised > 0 else 0.0
+        answer_seconds = max(heartbeats.ANSWER_SECONDS_MIN, promised) if promised > 0 else 0.0
         self.link.expect_every(answer_seconds or math.inf)
-        self._idle_beat_seconds = idle_beat_seconds(answer_seconds)
+        self._idle_beat_seconds = heartbeats.idle_beat_seconds(answer_seconds)
         if not self._tasks:
             self.at(self.now + self._idle_beat_seconds, self._send_beat)
 
@@ -337,7 +333,7 @@ class Miner(Caller):
             self.emit(facts.JobDeclined(job, reason))
         self._last_reason = reason
 
-    def _on_unable(self, unable: Unable) -> None:
+    def _on_search_impossible(self, unable: Unable) -> None:
         """Decline the job of a search. The pool then revokes its leases."""
         task = self._searches.get(unable.task)
         if task is not None and task.lease.job not in self.declined:
@@ -370,7 +366,7 @@ class Miner(Caller):
         if isinstance(message, Capacity):
             self._on_capacity(message)
         elif isinstance(message, Unable):
-            self._on_unable(message)
+            self._on_search_impossible(message)
         elif isinstance(message, Reconsider):
             self._retry_declined_jobs()
 
@@ -447,9 +443,8 @@ class Miner(Caller):
         """Only workers can get stuck; our own threads cannot."""
         # Later searches have no slot yet: they may only be waiting for a slow one.
         running = islice(self._searches.values(), max(1, self._capacity.slots))
-        stuck = [
-            task for task in running if self._slowest.is_stuck(task, self.now, self.resumed_at)
-        ]
+        is_stuck = self._slowest.is_stuck
+        stuck = [task for task in running if is_stuck(task, self.now, self.resumed_at)]
         for task in stuck:
             self._remove_lease(task)
             # The search may only be slow, so the next one of its kind gets more time.

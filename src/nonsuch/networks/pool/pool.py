@@ -23,14 +23,8 @@ import msgspec
 from msgspec.structs import replace
 
 from nonsuch.core import Unexpected
-from nonsuch.networks.pool import facts, messages, records
-from nonsuch.networks.pool.heartbeats import (
-    BEATS_A_LEASE,
-    LATE_SECONDS,
-    answer_pause_seconds,
-    answer_seconds_for,
-    idle_beat_seconds,
-)
+from nonsuch.networks.pool import facts, heartbeats, messages, records
+from nonsuch.networks.pool.heartbeats import BEATS_A_LEASE, LATE_SECONDS, answer_seconds_for
 from nonsuch.networks.pool.liteminer.adapter import adapt_peer
 from nonsuch.networks.pool.messages import ASK_WORDS, WORDS_MAX
 from nonsuch.networks.pool.server.audit_policy import AuditPolicy
@@ -86,7 +80,7 @@ class Pool(JobLifecycle):
         self._scheduler = Scheduler(self)
         self._audit_policy = AuditPolicy(self, rehash, self._scheduler.refill)
         self.clients = ClientJobs(self)
-        self._answer_pause_seconds = answer_pause_seconds(settings.lease_seconds)
+        self._answer_pause_seconds = heartbeats.answer_pause_seconds(settings.lease_seconds)
         self._beat_seconds = settings.lease_seconds / BEATS_A_LEASE
         self._began = 0.0
         self.relays: tuple[int, ...] = ()
@@ -130,7 +124,7 @@ class Pool(JobLifecycle):
         if not session.role:
             super().check_on(session)
             return
-        check_at = max(self._act_on_silence(session), self.now + RECHECK_SECONDS)
+        check_at = max(self._check_peer_silence(session), self.now + RECHECK_SECONDS)
         if session.number in self.sessions:
             self.look_at(session, check_at)
 
@@ -295,7 +289,7 @@ class Pool(JobLifecycle):
 
     # Silence.
 
-    def _act_on_silence(self, peer: PoolSession) -> float:
+    def _check_peer_silence(self, peer: PoolSession) -> float:
         """Act if this peer is silent for too long. Returns when to check again."""
         settings, miner = self.settings, peer.miner
         now, heard_at = self.now, peer.heard_at
@@ -311,7 +305,8 @@ class Pool(JobLifecycle):
             self.drop(peer, f"silent for {settings.idle_seconds:g} s")
         elif miner is not None and miner.evidence and miner.state != "silent":
             late_seconds = LATE_SECONDS + 2 * miner.speed.delay_seconds
-            silent_at = heard_at + (idle_beat_seconds(miner.answer_seconds) + late_seconds)
+            idle_beat_seconds = heartbeats.idle_beat_seconds(miner.answer_seconds)
+            silent_at = heard_at + (idle_beat_seconds + late_seconds)
             if now < silent_at:
                 return min(late_at, silent_at)
             self._mark_silent(miner, now - heard_at)
@@ -352,13 +347,13 @@ class Pool(JobLifecycle):
         """With very long names and texts, it describes fewer jobs, to fit a frame."""
         whole, count = self.statistics(self.now, jobs_max=0), DESCRIBED_MAX
         while True:
-            jobs, more_after = self._statistics_of_jobs(self.now, peer, ask, count)
+            jobs, more_after = self._job_statistics_page(self.now, peer, ask, count)
             report = msgspec.json.encode(replace(whole, jobs_described=jobs, more_after=more_after))
             if len(report) <= REPORT_BYTES_MAX or not count:
                 return messages.Report(report)
             count //= 2
 
-    def _statistics_of_jobs(
+    def _job_statistics_page(
         self, now: float, peer: PoolSession | None, ask: messages.Ask, count: int
     ) -> tuple[tuple[JobStatistics, ...], int]:
         """At most `count` jobs in the order of their arrival, and the `more_after` of these."""
@@ -382,7 +377,7 @@ class Pool(JobLifecycle):
     def statistics(self, now: float, jobs_max: int = DESCRIBED_MAX) -> PoolStatistics:
         """The state of the pool at this moment, with its oldest `jobs_max` jobs."""
         roster, counts, rates = self.roster, self.counts, self.roster.rates()
-        jobs, more_after = self._statistics_of_jobs(now, None, messages.Ask(), jobs_max)
+        jobs, more_after = self._job_statistics_page(now, None, messages.Ask(), jobs_max)
         miners = islice(roster.miners.values(), DESCRIBED_MAX)
         return PoolStatistics(
             name=self.settings.name,

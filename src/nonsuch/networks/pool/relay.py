@@ -149,10 +149,10 @@ class Relay(BaseCore):
 
     def settle(self) -> None:
         """Do what follows from the event in both cores, and plan their next ticks."""
-        self._pass_events()
+        self._drain_core_events()
         self._update_capacity()
         self._update_declined_jobs()
-        self._pass_events()
+        self._drain_core_events()
         self._update_upstream_state()
         for core in (self._miner, self._pool):
             when = core.deadline()
@@ -162,14 +162,14 @@ class Relay(BaseCore):
 
     # Between the two cores.
 
-    def _pass_events(self) -> None:
+    def _drain_core_events(self) -> None:
         """Pass events between the cores until none is left.
 
         Effects keep their order: what a core sends before it asks the other one, leaves first.
         """
         while self._events:
             core, event = self._events.popleft()
-            for effect in self._run_core(core, event):
+            for effect in self._handle_in_core(core, event):
                 match effect:
                     case node.Search() | node.Cancel() if core is self._miner:
                         self._events.append((self._pool, node.Received(node.LOCAL, effect)))
@@ -182,7 +182,7 @@ class Relay(BaseCore):
                     case _:
                         self.do(effect)
 
-    def _run_core(self, core: Miner | Pool, event: node.Event) -> list[node.Effect]:
+    def _handle_in_core(self, core: Miner | Pool, event: node.Event) -> list[node.Effect]:
         if not (isinstance(event, node.Received) and isinstance(event.message, node.Search)):
             return core.handle(event, self.now)
         try:
@@ -213,14 +213,14 @@ class Relay(BaseCore):
         roster = self._pool.roster
         if roster.arrivals != self._arrivals:
             self._arrivals = roster.arrivals
-            self._send_to_miner(Reconsider())
+            self._send_to_own_miner(Reconsider())
         for task, job in self._pool.relay_jobs.items():
             # Only a pool with such jobs is sure to know the message.
             may_decline = job.puzzle_version >= messages.DECLINE_VERSION or job.search.at_once
             if may_decline and roster.with_shares and not roster.able_for(job):
-                self._send_to_miner(Unable(task, roster.why_none_able(job)))
+                self._send_to_own_miner(Unable(task, roster.why_none_able(job)))
 
-    def _send_to_miner(self, message: object) -> None:
+    def _send_to_own_miner(self, message: object) -> None:
         self._events.append((self._miner, node.Received(node.LOCAL, message)))
 
     @property
@@ -230,7 +230,7 @@ class Relay(BaseCore):
 
     def _send_capacity(self) -> None:
         self._sent_capacity = self._current_capacity
-        self._send_to_miner(self._sent_capacity)
+        self._send_to_own_miner(self._sent_capacity)
 
     def _disconnect_upstream(self) -> None:
         self.close(self._miner.link.number, "no miner here can work")

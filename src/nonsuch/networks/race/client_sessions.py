@@ -132,7 +132,7 @@ class ClientSessions:
         """The client has closed its half: the transaction is complete."""
         client = self._clients.get(number)
         if client is not None and not client.done:
-            self._end_transaction(client)
+            self._parse_and_accept(client)
 
     def on_ledger_read(self) -> None:
         """The ledger has been read: accept the transactions that waited for it."""
@@ -154,13 +154,13 @@ class ClientSessions:
             limit = settings.transaction_seconds
             self._send_refusal(client, f"The transaction did not end within {limit:g} s.")
         elif client.data:
-            self._end_transaction(client)
+            self._parse_and_accept(client)
         else:
             self._send_refusal(client, f"Nothing arrived within {settings.silent_seconds:g} s.")
 
     # The end of a transaction.
 
-    def _end_transaction(self, client: _Client) -> None:
+    def _parse_and_accept(self, client: _Client) -> None:
         if protocol := detect_protocol(client.data + b"\n"):
             self._refuse_protocol(client, protocol)
             return

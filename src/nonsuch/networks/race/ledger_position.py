@@ -172,8 +172,8 @@ class LedgerIndex(Ledger):
     def append(self, entry: Mapping[str, object]) -> None:
         """Add an entry, and its mark."""
         super().append(entry)
-        self.generation = self.generation or _generation_of(entry)
-        self._marks[_mark_of(entry, self.count(str(entry["transaction_data"])))] = len(self) - 1
+        self.generation = self.generation or _hash_first_entry(entry)
+        self._marks[_entry_hash(entry, self.count(str(entry["transaction_data"])))] = len(self) - 1
 
     def update(self, entries: Sequence[Mapping[str, object]]) -> bool:
         """Take over the ledger's entries. Returns whether they have changed.
@@ -205,11 +205,9 @@ class LedgerIndex(Ledger):
         if not (race.generation == self.generation if race.generation else since == 0):
             return None
         indices = self._indices.get(race.text, ())
-        newest = next(
-            (self._marks[mark] for mark in _marks_newest_first(seen) if mark in self._marks), None
-        )
-        if newest is not None:
-            return bisect_right(indices, newest) + 1
+        for mark in _marks_newest_first(seen):
+            if mark in self._marks:
+                return bisect_right(indices, self._marks[mark]) + 1
         before = bisect_left(indices, since)
         if seen and number <= MARKS_MAX:
             return before + 1  # The ledger has lost all entries that the node knew.
@@ -217,10 +215,10 @@ class LedgerIndex(Ledger):
 
     def mark(self, text: str, position: int) -> bytes:
         """The mark of the entry at this position."""
-        return _mark_of(self.entries[self._indices[text][position - 1]], position)
+        return _entry_hash(self.entries[self._indices[text][position - 1]], position)
 
 
-def _mark_of(entry: Mapping[str, object], position: int) -> bytes:
+def _entry_hash(entry: Mapping[str, object], position: int) -> bytes:
     """If a program wrote the same entry twice, `position` gives them different marks."""
     claim = [entry.get(key) for key in ("transaction_data", "node", "start_time", "end_time")]
     return hashlib.sha256(json.dumps([*claim, position]).encode()).digest()[:MARK_BYTES]
@@ -236,6 +234,6 @@ def _marks_newest_first(marks: bytes) -> Iterator[bytes]:
         yield marks[max(0, end - MARK_BYTES) : end]
 
 
-def _generation_of(first: Mapping[str, object]) -> str:
+def _hash_first_entry(first: Mapping[str, object]) -> str:
     canonical = json.dumps(dict(first), sort_keys=True, separators=(",", ":"))
     return hashlib.sha256(canonical.encode()).hexdigest()

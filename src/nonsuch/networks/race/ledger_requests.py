@@ -128,7 +128,7 @@ class Watches:
         match question:
             case messages.Join(epoch=epoch):
                 joined = messages.Joined(epoch, index.generation, len(index), index.last_marks())
-                return _addressed_answer(connection, joined)
+                return _route_answer(connection, joined)
             case Enter() | Claim():
                 return self._answer_or_watch(connection, question, index, posted)
             case _:
@@ -154,7 +154,7 @@ class Watches:
             self._add_watch(connection, question)
             return []
         self._remove_watch(connection, text, number)
-        answers = _addressed_answer(connection, _race_result(question, index, entry, position))
+        answers = _route_answer(connection, _race_result(question, index, entry, position))
         return answers + self.answer_watchers(index) if len(index) > length else answers
 
     def _on_replaced(self, connection: int, question: Enter | Claim, index: LedgerIndex) -> Answers:
@@ -162,7 +162,7 @@ class Watches:
         for enter in self._races.get(connection, {}).values():
             if enter.epoch <= question.epoch:
                 self._remove_watch(connection, enter.text, enter.number)
-        return _addressed_answer(connection, messages.Replaced(question.epoch, index.generation))
+        return _route_answer(connection, messages.Replaced(question.epoch, index.generation))
 
     def _add_watch(self, connection: int, enter: Enter) -> None:
         races = self._races.get(connection, {})
@@ -181,7 +181,7 @@ def asker_of(request: Question | Asked) -> tuple[int, Question]:
     return LOCAL, request
 
 
-def _addressed_answer(connection: int, answer: Answer) -> Answers:
+def _route_answer(connection: int, answer: Answer) -> Answers:
     return [answer if connection == LOCAL else Told(connection, answer)]
 
 
@@ -228,7 +228,7 @@ class WaitingQuestions:
         """
         if isinstance(request, Asked) and isinstance(request.question, Leave):
             return self._enqueue_leave(request, watches)
-        if self._bytes + _bytes_counted(request) > QUESTIONS_BYTES_MAX:
+        if self._bytes + _question_bytes(request) > QUESTIONS_BYTES_MAX:
             return False
         self._enqueue(request)
         return True
@@ -247,11 +247,11 @@ class WaitingQuestions:
     def _enqueue(self, request: Question | Asked) -> None:
         self._number += 1
         self._questions[self._number] = request
-        self._bytes += _bytes_counted(request)
+        self._bytes += _question_bytes(request)
 
     def _dequeue(self, number: int) -> None:
         if (request := self._questions.pop(number, None)) is not None:
-            self._bytes -= _bytes_counted(request)
+            self._bytes -= _question_bytes(request)
 
     def _enqueue_leave(self, leave: Asked, watches: Watches) -> bool:
         """Keep this `Leave` if the node may watch a race, so at most once for each such node."""
@@ -266,7 +266,7 @@ class WaitingQuestions:
         return True
 
 
-def _bytes_counted(request: Question | Asked) -> int:
+def _question_bytes(request: Question | Asked) -> int:
     """The bytes that a question of a keeper's node counts; a node's own questions are few."""
     match request:
         case Asked(question=Enter(text=text) | Claim(text=text)):

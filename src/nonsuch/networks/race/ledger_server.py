@@ -184,9 +184,9 @@ class Keeper(Server[_NodeSession]):
                 self._verify_claim(session, entry)
                 entry = msgspec.structs.replace(entry, node=session.name)
                 message = msgspec.structs.replace(message, entry=entry)
-                _open_race(session, entry.transaction_data, number, entry)
+                _add_race(session, entry.transaction_data, number, entry)
             case messages.Enter(number=number, text=text):
-                _open_race(session, text, number)
+                _add_race(session, text, number)
             case messages.Join():
                 if session.joining:
                     raise TooManyQuestions("it joins again before it has an answer")
@@ -272,7 +272,7 @@ class Keeper(Server[_NodeSession]):
             assert session.role == "node" or not session.races
 
 
-def _open_race(session: _NodeSession, text: str, number: int, claimed: Entry | None = None) -> None:
+def _add_race(session: _NodeSession, text: str, number: int, claimed: Entry | None = None) -> None:
     """Add an undecided race, or the node's claim of it. Raises `TooManyQuestions`."""
     races, race_id = session.races, (key_of(text), number)
     if race_id in races and (races[race_id] or not claimed):

@@ -136,9 +136,8 @@ class Races:
         text = next((text for text in begun if key_of(text) == result.key), "")
         search, entry = self.searches.get(text), self.claims.get(text)
         # `Lost` names this node if another process has written its claim, or after a crash.
-        names_us = isinstance(result, Lost) and result.winner == (
-            node.known_as or node.settings.name
-        )
+        own_name = node.known_as or node.settings.name
+        names_us = isinstance(result, Lost) and result.winner == own_name
         if isinstance(result, Won) or (names_us and entry and entry.end_time == result.end_time):
             if entry:
                 self._end_race(text, result, "won", facts.RaceWon(text, result.number))

@@ -112,19 +112,19 @@ class MockPool:
             "Your program connects, but sends no complete message. It must begin with its hello.",
         )
         self._open = await trial.expect(
-            self._next_transaction,
+            self._next_job_request,
             f"Your client sends no Transaction after `{job.line}` is typed. If it takes its job as"
             " arguments, write {address}, {text} and {upto} in the command.",
         )
 
     async def type(self, job: TypedJob) -> None:
         """Type a further job. Transactions that have come before it belong to an earlier one."""
-        while self._next_transaction():
+        while self._next_job_request():
             pass
         if self._trial.program.is_alive and not self.buffers:
             self._jobs.append(job)
             self._trial.type(job.line)
-            self._open = await self._trial.wait(self._next_transaction, FURTHER_JOB_SECONDS)
+            self._open = await self._trial.wait(self._next_job_request, FURTHER_JOB_SECONDS)
 
     def check_transaction(self) -> None:
         """The Transaction that waits for a reply must have the last job."""
@@ -172,7 +172,7 @@ class MockPool:
             pool.link.hang_up()
         await trial.pause(PRINT_SECONDS)
         trial.program.end_input()  # A client that waits at its prompt ends, which saves time.
-        self._open = await trial.wait(self._next_transaction, RETRY_SECONDS)
+        self._open = await trial.wait(self._next_job_request, RETRY_SECONDS)
         if wording.count(trial.program.output, [job.text for job in self._jobs]) >= len(self._jobs):
             raise Wrong(
                 "Your client prints a nonce, although the pool has sent no ProofOfWork for this"
@@ -188,7 +188,7 @@ class MockPool:
         (pool, _), self._open = self._open, None
         return pool
 
-    def _next_transaction(self) -> tuple[GobLink, GobMessage] | None:
+    def _next_job_request(self) -> tuple[GobLink, GobMessage] | None:
         """The next one. Each connection begins with ClientHello, and each further job may."""
         for connection in self._connections:
             while message := connection.next():

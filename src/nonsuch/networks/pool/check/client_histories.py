@@ -132,8 +132,8 @@ class Wording:
                 (f"(?:{either})" if text else r"\d[\da-fA-F,._':]*") + re.escape(words)
                 for text, words in zip(rest[::2], rest[1::2], strict=True)
             )
-            per_answer = max(_count_matches(pattern, self._output), 1)
-            counts.append(_count_matches(pattern, output) // per_answer)
+            per_answer = max(_count_matching_lines(pattern, self._output), 1)
+            counts.append(_count_matching_lines(pattern, output) // per_answer)
         return min(counts, default=0)
 
 
@@ -142,7 +142,7 @@ def _strip_prompts(output: str) -> list[str]:
     return [line.strip().lstrip(">$# ") for line in output.splitlines()]
 
 
-def _count_matches(pattern: str, output: str) -> int:
+def _count_matching_lines(pattern: str, output: str) -> int:
     """A line without a text may lack the space beside it."""
     whole = re.compile(pattern.replace(r"\ ", " ?"))
     return sum(bool(whole.fullmatch(line)) for line in _strip_prompts(output))

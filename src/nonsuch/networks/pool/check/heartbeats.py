@@ -66,10 +66,10 @@ async def next_result(
         if message.type == MessageType.PROOF_OF_WORK:
             return message, counts
         counts.append(message.processed)
-    raise _error_without_result(counts, size, missing)
+    raise _explain_missing_result(counts, size, missing)
 
 
-def _error_without_result(counts: list[int], size: int, missing: str) -> Wrong | CannotTell:
+def _explain_missing_result(counts: list[int], size: int, missing: str) -> Wrong | CannotTell:
     later = counts[len(counts) // 2 :]
     if len(later) >= BEATS_MIN and len(set(later)) == 1:
         return Wrong(f"{missing} Its NumProcessed stays at {later[0]}. Look for an endless loop.")

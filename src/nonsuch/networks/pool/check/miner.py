@@ -6,18 +6,9 @@ import contextlib
 from collections.abc import Sequence
 
 from nonsuch.checking import Advice, CannotTell, Role, Trial, Wrong, history_step, step
-from nonsuch.networks.pool.check import heartbeats
+from nonsuch.networks.pool.check import heartbeats, miner_histories
 from nonsuch.networks.pool.check.connection import TEXT, WINNER, GobLink, hash_of, hashes, launch
-from nonsuch.networks.pool.check.miner_histories import (
-    DRAWS,
-    LONG_TEXT,
-    Endless,
-    Event,
-    Growing,
-    Request,
-    Rest,
-    Together,
-)
+from nonsuch.networks.pool.check.miner_histories import DRAWS, LONG_TEXT, Event, Request
 from nonsuch.networks.pool.liteminer.gob import GobMessage, MessageType
 from nonsuch.networks.pool.miner_mistakes import mistake_in_claim
 from nonsuch.system.clock import monotonic
@@ -94,9 +85,9 @@ class MinerRole(Role):
     async def answers(self, trial: Trial) -> None:
         """Several requests on one connection. A false result counts, but an invented one not."""
         pool = await _start_miner(trial)
-        replies = [await _request_results(trial, pool, *INTERVALS[0])]
+        replies = [await _get_all_results(trial, pool, *INTERVALS[0])]
         later = "Your miner answers the first MineRequest, but not each later one."
-        replies += [await _request_results(trial, pool, *case, later) for case in INTERVALS[1:]]
+        replies += [await _get_all_results(trial, pool, *case, later) for case in INTERVALS[1:]]
         self._results = [results[-1] for results in replies]
         self._repeats = any(len(results) > 1 for results in replies)
         if self._repeats:
@@ -136,17 +127,17 @@ class MinerRole(Role):
         """The same winner at each edge and just outside, and then the edges of the numbers."""
         pool = await _start_miner(trial)
         for text, nonces, mistake in EDGES:
-            result = await self._ask_for_result(trial, pool, text, nonces)
+            result = await self._last_result(trial, pool, text, nonces)
             best = _best_nonce(text, nonces)
             with_upper = _best_nonce(text, range(nonces[0], nonces.stop + 1))
             if result.nonce not in (best, with_upper):
                 raise Wrong(f"Your miner {mistake}. Here {best} has the lowest hash.")
             if result.hash != (right := hash_of(text, result.nonce)):
                 raise Wrong(f"Here your nonce is right, but its Hash must be {right}.")
-        before_winner = await self._ask_for_result(trial, pool, TEXT, range(WINNER - COUNT, WINNER))
+        before_winner = await self._last_result(trial, pool, TEXT, range(WINNER - COUNT, WINNER))
         text, nonces, best = LONG
         with contextlib.suppress(CannotTell):  # A slow miner keeps its points.
-            if (await self._ask_for_result(trial, pool, text, nonces)).nonce != best:
+            if (await self._last_result(trial, pool, text, nonces)).nonce != best:
                 raise Wrong(f"Your miner fails in a long search. Here {best} has the lowest hash.")
         if before_winner.nonce == WINNER:
             raise Advice("Your miner also hashes Upper, which belongs to the next interval.")
@@ -155,7 +146,7 @@ class MinerRole(Role):
     async def heartbeat(self, trial: Trial) -> None:
         """A short search, a rest, and a search that no miner finishes."""
         pool = await _start_miner(trial)
-        await self._ask_for_result(trial, pool, *INTERVALS[0])
+        await self._last_result(trial, pool, *INTERVALS[0])
         await heartbeats.check_rest(trial, pool)
         heartbeats.check_beats(await heartbeats.beats_of_search(trial, pool))
 
@@ -167,7 +158,7 @@ class MinerRole(Role):
         player = HistoryPlayer(trial, await _start_miner(trial))
         for event in events:
             await player.play(event)
-        if events and not isinstance(events[-1], Endless):
+        if events and not isinstance(events[-1], miner_histories.Endless):
             await trial.pause(REPEAT_SECONDS)
             player.check_no_result()
 
@@ -181,12 +172,12 @@ class MinerRole(Role):
                 " A loop probably runs without waiting, or keeps reading the closed socket."
             )
 
-    async def _ask_for_result(
+    async def _last_result(
         self, trial: Trial, pool: GobLink, text: str, nonces: range
     ) -> GobMessage:
         """The result of a request; the last one if `answers` has seen several."""
         if self._repeats:
-            return (await _request_results(trial, pool, text, nonces))[-1]
+            return (await _get_all_results(trial, pool, text, nonces))[-1]
         return await _request_result(trial, pool, text, nonces)
 
 
@@ -205,13 +196,13 @@ class HistoryPlayer:
         match event:
             case Request():
                 await self._request_and_check(event)
-            case Together(first, second):
+            case miner_histories.Together(first, second):
                 await self._request_and_check(first, second)
-            case Growing():
+            case miner_histories.Growing():
                 await self._request_growing_ranges(event)
-            case Rest(seconds):
+            case miner_histories.Rest(seconds):
                 await heartbeats.check_rest(trial, pool, seconds)
-            case Endless(seconds):
+            case miner_histories.Endless(seconds):
                 beats = await heartbeats.beats_of_search(trial, pool, seconds, len(self._results))
                 with contextlib.suppress(Advice):  # The step `heartbeat` gives it.
                     heartbeats.check_beats(beats)
@@ -238,7 +229,7 @@ class HistoryPlayer:
             waiting.remove(request)
             self._results.append(result)
 
-    async def _request_growing_ranges(self, growing: Growing) -> None:
+    async def _request_growing_ranges(self, growing: miner_histories.Growing) -> None:
         """The real time counts here, since the miner's timers also run on a busy machine."""
         size = FIRST_SIZE
         for _ in range(SIZES_MAX):
@@ -264,7 +255,7 @@ async def _request_result(
     return result
 
 
-async def _request_results(
+async def _get_all_results(
     trial: Trial, pool: GobLink, text: str, nonces: range, missing: str = ""
 ) -> list[GobMessage]:
     first = await _request_result(trial, pool, text, nonces, missing)

@@ -166,13 +166,13 @@ def _draw_history(kind: int, random: Random) -> Sequence[Event]:
     """Each kind has a part of the texts, round nonces and batch ends, so a check has them all."""
     kinds = len(SLOW_EVENTS)
     series: list[list[Event]] = [[Together(_draw_request(random), _draw_request(random))]]
-    series += [[_request_around(nonce, random)] for nonce in ROUND_NONCES[kind::kinds]]
+    series += [[_request_around_nonce(nonce, random)] for nonce in ROUND_NONCES[kind::kinds]]
     series += [[_request_with_best_at(offset, random)] for offset in BATCH_ENDS[kind::kinds]]
     series += [[_request_before_winner(size)] for size in ODD_SIZES[kind::kinds]]
     for number, text in enumerate(TEXTS[kind::kinds]):
         first = replace(_draw_request(random), text=text, is_split=number == kind % 2)
-        second = _draw_follow_up(first, random)
-        series.append([first, second, _draw_follow_up(second, random)])
+        second = _draw_related_request(first, random)
+        series.append([first, second, _draw_related_request(second, random)])
     random.shuffle(series)
     events = [event for group in series for event in group]
     index = random.randrange(len(events))
@@ -188,7 +188,7 @@ def _draw_request(random: Random) -> Request:
     return Request(random.choice(TEXTS), range(lower, lower + random.choice(SIZES)))
 
 
-def _request_around(nonce: int, random: Random) -> Request:
+def _request_around_nonce(nonce: int, random: Random) -> Request:
     """A few nonces, of which this one is usually the best."""
 
     def near() -> Request:
@@ -199,7 +199,7 @@ def _request_around(nonce: int, random: Random) -> Request:
     return next((request for request in requests if request.best == nonce), None) or near()
 
 
-def _draw_follow_up(last: Request, random: Random) -> Request:
+def _draw_related_request(last: Request, random: Random) -> Request:
     """A request for which a miner may reuse something. gob leaves out an empty text, and a 0."""
     text, lower, upper = last.text, last.nonces.start, last.nonces.stop
     size = random.choice(SIZES)

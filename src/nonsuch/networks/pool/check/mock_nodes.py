@@ -172,7 +172,7 @@ class MockNodes:
             case pool_histories.Quit():
                 self._close_idle_miner()
             case pool_histories.Wake():
-                await self._wake_silent_miners()
+                await self._send_late_results()
             case pool_histories.Leave():
                 await self._disconnect_client(event)
 
@@ -209,7 +209,7 @@ class MockNodes:
             await self._let_pool_catch_up()
 
     async def _fail_miner(self, event: Fail) -> None:
-        if not (miner := await self._wait_for_holder(event.nonce)):
+        if not (miner := await self._wait_for_miner_of(event.nonce)):
             return
         for _ in range(event.beats):
             miner.beat()
@@ -237,7 +237,7 @@ class MockNodes:
         self._beat_seconds = event.beat_seconds
         if event.nonce is None:
             await self._run_for(event.seconds, _any_miner)
-        elif slow := await self._wait_for_holder(event.nonce):
+        elif slow := await self._wait_for_miner_of(event.nonce):
             await self._run_for(event.seconds, lambda miner: miner is slow)
             # It reports when the pool has no more work for the others.
             shards, count = self.rule.shards[self._job.text], -1
@@ -251,7 +251,7 @@ class MockNodes:
             self._quits += 1
             miner.end(Failure.CLOSES)
 
-    async def _wake_silent_miners(self) -> None:
+    async def _send_late_results(self) -> None:
         await self._let_pool_catch_up()
         for miner in self._silent:
             if not miner.link.is_closed:
@@ -263,7 +263,7 @@ class MockNodes:
         await self._let_pool_catch_up()
 
     async def _disconnect_client(self, event: pool_histories.Leave) -> None:
-        if await self._wait_for_holder(event.nonce) and (node := self._clients[-1].node):
+        if await self._wait_for_miner_of(event.nonce) and (node := self._clients[-1].node):
             self._clients.pop()
             self._trial.log.add(node.link.name, "", "leaves without its answer")
             node.end(event.end)
@@ -305,7 +305,7 @@ class MockNodes:
     async def _finish_jobs(self) -> None:
         await self._run_until(lambda: not (self._clients and self._miners), _no_miner)
 
-    async def _wait_for_holder(self, nonce: int) -> MockMiner | None:
+    async def _wait_for_miner_of(self, nonce: int) -> MockMiner | None:
         """The miner that works on this nonce of the latest job; None if the job ends before."""
         job = self._job
 
@@ -458,10 +458,9 @@ class MockNodes:
 
     async def _check_pool_alive(self) -> None:
         """A pool that ends closes all connections, and then its end is the finding."""
-        await self._trial.pause(PAUSE_SECONDS)
-        await self._trial.expect(
-            lambda: self._trial.program.is_alive, "Your pool must keep running."
-        )
+        trial = self._trial
+        await trial.pause(PAUSE_SECONDS)
+        await trial.expect(lambda: trial.program.is_alive, "Your pool must keep running.")
 
     async def _on_client_reply(self, client: MockClient, node: MockNode) -> None:
         if answer := node.next(MessageType.PROOF_OF_WORK):

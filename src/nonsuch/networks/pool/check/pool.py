@@ -5,18 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from nonsuch.checking import Advice, Role, Trial, Wrong, history_step, step
+from nonsuch.networks.pool.check import pool_histories
 from nonsuch.networks.pool.check.connection import LAST, SILENCE_SECONDS, TEXT, WINNER
 from nonsuch.networks.pool.check.mock_nodes import PAUSE_SECONDS, MockNodes
-from nonsuch.networks.pool.check.pool_histories import (
-    DRAWS,
-    Event,
-    Fail,
-    Failure,
-    Idle,
-    Join,
-    Slow,
-    Submit,
-)
+from nonsuch.networks.pool.check.pool_histories import Fail, Failure, Idle, Join, Slow, Submit
 from nonsuch.networks.pool.check.shard_coverage import CheckedJob, PoolRule, fault_in_fields
 from nonsuch.networks.pool.liteminer.gob import GobMessage
 
@@ -30,7 +22,7 @@ class PoolRole(Role):
     """A pool of LiteMiner."""
 
     arguments = ("-p", "{port}")
-    together = 4 + len(DRAWS)  # The histories mostly wait.
+    together = 4 + len(pool_histories.DRAWS)  # The histories mostly wait.
     limits_computing = True
 
     def __init__(self) -> None:
@@ -86,7 +78,7 @@ class PoolRole(Role):
         """The only hash is above 2**63."""
         job, rule = CheckedJob("cherry", 0), PoolRule("With N = 0")
         await MockNodes(trial, rule).play(Join(2), Submit(job))
-        self._check_answer_fields(rule, job)
+        self._check_other_fields(rule, job)
 
     @step("A second job gets its own answer", answer)
     async def second_job(self, trial: Trial) -> None:
@@ -96,33 +88,33 @@ class PoolRole(Role):
         await nodes.play(Join(2), Submit(JOB))
         rule.when = "In a second job"
         await nodes.play(Idle(PAUSE_SECONDS), Submit(job))
-        self._check_answer_fields(rule, job)
+        self._check_other_fields(rule, job)
 
     @step("The work of a miner that disconnects is reassigned", answer, weight=2)
     async def crash(self, trial: Trial) -> None:
         """The miner with the lowest hash closes its connection."""
         when = "After a miner has left with its interval"
-        await _must_recover(trial, when, Join(2), Submit(JOB), Fail(WINNER, Failure.CLOSES))
+        await _test_recovery(trial, when, Join(2), Submit(JOB), Fail(WINNER, Failure.CLOSES))
 
     @step("The work of a miner that is silent for 3 s is reassigned", crash, weight=2)
     async def hang(self, trial: Trial) -> None:
         """Its connection stays open."""
         when = f"After a miner with an interval was silent for {SILENCE_SECONDS:g} s"
-        await _must_recover(trial, when, Join(2), Submit(JOB), Fail(WINNER, Failure.FALLS_SILENT))
+        await _test_recovery(trial, when, Join(2), Submit(JOB), Fail(WINNER, Failure.FALLS_SILENT))
 
     @step("A miner that joins during a job gets work", crash)
     async def newcomer(self, trial: Trial) -> None:
         """No other miner is left to do the work."""
         when = "After the only miner has left and a new one has joined"
-        await _must_recover(trial, when, Join(), Submit(JOB), Fail(WINNER, Failure.CLOSES), Join())
+        await _test_recovery(trial, when, Join(), Submit(JOB), Fail(WINNER, Failure.CLOSES), Join())
 
     @history_step(
         "In random histories, each job is finished and no honest miner is dropped",
-        draw=DRAWS,
-        count=len(DRAWS),
+        draw=pool_histories.DRAWS,
+        count=len(pool_histories.DRAWS),
         weight=3,
     )
-    async def histories(self, trial: Trial, history: Sequence[Event]) -> None:
+    async def histories(self, trial: Trial, history: Sequence[pool_histories.Event]) -> None:
         """They take longest, so they begin at once."""
         await MockNodes(trial, PoolRule(is_strict=True, beyond=1)).play(*history)
 
@@ -132,7 +124,7 @@ class PoolRole(Role):
         rule = PoolRule("After a miner has sent an invalid hash")
         await MockNodes(trial, rule).play(Join(2), Submit(JOB), Fail(WINNER, Failure.LIES))
 
-    def _check_answer_fields(self, rule: PoolRule, job: CheckedJob) -> None:
+    def _check_other_fields(self, rule: PoolRule, job: CheckedJob) -> None:
         """Judge the other fields of the answer, unless `answer` has found fault with them."""
         if self._has_fields and (fault := fault_in_fields(job, answer := rule.answers[-1])):
             raise Wrong(rule.sentence(fault), sent=str(job), came=str(answer))
@@ -146,7 +138,7 @@ async def _collect_first_requests(trial: Trial, pause_seconds: float) -> list[Go
     return await nodes.first_requests(WIDE, missing)
 
 
-async def _must_recover(trial: Trial, when: str, *history: Event) -> None:
+async def _test_recovery(trial: Trial, when: str, *history: pool_histories.Event) -> None:
     """A pool that drops idle miners fails here too, but only `histories` takes points for that."""
     try:
         await MockNodes(trial, PoolRule(when)).play(*history)

@@ -182,7 +182,7 @@ class _Scenes:
             self._miners += count
             yield Join(count, in_pieces=count <= 2 and self._random.random() < 0.5)
 
-    def _submit_event(self, job: CheckedJob | None = None, sender: Sender | None = None) -> Submit:
+    def _draw_submit(self, job: CheckedJob | None = None, sender: Sender | None = None) -> Submit:
         random = self._random
         job = job or self._draw_job(random.choice((random.randint(1_000, 6_000), LAST // 2 + 7)))
         self._job = job
@@ -197,7 +197,7 @@ class _Scenes:
         job = self._job
         return min(self._random.choice((0, job.winner, job.winner, job.last)), job.last - 1)
 
-    def _fail_event(self, nonce: int, *ends: Failure) -> Fail:
+    def _draw_failure(self, nonce: int, *ends: Failure) -> Fail:
         self._miners -= 1
         return Fail(nonce, self._random.choice(ends), self._random.choice((0, 1, 2)))
 
@@ -206,27 +206,27 @@ class _Scenes:
     def alone(self) -> Iterator[Event]:
         """No other miner can hide that the pool has given up the slow one."""
         yield from self._join_miners(1, more=0)
-        yield self._submit_event()
+        yield self._draw_submit()
         yield Slow(self._draw_nonce(), SLOWEST_SECONDS)
 
     def silent_twice(self) -> Iterator[Event]:
         yield from self._join_miners(3)
-        yield self._submit_event()
-        yield self._fail_event(nonce := self._draw_nonce(), Failure.FALLS_SILENT)
-        yield self._fail_event(nonce, Failure.FALLS_SILENT)
+        yield self._draw_submit()
+        yield self._draw_failure(nonce := self._draw_nonce(), Failure.FALLS_SILENT)
+        yield self._draw_failure(nonce, Failure.FALLS_SILENT)
 
     def idle(self) -> Iterator[Event]:
         """The timeout must begin with the request, not with the miner's last message."""
         yield from self._join_miners(2)
         yield Idle(SLOW_SECONDS)
-        yield self._submit_event()
+        yield self._draw_submit()
         yield Slow(None, LATE_BEAT_SECONDS + MOMENT_SECONDS, LATE_BEAT_SECONDS)
 
     def late_result(self) -> Iterator[Event]:
         """The result of a dropped miner must not count for the shards of the others."""
         yield from self._join_miners(4, more=1)
-        yield self._submit_event(self._draw_job(LAST))
-        yield self._fail_event(0, *QUICK_ENDS)
+        yield self._draw_submit(self._draw_job(LAST))
+        yield self._draw_failure(0, *QUICK_ENDS)
         self._miners -= 1
         yield Fail(0, Failure.FALLS_SILENT, beats=2)
         yield Slow(None, SLOW_SECONDS)
@@ -236,49 +236,49 @@ class _Scenes:
     def two_silent(self) -> Iterator[Event]:
         """One look of the pool finds both, and their results come during the next job."""
         yield from self._join_miners(4, more=1)
-        yield self._submit_event(self._draw_job(LAST))
-        yield self._fail_event(0, Failure.FALLS_SILENT)
-        yield self._fail_event(LAST - 1, Failure.FALLS_SILENT)
-        yield self._fail_event(0, *QUICK_ENDS)
-        yield self._submit_event(self._draw_job(self._random.randint(50, 200)))
+        yield self._draw_submit(self._draw_job(LAST))
+        yield self._draw_failure(0, Failure.FALLS_SILENT)
+        yield self._draw_failure(LAST - 1, Failure.FALLS_SILENT)
+        yield self._draw_failure(0, *QUICK_ENDS)
+        yield self._draw_submit(self._draw_job(self._random.randint(50, 200)))
         yield Wake()
         yield Slow(self._draw_nonce(), MOMENT_SECONDS)
 
     # Quick scenes.
 
     def job_before_miners(self) -> Iterator[Event]:
-        yield self._submit_event()
+        yield self._draw_submit()
         yield from self._join_miners(1)
 
     def sizes(self) -> Iterator[Event]:
         """Some jobs have fewer nonces than the pool has miners. 128 needs two bytes in gob."""
         yield from self._join_miners(self._random.choice((2, 6)))
         for last in (1, self._random.randint(2, 9), 127, 128, self._random.randint(10, 999)):
-            yield self._submit_event(self._draw_job(last))
+            yield self._draw_submit(self._draw_job(last))
 
     def edges(self) -> Iterator[Event]:
         yield from self._join_miners(1)
         for job in self._random.sample(EDGE_JOBS, len(EDGE_JOBS)):
-            yield self._submit_event(job)
+            yield self._draw_submit(job)
 
     def same_text(self) -> Iterator[Event]:
         yield from self._join_miners(1)
-        yield self._submit_event()
+        yield self._draw_submit()
         text, last, winner = self._job.text, self._job.last, self._job.winner
-        yield self._submit_event(CheckedJob(text, max(winner - 1, 0)))
-        yield self._submit_event(CheckedJob(text, last))
+        yield self._draw_submit(CheckedJob(text, max(winner - 1, 0)))
+        yield self._draw_submit(CheckedJob(text, last))
 
     def lost_twice(self) -> Iterator[Event]:
         yield from self._join_miners(self._random.choice((1, 3)), more=0)
-        yield self._submit_event()
+        yield self._draw_submit()
         nonce = self._draw_nonce()
         for _ in range(2):
-            yield self._fail_event(nonce, *QUICK_ENDS)
+            yield self._draw_failure(nonce, *QUICK_ENDS)
             yield from self._join_miners(1, more=0)
 
     def outage(self) -> Iterator[Event]:
         yield from self._join_miners(3)
-        yield self._submit_event(self._draw_job(LAST))
+        yield self._draw_submit(self._draw_job(LAST))
         yield Outage()
         self._miners = 0
         yield from self._join_miners(1, more=0)
@@ -288,40 +288,40 @@ class _Scenes:
         yield Idle(MOMENT_SECONDS)
         yield Quit()
         self._miners -= 1
-        yield self._submit_event()
+        yield self._draw_submit()
         yield Slow(0, MOMENT_SECONDS)
         yield from self._join_miners(self._miners + 1, more=0)
 
     def client_leaves(self) -> Iterator[Event]:
         """The results of its job come during the next job, and have lower hashes."""
         yield from self._join_miners(2)
-        yield self._submit_event()
+        yield self._draw_submit()
         yield Leave(self._draw_nonce(), self._random.choice((Failure.CLOSES, Failure.RESETS)))
-        yield self._submit_event(self._draw_job(self._random.randint(20, 99)), Sender.NEW)
+        yield self._draw_submit(self._draw_job(self._random.randint(20, 99)), Sender.NEW)
 
     def answer_without_client(self) -> Iterator[Event]:
         yield from self._join_miners(1)
-        yield self._submit_event()
+        yield self._draw_submit()
         yield Leave(self._draw_nonce(), self._random.choice((Failure.CLOSES, Failure.RESETS)))
         yield Idle(MOMENT_SECONDS)
 
     def rival(self) -> Iterator[Event]:
         yield from self._join_miners(2)
-        yield self._submit_event()
-        yield self._submit_event(sender=Sender.RIVAL)
+        yield self._draw_submit()
+        yield self._draw_submit(sender=Sender.RIVAL)
 
     def large(self) -> Iterator[Event]:
         """Also a pool with long shards must combine results, and keep a lost shard."""
         yield from self._join_miners(3, more=1)
         *jobs, longest = (CheckedJob(*key) for key in LARGE_WINNERS)
-        yield self._submit_event(self._random.choice(jobs))
-        yield self._fail_event(nonce := self._draw_nonce(), *QUICK_ENDS)
+        yield self._draw_submit(self._random.choice(jobs))
+        yield self._draw_failure(nonce := self._draw_nonce(), *QUICK_ENDS)
         yield (
-            self._fail_event(nonce, *QUICK_ENDS)
+            self._draw_failure(nonce, *QUICK_ENDS)
             if self._random.random() < 0.5
             else Slow(nonce, MOMENT_SECONDS)
         )
-        yield self._submit_event(longest)  # Its best result comes neither first nor last.
+        yield self._draw_submit(longest)  # Its best result comes neither first nor last.
 
 
 DRAWS = tuple(

@@ -174,15 +174,15 @@ class PoolRule:
             raise Wrong("Your pool answers a large job before any miner has reported a result.")
         gap, fault, needs_upper = shards.unfinished(job, with_uppers=False), "", False
         if answer.nonce != job.winner:
-            cause = self._explain_nonce(job, answer)
-            cause = cause or _explain_gap(shards, job.winner, held, "the lowest hash")
+            cause = self._explain_wrong_nonce(job, answer)
+            cause = cause or _why_nonce_missed(shards, job.winner, held, "the lowest hash")
             fault = f"pool answers {answer.nonce}, not {job.winner}. {cause}"
             needs_upper = not shards.is_reported(job.winner) and job.winner in shards.uppers
         elif self.is_strict and gap:
             needs_upper = True
             first = f"nonce {gap[0]}"
             nonces = f"nonces {gap[0]} to {gap[-1]}" if gap[1:] else first
-            cause = _explain_gap(shards, gap[0], held, first)
+            cause = _why_nonce_missed(shards, gap[0], held, first)
             fault = f"pool answers, although no miner has finished the {nonces}. {cause}"
         elif self.is_strict:
             fault = fault_in_fields(job, answer)
@@ -208,7 +208,7 @@ class PoolRule:
         """A finding. `rest` follows the word "your"."""
         return f"{self.when}, your {rest}" if self.when else f"Your {rest}"
 
-    def _explain_nonce(self, job: CheckedJob, answer: GobMessage) -> str:
+    def _explain_wrong_nonce(self, job: CheckedJob, answer: GobMessage) -> str:
         if answer.hash == FALSE_HASH:
             return "It trusts the miner's Hash: hash each reported nonce again."
         first = next(iter(self.shards.values())).jobs[0]
@@ -227,7 +227,7 @@ class PoolRule:
         return ""
 
 
-def _explain_gap(shards: Shards, nonce: int, held: Sequence[GobMessage], name: str) -> str:
+def _why_nonce_missed(shards: Shards, nonce: int, held: Sequence[GobMessage], name: str) -> str:
     if any(request in shards.requests and nonce in shards.nonces(request) for request in held):
         return "It answers while a miner still mines: wait for the result of every interval."
     if any(nonce in shards.nonces(request) for request in shards.requests):

@@ -138,7 +138,7 @@ def _split_single_argument(word: str, read: _Read) -> tuple[str, Subject]:
         return LOCAL_POOL, read(word)
     if _has_address_form(word) or _may_be_host_name(word):
         try:
-            return word, _read_standard_input(word, read)
+            return word, _read_stdin_message(word, read)
         except MessageMissing as error:
             if _has_address_form(word):
                 raise LocalError(f"{error}; {how_to_type(word, 'the message')}") from None
@@ -148,7 +148,7 @@ def _split_single_argument(word: str, read: _Read) -> tuple[str, Subject]:
     return LOCAL_POOL, subject
 
 
-def _read_standard_input(pool: str, read: _Read) -> Subject:
+def _read_stdin_message(pool: str, read: _Read) -> Subject:
     if not _may_be_host_name(pool):
         return read(None)
     command = f"{program()} {quoting.join(['submit', LOCAL_POOL, pool])}"

@@ -12,11 +12,7 @@ from nonsuch.cli import EXIT_BAD_INPUT, EXIT_SIGNAL, options
 from nonsuch.cli.access import Access
 from nonsuch.cli.options import argument, flag
 from nonsuch.cli.terminal import errors, note, output, printable
-from nonsuch.networks.pool.cli.address_argument import (
-    how_to_type,
-    split_jobs,
-    unknown_host_explained,
-)
+from nonsuch.networks.pool.cli import address_argument
 from nonsuch.networks.pool.cli.options import OptionalPool, priority_option
 from nonsuch.networks.pool.cli.report_pages import fetch_report
 from nonsuch.networks.pool.cli.requests import ask_many
@@ -112,15 +108,15 @@ class _JobCommand:
         """Change the jobs that the arguments name. Returns the exit code."""
         pool, jobs = self._split_pool_and_jobs([] if pool is None else [pool, *(jobs or ())])
         access = find(pool)
-        with unknown_host_explained(pool, "a job"):
+        with address_argument.unknown_host_explained(pool, "a job"):
             return self._change_jobs(jobs or self._fetch_own_job_ids(access), access)
 
     def _split_pool_and_jobs(self, words: Sequence[str]) -> tuple[str, list[str]]:
-        pool, jobs = split_jobs(words, needs_job=not self.all_own)
+        pool, jobs = address_argument.split_jobs(words, needs_job=not self.all_own)
         if jobs and self.all_own:
             raise LocalError("give JOB or --all, not both")
         if not jobs and not self.all_own:
-            advice = f"; {how_to_type(pool, 'a job')}" if words else ""
+            advice = f"; {address_argument.how_to_type(pool, 'a job')}" if words else ""
             raise LocalError(
                 f"no JOB to {self.verb}: give its id, or --all for all your own jobs{advice}"
             )

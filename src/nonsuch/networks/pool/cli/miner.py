@@ -10,19 +10,11 @@ from typing import Annotated
 from msgspec.structs import replace
 
 from nonsuch import KernelUnavailable
-from nonsuch.cli import options
+from nonsuch.cli import options, serving
 from nonsuch.cli.access import Access
 from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.options import option
-from nonsuch.cli.serving import (
-    NAME_CHARACTERS_MAX,
-    Searching,
-    Service,
-    display_job,
-    new_rng,
-    opened_engine,
-    send_capacity,
-)
+from nonsuch.cli.serving import Searching, Service
 from nonsuch.cli.terminal import live_line
 from nonsuch.errors import check_text
 from nonsuch.live.sockets.service_calls import OtherService
@@ -84,13 +76,13 @@ def miner(
         with live_line() as update:
             update(f"opening {engine or THREADS}")
             opened = stack.enter_context(
-                opened_engine(engine, threads, insecure=insecure, device=device)
+                serving.opened_engine(engine, threads, insecure=insecure, device=device)
             )
             update("measuring this machine")
-            core = Miner(_hello_with_rate(hello, opened.slots()), new_rng(), limits=limits)
+            core = Miner(_hello_with_rate(hello, opened.slots()), serving.new_rng(), limits=limits)
         display = _StatusLine(log, f"connecting to {access.place}")
-        capacity = partial(send_capacity, engine=opened, emit=display)
-        line = display_job(lambda now: display.line(core.silent_seconds(now)), live_line)
+        capacity = partial(serving.send_capacity, engine=opened, emit=display)
+        line = serving.display_job(lambda now: display.line(core.silent_seconds(now)), live_line)
         service = Service(core, display, capacity, line, dial=access.address(wire), engine=opened)
         try:
             return service.run(refused=f"the pool at {access.place} refused this miner")
@@ -117,7 +109,7 @@ def _expected_rate(threads: int) -> float:
 def _miner_name(typed: str | None) -> str:
     name = typed or own_name()
     check_text(name, "--name")
-    return name[:NAME_CHARACTERS_MAX]
+    return name[: serving.NAME_CHARACTERS_MAX]
 
 
 def _format_slots(fact: Searching) -> str:

@@ -13,7 +13,7 @@ from secrets import token_hex
 from typing import TYPE_CHECKING, Annotated
 
 from nonsuch import LocalError
-from nonsuch.cli import options
+from nonsuch.cli import options, serving
 from nonsuch.cli.access import (
     POOL_PORT,
     UPSTREAM_TOKEN_VARIABLE,
@@ -26,16 +26,6 @@ from nonsuch.cli.join_instructions import WITH_TOKEN, JoinMethod, joinable
 from nonsuch.cli.logs import fact_logger
 from nonsuch.cli.node_dashboard import NodeDashboard, Page, check_dashboard
 from nonsuch.cli.options import flag, option
-from nonsuch.cli.serving import (
-    NAME_CHARACTERS_MAX,
-    Service,
-    connections_possible,
-    display_job,
-    journal_path,
-    new_rng,
-    open_journal,
-    serve_metrics,
-)
 from nonsuch.cli.terminal import live_line
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.pool import facts, records
@@ -138,7 +128,7 @@ def pool(
         lease_seconds=lease_seconds,
         audit_fraction=audit,
         blind_audit_fraction=audit_liteminer,
-        connections_max=connections_possible(connections, log),
+        connections_max=serving.connections_possible(connections, log),
         jobs_max=jobs,
         finished_max=max(jobs, PoolSettings().finished_max),
         hash_mebibytes_max=mebibytes_possible(hash_memory),
@@ -149,20 +139,19 @@ def pool(
     listeners = [Listener(host, port, lambda: PoolWire(accepts_puzzles=False), tls)]
     if liteminer is not None:
         # LiteMiner knows no TLS.
-        listeners.append(
-            Listener(host, liteminer, lambda: LiteMinerPoolWire(token_hex(SESSION_BYTES)))
-        )
-    above = _find_upstream(upstream, upstream_token_file, upstream_tls_ca, tls=upstream_tls)
-    rng, rehash = new_rng(), best_rehash()
+        plain = Listener(host, liteminer, lambda: LiteMinerPoolWire(token_hex(SESSION_BYTES)))
+        listeners.append(plain)
+    above = _upstream_access(upstream, upstream_token_file, upstream_tls_ca, tls=upstream_tls)
+    rng, rehash = serving.new_rng(), best_rehash()
     core: Pool | Relay
     refused, dial, opened = "", None, None
     if above is None:
-        log(facts.PoolStarting(str(journal_path(journal, "pool", port) or "off")))
-        opened = open_journal(journal, records, "pool", "pool", port)
+        log(facts.PoolStarting(str(serving.journal_path(journal, "pool", port) or "off")))
+        opened = serving.open_journal(journal, records, "pool", "pool", port)
         core = Pool(settings, rng, rehash)
     else:
         _validate_relay_options(journal, liteminer, control=control)
-        name = f"relay {socket.gethostname()}:{port}"[:NAME_CHARACTERS_MAX]
+        name = f"relay {socket.gethostname()}:{port}"[: serving.NAME_CHARACTERS_MAX]
         core = Relay(settings, Hello("miner", token=above.token, name=name), rng, rehash)
         refused = f"the pool at {above.place} refused this relay"
         dial = above.address(lambda: PoolWire(accepts_puzzles=True))
@@ -173,14 +162,16 @@ def pool(
         Page("pool", settings.name, "pool", title, host, token, control=control, json=json),
         log,
         look=lambda now: [core.statistics(now)],
-        fleet=lambda about, address: _DashboardJobs(about, _own_address(address, tls_cert), token),
-        mining=lambda address: _browser_mining(_own_address(address, tls_cert), token),
+        fleet=lambda about, address: _DashboardJobs(
+            about, _own_pool_address(address, tls_cert), token
+        ),
+        mining=lambda address: _browser_mining(_own_pool_address(address, tls_cert), token),
     )
-    service = Service(
+    service = serving.Service(
         core,
         log,
-        serve_metrics(metrics, core.statistics, log),
-        display_job(lambda now: _format_status_line(core.statistics(now)), live_line),
+        serving.serve_metrics(metrics, core.statistics, log),
+        serving.display_job(lambda now: _format_status_line(core.statistics(now)), live_line),
         watching=watching,
         listeners=listeners,
         dial=dial,
@@ -191,7 +182,7 @@ def pool(
         return service.run(crowd=True, refused=refused)
 
 
-def _find_upstream(
+def _upstream_access(
     address: str | None, token_file: Path | None, authority: Path | None, *, tls: bool
 ) -> Access | None:
     if address is not None:
@@ -258,7 +249,7 @@ def _browser_mining(pool: Address, token: str) -> Mining:
     return PoolMining(pool, token)
 
 
-def _own_address(address: HostPort, certificate: Path | None) -> Address:
+def _own_pool_address(address: HostPort, certificate: Path | None) -> Address:
     """The address at which this process reaches its own pool, whatever name the certificate has."""
     tls = None
     if certificate is not None:

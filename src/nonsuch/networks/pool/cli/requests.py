@@ -66,7 +66,7 @@ class SentRequest:
                 self.report = statistics
             case facts.ConnectionLost(why=why, then=then):
                 lost = f"the connection to the pool is lost: {why}; {then}"
-                self._print_once(lost if self.core.heard else self._no_pool_text)
+                self._warn_no_news_once(lost if self.core.heard else self._no_pool_text)
             case facts.PoolRefused(reason=why):
                 note(f"{why}; trying again")
             case _:
@@ -94,10 +94,10 @@ class SentRequest:
             await asyncio.sleep(POLL_SECONDS)
             silent_seconds = self.core.silent_seconds(clock())
             if silent_seconds:
-                self._print_once(_SILENT.format(self._address))
+                self._warn_no_news_once(_SILENT.format(self._address))
                 self._show(self.progress, silent_seconds)
 
-    def _print_once(self, text: str) -> None:
+    def _warn_no_news_once(self, text: str) -> None:
         """Print why there is no news, unless that was done since the last news."""
         if not self._has_warned:
             self._has_warned = True

@@ -164,13 +164,13 @@ def _show_job_status(access: Access, job: str, *, wait: bool, json: bool) -> int
         return sent.report_stop(f"stopped; the pool at {access.place} has not answered")
     if wait and sent.core.answer is None:
         return sent.report_stop(f"job {job} goes on")
-    proofs = _proofs_with_text(sent.core) if latest.count > 1 else []
+    proofs = _decoded_proofs(sent.core) if latest.count > 1 else []
     print_result(_job_as_json(latest, proofs), partial(_print_job, latest, proofs), json=json)
     has_too_few = latest.nonce is None or 0 < len(proofs) < latest.count
     return EXIT_NO if latest.finished and has_too_few else 0
 
 
-def _proofs_with_text(core: Client) -> list[_Proof]:
+def _decoded_proofs(core: Client) -> list[_Proof]:
     nonces = core.so_far if core.answer is None else core.answer.nonces
     if core.description is not None:
         with suppress(LocalError):  # A later release may have other encodings.

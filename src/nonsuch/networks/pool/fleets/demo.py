@@ -69,38 +69,38 @@ class Demo(PoolProcesses):
     async def run(self) -> None:
         """Do the job. Raises `LocalError` if a process ends by itself."""
         for _ in range(self._nodes):
-            await self._next_fact(facts.MinerJoined)
-        self._emit_step("start", "a pool, miner-1 and miner-2, each in its own process")
+            await self._wait_for_fact(facts.MinerJoined)
+        self._report_step("start", "a pool, miner-1 and miner-2, each in its own process")
         await self.submit(MESSAGE, self._job_size - 1)
-        self._emit_step("job", f'the lowest hash of "{MESSAGE}" and a nonce, in {SHARDS} shards')
+        self._report_step("job", f'the lowest hash of "{MESSAGE}" and a nonce, in {SHARDS} shards')
         await self._freeze_kill_and_add()
-        self._emit_answer(await self._next_fact(facts.Answered))
+        self._emit_answer(await self._wait_for_fact(facts.Answered))
 
     async def _freeze_kill_and_add(self) -> None:
         for _ in range(SHARDS_BEFORE_KILL):
-            await self._next_fact(facts.Worked)
+            await self._wait_for_fact(facts.Worked)
         # Otherwise a fast miner-2 would finish the job while miner-3 starts.
         await self.freeze("miner-2")
-        self._emit_step("freeze", "miner-2 stops answering")
+        self._report_step("freeze", "miner-2 stops answering")
         await self.kill("miner-1")
         # Its connection may stay open, as under Wine 8. Then the pool only finds it silent.
         while "miner-1" not in self._absent_miners:
-            self._raise_if_ended(await self._unread_facts.get())
-        self._emit_step("kill", "miner-1 is killed, and the pool takes its shards back")
+            self._raise_if_ended_early(await self._unread_facts.get())
+        self._report_step("kill", "miner-1 is killed, and the pool takes its shards back")
         await self.add("miner")
-        await self._next_fact(facts.Worked, "miner-3")
+        await self._wait_for_fact(facts.Worked, "miner-3")
         await self.thaw("miner-2")
-        self._emit_step("join", "miner-3 joins the search, and miner-2 continues")
+        self._report_step("join", "miner-3 joins the search, and miner-2 continues")
 
-    async def _next_fact(self, kind: type[F], node: str = "") -> F:
+    async def _wait_for_fact(self, kind: type[F], node: str = "") -> F:
         """The next fact of this kind, from this node or any. Raises `LocalError` if none comes."""
         while True:
             observation = await self._unread_facts.get()
             if _is_fact_of_kind(observation, kind) and node in ("", observation.node):
                 return msgspec.convert(observation.values, kind)
-            self._raise_if_ended(observation)
+            self._raise_if_ended_early(observation)
 
-    def _raise_if_ended(self, observation: Observation) -> None:
+    def _raise_if_ended_early(self, observation: Observation) -> None:
         if _is_fact_of_kind(observation, ProcessEnded):
             ended = msgspec.convert(observation.values, ProcessEnded)
             raise LocalError(f"{ended.name} exited unexpectedly: {ended.why}")
@@ -112,11 +112,11 @@ class Demo(PoolProcesses):
 
     def _emit_answer(self, answer: facts.Answered) -> None:
         assert answer.nonce is not None, "every range has a lowest hash"
-        self._emit_step("nonce", str(answer.nonce))
-        self._emit_step("hash", plain(MESSAGE.encode()).prove(answer.nonce).hexdigest)
-        self._emit_step("work", f"{answer.hashes:,} nonces in {format_duration(answer.seconds)}")
+        self._report_step("nonce", str(answer.nonce))
+        self._report_step("hash", plain(MESSAGE.encode()).prove(answer.nonce).hexdigest)
+        self._report_step("work", f"{answer.hashes:,} nonces in {format_duration(answer.seconds)}")
 
-    def _emit_step(self, label: str, text: str) -> None:
+    def _report_step(self, label: str, text: str) -> None:
         self.tell(Demonstrated(f"{label:9}{text}"))
 
 

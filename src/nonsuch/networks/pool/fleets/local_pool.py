@@ -115,9 +115,8 @@ class LocalPool(Client):
         self._ending = threading.Lock()
         with contextlib.ExitStack() as stack:
             folder = stack.enter_context(temporary_folder() if path is None else kept_folder(path))
-            self._fleet_loop = stack.enter_context(
-                contextlib.closing(BackgroundLoop("nonsuch-fleet"))
-            )
+            self._fleet_loop = BackgroundLoop("nonsuch-fleet")
+            stack.callback(self._fleet_loop.close)
             control, rng = port is not None, random.Random()
             host = LocalHost(
                 folder, 0, threads=threads or share, control=control, rng=rng, token=token
@@ -184,9 +183,9 @@ class LocalPool(Client):
     def __repr__(self) -> str:
         """Its address, and how many miners run."""
         dashboard = f", dashboard at {self.dashboard}" if self.dashboard else ""
-        return f"<{type(self).__name__} {self.address}, {self._miner_summary()}{dashboard}>"
+        return f"<{type(self).__name__} {self.address}, {self._format_miner_count()}{dashboard}>"
 
-    def _miner_summary(self) -> str:
+    def _format_miner_count(self) -> str:
         if self._ending.locked():
             return "closed"
         states = [miner.state for miner in self.miners]
@@ -201,7 +200,7 @@ class LocalPool(Client):
         lines = [("name", "pid", "state")]
         lines += [(name, str(pid or ""), state) for name, pid, state in nodes]
         title = f"{type(self).__name__} at {self.address}"
-        table = table_html(Table([title, self._miner_summary()], lines))
+        table = table_html(Table([title, self._format_miner_count()], lines))
         if self.dashboard is None:
             return table
         url = escape_markup(self.dashboard)

@@ -98,7 +98,7 @@ class LocalProcesses(PoolProcesses):
 
     # Starting.
 
-    def _honest_process(self, member: Member, ports: Ports) -> Child:
+    def _honest_child_command(self, member: Member, ports: Ports) -> Child:
         """Without a dashboard, the nodes log only that they have started, and nothing for a job."""
         order: PoolOrder | MinerOrder
         if member.role == MINER:
@@ -133,7 +133,7 @@ class LocalProcesses(PoolProcesses):
         access = Access(HOST, token=token, control=True)
         app = Dashboard(self.feed, self, access, mining=self.mining(token))
         self.served = await serve_on(app, listen(HOST, port))
-        self._start_task(self._emit_message_counts())
+        self._run_in_background(self._emit_message_counts())
 
     async def add_miner(self) -> str:
         """Start a miner, wait until it has joined, and return its name."""
@@ -152,22 +152,22 @@ class LocalProcesses(PoolProcesses):
         if self._is_given_up:
             raise LocalError(_GIVEN_UP)
 
-    def _next_member(self, role: str) -> Member:
+    def _next_miner_member(self, role: str) -> Member:
         """At the limit, a new miner replaces the oldest dead one."""
         dead = [name for name in self.names() if self._node_states[name] == "dead"]
         if dead and role == MINER and self._member_count(role) >= self.nodes_max:
             self._forget_member(dead[0])
             del self._starts[dead[0]]
-        return super()._next_member(role)
+        return super()._next_miner_member(role)
 
     async def _do_begin(self, name: str, *, lies: bool) -> None:
-        self._complete_start(name, "it was started again")
+        self._set_start_outcome(name, "it was started again")
         if name in self._children.running:
             await self._children.stop(name)  # First, or its last lines would count for the new one.
         self._starts[name] = asyncio.get_running_loop().create_future()
         await super()._do_begin(name, lies=lies)
         if name != POOL:
-            self._start_task(self._let_miner_connect(name))
+            self._run_in_background(self._let_miner_connect(name))
 
     async def _let_miner_connect(self, name: str) -> None:
         await self.wait_for([POOL])
@@ -175,7 +175,7 @@ class LocalProcesses(PoolProcesses):
             self._children.write(name, "")
 
     async def _do_kill(self, name: str) -> None:
-        self._complete_start(name, "it was killed")
+        self._set_start_outcome(name, "it was killed")
         await super()._do_kill(name)
 
     async def _wait_until_working(self, name: str) -> None:
@@ -186,12 +186,12 @@ class LocalProcesses(PoolProcesses):
                 await asyncio.wait([start])
         if not start.done():
             late = "does not listen" if name == POOL else "has not joined the pool"
-            self._complete_start(name, f"it {late} after {START_SECONDS:g} s, and was killed")
+            self._set_start_outcome(name, f"it {late} after {START_SECONDS:g} s, and was killed")
             await self.kill(name)
         if why := start.result():
             raise LocalError(f"{name} cannot start: {options_to_arguments(why)}")
 
-    def _complete_start(self, name: str, why: str = "") -> bool:
+    def _set_start_outcome(self, name: str, why: str = "") -> bool:
         """Note that a start has succeeded, or why it has failed. False if none was under way."""
         start = self._starts.get(name)
         if start is None or start.done():
@@ -202,23 +202,22 @@ class LocalProcesses(PoolProcesses):
     def _on_node_fact(self, name: str, observation: Observation) -> None:
         super()._on_node_fact(name, observation)
         if observation.fact == _JOINED:
-            self._complete_start(str(observation.values.get("miner")))
+            self._set_start_outcome(str(observation.values.get("miner")))
         elif observation.fact in (*self.listening, _RENAMED):  # The pool may know it by a new name.
-            self._complete_start(name)
+            self._set_start_outcome(name)
 
     # Nodes that die.
 
-    def _on_process_exit(self, name: str, status: int) -> None:
+    def _on_node_exit(self, name: str, status: int) -> None:
         was_alive = self._node_states[name] != "dead"
         words = self._last_lines.get(name, "")
-        super()._on_process_exit(name, status)
-        if self._complete_start(name, words or describe_exit(status)) or not was_alive:
+        super()._on_node_exit(name, status)
+        how = describe_exit(status)
+        if self._set_start_outcome(name, words or how) or not was_alive:
             return
-        _log.warning(
-            "%s exited unexpectedly: %s%s", name, describe_exit(status), words and f" ({words})"
-        )
+        _log.warning("%s exited unexpectedly: %s%s", name, how, words and f" ({words})")
         if name == POOL:
-            self._start_task(self._restart_pool())
+            self._run_in_background(self._restart_pool())
 
     async def _restart_pool(self) -> None:
         """If this fails, the clients give their jobs up after their timeout."""
@@ -238,9 +237,9 @@ class LocalProcesses(PoolProcesses):
         _log.warning(_GIVEN_UP)
         self._is_given_up = True
         for name in self._starts:
-            self._complete_start(name, _GIVEN_UP)
+            self._set_start_outcome(name, _GIVEN_UP)
 
-    def _start_task(self, work: Coroutine[None, None, None]) -> None:
+    def _run_in_background(self, work: Coroutine[None, None, None]) -> None:
         task = asyncio.ensure_future(work)
         self._background.add(task)
         task.add_done_callback(self._background.discard)
@@ -249,7 +248,7 @@ class LocalProcesses(PoolProcesses):
         """End all processes and the dashboard."""
         self._over = True
         for name in self._starts:
-            self._complete_start(name, "the pool was closed")
+            self._set_start_outcome(name, "the pool was closed")
         for task in self._background:
             task.cancel()
         async with contextlib.AsyncExitStack() as stack:

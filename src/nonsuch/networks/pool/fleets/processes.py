@@ -81,36 +81,36 @@ class PoolProcesses(PoolFleet, ProcessFleet):
         return self.host.rng
 
     @cached_property
-    def _waiters(self) -> dict[str, asyncio.Future[None]]:
+    def _clients(self) -> dict[str, asyncio.Future[None]]:
         """The clients that wait for the fleet's own jobs, by the ids of the jobs."""
         return {}
 
     async def _submit_job(self, job: Submit) -> None:
         if "pool" not in self.running:
             raise LocalError("the pool is not running: restart it, then submit the job again")
-        if len(self._waiters) >= TASKS_MAX:
+        if len(self._clients) >= TASKS_MAX:
             raise LocalError(f"{TASKS_MAX} jobs are open: cancel one, or wait until one ends")
 
         def observe(fact: object) -> None:
             self.observe(observed_fact(fact, CLIENT, time.time()))
 
         answer = wait_for_answer(job, HOST, self.host.port("pool"), self.host.token, observe)
-        task = self._waiters[job.job] = asyncio.ensure_future(answer)
-        task.add_done_callback(lambda _: self._waiters.pop(job.job))
+        task = self._clients[job.job] = asyncio.ensure_future(answer)
+        task.add_done_callback(lambda _: self._clients.pop(job.job))
 
     async def _send_request(self, change: Change) -> Client:
         self._check_awake("pool")
         await self.wait_for(["pool"])
         client = await send_request(change, _pool_address(self.host.port("pool")), self.host.token)
-        if isinstance(change, Withdraw) and client.failure is None and change.job in self._waiters:
+        if isinstance(change, Withdraw) and client.failure is None and change.job in self._clients:
             # If that client is between two connections, it would submit the job again.
-            self._waiters[change.job].cancel()
+            self._clients[change.job].cancel()
         return client
 
     async def close(self) -> None:
         """Wait for no more answers, then end all processes."""
         self._over = True
-        for task in self._waiters.values():
+        for task in self._clients.values():
             task.cancel()
-        await asyncio.gather(*self._waiters.values(), return_exceptions=True)
+        await asyncio.gather(*self._clients.values(), return_exceptions=True)
         await super().close()

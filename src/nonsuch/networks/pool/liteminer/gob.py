@@ -324,13 +324,13 @@ def _read_struct_type(reader: _Reader) -> list[_Field]:
 def _validate_layout(described: list[tuple[str, int]]) -> list[_Field]:
     if len({name for name, _ in described}) < len(described):
         raise RemoteProtocolError("a struct with two fields of one name")
-    layout = [_match_field(name, kind) for name, kind in described]
+    layout = [_resolve_field(name, kind) for name, kind in described]
     if layout and all(name is None for name, _ in layout):
         raise RemoteProtocolError("a struct that has no field of LiteMiner's Message")
     return layout
 
 
-def _match_field(name: str, kind: int) -> _Field:
+def _resolve_field(name: str, kind: int) -> _Field:
     if name in _FIELDS:
         ours, wanted = _FIELDS[name]
         if kind != wanted:

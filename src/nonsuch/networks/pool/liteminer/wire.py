@@ -114,7 +114,7 @@ class LiteMinerPoolWire(_LiteMinerWire):
             case messages.Answer(job=job, nonce=nonce) if nonce is not None:
                 data = self._submitted.pop(job, None)
                 if data is not None:
-                    value = _hash_field(liteminer(data.encode()), nonce)
+                    value = _hash_as_int(liteminer(data.encode()), nonce)
                     return self._encode_as(MessageType.PROOF_OF_WORK, data, nonce=nonce, hash=value)
             case messages.Ended(job=job, reason=reason):
                 self._submitted.pop(job, None)
@@ -182,7 +182,7 @@ class LiteMinerMinerWire(_LiteMinerWire):
             case messages.Result(lease=lease, nonces=nonces) if lease in self._leases:
                 data, puzzle = self._leases.pop(lease)
                 nonce = nonces[0]
-                value = _hash_field(puzzle, nonce)
+                value = _hash_as_int(puzzle, nonce)
                 return self._encode_as(MessageType.PROOF_OF_WORK, data, nonce=nonce, hash=value)
             case _:
                 return b""
@@ -215,8 +215,8 @@ class LiteMinerClientWire(_LiteMinerWire):
         """
         puzzle, nonce = submit.puzzle.puzzle(), message.nonce
         if nonce <= submit.last:
-            nonce = min(nonce, submit.last, key=lambda tried: (_hash_field(puzzle, tried), tried))
-            if 0 < message.hash < _hash_field(puzzle, nonce):
+            nonce = min(nonce, submit.last, key=lambda tried: (_hash_as_int(puzzle, tried), tried))
+            if 0 < message.hash < _hash_as_int(puzzle, nonce):
                 reason = f"its hash {message.hash} is lower than that of its nonce {message.nonce}"
                 return messages.Ended(submit.job, f"the pool's answer contradicts itself: {reason}")
         return messages.Answer(submit.job, nonce, submit.last + 1, 0.0)
@@ -234,6 +234,6 @@ class LiteMinerClientWire(_LiteMinerWire):
                 return b""
 
 
-def _hash_field(puzzle: Puzzle, nonce: int) -> int:
+def _hash_as_int(puzzle: Puzzle, nonce: int) -> int:
     """The Hash field: the first eight bytes of the digest as a number."""
     return puzzle.compared(puzzle.digest(nonce))

@@ -187,9 +187,8 @@ class PoolScenario(Scenario[PoolStory]):
             if self._is_fast_and_honest and self.rng.random() < SHARED_PART:
                 self._check_fair_share()
         self._check_outcome()
-        return PoolStory(
-            *self.story_fields(), tuple(self._clusters), self.count_facts(facts.SearchGivenUp)
-        )
+        given_up = self.count_facts(facts.SearchGivenUp)
+        return PoolStory(*self.story_fields(), tuple(self._clusters), given_up)
 
     def _add_endless_jobs(self) -> None:
         """Add endless jobs for all miners and for some, and later a job of a few nonces."""
@@ -239,9 +238,8 @@ class PoolScenario(Scenario[PoolStory]):
         if target is None:
             answer: tuple[int, ...] = (min(nonces, key=ranks.__getitem__),)
         else:
-            answer = tuple(
-                islice((nonce for nonce in nonces if target.admits(ranks[nonce])), count)
-            )
+            proofs = (nonce for nonce in nonces if target.admits(ranks[nonce]))
+            answer = tuple(islice(proofs, count))
         data = None if target is None else target_bytes(target)
         submit = Submit(f"job-{client}", PuzzleForm.of(puzzle), first, last, data, count)
         return _Case(client, submit, answer)

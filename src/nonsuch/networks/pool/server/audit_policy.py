@@ -157,7 +157,7 @@ class AuditPolicy:
         count = entry.stop - entry.start
         # If all nonces are shares, the pool has hashed them all.
         is_proved = entry.job.total <= SHARES_EXPECTED and len(scan.shares) == count
-        nonces = None if is_proved else self._pick_nonces(miner, entry, doubtful=scan.doubtful)
+        nonces = None if is_proved else self._audit_range(miner, entry, doubtful=scan.doubtful)
         if nonces is not None:
             entry.waits = True
             quota = quota or quota_for(count)
@@ -171,7 +171,7 @@ class AuditPolicy:
         else:
             self._save_done_shard(entry)
 
-    def _pick_nonces(self, miner: MinerRecord, entry: Unaudited, *, doubtful: bool) -> range | None:
+    def _audit_range(self, miner: MinerRecord, entry: Unaudited, *, doubtful: bool) -> range | None:
         """Which nonces of a shard are searched again: none, all, or a piece."""
         pool, count = self._pool, entry.stop - entry.start
         fraction = pool.desk.fraction(miner)
@@ -280,7 +280,7 @@ class AuditPolicy:
     ) -> None:
         suspect, unaudited = audit.suspect, audit.suspect.standing.unaudited
         self._pool.counts["audits failed"] += 1
-        if audit.entry in unaudited and _may_replace_result(audit, scan, auditor):
+        if audit.entry in unaudited and _is_audit_trusted(audit, scan, auditor):
             # The shard stays done. If it were free again, miners that cheat and reconnect could
             # keep the others busy with audits alone.
             unaudited.remove(audit.entry)
@@ -292,13 +292,13 @@ class AuditPolicy:
         name, job = suspect.name, audit.job.id
         failed = facts.AuditFailed(name, _name_of(auditor), job, audit.start, audit.stop, missed)
         self._pool.emit(failed)
-        reason = _format_missed(missed, audit.scan)
+        reason = _missed_text(missed, audit.scan)
         self._expel_miner(suspect, f"{reason} of nonces {audit.start:,} to {audit.stop - 1:,}")
 
     # A miner that has cheated.
 
     def _expel_auditor(self, auditor: MinerRecord, missed: int, scan: Scan) -> None:
-        self._expel_miner(auditor, f"{_format_missed(missed, scan)} when it audited another miner")
+        self._expel_miner(auditor, f"{_missed_text(missed, scan)} when it audited another miner")
 
     def _expel_miner(self, miner: MinerRecord, reason: str) -> None:
         """Disconnect a miner, and have the shards that no audit has confirmed searched again."""
@@ -334,11 +334,11 @@ def _name_of(auditor: MinerRecord | None) -> str:
     return "the pool" if auditor is None else auditor.name
 
 
-def _format_missed(missed: int, scan: Scan) -> str:
+def _missed_text(missed: int, scan: Scan) -> str:
     return f"left out {missed} of {missed + len(scan.named)} shares"
 
 
-def _may_replace_result(audit: Audit, scan: Scan, auditor: MinerRecord | None) -> bool:
+def _is_audit_trusted(audit: Audit, scan: Scan, auditor: MinerRecord | None) -> bool:
     """Whether an audit is as good as a result: done by the pool, or by a miner with evidence."""
     if not audit.is_whole or scan.stop != audit.stop:
         return False

@@ -188,14 +188,14 @@ class AuditQueue:
         self.waiting.insert(0 if is_urgent and not is_behind else len(self.waiting), audit)
         if is_urgent:
             audit.since = -math.inf
-        self._count_doubted(audit, 1)
+        self._update_doubt_count(audit, 1)
 
     def finish(self, audit: Audit) -> None:
         """End an audit. Its job no longer waits for it."""
         audit.job.audits -= 1
-        self._count_doubted(audit, -1)
+        self._update_doubt_count(audit, -1)
 
-    def _count_doubted(self, audit: Audit, change: int) -> None:
+    def _update_doubt_count(self, audit: Audit, change: int) -> None:
         """A miner whose result looks unsearched gets no work until its audit has ended."""
         if audit.holds:
             audit.suspect.standing.doubted += change
@@ -295,7 +295,7 @@ class AuditQueue:
         if not rate:
             return 1
         shards = count / (rate * self._settings.shard_seconds)
-        least = shards / self._audit_shard_times_max(job)
+        least = shards / self._audit_length_max(job)
         wanted = max(1 / max(fraction, 1 / count), least)
         return max(1, int(min(max(shards, least), wanted, count)))
 
@@ -307,10 +307,10 @@ class AuditQueue:
         own = (audit for audit in self if audit.suspect is suspect)
         open_nonces = sum(audit.count for audit in own if audit.job.function == job.function)
         rate = self._others_rate_and_slots(suspect, job)[0] or self.own_rates.get(job.function, 0.0)
-        seconds = self._audit_shard_times_max(job) * self._settings.shard_seconds
+        seconds = self._audit_length_max(job) * self._settings.shard_seconds
         return open_nonces > 0 and open_nonces + count > rate * seconds
 
-    def _audit_shard_times_max(self, job: Job) -> float:
+    def _audit_length_max(self, job: Job) -> float:
         """How many shard times an audit may take, for the nonces that its job has left to lease."""
         free, rate = job.book.free, self._roster.rate_of(job.function).rate
         shards_left = free / (rate * self._settings.shard_seconds) if rate else math.inf

@@ -135,7 +135,7 @@ class ClientJobs:
     def schedule(self, peer: PoolSession, request: messages.Schedule) -> None:
         """Pause or resume a job, or change its priority. That is on disk before the answer."""
         job = self._find_open_job(peer, request)
-        self._require_right(peer, request, job.opened)
+        self._require_access(peer, request, job.opened)
         paused = job.paused if request.paused is None else request.paused
         priority = job.priority if request.priority is None else request.priority
         if (paused, priority) != (job.paused, job.priority):
@@ -150,20 +150,20 @@ class ClientJobs:
             self._cancel_set_aside_job(peer, withdraw)
             return
         job = self._find_open_job(peer, withdraw)
-        self._require_right(peer, withdraw, job.opened)
+        self._require_access(peer, withdraw, job.opened)
         job.watchers[peer.number] = None
         job.ended_by = peer.name, peer.address
         self.pool.end_job(job, "withdrawn")
 
     def _cancel_set_aside_job(self, peer: PoolSession, withdraw: messages.Withdraw) -> None:
         pool, name = self.pool, withdraw.job
-        self._require_right(peer, withdraw, self.aside[name][0])
+        self._require_access(peer, withdraw, self.aside[name][0])
         del self.aside[name]
         self.answers.mark_gone(records.JobGone(name, expired=False))
         pool.send(peer.number, messages.Ended(name, "withdrawn", "cancelled"))
         pool.emit(facts.JobEnded(name, "withdrawn", peer.name, peer.address))
 
-    def _require_right(self, peer: PoolSession, request: _OfJob, job: records.JobOpened) -> None:
+    def _require_access(self, peer: PoolSession, request: _OfJob, job: records.JobOpened) -> None:
         if peer.right != "all" and not (peer.person and peer.person == job.person):
             self.pool.emit(facts.WithdrawalRefused(job.job, peer.name, peer.address))
             is_withdrawal = isinstance(request, messages.Withdraw)
@@ -278,7 +278,7 @@ class ClientJob(Job):
         else:
             self._pool.keep(self._subject, record)
         if record is self.opened:
-            self._report_accepted()
+            self._emit_job_accepted()
 
     def _snapshot_record(self) -> records.JobSnapshot:
         """What a restart needs. A shard that waits for an audit, even of a piece, is not done."""
@@ -291,7 +291,7 @@ class ClientJob(Job):
         nonce, digest, more = journal_fields(self, self.nonces_to_save(0, self.opened.last + 1))
         return records.JobSnapshot(self.opened, parts, nonce, digest, seconds, more, self.scheduled)
 
-    def _report_accepted(self) -> None:
+    def _emit_job_accepted(self) -> None:
         pool, opened = self._pool, self.opened
         pool.counts["jobs"] += 1
         client, (message, preset) = pool.sessions[self.owner], text_and_preset(self.puzzle)
@@ -322,14 +322,14 @@ class ClientJob(Job):
         """See `Job`."""
         before = self._reported
         if self.opened.count > 1:
-            self._reported = self._final_proofs()
+            self._reported = self._confirmed_proofs()
         if self.watchers:
             # The list changes further down only if a cheater has hidden a proof.
             is_kept = self._reported[: len(before)] == before
             self._notify_watchers(self.status(proofs_from=len(before) * is_kept))
             self._pool.wake()
 
-    def _final_proofs(self) -> list[int]:
+    def _confirmed_proofs(self) -> list[int]:
         """The proofs before the first nonce that is not searched, or whose audit is open."""
         book = self.book
         audited = (audit.entry.start for audit in self._pool.desk if audit.job is self)

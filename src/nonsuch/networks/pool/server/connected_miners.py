@@ -20,15 +20,9 @@ from nonsuch.basics.person_names import PersonNames
 from nonsuch.basics.token_buckets import Budget
 from nonsuch.core import Session
 from nonsuch.errors import RemoteError
+from nonsuch.networks.pool import messages
 from nonsuch.networks.pool.heartbeats import DELAY_SECONDS_MAX
-from nonsuch.networks.pool.messages import (
-    CAUSES,
-    LEASES_STACKED_MAX,
-    PUZZLE_VERSION,
-    WORDS_MAX,
-    Capacity,
-    Hello,
-)
+from nonsuch.networks.pool.messages import WORDS_MAX, Capacity, Hello
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.miner_record import KINDS_MAX, LeaseRecord, MinerRecord, Speed
 from nonsuch.protocols.tokens import Right
@@ -68,7 +62,7 @@ class PoolSession(Session, eq=False, kw_only=True):
     can_return: bool = True
     evidence: bool = True
     can_stop: bool = True
-    puzzle_version: int = PUZZLE_VERSION
+    puzzle_version: int = messages.PUZZLE_VERSION
     miner: MinerRecord | None = None
     jobs: int = 0
     budget: Budget = msgspec.field(default_factory=lambda: Budget(WORDS_MAX, WORDS_MAX))
@@ -185,7 +179,7 @@ class ConnectedMiners:
         if not self.with_shares:
             return "wire"
         cause = job.cause if self.declines[job.id] else "version"
-        return cause if cause in CAUSES else ""
+        return cause if cause in messages.CAUSES else ""
 
     def decline(self, miner: MinerRecord, job: Job) -> bool:
         """A miner that is not silent cannot search this job. Returns whether that is new."""
@@ -224,13 +218,13 @@ class ConnectedMiners:
         miner = MinerRecord(number, peer.address, peer.wire, name, evidence, speed, version)
         miner.can_stop, miner.takes_express = peer.can_stop, hello.takes_express
         # The margin is for an express lease, and for one whose `Revoke` was lost.
-        miner.stack_max = min(hello.leases_max, LEASES_STACKED_MAX) - 2 if evidence else 0
+        miner.stack_max = min(hello.leases_max, messages.LEASES_STACKED_MAX) - 2 if evidence else 0
         peer.miner = self.miners[number] = miner
-        self._update_sums(miner, 1)
+        self._update_miner_totals(miner, 1)
         self.update_idle(miner)
         return miner
 
-    def _update_sums(self, miner: MinerRecord, sign: int) -> None:
+    def _update_miner_totals(self, miner: MinerRecord, sign: int) -> None:
         """Add a miner to the sums, or subtract it if `sign` is -1."""
         self._update_slot_sums(miner, sign)
         self.arrivals += sign > 0
@@ -266,11 +260,11 @@ class ConnectedMiners:
     def set_silent(self, miner: MinerRecord, *, silent: bool) -> None:
         """A miner has been silent for too long, or is heard again."""
         if silent:
-            self._update_sums(miner, -1)
+            self._update_miner_totals(miner, -1)
         miner.state = "silent" if silent else "ready"
         self.silent += 1 if silent else -1
         if not silent:
-            self._update_sums(miner, 1)
+            self._update_miner_totals(miner, 1)
         self.update_idle(miner)
 
     def remove_miner(self, miner: MinerRecord) -> None:
@@ -285,7 +279,7 @@ class ConnectedMiners:
         if miner.state == "silent":
             self.silent -= 1
         else:
-            self._update_sums(miner, -1)
+            self._update_miner_totals(miner, -1)
         miner.state = "gone"
 
     def on_result(

@@ -317,7 +317,7 @@ class LeaseBook:
         if shard.start < stop:
             self.done.add(shard.start, stop)
         if stop < shard.stop:
-            self._free_unsearched(shard)
+            self._requeue_unsearched(shard)
             return []
         rivals = list(shard.leases)
         for rival in rivals:
@@ -326,7 +326,7 @@ class LeaseBook:
 
     def give_back(self, number: int) -> None:
         """The lease is lost: what is not done of its shard goes to the end of the queue."""
-        self._free_unsearched(self._close_lease(number))
+        self._requeue_unsearched(self._close_lease(number))
 
     def redo(self, start: int, stop: int) -> int:
         """Take back that [start, stop) is done; it must be searched again. Returns how many."""
@@ -370,7 +370,7 @@ class LeaseBook:
             self._copied.pop(shard, None)
         return shard
 
-    def _free_unsearched(self, shard: Shard) -> None:
+    def _requeue_unsearched(self, shard: Shard) -> None:
         if not shard.leases:
             for gap in self.done.gaps(shard.start, shard.stop):
                 self._requeue_range(gap)

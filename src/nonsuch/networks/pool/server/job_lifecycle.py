@@ -137,15 +137,15 @@ class JobLifecycle(Server[PoolSession]):
         if not miner.has_room and not dispatcher.may_prefetch(job, miner.speed, count):
             return False
         dispatcher.take_turn(job, miner, count)
-        self._send_lease(job, self._cut_shard(job, count), miner)
+        self._send_lease(job, self._allocate_shard(job, count), miner)
         return True
 
     def lease_express(self, job: Job, miner: MinerRecord) -> None:
         """Lease a small shard of a short job. The miner searches it at once, even if it is busy."""
         count = self.shard_size.express_nonces(job, miner)
-        self._send_lease(job, self._cut_shard(job, count), miner, is_express=True)
+        self._send_lease(job, self._allocate_shard(job, count), miner, is_express=True)
 
-    def _cut_shard(self, job: Job, count: int) -> Shard:
+    def _allocate_shard(self, job: Job, count: int) -> Shard:
         if not job.book.returned:
             job.progressed_at = self.now
         self.number += 1
@@ -422,9 +422,9 @@ class JobLifecycle(Server[PoolSession]):
         """Start the next round within this time."""
         if self.now + seconds < self._round_at:
             self._round_at = self.now + seconds
-            self.at(self._round_at, self._start_round)
+            self.at(self._round_at, self._on_round_timer)
 
-    def _start_round(self) -> None:
+    def _on_round_timer(self) -> None:
         self._round_at = math.inf
         self.run_round()
 

@@ -255,7 +255,7 @@ class Speed(msgspec.Struct, eq=False):
             # Do not add up leases of different kinds.
             began = max(leased_at, began_at)
         elif self.slots > 1:
-            self._measure_many_slots(count, began, now)
+            self._measure_joint_rate(count, began, now)
             return
         if now > began and count:
             self._update_slot_rate(count, now - began, has_waited=began > leased_at)
@@ -301,7 +301,7 @@ class Speed(msgspec.Struct, eq=False):
             self.slot_rate = slower
             self.hint = slower * max(1, self.slots)
 
-    def _measure_many_slots(self, count: int, began: float, now: float) -> None:
+    def _measure_joint_rate(self, count: int, began: float, now: float) -> None:
         """Measure many slots together, because their results may arrive at the same time."""
         if not self._counted_results:
             self._counted, self._counted_since = 0, began

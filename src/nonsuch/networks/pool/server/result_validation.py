@@ -91,7 +91,7 @@ def validate_result(
     if quota is None:
         return _validate_lowest_nonce(job.puzzle, start, stop, result)
     end, limit, target, puzzle = min(result.stop, stop), quota.limit, job.until, job.hasher
-    hit = None if target is None else _proof_at_end(puzzle, target, result.nonces, start, end)
+    hit = None if target is None else _final_nonce_proof(puzzle, target, result.nonces, start, end)
     if hit is None and end < stop:
         raise FalseEvidence(f"the result ends at {end}, not at {stop}, and names no proof")
     shares = result.nonces if hit is None else result.nonces[:-1]
@@ -112,7 +112,7 @@ def validate_result(
     return Scan(end, shares, hit.merit, hit.nonce, expected, doubtful)
 
 
-def _proof_at_end(
+def _final_nonce_proof(
     puzzle: Puzzle, target: Target, nonces: tuple[int, ...], start: int, end: int
 ) -> Proof | None:
     """The proof that ended the search: a last nonce that meets the job's target."""

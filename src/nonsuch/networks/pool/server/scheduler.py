@@ -78,7 +78,7 @@ class Scheduler:
                 misses += 1
                 roster.move_to_back(miner)
             if sent >= SERVED_AT_ONCE:
-                pool.at(pool.now, _trigger_event)
+                pool.at(pool.now, _wake_scheduler)
                 break
             if misses >= MISSES_MAX:
                 pool.wake()
@@ -210,5 +210,5 @@ class Scheduler:
             self._pool.wake(desk.deadline_of(audit) - self._pool.now)
 
 
-def _trigger_event() -> None:
+def _wake_scheduler() -> None:
     """Causes an event, at whose end the pool serves further idle miners."""

@@ -74,23 +74,23 @@ class ShardSize:
         speed, fixed = miner.speed, self._settings.shard_nonces
         if fixed is not None and not job.is_slow:
             count = fixed
-        elif rate := self._believed_rate(job, speed):
+        elif rate := self._estimated_slot_rate(job, speed):
             seconds = self.seconds(speed) if speed.measured else FIRST_SECONDS
             whole = rate * max(seconds, seconds_min(job))
             part = left * TAIL_PART * rate / max(rate * speed.slots, self.rate_of_all(job, speed))
-            tail = rate * self._tail_seconds(job, speed)
-            count = _round_count(min(whole, max(part, tail), job.reach, COUNT_MAX))
+            tail = rate * self._last_shard_seconds(job, speed)
+            count = _round_shard_size(min(whole, max(part, tail), job.reach, COUNT_MAX))
         else:
-            count = self._count_without_rate(job, left)
-        return self._limit_by_shares(job, miner, min(count, fixed or count))
+            count = self._size_without_rate(job, left)
+        return self._cap_size_by_shares(job, miner, min(count, fixed or count))
 
     def express_nonces(self, job: Job, miner: MinerRecord) -> int:
         """The size of an express lease."""
         seconds = max(FIRST_SECONDS, seconds_min(job), miner.speed.delay_seconds)
-        count = self._believed_rate(job, miner.speed) * seconds
+        count = self._estimated_slot_rate(job, miner.speed) * seconds
         count = count or min(FIRST_NONCES, FIRST_SECONDS / job.hash_seconds)
         most = self._settings.shard_nonces or COUNT_MAX
-        return self._limit_by_shares(job, miner, _round_count(min(count, job.reach, most)))
+        return self._cap_size_by_shares(job, miner, _round_shard_size(min(count, job.reach, most)))
 
     def seconds(self, speed: Speed) -> float:
         """The shard time: how long one slot of this miner should search a shard."""
@@ -101,7 +101,7 @@ class ShardSize:
         """The same on a fast line, for a miner that asks for no longer leases."""
         return max(self._settings.shard_seconds, speed.slots / SHARDS_A_SECOND_MAX)
 
-    def _tail_seconds(self, job: Job, speed: Speed) -> float:
+    def _last_shard_seconds(self, job: Job, speed: Speed) -> float:
         """Longer if the miner asks for long leases; 0 while no miner has a measured rate."""
         if not (speed.measured or self._roster.rate_of(job.function).usual_rate):
             return 0.0
@@ -109,7 +109,7 @@ class ShardSize:
         least = max(speed.slots / SHARDS_A_SECOND_MAX, seconds_min(job) / 2)
         return max(tail, least, speed.delay_seconds)
 
-    def _believed_rate(self, job: Job, speed: Speed) -> float:
+    def _estimated_slot_rate(self, job: Job, speed: Speed) -> float:
         """The rate of one slot; 0 if unknown. Until it is measured, at most that of the others."""
         usual = 0.0 if speed.measured else self._roster.rate_of(job.function).usual_rate
         return min(speed.rate_for(job), usual or RATE_HINT_MAX, RATE_HINT_MAX)
@@ -119,13 +119,13 @@ class ShardSize:
         rate, counted = self._roster.rate_of(job.function).rate, speed.by_function.get(job.function)
         return rate * (speed.rate_for(job) / counted) if counted else rate
 
-    def _count_without_rate(self, job: Job, left: int) -> int:
+    def _size_without_rate(self, job: Job, left: int) -> int:
         first = min(FIRST_NONCES, FIRST_SECONDS / job.hash_seconds)
         if usual := self._roster.rate_of(job.function).usual_rate:  # At most an equal part.
             first = min(first, max(left * TAIL_PART / self._roster.slots, usual * TAIL_SECONDS))
         return max(1, int(min(first, job.reach)))
 
-    def _limit_by_shares(self, job: Job, miner: MinerRecord, count: int) -> int:
+    def _cap_size_by_shares(self, job: Job, miner: MinerRecord, count: int) -> int:
         if job.target is not None and job.until is None:
             # The result names all proofs as shares, and has room for only some.
             count = min(count, SHARES_EXPECTED * job.target.work)
@@ -150,7 +150,7 @@ def seconds_min(job: Job) -> float:
     return SHARD_HASHES_MIN * job.hash_seconds
 
 
-def _round_count(nonces: float) -> int:
+def _round_shard_size(nonces: float) -> int:
     count = max(1, int(nonces))
     surplus = max(0, count.bit_length() - COUNT_BITS)
     return count >> surplus << surplus

@@ -67,9 +67,9 @@ class Stragglers:
             roster.update_idle(miner)
         for job in self._pool.jobs.values():
             if job.book.open and roster.express:
-                self._copy_late_express(self._pool.leases[next(iter(job.book.open))])
+                self._copy_late_express_lease(self._pool.leases[next(iter(job.book.open))])
 
-    def _copy_late_express(self, lease: LeaseRecord) -> None:
+    def _copy_late_express_lease(self, lease: LeaseRecord) -> None:
         """Copy a late express lease: its miner may be frozen, or a relay of earlier miners."""
         pool, job = self._pool, lease.job
         copies = len(lease.shard.leases)
@@ -104,8 +104,8 @@ class Stragglers:
         jobs = self._pool.jobs.values()
         ending = (job for job in jobs if not job.queued and job.book.open and miner.can_search(job))
         leases = self._oldest_leases(islice(ending, COPY_JOBS_MAX))
-        best = max(leases, key=lambda lease: self._seconds_saved(lease, miner), default=None)
-        if best is None or not self._seconds_saved(best, miner):
+        best = max(leases, key=lambda lease: self._seconds_a_copy_saves(lease, miner), default=None)
+        if best is None or not self._seconds_a_copy_saves(best, miner):
             return False
         self._pool.lease_copy(best, miner)
         return True
@@ -115,7 +115,7 @@ class Stragglers:
             for number in islice(job.book.open, COPY_LEASES_MAX):
                 yield self._pool.leases[number]
 
-    def _seconds_saved(self, lease: LeaseRecord, miner: MinerRecord) -> float:
+    def _seconds_a_copy_saves(self, lease: LeaseRecord, miner: MinerRecord) -> float:
         """Seconds that a copy would save; 0 if it is not worth it."""
         holder = lease.miner
         if holder is miner or len(lease.shard.leases) >= COPIES_MAX:

@@ -195,9 +195,8 @@ def submit_proofs(
     227
     """
     stop = None if upto is None else stop_after(upto)
-    _, puzzle, target, nonces = first_question(
-        subject_of(subject, preset, hash), target, start, stop
-    )
+    question = first_question(subject_of(subject, preset, hash), target, start, stop)
+    _, puzzle, target, nonces = question
     ask = partial(submit, pool, puzzle, target, upto=nonces.stop - 1, token=token, tls=tls)
 
     def proofs(start: int) -> Iterator[Proof]:

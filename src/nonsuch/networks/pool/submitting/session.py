@@ -181,7 +181,7 @@ class ClientSession:
             if self._core.failure is not None:
                 error = error_of(self.pool, self._core.failure, "refused")
         except asyncio.CancelledError:
-            await self._withdraw_separately()
+            await self._withdraw_on_new_link()
             raise
         except Exception as failure:  # noqa: BLE001  # The jobs raise it.
             error = failure
@@ -212,7 +212,7 @@ class ClientSession:
                 with contextlib.suppress(TimeoutError):
                     await asyncio.wait_for(completion_of(withdrawal).wait(), seconds)
 
-    async def _withdraw_separately(self) -> None:
+    async def _withdraw_on_new_link(self) -> None:
         """A loop that ends cancels all its tasks at once, so `close` finds no connection."""
         tickets = [ticket for _, ticket in self._jobs.values() if not ticket.is_detached]
         with contextlib.suppress(TimeoutError, LocalError):
@@ -241,7 +241,7 @@ class ClientSession:
             if reply is not None:
                 self._requests.setdefault(name, deque()).append((request, reply))
             if isinstance(request, messages.Watch) and name in self._jobs:
-                self._complete_requests(name, messages.Watch, self._jobs[name][0])
+                self._resolve_requests(name, messages.Watch, self._jobs[name][0])
             else:
                 yield request
 
@@ -257,27 +257,27 @@ class ClientSession:
             case messages.Submit():
                 self._on_job_description(message)
             case messages.Report():
-                _set_outcome(self._requests[""].popleft()[1], message.statistics)
+                _set_future(self._requests[""].popleft()[1], message.statistics)
             case messages.Welcome():
                 self._warned.clear()
-                _set_outcome(self.welcomed, message)
+                _set_future(self.welcomed, message)
             case Decided(job=name, reason=""):
-                self._complete_requests(name, _CHANGES, name in self._jobs)
+                self._resolve_requests(name, _CHANGES, name in self._jobs)
             case Decided(job=name):
-                error = self._error_of(message)
-                self._complete_requests(name, (*_CHANGES, messages.Ask), error)
+                error = self._exception_for(message)
+                self._resolve_requests(name, (*_CHANGES, messages.Ask), error)
                 if not name:
-                    _set_outcome(self.welcomed, error)
+                    _set_future(self.welcomed, error)
             case _:
                 pass
 
-    def _error_of(self, failure: messages.Ended | Decided) -> LocalError:
+    def _exception_for(self, failure: messages.Ended | Decided) -> LocalError:
         return error_of(self.pool, failure.reason, failure.cause, was_heard=self._core.heard)
 
-    def _complete_requests(self, name: str, kinds: type | tuple[type, ...], result: object) -> None:
+    def _resolve_requests(self, name: str, kinds: type | tuple[type, ...], result: object) -> None:
         for request, reply in self._requests.pop(name, ()):
             if isinstance(request, kinds):
-                _set_outcome(reply, result)
+                _set_future(reply, result)
             else:
                 self._requests.setdefault(name, deque()).append((request, reply))
 
@@ -286,7 +286,7 @@ class ClientSession:
             return
         job, ticket = self._jobs[status.job]
         ticket.status, ticket.is_paused, ticket.priority = status, status.paused, status.priority
-        self._complete_requests(status.job, _OPENINGS, job)
+        self._resolve_requests(status.job, _OPENINGS, job)
         if status.silent + status.unable < status.miners:
             self._warned.discard("waits")
         elif status.seconds >= self._patience.quiet and (
@@ -300,7 +300,7 @@ class ClientSession:
             target = submit.target and messages.target_of(submit.target, puzzle.origin)
             question = Subject.of(puzzle).ask(target or None, submit.first, submit.last + 1)
         except LocalError as error:
-            self._complete_requests(submit.job, messages.Watch, error)
+            self._resolve_requests(submit.job, messages.Watch, error)
         else:
             count = submit.count if submit.count > 1 else None
             ticket = Ticket(question, submit, count, is_detached=True)
@@ -309,35 +309,35 @@ class ClientSession:
     def _on_answer(self, answer: messages.Answer) -> None:
         job, ticket = self._jobs.pop(answer.job, (None, None))
         if job is not None and ticket is not None:
-            self._complete_requests(answer.job, _OPENINGS, job)
-            self._run_in_thread(lambda: _set_outcome(job, self._result_or_error(ticket, answer)))
-        self._complete_requests(answer.job, _CHANGES, result=False)
+            self._resolve_requests(answer.job, _OPENINGS, job)
+            self._run_in_thread(lambda: _set_future(job, self._result_or_error(ticket, answer)))
+        self._resolve_requests(answer.job, _CHANGES, result=False)
 
     def _on_ended(self, ended: messages.Ended) -> None:
         job, ticket = self._jobs.pop(ended.job, (None, None))
-        error = self._error_of(ended)
+        error = self._exception_for(ended)
         if ticket and ticket.status and ended.cause == "later":
             error = PoolUnavailable(f"{error}; job {ended.job} goes on when the pool is back")
         if ended.cause == "cancelled":
-            self._complete_requests(ended.job, messages.Withdraw, result=True)
-            self._complete_requests(ended.job, messages.Schedule, result=False)
-        self._complete_requests(ended.job, object, error)
+            self._resolve_requests(ended.job, messages.Withdraw, result=True)
+            self._resolve_requests(ended.job, messages.Schedule, result=False)
+        self._resolve_requests(ended.job, object, error)
         if job is not None and not job.done():
             cancels = ended.cause == "cancelled"
-            self._run_in_thread(lambda: Future.cancel(job) if cancels else _set_outcome(job, error))
+            self._run_in_thread(lambda: Future.cancel(job) if cancels else _set_future(job, error))
 
     def _fail_all_futures(self, error: BaseException) -> None:
         """The node has ended. Any thread may call this."""
-        _set_outcome(self.welcomed, error)
+        _set_future(self.welcomed, error)
         with contextlib.suppress(IndexError):
             while True:
                 if (reply := self._inbox.popleft()[1]) is not None:
-                    _set_outcome(reply, error)
+                    _set_future(reply, error)
         for name in list(self._requests):
-            self._complete_requests(name, object, error)
+            self._resolve_requests(name, object, error)
         with contextlib.suppress(KeyError):
             while True:
-                _set_outcome(self._jobs.popitem()[1][0], error)
+                _set_future(self._jobs.popitem()[1][0], error)
 
     def _on_fact(self, fact: object) -> None:
         if isinstance(fact, facts.ConnectionLost) and fact.why != STOPPING:
@@ -389,7 +389,7 @@ class ClientSession:
         return proofs
 
 
-def _set_outcome(future: Future[object], result: object) -> None:
+def _set_future(future: Future[object], result: object) -> None:
     with contextlib.suppress(InvalidStateError):
         if isinstance(result, BaseException):
             future.set_exception(result)

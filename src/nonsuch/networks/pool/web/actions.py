@@ -31,7 +31,7 @@ def job_for(
     return request_of(question, rng.randbytes(SHORT_JOB_BYTES).hex())
 
 
-def _template_hint(message: str) -> str:
+def _no_template_hint(message: str) -> str:
     """The form has no field for a template."""
     if not Subject.of(message.encode(errors="replace")).ask(None).has_placeholder:
         return ""
@@ -61,7 +61,7 @@ class JobActions(Fleet, ABC):
         """See `Fleet`."""
         job = job_for(message, upto, self._job_id_rng)
         await self._submit_job(job)
-        return f"Job {job.job} was submitted: nonces 0 to {upto:,}.{_template_hint(message)}"
+        return f"Job {job.job} was submitted: nonces 0 to {upto:,}.{_no_template_hint(message)}"
 
     async def submit_target(self, message: str, zeros: int, upto: int | None) -> str:
         """See `Fleet`."""
@@ -70,7 +70,7 @@ class JobActions(Fleet, ABC):
         await self._submit_job(job)
         wanted = f"a hash that begins with {'0' * zeros}"
         nonces = "" if upto is None else f", in the nonces 0 to {upto:,}"
-        return f"Job {job.job} was submitted: {wanted}{nonces}.{_template_hint(message)}"
+        return f"Job {job.job} was submitted: {wanted}{nonces}.{_no_template_hint(message)}"
 
     async def pause_job(self, job: str) -> str:
         """See `Fleet`."""

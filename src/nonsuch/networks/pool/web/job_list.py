@@ -55,7 +55,7 @@ class JobList:
         job = self.listed.get(name) or self._unlisted.get(name)
         if job is None:
             job = self._unlisted[name] = WatchedJob(rows.Job(name), self.shards)
-            self._list_waiting_job()
+            self._show_next_hidden_job()
         self.table.touch(name)
         return job
 
@@ -80,7 +80,7 @@ class JobList:
             self._ended_painted[name] = job
         if len(self._ended_painted) > ENDED_PAINTED_MAX:
             self._hide_shards(next(iter(self._ended_painted.values())))
-        self._list_waiting_job()
+        self._show_next_hidden_job()
 
     def limit_shards(self) -> None:
         """While there are too many shards, hide those of an ended job, or of the largest."""
@@ -88,7 +88,7 @@ class JobList:
             jobs = self._ended_painted or self.listed
             self._hide_shards(max(jobs.values(), key=lambda job: len(job.shard_map)))
 
-    def _list_waiting_job(self) -> None:
+    def _show_next_hidden_job(self) -> None:
         if self._unlisted and len(self.listed) - len(self._ended) < OPEN_ROWS_MAX:
             job = self._unlisted.pop(next(iter(self._unlisted)))
             self._add_row(job)

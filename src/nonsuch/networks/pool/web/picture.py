@@ -211,17 +211,17 @@ class PoolPart(Part):
 
     def _on_job_accepted(self, now: Observation, fact: facts.JobAccepted) -> None:
         job = self._jobs.get_open(fact.job)
-        self._set_client_fields(job, fact)
+        self._set_job_options(job, fact)
         job.schedule(paused=False, priority=fact.priority)
-        self._describe_job(job, fact, now.at)
+        self._fill_job_row(job, fact, now.at)
         sender = f", from {fact.client}" if fact.client else ""
         goal = fact.wanted or f"nonces {fact.first:,} to {fact.last:,}"
         proofs = f"{plural(fact.count, 'nonce')} with " if fact.count > 1 else ""
-        self._announce_job(now, f"New job {_job_label(job.row)}: {proofs}{goal}{sender}.")
+        self._announce_job_event(now, f"New job {_job_label(job.row)}: {proofs}{goal}{sender}.")
 
     def _on_job_continued(self, now: Observation, fact: facts.JobContinued) -> None:
         job = self._jobs.get_open(fact.job)
-        self._set_client_fields(job, fact)
+        self._set_job_options(job, fact)
         job.schedule(paused=fact.paused, priority=fact.priority)
         job.shard_map.drop("leased")
         for start, stop in fact.done:
@@ -231,7 +231,7 @@ class PoolPart(Part):
                 # In `nonsuch up` the picture outlives the pool, and knows the miners of the shards.
                 job.shard_map.paint(start, stop, "done", "", now.at, _REPLACES["leased"])
         self._jobs.limit_shards()
-        self._describe_job(job, fact, now.at if job.row.submitted is None else job.row.submitted)
+        self._fill_job_row(job, fact, now.at if job.row.submitted is None else job.row.submitted)
 
     def _on_job_scheduled(self, now: Observation, fact: facts.JobScheduled) -> None:
         job = self._jobs.get(fact.job)
@@ -242,13 +242,14 @@ class PoolPart(Part):
             changes.append(f"given priority {fact.priority}")
         job.schedule(paused=fact.paused, priority=fact.priority)
         if changes:
-            text = f"Job {_job_label(job.row)} was {' and '.join(changes)}{_by_whom(fact.client)}."
-            self._announce_job(now, text, weight=Weight.NOTABLE)
+            how = " and ".join(changes)
+            text = f"Job {_job_label(job.row)} was {how}{_by_client(fact.client)}."
+            self._announce_job_event(now, text, weight=Weight.NOTABLE)
 
     def _on_proofs_counted(self, now: Observation, fact: facts.ProofsCounted) -> None:
         self._jobs.get(fact.job).count_proofs(fact.found, fact.expected)
 
-    def _announce_job(
+    def _announce_job_event(
         self, now: Observation, text: str, kind: Kind = "info", weight: Weight | None = None
     ) -> None:
         if self._job_news.spend(now.at):
@@ -256,14 +257,14 @@ class PoolPart(Part):
         else:
             self._board.sentences.notify_frequent(now.at, now.node, text, "more job events")
 
-    def _set_client_fields(
+    def _set_job_options(
         self, job: WatchedJob, fact: facts.JobAccepted | facts.JobContinued
     ) -> None:
         row = job.row
         job.preset, row.wanted = fact.preset, fact.wanted
         row.owner, row.count = fact.owner, whole(fact.count)
 
-    def _describe_job(self, job: WatchedJob, fact: _Begun, at: float) -> None:
+    def _fill_job_row(self, job: WatchedJob, fact: _Begun, at: float) -> None:
         row = job.row
         row.message, row.function = fact.message, fact.function
         row.first, row.last = whole(fact.first), whole(fact.last)
@@ -301,15 +302,15 @@ class PoolPart(Part):
             row.characters = _quote_characters(fact.characters)
             nonce = row.characters or f"{fact.nonce:,}"
             text = f"Job {row.message[:40]!r} has its answer {after}: nonce {nonce}."
-        self._announce_job(now, text, "good")
+        self._announce_job_event(now, text, "good")
 
     def _on_job_ended(self, now: Observation, fact: facts.JobEnded) -> None:
         job = self._jobs.get(fact.job)
         self._jobs.end(job, "ended", now.at)
         job.row.cancelled = True
         why = "" if fact.reason == "withdrawn" else f": {fact.reason}"
-        text = f"Job {_job_label(job.row)} was cancelled{_by_whom(fact.client)}{why}."
-        self._announce_job(now, text, weight=Weight.NOTABLE)
+        text = f"Job {_job_label(job.row)} was cancelled{_by_client(fact.client)}{why}."
+        self._announce_job_event(now, text, weight=Weight.NOTABLE)
 
     def _on_audit_passed(self, now: Observation, fact: facts.AuditPassed) -> None:
         self._draw_shard(fact.job, fact.start, fact.stop, "audited", fact.miner, now.at)
@@ -369,9 +370,8 @@ class PoolPart(Part):
     def _on_miner_back(self, now: Observation, fact: facts.MinerBack) -> None:
         self._board.set_state(fact.miner, "up", now.at, "miner")
         after = f" is back, after {fact.seconds:.0f} s."
-        self._board.notify_of(
-            now, after, of=fact.miner, again=Again(" came back"), weight=Weight.NOTABLE
-        )
+        again = Again(" came back")
+        self._board.notify_of(now, after, of=fact.miner, again=again, weight=Weight.NOTABLE)
 
     def _on_statistics(self, now: Observation, fact: PoolStatistics) -> None:
         row = PoolTotals(fact.miners, fact.rate)
@@ -423,7 +423,7 @@ class PoolPart(Part):
             self._jobs.limit_shards()
 
     def _on_relay_leased(self, now: Observation, fact: facts.RelayLeased) -> None:
-        self._describe_job(self._jobs.get(fact.job), fact, now.at)
+        self._fill_job_row(self._jobs.get(fact.job), fact, now.at)
 
     def _on_relay_returned(self, now: Observation, fact: facts.RelayReturned) -> None:
         self._jobs.end(self._jobs.get(fact.job), "ended" if fact.why else "done", now.at)
@@ -591,7 +591,7 @@ def _job_label(job: rows.Job) -> str:
     return repr(job.message[:SUMMARY_CHARACTERS]) if job.message else job.job
 
 
-def _by_whom(client: str) -> str:
+def _by_client(client: str) -> str:
     return f" by {client}" if client else ""
 
 

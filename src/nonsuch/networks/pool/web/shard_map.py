@@ -63,7 +63,7 @@ class ShardMap:
         same = self._table.get(self._key_of(start))
         if same is not None and int(same.stop) == stop:
             if same.state in over and same.at <= at:
-                self._table.put(self._key_of(start), _keep_lost_by(new, same))
+                self._table.put(self._key_of(start), _inherit_lost_miner(new, same))
             return
         begin = start
         for row in self._overlapping_rows(start, stop):
@@ -77,11 +77,11 @@ class ShardMap:
             self._add_row(stop, high, row)
             if row.lost_by and not lost_by:
                 self._add_row(begin, low, new)
-                self._add_row(max(low, start), min(high, stop), _keep_lost_by(new, row))
+                self._add_row(max(low, start), min(high, stop), _inherit_lost_miner(new, row))
                 begin = high
         self._add_row(begin, stop, new)
         if len(self._starts) > SPANS_MAX:
-            self._reduce_rows()
+            self._compact_rows()
 
     def drop(self, state: ShardState) -> None:
         """Remove the rows with this state."""
@@ -120,7 +120,7 @@ class ShardMap:
 
     # Merging.
 
-    def _reduce_rows(self) -> None:
+    def _compact_rows(self) -> None:
         self._merge_neighbours(lambda row: (row.state, row.node, row.lost_by))
         if len(self._starts) > SPANS_LEFT:
             self._merge_neighbours(lambda row: row.state)
@@ -153,7 +153,7 @@ class ShardMap:
         return len(self._starts)
 
 
-def _keep_lost_by(new: Shard, old: Shard) -> Shard:
+def _inherit_lost_miner(new: Shard, old: Shard) -> Shard:
     if new.lost_by or not old.lost_by:
         return new
     return replace(new, lost_by=old.lost_by, lied=old.lied)

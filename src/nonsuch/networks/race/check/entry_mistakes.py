@@ -104,7 +104,7 @@ def check_proofs(races: Sequence[FinishedRace], target: Target) -> None:
     """Judge all but the times. Without a sign of a search, no later step gives points."""
     for ended in races:
         if fault := fault_in_proof(ended.entry, ended.text, target):
-            raise ended.wrong(fault, goes_on=_all_show_a_search(races))
+            raise ended.wrong(fault, goes_on=_do_all_show_work(races))
 
 
 def fault_in_proof(entry: Fields, text: str, target: Target) -> str:
@@ -125,7 +125,7 @@ def check_difficulty(races: Sequence[FinishedRace], target: Target) -> None:
 
 def check_times(races: Sequence[FinishedRace]) -> None:
     """Any time zone and most formats count, and so does a clock with milliseconds only."""
-    times = [_times_of(ended) for ended in races]
+    times = [_entry_times(ended) for ended in races]
     if len(races) >= RACES:
         for key in ("start_time", "end_time"):
             _check_clock_advances(races, key)
@@ -134,7 +134,7 @@ def check_times(races: Sequence[FinishedRace]) -> None:
         raise races[0].wrong("Your start_time and end_time are not the time of day of the search.")
     if any(timing.span < 0 for timing in times) and not any(timing.span > 0 for timing in times):
         raise races[0].wrong("Your end_time is before your start_time.")
-    if len(times) >= RACES and _do_starts_come_early(times):
+    if len(times) >= RACES and _are_starts_too_early(times):
         raise races[-1].wrong(
             "Your start_time is earlier than the transaction. Read the clock when the search"
             " begins, not before the node waits for a client."
@@ -160,13 +160,13 @@ def advise_on_form(first: FinishedRace) -> None:
         raise Advice(f"Other programs write times like {_EXAMPLE}.", came=as_json(first.entry))
 
 
-def _all_show_a_search(races: Sequence[FinishedRace]) -> bool:
+def _do_all_show_work(races: Sequence[FinishedRace]) -> bool:
     """Whether each entry has a new hash that begins with a zero, or the nonce of such a hash."""
     hashes = {tuple(re.findall(r"\b0[0-9a-fA-F]{63}\b", str(ended.entry))) for ended in races}
-    return len(hashes - {()}) == len(races) or all(map(_has_nonce_with_zero, races))
+    return len(hashes - {()}) == len(races) or all(map(_has_zero_hash_nonce, races))
 
 
-def _has_nonce_with_zero(ended: FinishedRace) -> bool:
+def _has_zero_hash_nonce(ended: FinishedRace) -> bool:
     puzzle, nonce = race(ended.text), ended.entry.get("nonce")
     if not isinstance(nonce, int) or not 0 <= nonce < puzzle.nonce.count:
         return False
@@ -237,19 +237,19 @@ def _check_clock_advances(races: Sequence[FinishedRace], key: str) -> None:
     moments = {_parse_timestamp(ended, key) for ended in races}
     fractions = {round(moment % 1, 6) for moment in moments}
     # A clock with whole seconds may show the same true time in all races.
-    if len(moments) == 1 and (fractions != {0} or not _times_of(races[0]).is_during_race):
+    if len(moments) == 1 and (fractions != {0} or not _entry_times(races[0]).is_during_race):
         raise races[0].wrong(f"Your {key} is the same in each race. Read the clock each time.")
     if len(fractions) == 1:
         raise races[0].wrong(f"Your {key} counts whole seconds. Add microseconds: {_EXAMPLE}.")
 
 
-def _times_of(ended: FinishedRace) -> _Times:
+def _entry_times(ended: FinishedRace) -> _Times:
     moments = (_parse_timestamp(ended, key) for key in ("start_time", "end_time"))
     start, end = (math.remainder(at - ended.sent_at, ZONE_SECONDS) for at in moments)
     return _Times(ended, start, end, _parse_seconds(ended, "time_taken"))
 
 
-def _do_starts_come_early(times: list[_Times]) -> bool:
+def _are_starts_too_early(times: list[_Times]) -> bool:
     """An end_time is not later than its entry, which shows how far the program's clock is ahead."""
     ahead = median(timing.end - timing.race.seconds for timing in times)
     return median(timing.start for timing in times) < ahead - EARLY_SECONDS
@@ -260,9 +260,7 @@ def _false_durations(times: list[_Times]) -> list[_Times]:
     impossible = [timing for timing in times if not timing.has_possible_duration]
     if 2 * len(impossible) > len(times):
         return impossible
-    in_milliseconds = [
-        timing for timing in times if 800 * timing.span < timing.taken < 1010 * timing.span
-    ]
+    in_milliseconds = [time for time in times if 800 * time.span < time.taken < 1010 * time.span]
     if len(in_milliseconds) >= RACES - 1:
         return in_milliseconds
     counted = [timing for timing in times if timing.is_long and timing.nonce < COUNTED_NONCE_MAX]

@@ -12,15 +12,8 @@ from dataclasses import dataclass, replace
 from random import Random
 
 from nonsuch.checking import Wrong
+from nonsuch.networks.race.check import transactions
 from nonsuch.networks.race.check.entry_mistakes import Fields, as_json, fault_in_proof
-from nonsuch.networks.race.check.transactions import (
-    NUMBER,
-    PREPARED_WORK_MAX,
-    USUAL_FORM,
-    new_text,
-    quick_text,
-    slow_text,
-)
 from nonsuch.work.target import Target
 
 NODES = 3
@@ -61,7 +54,7 @@ class MockText:
     """
 
     number: int
-    form: str = USUAL_FORM
+    form: str = transactions.USUAL_FORM
     nonce: int | None = None
     original: MockText | None = None
     ending: str = ""
@@ -70,7 +63,7 @@ class MockText:
         if self.original:
             change = f'and then "{self.ending}"' if self.ending else "in capitals"
             return f"transaction {self.number} (the text of {self.original.number} {change})"
-        text = json.dumps(self.form, ensure_ascii=False).replace(NUMBER, "…")
+        text = json.dumps(self.form, ensure_ascii=False).replace(transactions.NUMBER, "…")
         if len(text) > SHOWN_CHARACTERS_MAX:
             text = f"about {len(self.form)} characters"
         search = "a long search" if self.nonce is None else f"nonce {self.nonce}"
@@ -209,14 +202,14 @@ class _HistoryGenerator:
             yield self._draw_send(transaction)
 
     def _next_form(self) -> str:
-        return self._forms.pop() if self._forms else USUAL_FORM
+        return self._forms.pop() if self._forms else transactions.USUAL_FORM
 
     def _add_quick_text(self) -> MockText:
         return self._add_text(self._next_form(), self._random.choice(NONCES))
 
     def _add_text(
         self,
-        form: str = USUAL_FORM,
+        form: str = transactions.USUAL_FORM,
         nonce: int | None = None,
         original: MockText | None = None,
         ending: str = "",
@@ -245,11 +238,11 @@ async def new_texts(events: Sequence[Event], target: Target) -> dict[MockText, s
 
 
 async def _new_text(transaction: MockText, target: Target) -> str:
-    if target.work > PREPARED_WORK_MAX:
-        return new_text(transaction.form)
+    if target.work > transactions.PREPARED_WORK_MAX:
+        return transactions.new_text(transaction.form)
     if transaction.nonce is None:
-        return await slow_text(transaction.form, target)
-    return await quick_text(transaction.form, transaction.nonce, target)
+        return await transactions.slow_text(transaction.form, target)
+    return await transactions.quick_text(transaction.form, transaction.nonce, target)
 
 
 class Misnamed(Wrong):
@@ -281,12 +274,14 @@ class LedgerRule:
     ) -> Wrong:
         """The finding if the ledger lacks an entry for good. It began with the `earlier` ones."""
         if lost := self.without_entry(self.winners, ledger):
-            return self._finding(lost[0], "had an entry, but it is gone. Keep all entries.", [])
+            return self._ledger_error(
+                lost[0], "had an entry, but it is gone. Keep all entries.", []
+            )
         transaction = self.without_entry(self.receivers, ledger)[0]
         known_texts = {*map(_text_of, earlier), *map(self._trimmed_text, self._texts)}
         if changed := [entry for entry in ledger if _text_of(entry) not in known_texts]:
             fault = "has no entry with its exact text. Remove only the white space around a text."
-            return self._finding(transaction, fault, changed)
+            return self._ledger_error(transaction, fault, changed)
         hint = "Each text needs its own entry, also if other nodes search or write at that time."
         return Wrong(f"{silence} {hint}", sent=self._shown_text(transaction), came="nothing")
 
@@ -310,16 +305,16 @@ class LedgerRule:
                 f"has {len(entries)} entries. Only the first node wins, so note for each"
                 " transaction whether it has a winner, also after other transactions."
             )
-            raise self._finding(transaction, fault, entries)
+            raise self._ledger_error(transaction, fault, entries)
         for entry in entries:
             if fault := fault_in_proof(entry, str(entry["transaction_data"]), self._target):
-                raise self._finding(transaction, f"has a wrong entry. {fault}", [entry])
+                raise self._ledger_error(transaction, f"has a wrong entry. {fault}", [entry])
         winner = self.winners.setdefault(transaction, entries[0])
         if len(receivers) == 1:  # Else a node that has finished earlier may still replace it.
             self._final.add(transaction)
         if transaction in self._final and winner not in entries:
             fault = "has a new entry in place of its first one. Keep the entry of the first node."
-            raise self._finding(transaction, fault, [winner, *entries])
+            raise self._ledger_error(transaction, fault, [winner, *entries])
         if self._names and winner["node"] not in [self._names[node] for node in receivers]:
             nodes = _format_nodes(sorted({*receivers}))
             raise Misnamed(
@@ -329,7 +324,7 @@ class LedgerRule:
                 came=_abridged_json(winner),
             )
 
-    def _finding(self, transaction: MockText, fault: str, entries: list[Fields]) -> Wrong:
+    def _ledger_error(self, transaction: MockText, fault: str, entries: list[Fields]) -> Wrong:
         came = _abridged_json(entries) if entries else "nothing"
         text = f"Transaction {transaction.number} {fault}"
         return Wrong(text, sent=self._shown_text(transaction), came=came)

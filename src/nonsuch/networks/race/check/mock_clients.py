@@ -14,17 +14,9 @@ from nonsuch.checking import CannotTell, Link, Trial, Wrong
 from nonsuch.checking.links import shown
 from nonsuch.checking.trial import HASH_RATE_MIN, IDLE_BYTES, WORK_FACTOR_MAX
 from nonsuch.errors import LocalError
+from nonsuch.networks.race.check import histories
 from nonsuch.networks.race.check.entry_mistakes import Fields, FinishedRace
-from nonsuch.networks.race.check.histories import (
-    ALL_NODES,
-    NODES,
-    Event,
-    LedgerRule,
-    MockText,
-    Repeat,
-    Send,
-    Wait,
-)
+from nonsuch.networks.race.check.histories import ALL_NODES, NODES, Event, Send, Wait
 from nonsuch.networks.race.check.transactions import (
     PREPARED_WORK_MAX,
     USUAL_FORM,
@@ -228,19 +220,19 @@ class RacePlayer:
         self,
         trial: Trial,
         clients: MockClients,
-        texts: dict[MockText, str],
+        texts: dict[histories.MockText, str],
         names: Sequence[object],
     ) -> None:
         self._trial, self._clients, self._texts = trial, clients, texts
-        self._rule = LedgerRule(texts, names, trial.target)
+        self._rule = histories.LedgerRule(texts, names, trial.target)
         self._earlier = clients.ledger.entries
 
     async def play(self, events: Iterable[Event]) -> None:
         """At the end, the losers get time to write an entry too."""
         try:
-            for moment in _group_by_moment(events):
-                await self._play_moment(moment)
-            await self._await_losers()
+            for moment in _group_simultaneous(events):
+                await self._play_event_group(moment)
+            await self._await_losing_nodes()
         except Wrong:
             # The end of the step kills the program, which must not be writing the ledger then.
             if await self._trial.calms(LOSERS_SECONDS):
@@ -248,12 +240,12 @@ class RacePlayer:
                 self._clients.ledger.check_form()
             raise
 
-    async def _play_moment(self, moment: list[Event]) -> None:
+    async def _play_event_group(self, moment: list[Event]) -> None:
         match moment:
             case [Wait()]:
                 await self._await_entries()
-            case [Repeat(transaction)]:
-                await self._await_losers()
+            case [histories.Repeat(transaction)]:
+                await self._await_losing_nodes()
                 await self._send_texts([Send(transaction)])
             case _:
                 await self._send_texts([event for event in moment if isinstance(event, Send)])
@@ -266,9 +258,9 @@ class RacePlayer:
             messages += [(node, data) for node in event.nodes]
         await self._clients.send(messages)
         if not self._clients.are_answered:  # Further connections could fill the node's backlog.
-            await self._await_losers()
+            await self._await_losing_nodes()
 
-    async def _await_losers(self) -> None:
+    async def _await_losing_nodes(self) -> None:
         await self._await_entries()
         await self._trial.calms(LOSERS_SECONDS)
         await self._await_entries()
@@ -290,7 +282,7 @@ class RacePlayer:
                 raise rule.why_missing(ledger.entries, self._earlier, finding) from None
         rule.judge(ledger.entries)
 
-    def _has_entries(self, transactions: Sequence[MockText]) -> bool:
+    def _has_entries(self, transactions: Sequence[histories.MockText]) -> bool:
         ledger = self._clients.ledger
         return ledger.read() and not self._rule.without_entry(transactions, ledger.entries)
 
@@ -299,7 +291,7 @@ def _is_answered(link: Link) -> bool:
     return bool(link.received) or link.is_closed
 
 
-def _group_by_moment(events: Iterable[Event]) -> list[list[Event]]:
+def _group_simultaneous(events: Iterable[Event]) -> list[list[Event]]:
     moments: list[list[Event]] = []
     for event in events:
         if isinstance(event, Send) and event.joins:

@@ -8,15 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from nonsuch.checking import Advice, CannotTell, Role, Skipped, Trial, Wrong, history_step, step
-from nonsuch.networks.race.check.entry_mistakes import (
-    RACES,
-    FinishedRace,
-    advise_on_form,
-    as_json,
-    check_difficulty,
-    check_proofs,
-    check_times,
-)
+from nonsuch.networks.race.check import entry_mistakes, mock_clients
+from nonsuch.networks.race.check.entry_mistakes import RACES, FinishedRace, as_json
 from nonsuch.networks.race.check.histories import (
     ALL_NODES,
     NODES,
@@ -27,14 +20,7 @@ from nonsuch.networks.race.check.histories import (
     new_texts,
     playable_events,
 )
-from nonsuch.networks.race.check.mock_clients import (
-    LEDGER,
-    LOSERS_SECONDS,
-    MISSING,
-    InvalidLedger,
-    MockClients,
-    RacePlayer,
-)
+from nonsuch.networks.race.check.mock_clients import LEDGER, MISSING, MockClients, RacePlayer
 from nonsuch.networks.race.check.transactions import PREPARED_WORK_MAX, strict_text
 from nonsuch.networks.race.settings import RACE_PORT, RaceSettings
 from nonsuch.work.target import Target
@@ -57,7 +43,7 @@ class RaceRole(Role):
 
     def __init__(self) -> None:
         self._races: list[FinishedRace] = []
-        self._invalid: InvalidLedger | None = None
+        self._invalid: mock_clients.InvalidLedger | None = None
         self._has_proofs = self._keeps_all = False
         self._head_starts: list[tuple[FinishedRace, Wrong | CannotTell | None]] = []
         self._breaking_history: Sequence[Event] = ()
@@ -71,15 +57,15 @@ class RaceRole(Role):
             while len(self._races) < RACES:
                 self._races.append(await clients.race(strict_text(trial.target), MISSING))
         except (Wrong, CannotTell) as finding:
-            self._invalid = finding if isinstance(finding, InvalidLedger) else None
+            self._invalid = finding if isinstance(finding, mock_clients.InvalidLedger) else None
             if not self._races:
                 raise
         self._keeps_all = sum(ended.text in clients.ledger.text for ended in self._races) == RACES
-        check_proofs(self._races, trial.target)
+        entry_mistakes.check_proofs(self._races, trial.target)
         self._has_proofs = True
-        check_difficulty(self._races, trial.target)
-        check_times(self._races)
-        advise_on_form(self._races[0])
+        entry_mistakes.check_difficulty(self._races, trial.target)
+        entry_mistakes.check_times(self._races)
+        entry_mistakes.advise_on_form(self._races[0])
         has_replies = all(link.received and link.is_closed for link in clients.links)
         if len(self._races) == RACES and not has_replies:
             raise Advice(
@@ -123,7 +109,7 @@ class RaceRole(Role):
                 return
             races.append(late)
             failures += [failure] if failure else []
-            if len(races) >= NODES and (failures or not self._has_one_winner(races)):
+            if len(races) >= NODES and (failures or not self._does_one_node_always_win(races)):
                 break
         else:
             raise CannotTell(
@@ -133,7 +119,7 @@ class RaceRole(Role):
         if 0 < len(failures) < len(races):
             raise failures[0]
         if self._has_proofs:
-            check_proofs(races, trial.target)
+            entry_mistakes.check_proofs(races, trial.target)
 
     @history_step(
         "Each of many overlapping transactions gets one right entry",
@@ -147,7 +133,8 @@ class RaceRole(Role):
         """The check never repairs a ledger, so no history can follow one that has broken it."""
         if self._invalid and events != self._breaking_history:
             raise Skipped(_BROKEN)
-        check_proofs(self._races, trial.target)  # If they fail, the history would fail too.
+        # If they fail, the history would fail too.
+        entry_mistakes.check_proofs(self._races, trial.target)
         clients = await self._start_clients(trial)
         try:
             try:
@@ -156,7 +143,7 @@ class RaceRole(Role):
                 if not await self._do_nodes_forward(clients):
                     raise
                 await self._play_events(trial, clients, events)  # Now the names are not judged.
-        except InvalidLedger as finding:
+        except mock_clients.InvalidLedger as finding:
             self._invalid, self._breaking_history = finding, events
             raise
 
@@ -167,7 +154,7 @@ class RaceRole(Role):
             raise Skipped(_BROKEN)
         clients = await MockClients.of(trial)
         await clients.send([(node, b"caf\xe9\n") for node in ALL_NODES])
-        await trial.calms(LOSERS_SECONDS)
+        await trial.calms(mock_clients.LOSERS_SECONDS)
         try:
             await clients.short_race(MISSING)
         except Wrong:
@@ -211,7 +198,7 @@ class RaceRole(Role):
             raise self._invalid
         return await MockClients.of(trial)
 
-    def _has_one_winner(self, races: list[FinishedRace]) -> bool:
+    def _does_one_node_always_win(self, races: list[FinishedRace]) -> bool:
         names = {str(ended.entry.get("node")) for ended in (*self._races, *races)}
         return self._has_proofs and len(names) == 1
 

@@ -49,7 +49,7 @@ async def quick_text(form: str, nonce: int, target: Target) -> str:
     numbers = Puzzle(before, suffix=f"{after}{nonce}")
     while True:
         first = _random_number()
-        if number := await _first_valid_in(numbers, range(first, first + BATCH_MAX), target):
+        if number := await _first_valid_nonce_in(numbers, range(first, first + BATCH_MAX), target):
             text = form.replace(NUMBER, str(number))
             if nonce > target.work or await _first_nonce(text, nonce, target) is None:
                 return text
@@ -69,10 +69,10 @@ def _random_number() -> int:
 
 
 async def _first_nonce(text: str, stop: int, target: Target) -> int | None:
-    return await _first_valid_in(race(text.strip()), range(stop), target)
+    return await _first_valid_nonce_in(race(text.strip()), range(stop), target)
 
 
-async def _first_valid_in(puzzle: Puzzle, nonces: range, target: Target) -> int | None:
+async def _first_valid_nonce_in(puzzle: Puzzle, nonces: range, target: Target) -> int | None:
     size = min(target.work, BATCH_MAX)
     for start in range(0, len(nonces), size):
         await asyncio.sleep(0)

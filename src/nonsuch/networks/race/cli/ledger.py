@@ -137,13 +137,13 @@ def _seconds_taken(entry: Entry) -> float | None:
 def _entry_table(entries: Sequence[Entry]) -> str:
     lines = [["#", "node", "transaction", "nonce", "hash", "seconds", "finished"]]
     for number, entry in enumerate(entries, 1):
-        texts = (_shown_field(entry, key) for key in ("node", "transaction_data", "nonce"))
-        times = _format_seconds(_seconds_taken(entry)), _shown_field(entry, "end_time")
-        lines.append([str(number), *texts, _shown_field(entry, "hash", HASH_DIGITS_SHOWN), *times])
+        texts = (_short_field(entry, key) for key in ("node", "transaction_data", "nonce"))
+        times = _format_seconds(_seconds_taken(entry)), _short_field(entry, "end_time")
+        lines.append([str(number), *texts, _short_field(entry, "hash", HASH_DIGITS_SHOWN), *times])
     return align_columns(lines, left=["node", "transaction", "hash", "finished"])
 
 
-def _shown_field(entry: Entry, key: str, limit: int = TEXT_CHARACTERS_SHOWN) -> str:
+def _short_field(entry: Entry, key: str, limit: int = TEXT_CHARACTERS_SHOWN) -> str:
     text = printable(str(entry.get(key, "")))
     return text if len(text) <= limit else text[: limit - 1] + "…"
 
@@ -171,9 +171,8 @@ def _plot_win_times(figure: Figure, entries: Sequence[Entry], times: Sequence[No
     medians = [(node.seconds_median, row) for row, node in enumerate(times)]
     ticks = [(seconds, row) for seconds, row in medians if seconds is not None]
     axes.scatter([x for x, _ in ticks], [y for _, y in ticks], marker="|", s=400, label="median")
-    axes.set_yticks(
-        list(rows.values()), [f"{printable(node.node)}: {node.wins} won" for node in times]
-    )
+    labels = [f"{printable(node.node)}: {node.wins} won" for node in times]
+    axes.set_yticks(list(rows.values()), labels)
     axes.set_xlabel("seconds from the start of the search to the nonce")
     axes.set_title(plural(len(entries), "race"))
     if ticks:

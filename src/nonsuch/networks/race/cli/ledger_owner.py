@@ -72,9 +72,9 @@ class LedgerOwner:
         if self._ledger.ask(message):
             self._has_question.set()
         elif isinstance(message, Asked):
-            asyncio.get_running_loop().call_soon(self._report_overfull, message.connection)
+            asyncio.get_running_loop().call_soon(self._report_queue_full, message.connection)
 
-    def _report_overfull(self, connection: int) -> None:
+    def _report_queue_full(self, connection: int) -> None:
         if self._node is not None:
             self._node.deliver([Received(LOCAL, Overfull(connection))])
 
@@ -85,7 +85,7 @@ class LedgerOwner:
             while True:
                 await self._wait_for_work()
                 try:
-                    await self._run_turn(node)
+                    await self._answer_questions(node)
                 except LocalError as error:
                     await self._report_and_back_off(error)
         finally:
@@ -103,7 +103,7 @@ class LedgerOwner:
                 async with asyncio.timeout(POLL_SECONDS if self._ledger.watches else None):
                     await self._has_question.wait()
 
-    async def _run_turn(self, node: Node) -> None:
+    async def _answer_questions(self, node: Node) -> None:
         """Answer the waiting questions, or check the file. Answers wait until they are on disk."""
         if not self._has_work and not self._file.changed():
             return
@@ -116,16 +116,16 @@ class LedgerOwner:
             discard(self._posted.pop(claim))
         if self._outage:
             self._outage = ""
-            self._report_usability(LedgerUsable())
+            self._report_ledger_state(LedgerUsable())
         node.deliver([Received(LOCAL, answer) for answer in self._ledger.finish_turn()])
 
     async def _report_and_back_off(self, error: LocalError) -> None:
         if str(error) != self._outage:
             self._outage = str(error)
-            self._report_usability(LedgerUnusable(str(error)))
+            self._report_ledger_state(LedgerUnusable(str(error)))
         await asyncio.sleep(RETRY_SECONDS)
 
-    def _report_usability(self, fact: LedgerUnusable | LedgerUsable) -> None:
+    def _report_ledger_state(self, fact: LedgerUnusable | LedgerUsable) -> None:
         self._log(fact)
         if self._notifies_core and self._node is not None:
             self._node.deliver([Received(LOCAL, fact)])

@@ -15,31 +15,12 @@ from typing import Annotated
 import msgspec
 
 from nonsuch import LocalError
-from nonsuch.cli import options
-from nonsuch.cli.access import (
-    check_exposure,
-    check_strangers,
-    chosen_token,
-    client_tls,
-    parse_address,
-    read_token,
-    server_tls,
-    without_key,
-)
+from nonsuch.cli import access, options, serving
 from nonsuch.cli.join_instructions import WITH_TOKEN, WITHOUT_TOKEN, JoinMethod, joinable
 from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.node_dashboard import NodeDashboard, Page, check_dashboard
 from nonsuch.cli.options import argument, flag, option
-from nonsuch.cli.serving import (
-    Job,
-    Service,
-    new_rng,
-    open_journal,
-    opened_engine,
-    origin_seconds,
-    send_time,
-    serve_metrics,
-)
+from nonsuch.cli.serving import Job, Service
 from nonsuch.cli.terminal import output, printable
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.live.user_identity import own_user_secret
@@ -124,7 +105,7 @@ def node(
     Example: nonsuch race node Node1 5000
     """
     check_dashboard(dashboard)
-    check_strangers(host, "clients", insecure=insecure)
+    access.check_strangers(host, "clients", insecure=insecure)
     if keeper is not None and keep is not None:
         raise LocalError(
             "a node cannot share a ledger that it gets from a ledger server: use --keeper or --keep"
@@ -136,12 +117,13 @@ def node(
     if keep is None and (tls_cert is not None or tls_key is not None or keep_insecure):
         raise LocalError("--tls-cert, --tls-key and --keep-insecure need --keep PORT")
     if keeper is not None:
-        keeper, in_address = without_key(keeper)
+        keeper, in_address = access.without_key(keeper)
         key = key or in_address
-    token, secure = chosen_token(key, token_file), client_tls(tls=tls, authority=tls_ca)
-    keep_at = None if keep is None else parse_address(keep, "--keep", KEEPER_PORT)
+    token = access.chosen_token(key, token_file)
+    secure = access.client_tls(tls=tls, authority=tls_ca)
+    keep_at = None if keep is None else access.parse_address(keep, "--keep", KEEPER_PORT)
     if keep_at is not None:
-        check_exposure(keep_at.host, token, insecure=keep_insecure, switch="--keep-insecure")
+        access.check_exposure(keep_at.host, token, insecure=keep_insecure, switch="--keep-insecure")
     settings = RaceSettings(
         name=name,
         difficulty=difficulty,
@@ -153,20 +135,20 @@ def node(
     ledger_id = _absolute_ledger_name(ledger)
     dial: dict[str, Address] = {}
     if keeper is not None:
-        address = parse_address(keeper, "--keeper", KEEPER_PORT)
+        address = access.parse_address(keeper, "--keeper", KEEPER_PORT)
         ledger_id = str(address)
         dial[KEEPER] = Address(
             *address, lambda: KeeperWire(dialled=True), secure, needed=True, has_token=bool(token)
         )
     identity = f"{name}\n{ledger_id}".encode("utf-8", "surrogateescape")
     digest = hashlib.sha256(identity).hexdigest()[:DIGEST_DIGITS]
-    node_journal = open_journal(journal, records, "race node", "race", name, digest)
+    node_journal = serving.open_journal(journal, records, "race node", "race", name, digest)
     log = fact_logger(json=True) if json else _line_logger(name)
-    core = RaceNode(settings, new_rng(), origin_seconds())
+    core = RaceNode(settings, serving.new_rng(), serving.origin_seconds())
     page = Page("race", name, "race", f"Race node {name}", host, token, json=json)
     emit = _delay_start_fact(log, lambda: keeper is not None or bool(core.races.history.joined))
     watching = NodeDashboard(dashboard, page, emit)
-    jobs: list[Job] = [send_time, serve_metrics(metrics, core.statistics, log)]
+    jobs: list[Job] = [serving.send_time, serving.serve_metrics(metrics, core.statistics, log)]
     local = None
     if keeper is None:
         owner = LedgerOwner(ledger, watching.log)
@@ -174,9 +156,9 @@ def node(
         local = owner.enqueue
     if keep_at is not None:
         keeper_settings = KeeperSettings(name=name, difficulty=difficulty, token=token)
-        listener = _keeper_listener(keep_at, server_tls(tls_cert, tls_key))
+        listener = _keeper_listener(keep_at, access.server_tls(tls_cert, tls_key))
         jobs.append(_keeper_service(Keeper(keeper_settings), ledger, listener, log).run_beside)
-    with opened_engine(THREADS, threads) as engine:
+    with serving.opened_engine(THREADS, threads) as engine:
         return Service(
             core,
             emit,
@@ -212,15 +194,15 @@ def keeper(
     Example: nonsuch race keeper --host 0.0.0.0 --token-file token.txt
     """
     check_dashboard(dashboard)
-    settings = KeeperSettings(difficulty=difficulty, token=read_token(token_file))
+    settings = KeeperSettings(difficulty=difficulty, token=access.read_token(token_file))
     log = fact_logger(json=json)
-    check_exposure(host, settings.token, insecure=insecure)
-    listener = _keeper_listener(HostPort(host, port), server_tls(tls_cert, tls_key))
+    access.check_exposure(host, settings.token, insecure=insecure)
+    listener = _keeper_listener(HostPort(host, port), access.server_tls(tls_cert, tls_key))
     core = Keeper(settings)
     title = f"Ledger server on {socket.gethostname()}"
     page = Page("race", settings.name, "keeper", title, host, settings.token, json=json)
     watching = NodeDashboard(dashboard, page, log)
-    metered = serve_metrics(metrics, lambda _now: core.statistics(), log)
+    metered = serving.serve_metrics(metrics, lambda _now: core.statistics(), log)
     return _keeper_service(core, ledger, listener, log, metered, watching=watching).run()
 
 

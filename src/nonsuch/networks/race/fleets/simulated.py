@@ -55,11 +55,9 @@ class RaceSimulation(RaceFleet, SimulatedFleet):
         level = SIMULATED_DIFFICULTY
         if member.role == "keeper":
             hello = self._timeout(KeeperSettings().hello_seconds)
-            return Keeper(
-                KeeperSettings(
-                    difficulty=level, hello_seconds=hello, connections_max=KEEPER_CONNECTIONS_MAX
-                )
-            )
+            most = KEEPER_CONNECTIONS_MAX
+            keeper = KeeperSettings(difficulty=level, hello_seconds=hello, connections_max=most)
+            return Keeper(keeper)
         # Its ledger entries have the same times as the dashboard.
         settings = RaceSettings(
             name=member.name, difficulty=level, has_keeper=True, zone=datetime.UTC

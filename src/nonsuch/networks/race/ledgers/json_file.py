@@ -18,15 +18,9 @@ from pathlib import Path
 from nonsuch.errors import LocalError
 from nonsuch.networks.race.ledgers.entries import BLANKS, Entries, Entry, parse_entries
 from nonsuch.networks.race.ledgers.ledger_file import LedgerDamaged, LedgerFile, Stamp
+from nonsuch.system import files
 from nonsuch.system.durable_files import Version, discard, version_of
-from nonsuch.system.files import (
-    RENAMING_KEEPS_NUMBER,
-    remove,
-    replace,
-    retry_while_in_use,
-    sync,
-    sync_folder,
-)
+from nonsuch.system.files import retry_while_in_use, sync_folder
 from nonsuch.system.locks import try_lock_file
 from nonsuch.system.permissions import copy_rights, create
 from nonsuch.text.encodings import declared_encoding, decode_text
@@ -70,11 +64,11 @@ class JsonLedger(LedgerFile):
 
     def changed(self) -> bool:
         """See `LedgerFile`."""
-        return self._read_stamp() != self._locked_stamp
+        return self._file_stamp() != self._locked_stamp
 
     def read(self) -> list[Entry]:
         """See `LedgerFile`."""
-        self._load_if_changed(self._read_stamp())
+        self._load_if_changed(self._file_stamp())
         return self._entries.copy()
 
     def close(self) -> None:
@@ -82,11 +76,11 @@ class JsonLedger(LedgerFile):
 
     def _try_to_load(self) -> bool | None:
         """Load the entries; None if another program is writing the file."""
-        stamp = self._read_stamp()
+        stamp = self._file_stamp()
         if self._was_just_emptied(stamp):
             return None
         self._load_if_changed(stamp)
-        return self._read_stamp() == stamp or None
+        return self._file_stamp() == stamp or None
 
     def _load_if_changed(self, stamp: Stamp | None) -> None:
         if stamp is None or stamp != self._loaded_stamp:
@@ -123,14 +117,14 @@ class JsonLedger(LedgerFile):
         if has_too_many_signs(data, b"[{", most):
             raise self._damaged_error(f"it has more than {most} lists and objects")
         try:
-            return self._parse_if_appended(data) or parse_entries(self._decode_text(data))
+            return self._parse_appended_entries(data) or parse_entries(self._decode_text(data))
         except json.JSONDecodeError as error:
             where = f"line {error.lineno}, column {error.colno}"
             raise self._damaged_error(f"{where}: {error.msg}") from None
 
-    def _parse_if_appended(self, data: bytes) -> list[Entry]:
+    def _parse_appended_entries(self, data: bytes) -> list[Entry]:
         """The entries, if the file only has new ones at its end: only those are parsed."""
-        head = _without_closing(self._data)
+        head = _strip_array_end(self._data)
         if self._entries and data.startswith(head):
             rest = data[len(head) :].lstrip(BLANKS)
             if rest.startswith(b","):
@@ -144,17 +138,17 @@ class JsonLedger(LedgerFile):
         if self._loaded_stamp is not None and not os.access(self.path, os.W_OK):
             raise LocalError(f"cannot use the ledger {self.path}: no permission to write it")
         try:
-            remove(self._temporary)
+            files.remove(self._temporary)
             written = self._write_temporary(data)
             self._check_unchanged(self._loaded_stamp)
-            replace(self._temporary, self.path)
+            files.replace(self._temporary, self.path)
             sync_folder(self.path.parent)
         except OSError as error:
             raise self._unusable_error(error) from None
         finally:
             discard(self._temporary)
-        stamp = self._read_stamp()
-        if stamp is not None and not RENAMING_KEEPS_NUMBER:
+        stamp = self._file_stamp()
+        if stamp is not None and not files.RENAMING_KEEPS_NUMBER:
             written = written._replace(number=stamp.version.number)
         if stamp is None or stamp.version != written:
             raise self._overwritten_error()
@@ -166,18 +160,18 @@ class JsonLedger(LedgerFile):
                 copy_rights(self.path, self._temporary)
             file.write(data)
             file.flush()
-            sync(file.fileno())
+            files.sync(file.fileno())
         return version_of(self._temporary.stat())
 
 
-def _without_closing(data: bytes) -> bytes:
+def _strip_array_end(data: bytes) -> bytes:
     """An array up to the end of its last entry, or up to its opening bracket if it is empty."""
     return data.rstrip(BLANKS)[:-1].rstrip(BLANKS) or b"["
 
 
 def _with_entries_added(data: bytes, added: list[Entry]) -> bytes:
     """An array with more entries, as `json.dump` with an indent would have written them."""
-    head = _without_closing(data)
+    head = _strip_array_end(data)
     comma = b"" if head.endswith(b"[") else b","  # An entry would end in a brace.
     behind = data[len(data.rstrip(BLANKS)) :]
     return b"".join([head, comma, json.dumps(added, indent=INDENT)[1:].encode(), behind])

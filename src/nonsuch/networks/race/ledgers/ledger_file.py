@@ -155,7 +155,7 @@ class LedgerFile(ABC):
                 )
         return result
 
-    def _read_stamp(self) -> Stamp | None:
+    def _file_stamp(self) -> Stamp | None:
         """Numbers that change when the file changes; None if it does not exist."""
         try:
             status = self.path.stat()
@@ -186,7 +186,7 @@ class LedgerFile(ABC):
 
     def _check_unchanged(self, expected: Stamp | None) -> None:
         """Call this just before writing."""
-        if self._read_stamp() != expected:
+        if self._file_stamp() != expected:
             raise LocalError(
                 f"the ledger {self.path} was moved or changed by a program that does not lock it;"
                 " nothing was written"

@@ -70,8 +70,8 @@ class SqliteLedger(LedgerFile):
             yield entries
             with self._translating_errors():
                 self._commit(database, entries.added)
-                if entries.added or self._read_stamp() != self._last_stamp:
-                    self._confirm_commit(entries)
+                if entries.added or self._file_stamp() != self._last_stamp:
+                    self._check_commit_on_disk(entries)
             self._entries += entries.added
             self._data_version = seen
         finally:
@@ -82,16 +82,16 @@ class SqliteLedger(LedgerFile):
     def changed(self) -> bool:
         """See `LedgerFile`."""
         database = self._database
-        if database is None or self._data_version is None or self._read_stamp() != self._last_stamp:
+        if database is None or self._data_version is None or self._file_stamp() != self._last_stamp:
             return True
         with self._translating_errors():
             # None if another process is writing: then the ledger is about to change.
-            seen = _unless_locked(lambda: _query_int(database, "PRAGMA data_version"))
+            seen = _try_unless_locked(lambda: _query_int(database, "PRAGMA data_version"))
         return seen != self._data_version
 
     def read(self) -> list[Entry]:
         """See `LedgerFile`."""
-        if self._read_stamp() is None:
+        if self._file_stamp() is None:
             return []
         with self._translating_errors():
             self._retry_sql(self._read_snapshot)
@@ -113,14 +113,14 @@ class SqliteLedger(LedgerFile):
         if self._was_just_emptied(self._last_stamp):
             return None
         # Entries in a write-ahead log would be lost if a person moved the file.
-        if _unless_locked(lambda: _journal_mode(database, "=DELETE")) != b"delete":
+        if _try_unless_locked(lambda: _journal_mode(database, "=DELETE")) != b"delete":
             self.close()  # Another process may wait for the same, and have it open.
             return None
         database.execute("BEGIN IMMEDIATE")
-        if self._read_stamp() != self._last_stamp:
+        if self._file_stamp() != self._last_stamp:
             self._disconnect()  # It was moved or written meanwhile.
             return None
-        if not self._has_right_length(database):
+        if not self._has_right_file_size(database):
             raise sqlite3.DatabaseError("its length is not the one in its first page")
         if not _is_ledger(database):
             if self._entries:
@@ -147,9 +147,9 @@ class SqliteLedger(LedgerFile):
 
         self._retry_sql(commit)
 
-    def _confirm_commit(self, entries: Entries) -> None:
+    def _check_commit_on_disk(self, entries: Entries) -> None:
         """Raise `LocalError` unless the file at the path has these entries."""
-        stamp = self._read_stamp()  # First, so that it lacks a change meanwhile.
+        stamp = self._file_stamp()  # First, so that it lacks a change meanwhile.
         if not (self._is_same_file() and self._retry_sql(lambda: self._file_has_entries(entries))):
             self.close()
             raise self._overwritten_error()
@@ -163,13 +163,13 @@ class SqliteLedger(LedgerFile):
             database.execute("BEGIN")
             return (
                 _is_ledger(database)
-                and self._has_right_length(database)
+                and self._has_right_file_size(database)
                 and self._has_last_entries(database, entries)
             )
 
-    def _has_right_length(self, database: sqlite3.Connection) -> bool:
+    def _has_right_file_size(self, database: sqlite3.Connection) -> bool:
         """Whether the file is empty or as long as its pages. SQLite ignores what is behind them."""
-        stamp = self._read_stamp()
+        stamp = self._file_stamp()
         return stamp is not None and stamp.version.size in (0, _database_bytes(database))
 
     def _has_last_entries(self, database: sqlite3.Connection, entries: Sequence[Entry]) -> bool:
@@ -203,7 +203,7 @@ class SqliteLedger(LedgerFile):
         return True
 
     def _retry_sql(self, attempt: Callable[[], T | None]) -> T:
-        return self._retry_while_locked(lambda: _unless_locked(attempt), self.path)
+        return self._retry_while_locked(lambda: _try_unless_locked(attempt), self.path)
 
     @contextlib.contextmanager
     def _translating_errors(self) -> Iterator[None]:
@@ -224,16 +224,16 @@ class SqliteLedger(LedgerFile):
         """The database that is at the path now: a person may have replaced it."""
         if not self._is_same_file():
             self.close()
-        elif self._read_stamp() != self._last_stamp:
+        elif self._file_stamp() != self._last_stamp:
             self._disconnect()
         if self._database is None:
-            before = self._read_stamp()
+            before = self._file_stamp()
             self._database = self._connect()
-            self._last_stamp = before or self._read_stamp()
+            self._last_stamp = before or self._file_stamp()
         return self._database
 
     def _connect(self) -> sqlite3.Connection:
-        _rename_foreign_log(self.path)
+        _rename_foreign_wal(self.path)
         if has_damaged_log(self.path):
             raise self._damaged_error("the log beside it has changed")
         database = sqlite3.connect(
@@ -253,7 +253,7 @@ class SqliteLedger(LedgerFile):
         return database
 
     def _is_same_file(self) -> bool:
-        there, left = self._read_stamp(), self._last_stamp
+        there, left = self._file_stamp(), self._last_stamp
         return there is not None and left is not None and there.version[:2] == left.version[:2]
 
     def _load_new_entries(self, database: sqlite3.Connection) -> None:
@@ -284,7 +284,7 @@ class SqliteLedger(LedgerFile):
 _rename_lock = threading.Lock()
 
 
-def _rename_foreign_log(path: Path) -> None:
+def _rename_foreign_wal(path: Path) -> None:
     """Rename a log of another database, only once: later this process may have the ledger open."""
     with _rename_lock:
         if path not in OPEN_DATABASES:
@@ -332,7 +332,7 @@ def _journal_mode(database: sqlite3.Connection, wish: str) -> bytes:
     return bytes(database.execute(f"PRAGMA journal_mode{wish}").fetchone()[0])
 
 
-def _unless_locked(attempt: Callable[[], T]) -> T | None:
+def _try_unless_locked(attempt: Callable[[], T]) -> T | None:
     """The result of `attempt`; None if another process has locked the database."""
     try:
         return attempt()

@@ -84,11 +84,9 @@ class _WatchChecker:
                 self._drop_watches(node, message.epoch)
 
     def _drop_watches(self, node: int, epoch: float = math.inf) -> None:
-        self._open = {
-            race: enter
-            for race, enter in self._open.items()
-            if race[0] != node or enter.epoch > epoch
-        }
+        for race, enter in list(self._open.items()):
+            if race[0] == node and enter.epoch <= epoch:
+                del self._open[race]
 
     def unanswered_watch(self, entries: Sequence[dict[str, object]]) -> Enter | None:
         """A race that is decided, and whose node has no answer."""
@@ -110,9 +108,9 @@ class FileOwner:
         self._name = name
         self._slow = slow
         self._busy_until = 0.0
-        self._reset_for(None)
+        self._reset_for_core(None)
 
-    def _reset_for(self, core: Core | None) -> None:
+    def _reset_for_core(self, core: Core | None) -> None:
         self._core = core
         self._ledger = ServedLedger()
         self._watched = _WatchChecker()
@@ -121,26 +119,26 @@ class FileOwner:
         """The core has a question."""
         core = self._world.core(self._name)
         if core is not self._core:
-            self._reset_for(core)
+            self._reset_for_core(core)
         assert isinstance(message, Question | Asked), "a core asks nothing else"
         assert self._ledger.ask(message), "the file is never away for long"
         if isinstance(message, messages.Claim):
             self._file.posted.append(message)
         if self._slow:
-            self._schedule_action(partial(self._serve_turn, 1))
+            self._schedule_action(partial(self._answer_questions, 1))
         else:
-            self._serve_turn(1)
+            self._answer_questions(1)
 
     def poll_later(self) -> None:
         """The file has changed."""
         if self._core is not None:
-            self._schedule_action(partial(self._serve_turn, 0))
+            self._schedule_action(partial(self._answer_questions, 0))
 
-    def _serve_turn(self, questions_max: int) -> None:
+    def _answer_questions(self, questions_max: int) -> None:
         questions = self._ledger.begin_turn(questions_max)
         entries = self._ledger.serve(self._file.entries, self._file.posted)
         if self._slow and self._world.rng.random() < FAILURE:
-            self._schedule_action(partial(self._serve_turn, questions_max))
+            self._schedule_action(partial(self._answer_questions, questions_max))
             return
         self._file.write(self, entries)
         self._file.posted = [claim for claim in self._file.posted if claim not in questions]

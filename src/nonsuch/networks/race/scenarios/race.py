@@ -112,7 +112,7 @@ class RaceScenario(Scenario[RaceStory]):
         self._by_hand = self._replaced or self._went_back  # Entries may be gone.
         self._texts = rng.sample(TEXTS, rng.randint(1, 4))
         self._clients: dict[str, tuple[str, str]] = {}
-        olds = [_old_entry(rng.choice(self._texts)) for _ in range(rng.choice([0, 0, 1, 3]))]
+        olds = [_legacy_entry(rng.choice(self._texts)) for _ in range(rng.choice([0, 0, 1, 3]))]
         self._file = MemoryFile(self.world, olds)
         if self._has_keeper:
             settings = KeeperSettings(difficulty=DIFFICULTY)
@@ -142,13 +142,13 @@ class RaceScenario(Scenario[RaceStory]):
         self._run_until_races_end()
         world.run(world.seconds + 1)
         self._check_outcome()
-        self._check_last_round()
+        self._resend_all_and_check()
         return RaceStory(
             *self.story_fields(),
             self._has_keeper,
             self._replaced,
             self._went_back,
-            sum(self._arrival_counts().values()),
+            sum(self._received_text_counts().values()),
             len(self._file.entries),
             self.count_facts(facts.RaceStopped),
         )
@@ -182,7 +182,7 @@ class RaceScenario(Scenario[RaceStory]):
         at = begins + rng.uniform(0, self.trouble_seconds)
         for name in receivers:
             client = f"client-{number}-{name}"
-            pieces = self._draw_pieces(text)
+            pieces = self._draw_text_fragments(text)
             self._clients[client] = name, text
             late = rng.choice([0, 0, rng.uniform(0, 0.01), rng.uniform(0, 10)])
             begin = partial(self._start_client, client, name, pieces)
@@ -191,7 +191,7 @@ class RaceScenario(Scenario[RaceStory]):
     def _start_client(self, client: str, name: str, pieces: list[tuple[float, object]]) -> None:
         self.world.add(client, lambda: RaceClient(pieces), dials=name, storage=False)
 
-    def _draw_pieces(self, text: str) -> list[tuple[float, object]]:
+    def _draw_text_fragments(self, text: str) -> list[tuple[float, object]]:
         rng = self.rng
         data = rng.choice(["", " ", "\n"]).encode() + text.encode()
         # A newline in the middle would end it: it comes with what is behind it.
@@ -218,7 +218,7 @@ class RaceScenario(Scenario[RaceStory]):
         if self._went_back:
             self._file.replace(entries[: rng.randint(0, len(entries))])
         else:
-            self._file.replace(rng.choice([[], [_old_entry(self._texts[0])]]))
+            self._file.replace(rng.choice([[], [_legacy_entry(self._texts[0])]]))
 
     def draw_fault(self) -> Callable[[], object]:
         """See `Scenario`."""
@@ -264,7 +264,7 @@ class RaceScenario(Scenario[RaceStory]):
     def _are_all_races_over(self) -> bool:
         return not any(self._node_core(name).races.waiting for name in NODES)
 
-    def _arrival_counts(self) -> Counter[tuple[str, str]]:
+    def _received_text_counts(self) -> Counter[tuple[str, str]]:
         return Counter((name, fact.text) for name, fact in self.facts_of(facts.TransactionReceived))
 
     def _check_outcome(self) -> None:
@@ -274,12 +274,12 @@ class RaceScenario(Scenario[RaceStory]):
         claims = Counter(map(itemgetter("node", "start_time", "end_time"), self._file.entries))
         if any(count > 1 for (node, _, _), count in claims.items() if node != "old"):
             raise Broken("one claim is in the ledger twice")
-        arrivals = self._arrival_counts()
+        arrivals = self._received_text_counts()
         texts = {text for _, text in arrivals}
         if self._conditions_name != "hostile" and not texts <= set(self._texts):
             raise Broken(f"a text that no client has sent: {texts - set(self._texts)}")
         for text in sorted(texts):
-            self._check_wins_of(text, [arrivals[name, text] for name in NODES])
+            self._check_wins_of_text(text, [arrivals[name, text] for name in NODES])
         self._check_reported_wins()
         for _, dropped in self.facts_of(facts.PeerDropped):
             if dropped.address in NODES and not dropped.reason.startswith(BLAMELESS):
@@ -298,7 +298,7 @@ class RaceScenario(Scenario[RaceStory]):
         if any(name == winner for name, winner in losers):
             raise Broken("a node has lost to itself")
 
-    def _check_wins_of(self, text: str, arrived: list[int]) -> None:
+    def _check_wins_of_text(self, text: str, arrived: list[int]) -> None:
         """`arrived` is how often each node replied to a client that the text was accepted.
 
         A node may have taken one more: it crashed behind the disk and before the reply.
@@ -324,16 +324,16 @@ class RaceScenario(Scenario[RaceStory]):
     def _entry_count(self, text: str) -> int:
         return sum(entry["transaction_data"] == text for entry in self._file.entries)
 
-    def _check_last_round(self) -> None:
+    def _resend_all_and_check(self) -> None:
         """Every text comes once more, to all nodes: it gets one entry, and not two."""
         counts = {text: self._entry_count(text) for text in self._texts}
-        before = self._arrival_counts()
+        before = self._received_text_counts()
         for text in self._texts:
             for name in NODES:
                 pieces: list[tuple[float, object]] = [(0.0, Fragment(text.encode())), (0.0, End())]
                 self._start_client(f"last {text} {name}", name, pieces)
         self._run_until_races_end()
-        arrivals = self._arrival_counts()
+        arrivals = self._received_text_counts()
         for text, count in counts.items():
             everywhere = all(arrivals[name, text] == before[name, text] + 1 for name in NODES)
             history = self._replaced and self._old_entry_count(text)
@@ -350,7 +350,7 @@ class RaceScenario(Scenario[RaceStory]):
             raise Broken(f"no entry: {entry}")
 
 
-def _old_entry(text: str) -> dict[str, object]:
+def _legacy_entry(text: str) -> dict[str, object]:
     """An entry of an earlier program, with a key that this one does not know."""
     entry = {"node": "old", "transaction_data": text, "nonce": 1, "remark": ["kept"]}
     return {**entry, "start_time": "then", "end_time": "then"}

@@ -130,13 +130,13 @@ class RacePart(Part):
     # Races.
 
     def _on_transaction(self, now: Observation, fact: facts.TransactionReceived) -> None:
-        count = self._arrivals_of(now.node, fact.text)
+        count = self._arrival_counter(now.node, fact.text)
         count.last += 1
         count.waiting.append(count.last)
         self._lane_of(now, fact.text, count.last).received = now.at
 
     def _on_pow_started(self, now: Observation, fact: facts.PowStarted) -> None:
-        count = self._arrivals_of(now.node, fact.text)
+        count = self._arrival_counter(now.node, fact.text)
         guess = count.waiting.popleft() if count.waiting else fact.number
         received = None
         if guess != fact.number:
@@ -210,7 +210,7 @@ class RacePart(Part):
         self.totals.change().entries += 1
         self.ledger.append(entry)
 
-    def _arrivals_of(self, node: str, text: str) -> _Arrivals:
+    def _arrival_counter(self, node: str, text: str) -> _Arrivals:
         key = node, _shortened_text(text)
         self._arrivals[key] = count = self._arrivals.get(key) or _Arrivals()
         return count
