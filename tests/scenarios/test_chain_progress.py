@@ -41,7 +41,7 @@ def first_template(pool, template, take=StratumPool._on_template):
             "gossip",
             0,
             GapWatcher,
-            "_is_listening",
+            "_is_in_startup_pause",
             lambda gaps: gaps._tree.height > 2,
             "does not search",
         ),

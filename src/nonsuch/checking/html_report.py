@@ -7,16 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from nonsuch.checking.results import (
-    PROGRAM,
-    CheckReport,
-    LoggedMessage,
-    Result,
-    evidence,
-    heading,
-    points,
-    summary,
-)
+from nonsuch.checking import results
+from nonsuch.checking.results import PROGRAM, CheckReport, LoggedMessage, Result, summary
 from nonsuch.text.rows import escape_markup
 
 _BEGINNING = """<!doctype html>
@@ -65,7 +57,7 @@ def page_of(report: CheckReport) -> str:
     whose = escape_markup(f"{report.student}: ") if report.student else ""
     return (
         f"{_BEGINNING}<title>{whose}{title}</title>\n<main>\n<h1>{title}</h1>\n"
-        f"<p>{'<br>'.join(map(escape_markup, heading(report)))}\n"
+        f"<p>{'<br>'.join(map(escape_markup, results.heading(report)))}\n"
         f"<p><code>{escape_markup(report.command)}</code>\n<p><b>{escape_markup(summary(report))}</b>\n"
         "<p>Open a step to see its messages. Time runs down, and blue arrows are the checker's.\n"
         f"{''.join(map(_step_html, report.steps))}</main>\n</html>\n"
@@ -73,13 +65,13 @@ def page_of(report: CheckReport) -> str:
 
 
 def _step_html(result: Result) -> str:
-    texts = evidence(result).items()
+    texts = results.evidence(result).items()
     rows = (f"<dt>{name}<dd><pre>{escape_markup(text)}</pre>" for name, text in texts)
     finding = f"<p>{escape_markup(result.text)}" if result.text else ""
     finding += f"<dl>{''.join(rows)}</dl>" if result.is_finding else ""
     return (
         f'<details class="{result.verdict}"{" open" * result.is_finding}><summary>'
-        f'<small>{points(result)}</small><b class="verdict">{result.verdict}</b>'
+        f'<small>{results.points(result)}</small><b class="verdict">{result.verdict}</b>'
         f" <b>{escape_markup(result.step)}</b> {escape_markup(result.claim)}</summary>\n"
         f"{finding}{_sequence_diagram(result) if result.messages else ''}</details>\n"
     )
@@ -101,7 +93,7 @@ def _sequence_diagram(result: Result) -> str:
         for name, x in lanes.items()
     ]
     for number, row in enumerate(rows, 2):
-        drawn = _row_svg(row, lanes, left)
+        drawn = _diagram_row_svg(row, lanes, left)
         parts.append(f'<g transform="translate(0 {number * _ROW_HEIGHT - 6})">{drawn}</g>\n')
     return (
         f'<figure tabindex="0" aria-label="Messages of the step {escape_markup(result.step)}">'
@@ -119,7 +111,7 @@ def _diagram_rows(log: Sequence[LoggedMessage], left_out: int) -> Iterator[Logge
         yield message
 
 
-def _row_svg(row: LoggedMessage | str, lanes: dict[str, int], left: int) -> str:
+def _diagram_row_svg(row: LoggedMessage | str, lanes: dict[str, int], left: int) -> str:
     if isinstance(row, str):
         return f'<text class="note" x="{left}" y="4">{row}</text>'
     start = lanes[row.sender]

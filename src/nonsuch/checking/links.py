@@ -161,10 +161,10 @@ class Link(asyncio.Protocol):
             if self._received_bytes > RECEIVED_BYTES_MAX:
                 self.close()
                 raise Wrong(f"Your program sends more than {RECEIVED_BYTES_MAX:,} bytes.")
-            self._log_and_store(data)
+            self._store_received(data)
             self.handle()
 
-    def _log_and_store(self, data: bytes) -> None:
+    def _store_received(self, data: bytes) -> None:
         if self.reader is None:
             self._log.add(PROGRAM, self.name, data)
             self.received += data

@@ -181,7 +181,7 @@ class Program(asyncio.SubprocessProtocol):
     def _advance_clock(self) -> None:
         now = monotonic()
         passed = self._pause  # If this tick is late, the checker has waited for a processor.
-        used = self._sample_processes()
+        used = self._measure_cpu_time()
         self.ticks += 1
         self.cpu_seconds += used
         self.clock += min(passed, used) if self.is_runnable else passed
@@ -195,7 +195,7 @@ class Program(asyncio.SubprocessProtocol):
         if self.excess:
             self._activity.kill(self._members)
 
-    def _sample_processes(self) -> float:
+    def _measure_cpu_time(self) -> float:
         """Look at all its processes. Returns the processor time that they have used meanwhile."""
         had_ended = self.exit_code is not None
         self._find_new_processes()

@@ -41,7 +41,7 @@ class ResourceLimits:
         self._folder, self._memory_mib, self._files_mib = folder, memory_mib, files_mib
         self._began = time.time()
         self._disk_folders = _one_folder_per_disk(folder, Path(tempfile.gettempdir()))
-        self._free = self._free_bytes()
+        self._free = self._free_disk_bytes()
         self._listing: Iterator[str] = iter(())
         self._sizes: dict[str, int] = {}
         self._too_large = ""
@@ -73,23 +73,23 @@ class ResourceLimits:
 
     def _file_size_excess(self, processes: Collection[psutil.Process]) -> str:
         """Listing a folder is slow. So it begins after the disk has lost room, and takes turns."""
-        free, limit = self._free_bytes(), self._files_mib * MIB
+        free, limit = self._free_disk_bytes(), self._files_mib * MIB
         self._free = max(self._free, free)
         paths = list(itertools.islice(self._listing, TICK_ENTRIES_MAX))
         if self._free - free >= limit / 4:
             self._free = free
             self._listing = self._listing if paths else self._walk_folder()
             paths += open_paths(processes)
-        self._sizes.update(self._written_sizes(paths))
+        self._sizes.update(self._new_file_sizes(paths))
         if not paths or sum(self._sizes.values()) <= limit:
             return ""
-        self._sizes = dict(self._written_sizes(self._sizes))  # The program may have deleted some.
+        self._sizes = dict(self._new_file_sizes(self._sizes))  # The program may have deleted some.
         if sum(self._sizes.values()) <= limit:
             return ""
         largest = Path(max(self._sizes, key=self._sizes.__getitem__)).name
         return f"writes more than {self._files_mib:,} MiB to files such as {largest} (--file-limit)"
 
-    def _free_bytes(self) -> int:
+    def _free_disk_bytes(self) -> int:
         with contextlib.suppress(OSError):
             return sum(shutil.disk_usage(folder).free for folder in self._disk_folders)
         return 0
@@ -99,7 +99,7 @@ class ResourceLimits:
         paths = (str(Path(folder, name)) for folder, _, names in folders for name in names)
         return itertools.islice(paths, ENTRIES_MAX)
 
-    def _written_sizes(self, paths: Collection[str]) -> Iterator[tuple[str, int]]:
+    def _new_file_sizes(self, paths: Collection[str]) -> Iterator[tuple[str, int]]:
         for path in paths:
             with contextlib.suppress(OSError):
                 status = os.lstat(path)

@@ -189,10 +189,8 @@ def details(result: Result) -> list[str]:
 
 def summary(report: CheckReport) -> str:
     """One line with the verdict and the points."""
-    counts = (
-        (sum(step.verdict is verdict for step in report.steps), verdict) for verdict in Verdict
-    )
-    steps = ", ".join(f"{count} {verdict}" for count, verdict in counts if count)
+    counts = {verdict: sum(step.verdict is verdict for step in report.steps) for verdict in Verdict}
+    steps = ", ".join(f"{count} {verdict}" for verdict, count in counts.items() if count)
     return (
         f"{report.verdict.capitalize()}: {report.points:g} of {report.points_max:g} points."
         f" {plural(len(report.steps), 'step')} in {report.seconds:.0f} s: {steps}."

@@ -75,9 +75,8 @@ class CheckOrder:
             role.named(name, "--weights")
         filled = self._role_placeholders | ({"{target}"} if role.usual_target else set())
         if unknown := (self._own_placeholders - filled) & _FILLED:
-            raise LocalError(
-                f"the role {self.name} has no {min(unknown)}; it fills {', '.join(sorted(filled))}"
-            )
+            offered = ", ".join(sorted(filled))
+            raise LocalError(f"the role {self.name} has no {min(unknown)}; it fills {offered}")
         if self.port and not self.fixed_ports:
             raise LocalError("--port is of no use here: the command gets its port as an argument")
         if self.target and not role.usual_target:
@@ -262,7 +261,7 @@ class _CheckRun:
     async def _try_and_diagnose(
         self, step: Step, history: History, tries: int = TRIES_MAX
     ) -> tuple[Finding | None, Trial]:
-        finding, trial = await self._try_without_shortage(step, history)
+        finding, trial = await self._retry_if_out_of_resources(step, history)
         if excess := _exceeded_limit(trial):
             return Wrong(f"Your program {excess}, so the check has stopped it."), trial
         faults = filter(None, map(fault_of_machine, trial.programs))
@@ -277,7 +276,7 @@ class _CheckRun:
             return await self._try_and_diagnose(step, history, tries - 1)
         return CannotTell("This machine is too busy for this step. Try it again later."), trial
 
-    async def _try_without_shortage(
+    async def _retry_if_out_of_resources(
         self, step: Step, history: History, *, is_alone: bool = False
     ) -> tuple[Finding | None, Trial]:
         """A finding counts only if open files and memory sufficed during the whole step."""
@@ -292,7 +291,7 @@ class _CheckRun:
         if finding is None or had_enough:
             return finding, trial
         if not is_alone:
-            return await self._try_without_shortage(step, history, is_alone=True)
+            return await self._retry_if_out_of_resources(step, history, is_alone=True)
         return CannotTell(shared_resources().shortage), trial
 
     async def _try_once(self, step: Step, trial: Trial, history: History) -> Finding | None:

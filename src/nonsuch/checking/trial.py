@@ -199,7 +199,7 @@ class Trial:
             if not isinstance(error, ConnectionError | TimeoutError):
                 raise unreachable(self._hosts[port], error)
             await self.wait(lambda: None, IDLE_SECONDS)  # If it is ending, the finding says how.
-            raise self._silence_finding(missing)
+            raise self._no_reply_error(missing)
         return link
 
     async def listen(
@@ -289,14 +289,14 @@ class Trial:
         ):
             return value
         if not program.is_alive:
-            raise self._silence_finding(missing)
+            raise self._no_reply_error(missing)
         if idleness.is_long():
             slept = f"It was idle for {idle * patience:g} s; --patience waits longer."
-            raise self._silence_finding(f"{missing} {slept}")
+            raise self._no_reply_error(f"{missing} {slept}")
         used = program.cpu_seconds - cpu_seconds
         needed = (math.inf if searches else 0) if hashes is None else hashes / HASH_RATE_MIN
         if self._setup.limits_computing and used > needed * patience:
-            raise self._silence_finding(
+            raise self._no_reply_error(
                 f"{missing} It has run for {max(seconds, 2 * idle) * patience:g} s, far longer than"
                 " this needs. Look for an endless loop; --patience waits longer."
             )
@@ -311,7 +311,7 @@ class Trial:
     async def pause(self, seconds: float) -> None:
         """Give the program some time."""
         end = self.program.clock + seconds
-        await self._wait_until(lambda: None, lambda: self._is_dead_or_past(end))
+        await self._wait_until(lambda: None, lambda: self._is_dead_or_late(end))
 
     async def calms(self, seconds: float) -> bool:
         """Wait until the program hardly computes, or has ended. False if not after `seconds`."""
@@ -331,14 +331,14 @@ class Trial:
         gives_up: Callable[[], bool] = lambda: False,
     ) -> T | None:
         end = self.program.clock + seconds
-        value = await self._wait_until(condition, lambda: self._is_dead_or_past(end) or gives_up())
+        value = await self._wait_until(condition, lambda: self._is_dead_or_late(end) or gives_up())
         ticks = self.program.ticks  # What the program has sent is read until the next tick.
         value = value or await self._wait_until(condition, lambda: self.program.ticks > ticks)
         for _ in range(0 if value else ACCEPT_ROUNDS):
             await asyncio.sleep(0)
         return value or await self._wait_until(condition, lambda: True)
 
-    def _is_dead_or_past(self, end: float) -> bool:
+    def _is_dead_or_late(self, end: float) -> bool:
         return not self.program.is_alive or self.program.clock >= end
 
     async def _wait_until(
@@ -353,7 +353,7 @@ class Trial:
                 return value or None
             await self.log.changed.wait()
 
-    def _silence_finding(self, missing: str) -> Wrong:
+    def _no_reply_error(self, missing: str) -> Wrong:
         code = self.program.exit_code
         if not self.program.is_alive and code is not None:
             how = f"has exited with code {code}" if code >= 0 else f"was killed by signal {-code}"

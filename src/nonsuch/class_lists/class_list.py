@@ -58,7 +58,7 @@ def _build_class_list(file: str, layout: Layout, chosen: Chosen) -> ClassList:
     if not table.rows:
         raise LocalError(f"{file} has no names: write one in each row")
     columns = columns_of(table)
-    roles = _roles_with_fallback(file, columns, chosen)
+    roles = _choose_column_roles(file, columns, chosen)
     rows = entries_of(table, columns, roles)
     students, left_out = students_in(file, rows)
     if not students:
@@ -79,7 +79,7 @@ def _build_class_list(file: str, layout: Layout, chosen: Chosen) -> ClassList:
     )
 
 
-def _roles_with_fallback(file: str, columns: Sequence[Column], chosen: Chosen) -> Roles:
+def _choose_column_roles(file: str, columns: Sequence[Column], chosen: Chosen) -> Roles:
     if chosen == GUESSED and any(column.title == KNOWN_BY[0] for column in columns):
         with suppress(LocalError):
             return roles_of(file, columns, chosen)

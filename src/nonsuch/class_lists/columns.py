@@ -197,14 +197,14 @@ def _chosen_column(file: str, columns: Sequence[Column], option: str, text: str)
     if len(matches) != 1:
         raise LocalError(
             f"{option} {text}: {file} has {len(matches) or 'no'} such columns; give a header or a"
-            f" number: {_column_list(columns)}"
+            f" number: {_list_headers(columns)}"
         )
     if matches[0].kind is Kind.CODE:
         raise LocalError(f"{option} {text}: this column has the secret codes; name another one")
     return matches[0]
 
 
-def _column_list(columns: Sequence[Column]) -> str:
+def _list_headers(columns: Sequence[Column]) -> str:
     """Numbers and headers for a message. It shows no cell, which could be a code."""
     return ", ".join(
         f"{column.index + 1} {cleaned(column.title)[:30]}".strip() for column in columns[:20]
@@ -261,7 +261,7 @@ def _find_name_columns(file: str, columns: Sequence[Column]) -> Sequence[Column]
         return unknown
     elif not unknown and (numbers := [column for column in columns if column.kind is Kind.NAME]):
         return numbers[:1]  # The lecturer may want no real names.
-    if spelled := _columns_in_mail_user(unknown, columns):
+    if spelled := _columns_mails_spell(unknown, columns):
         return spelled
     raise _names_error(file, unknown, columns)
 
@@ -278,7 +278,7 @@ def _best_name_column(file: str, columns: Sequence[Column], kind: Kind) -> Colum
     if len({column.title for column in matches}) < len({tuple(column.cells) for column in matches}):
         raise LocalError(
             f"{file} has several columns {matches[0]}: write the students below each other, or add"
-            f" --name-column with one of: {_column_list(matches)}"
+            f" --name-column with one of: {_list_headers(matches)}"
         )
     if kind is Kind.NAME and len(matches) > 1:
         whole = [column for column in matches if mostly(is_whole_name, column.cells)]
@@ -289,7 +289,7 @@ def _best_name_column(file: str, columns: Sequence[Column], kind: Kind) -> Colum
     return max(matches, key=lambda column: column.is_exact, default=None)
 
 
-def _columns_in_mail_user(candidates: Sequence[Column], columns: Sequence[Column]) -> list[Column]:
+def _columns_mails_spell(candidates: Sequence[Column], columns: Sequence[Column]) -> list[Column]:
     """The columns that addresses such as `anna.berg@` spell completely, in their order."""
     mail = next((column for column in columns if column.has_mail), None)
     if mail is None:
@@ -314,10 +314,10 @@ def _names_error(file: str, candidates: Sequence[Column], columns: Sequence[Colu
     if not candidates:
         return LocalError(
             f'{file} has no column with names: write "name" above it, or add --name-column with'
-            f" one of: {_column_list(columns)}"
+            f" one of: {_list_headers(columns)}"
         )
     return LocalError(
-        f"{file}: it is not clear which columns have the whole name ({_column_list(candidates)});"
+        f"{file}: it is not clear which columns have the whole name ({_list_headers(candidates)});"
         f" add, for example, --name-column {candidates[0].index + 1}. If the name has several"
         " columns, repeat the option, the first name first"
     )
@@ -336,7 +336,7 @@ def _student_names(columns: Sequence[Column], roles: Roles) -> list[str]:
     ]
 
 
-def _owners_per_value(values: Sequence[str], names: Sequence[str]) -> float:
+def _names_per_value(values: Sequence[str], names: Sequence[str]) -> float:
     """1 if no two names share a value. A group's number or a tutor's address has many."""
     pairs = {(value.casefold(), name) for value, name in zip(values, names, strict=True) if value}
     return len(pairs) / len({value for value, _ in pairs}) if pairs else float("inf")
@@ -344,9 +344,8 @@ def _owners_per_value(values: Sequence[str], names: Sequence[str]) -> float:
 
 def _is_unique_enough(column: Column, values: Sequence[str], names: Sequence[str]) -> bool:
     """Below a known header, a student may have two spellings."""
-    return _owners_per_value(values, names) <= (
-        2 if column.is_exact or column.kind is Kind.MAIL else 1
-    )
+    names_max = 2 if column.is_exact or column.kind is Kind.MAIL else 1
+    return _names_per_value(values, names) <= names_max
 
 
 def _choose_mail_column(roles: Roles, columns: Sequence[Column], names: Sequence[str]) -> None:

@@ -78,9 +78,8 @@ def worksheet_of(listed: ClassList) -> Worksheet | None:
         if len(columns[at]) == 1 and (is_maximum or is_scale) and has(at + 1, r"[^\d-]\D*"):
             others = {*listed.key_indices, *group_indices(listed)}
             about = [index for index in range(at - 2, 0, -1) if index not in others]
-            return Worksheet(
-                about, at - 1, next((date for date in dates[:-1] if date > at), None), dates[-1]
-            )
+            next_date = next((date for date in dates[:-1] if date > at), None)
+            return Worksheet(about, at - 1, next_date, dates[-1])
     return None
 
 
@@ -91,9 +90,7 @@ def system_of(listed: ClassList) -> System | None:
         return System.CANVAS
     if titles & {"orgdefinedid", fold_name(END_OF_LINE)}:
         return System.BRIGHTSPACE
-    has_participants = all(
-        PARTICIPANT.fullmatch(cleaned(student.cells[0])) for student in listed.students
-    )
+    has_participants = all(PARTICIPANT.fullmatch(cleaned(row.cells[0])) for row in listed.students)
     return System.MOODLE if has_participants or worksheet_of(listed) else None
 
 

@@ -67,9 +67,9 @@ class Gradebook:
         self._system, self._sheet = system_of(listed), worksheet_of(listed)
         self._column = self._sheet.grade if self._sheet else _find_column(listed, title)
         self._title = title if self._column is None else listed.titles[self._column]
-        self._maximum = None if self._column is None else self._maximum_points_of(self._column)
+        self._maximum = None if self._column is None else self._column_points_max(self._column)
 
-    def _maximum_points_of(self, index: int) -> float | None:
+    def _column_points_max(self, index: int) -> float | None:
         if self._sheet:
             texts = [self._listed.students[0].cells[index + 1]]
         else:

@@ -11,17 +11,8 @@ from typing import NamedTuple
 from nonsuch.class_lists.cells import cleaned, digits_in, is_name, is_whole_name, mail_in, mostly
 from nonsuch.class_lists.headers import NAMES, Kind, exact_kind, header_of
 from nonsuch.errors import LocalError
-from nonsuch.text.csv_files import (
-    SEPARATORS,
-    CsvTable,
-    Reading,
-    Row,
-    find_header,
-    fold_name,
-    is_workbook,
-    readings_of,
-    too_large_error,
-)
+from nonsuch.text import csv_files
+from nonsuch.text.csv_files import CsvTable, Reading, Row
 
 LINES_MAX = 20_000
 """Ten for each student of the largest class: a report of attendance has one for each visit."""
@@ -56,17 +47,17 @@ class Layout(NamedTuple):
 
 def layout_of(path: Path, chosen: Collection[str] = ()) -> Layout:
     """Find the table. `chosen` are headers that the lecturer has named. Raises `LocalError`."""
-    titles = {fold_name(title) for title in chosen if not title.isdigit()}
+    titles = {csv_files.fold_name(title) for title in chosen if not title.isdigit()}
     score = partial(_header_score, titles - {""})
-    if not is_workbook(path):
-        return _find_layout(path.name, readings_of(path, lines_max=LINES_MAX), score)
+    if not csv_files.is_workbook(path):
+        return _find_layout(path.name, csv_files.readings_of(path, lines_max=LINES_MAX), score)
     from nonsuch.class_lists.workbooks import read_sheet
 
     def has_header(rows: Sequence[Row]) -> bool:
         return any(score(rows, index) > _NAME_SCORE for index in range(len(rows)))
 
     rows, remarks = read_sheet(path, has_header, LINES_MAX)
-    layout = _find_layout(path.name, [Reading(SEPARATORS[0], rows, "")], score)
+    layout = _find_layout(path.name, [Reading(csv_files.SEPARATORS[0], rows, "")], score)
     return layout._replace(remarks=remarks)
 
 
@@ -76,8 +67,8 @@ def _find_layout(
     if not any(reading.rows or reading.broken for reading in readings):
         raise LocalError(f"{file} is empty: write one name on each line")
     if any(len(row.cells) > COLUMNS_MAX for reading in readings for row in reading.rows):
-        raise too_large_error(file, COLUMNS_MAX, "columns")
-    located = find_header(readings, score)
+        raise csv_files.too_large_error(file, COLUMNS_MAX, "columns")
+    located = csv_files.find_header(readings, score)
     if located is None:
         reading = _best_split_reading(readings)
         index = _guess_header_index(reading.rows)
@@ -94,8 +85,10 @@ def _find_layout(
 def _headerless_layout(file: str, reading: Reading) -> Layout:
     width = max((len(row.cells) for row in reading.rows), default=1)
     titles: list[Row] = []
-    if any(len(_values_in(row)) > 1 for row in reading.rows):
-        titles += takewhile(lambda row: len(_values_in(row)) == 1 and _is_title(row), reading.rows)
+    if any(len(_filled_cells(row)) > 1 for row in reading.rows):
+        titles += takewhile(
+            lambda row: len(_filled_cells(row)) == 1 and _is_caption(row), reading.rows
+        )
     table = reading.table(file, [""] * width, reading.rows[len(titles) :])
     return Layout(table, [LeftOut(row.number, "a title") for row in titles])
 
@@ -116,7 +109,7 @@ def _header_score(chosen: Collection[str], rows: Sequence[Row], index: int) -> i
         if (kind := exact_kind(cell)) and (cell not in (over, under) or cells in (above, below))
     ]
     has_names = any(kind in NAMES and not under.isdigit() for kind, under in kinds)
-    named = sum(fold_name(cell) in chosen for cell in cells) if chosen else 0
+    named = sum(csv_files.fold_name(cell) in chosen for cell in cells) if chosen else 0
     return len(kinds) + _NAME_SCORE * has_names + _CHOSEN_SCORE * named
 
 
@@ -138,7 +131,7 @@ def _are_last_comma_first(rows: Sequence[Sequence[str]]) -> bool:
 
 def _guess_header_index(rows: Sequence[Row]) -> int | None:
     """The index of a header in unknown words: it has text above numbers or mail addresses."""
-    index = next((at for at, row in enumerate(rows) if len(_values_in(row)) > 1), None)
+    index = next((at for at, row in enumerate(rows) if len(_filled_cells(row)) > 1), None)
     if index is None:
         return None
     first, *below = ([cleaned(cell) for cell in row.cells] for row in rows[index:])
@@ -152,7 +145,7 @@ def _guess_header_index(rows: Sequence[Row]) -> int | None:
     return None
 
 
-def _values_in(row: Row) -> list[str]:
+def _filled_cells(row: Row) -> list[str]:
     return [cell for cell in row.cells if cell.strip()]
 
 
@@ -161,11 +154,12 @@ def _split_at_next_table(header: Row, rows: Sequence[Row]) -> tuple[list[Row], l
     own: list[Row] = []
     others: list[LeftOut] = []
     for index, row in enumerate(rows):
-        is_again = _values_in(row) == _values_in(header)
+        cells = _filled_cells(row)
+        is_again = cells == _filled_cells(header)
         if not is_again and not _is_header(row):
             own.append(row)
             continue
-        if own and len(_values_in(own[-1])) == 1 < len(_values_in(row)) and _is_title(own[-1]):
+        if own and len(_filled_cells(own[-1])) == 1 < len(cells) and _is_caption(own[-1]):
             others.append(LeftOut(own.pop().number, "a title"))
         if not is_again:
             why = "part of another table, with other columns"
@@ -177,10 +171,10 @@ def _split_at_next_table(header: Row, rows: Sequence[Row]) -> tuple[list[Row], l
 def _is_header(row: Row) -> bool:
     """Whether the row names a column of names, and one more. `Student` may also be a role."""
     headers = (cell for cell in row.cells if exact_kind(cell) not in (None, Kind.NUMBER))
-    titles = [cell for cell in headers if is_name(cell) and fold_name(cell) != "student"]
+    titles = [cell for cell in headers if is_name(cell) and csv_files.fold_name(cell) != "student"]
     return len(titles) > 1 and _header_score((), [row], 0) > _NAME_SCORE
 
 
-def _is_title(row: Row) -> bool:
-    text = cleaned(_values_in(row)[0])
+def _is_caption(row: Row) -> bool:
+    text = cleaned(_filled_cells(row)[0])
     return not (is_name(text) and is_whole_name(text)) or header_of(text).kind is Kind.OTHER

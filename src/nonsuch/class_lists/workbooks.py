@@ -21,16 +21,8 @@ from openpyxl.worksheet._read_only import ReadOnlyWorksheet
 
 from nonsuch.class_lists.workbook_parts import UNPACKED_BYTES_MAX, WorkbookArchive
 from nonsuch.errors import LocalError
-from nonsuch.text.csv_files import (
-    CELLS_MAX,
-    FILE_BYTES_MAX,
-    HEADER_ROWS_MAX,
-    ROW_NUMBER_MAX,
-    Row,
-    filled_rows,
-    fit_row,
-    too_large_error,
-)
+from nonsuch.text import csv_files
+from nonsuch.text.csv_files import HEADER_ROWS_MAX, Row
 from nonsuch.text.encodings import read_bytes
 
 SHEETS_MAX = 100
@@ -54,7 +46,7 @@ def read_sheet(path: Path, is_wanted: Callable[[Sequence[Row]], bool], rows_max:
 
     Raises `LocalError`.
     """
-    content = read_bytes(path, FILE_BYTES_MAX)
+    content = read_bytes(path, csv_files.FILE_BYTES_MAX)
     try:
         with warnings.catch_warnings(action="ignore"):  # They are about styles and extensions.
             return _read_sheet(path.name, WorkbookArchive(path.name, content), is_wanted, rows_max)
@@ -116,31 +108,31 @@ def _read_cells(file: str, sheet: ReadOnlyWorksheet) -> Iterator[_Cells]:
     sheet.reset_dimensions()  # Some programs state a wrong size, which would hide students.
     count = characters = 0
     for number, cells in enumerate(cast("Iterable[Sequence[object]]", sheet), 1):
-        if (count := count + len(cells)) > CELLS_MAX:
-            raise too_large_error(file, CELLS_MAX, "cells")
-        if number > ROW_NUMBER_MAX:
-            raise too_large_error(file, ROW_NUMBER_MAX, "rows")
+        if (count := count + len(cells)) > csv_files.CELLS_MAX:
+            raise csv_files.too_large_error(file, csv_files.CELLS_MAX, "cells")
+        if number > csv_files.ROW_NUMBER_MAX:
+            raise csv_files.too_large_error(file, csv_files.ROW_NUMBER_MAX, "rows")
         present = [cell for cell in cells if isinstance(cell, ReadOnlyCell)]
         # The file has a text only once, however many cells show it.
         characters += sum(len(cell.value) for cell in present if isinstance(cell.value, str))
         if characters > UNPACKED_BYTES_MAX:
-            raise too_large_error(file, UNPACKED_BYTES_MAX, "characters")
+            raise csv_files.too_large_error(file, UNPACKED_BYTES_MAX, "characters")
         yield present
 
 
 def _first_rows(rows: Iterable[_Cells], count: int) -> list[Row]:
     """The first `count` rows that are not empty."""
-    return list(islice(filled_rows(map(_row_texts, rows)), count))
+    return list(islice(csv_files.filled_rows(map(_row_texts, rows)), count))
 
 
 def _pad_to_rectangle(file: str, rows: Sequence[Row], rows_max: int) -> list[Row]:
     """The rows with equal widths, as a spreadsheet exports them: a note may have no header."""
     width = max(len(row.cells) for row in rows)
     if len(rows) > rows_max:
-        raise too_large_error(file, rows_max, "rows")
-    if len(rows) * width > CELLS_MAX:
-        raise too_large_error(file, CELLS_MAX, "cells")
-    return [fit_row(file, row, width) for row in rows]
+        raise csv_files.too_large_error(file, rows_max, "rows")
+    if len(rows) * width > csv_files.CELLS_MAX:
+        raise csv_files.too_large_error(file, csv_files.CELLS_MAX, "cells")
+    return [csv_files.fit_row(file, row, width) for row in rows]
 
 
 def _row_texts(cells: _Cells) -> list[str]:

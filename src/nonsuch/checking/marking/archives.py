@@ -120,7 +120,7 @@ class _TarReader:
         with tarfile.TarFile(fileobj=cast(IO[bytes], self)) as archive:
             while member := archive.next():
                 # Each member gets a copy of the global headers, and pax records may overlap.
-                self._count_header(sum(len(k) + len(v) for k, v in member.pax_headers.items()))
+                self._limit_header(sum(len(k) + len(v) for k, v in member.pax_headers.items()))
                 self._header_left = None
                 content = cast(Callable[[], IO[bytes]], lambda: archive.extractfile(member))
                 about = member.isdir(), member.size, member.mode, member.mtime
@@ -136,12 +136,12 @@ class _TarReader:
         self._header_left -= size
         if self._header_left < 0:
             raise Unreadable(f"has a header of more than {HEADER_BYTES_MAX // 2**10} KiB")
-        self._count_header(size)
+        self._limit_header(size)
         if _LONG_NUMBER in (data := self._file.read(size)).translate(_AS_ZEROS):
             raise Unreadable(f"has a number of {len(_LONG_NUMBER)} or more digits in a header")
         return data
 
-    def _count_header(self, size: int) -> None:
+    def _limit_header(self, size: int) -> None:
         self._all_headers_left -= size
         if self._all_headers_left < 0:
             raise Unreadable("has too many large headers")

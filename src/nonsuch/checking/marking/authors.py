@@ -77,7 +77,7 @@ class AuthorFinder:
         self._is_other_worksheet = self._system is System.MOODLE and not any(
             submission.label.number in self._by_number for submission in submissions
         )
-        self._groups = Matcher(groups_of(listed), lambda group: _group_keys(group[0]))
+        self._groups = Matcher(groups_of(listed), lambda group: _group_spellings(group[0]))
         by_word = defaultdict[str, set[ListRow]](set)
         for student in listed.students:
             for word in _words_in(student.identity.name):
@@ -91,12 +91,11 @@ class AuthorFinder:
             return {key for text in texts for key in _spellings(text)}
 
         self._matcher = Matcher(listed.students, keys)
-        self._by_short_name = Matcher(listed.students, _short_names)
+        self._by_short_name = Matcher(listed.students, _without_middle_names)
         names = [submission.label.who for submission in submissions if not submission.is_stray]
         counts = Counter(word for name in names for word in set(map(plain, _words_in(name))))
-        shared = {
-            word for word, count in counts.items() if count >= max(SHARED_PART * len(names), 2)
-        }
+        count_min = max(SHARED_PART * len(names), 2)
+        shared = {word for word, count in counts.items() if count >= count_min}
         self._of_task = {word for word in shared - by_word.keys() if counts[word] > 2}
         """Words of most folders, such as a year. They are no student's, even if an ID is equal."""
         of_folder = map(plain, _words_in(root.resolve().name))
@@ -124,9 +123,9 @@ class AuthorFinder:
     def _match_short_name(self, label: Label) -> Authors | None:
         """A school's list has middle names, which its course system leaves out."""
         students = self._by_short_name.candidates(_spellings(label.who))
-        if not label.system or len(students) != 1 or self._spelled_in(_words_in(label.who)):
+        if not label.system or len(students) != 1 or self._students_in(_words_in(label.who)):
             return None
-        return Authors(students, f"counts for {_names_of(students)}, whose name is longer")
+        return Authors(students, f"counts for {_name_list(students)}, whose name is longer")
 
     def _match_identity(self, who: Identity) -> Authors:
         like = self._matcher.candidates(key for text in who.keys for key in _spellings(text))
@@ -155,9 +154,8 @@ class AuthorFinder:
         group, holder = self._match_group(label), self._by_number.get(label.number)
         members = group.students if group and label.system is System.CANVAS else ()
         if members and holder and holder not in members:
-            return Authors(
-                doubt=f"has the number of {_names_of([holder])}, who is not in this group"
-            )
+            doubt = f"has the number of {_name_list([holder])}, who is not in this group"
+            return Authors(doubt=doubt)
         return group
 
     def _match_number(self, label: Label) -> Authors:
@@ -165,7 +163,8 @@ class AuthorFinder:
         if self._is_other_worksheet:
             students, doubt = self._match_name(label.who)
             return Authors(students, doubt or "has another number in this worksheet")
-        named, holder = self._spelled_in(_words_in(label.who)), self._by_number.get(label.number)
+        named = self._students_in(_words_in(label.who))
+        holder = self._by_number.get(label.number)
 
         def sureness(student: ListRow) -> int:
             name = student.identity.name
@@ -175,11 +174,11 @@ class AuthorFinder:
             students, doubt = self._match_name(label.who)
             if doubt or surest(students, sureness):
                 return Authors(students, doubt)
-            return Authors(doubt=f"has the name of {_names_of(students)}, but another number")
+            return Authors(doubt=f"has the name of {_name_list(students)}, but another number")
         is_anonymous = plain(label.prefix) == plain(holder.cells[0])
         if is_anonymous or surest(named, sureness) == [holder]:
             return Authors([holder])
-        who = _names_of([holder])
+        who = _name_list([holder])
         # In Canvas the number is always a student's, whose name may have changed.
         words = map(plain, _words_in(holder.identity.name))
         parts = tuple(word for word in words if len(word) >= NAME_LETTERS_MIN)
@@ -188,7 +187,7 @@ class AuthorFinder:
             return Authors([holder], f"has the number and a part of the name of {who}")
         # Its gradebook has no groups. The number must not be another student's ID as well.
         is_group = label.system is System.CANVAS and label.who[-1].isdecimal() and not named
-        if is_group and set(self._spelled_in([label.number])) <= {holder}:
+        if is_group and set(self._students_in([label.number])) <= {holder}:
             doubt = f"is a group's, but without a column Group counts only for {who}"
             return Authors([holder], doubt)
         return Authors(doubt=f"has the number of {who}, but another name")
@@ -196,24 +195,23 @@ class AuthorFinder:
     def _match_name(self, text: str, *, is_user: bool = False) -> Authors:
         """With `is_user`, the text may have a user name, which then beats a similar name."""
         words = _words_in(text)
-        covered = self._spelled_in(words)
+        covered = self._students_in(words)
         named, doubt = sorted(covered, key=lambda row: row.row), ""
         if is_user and named[1:] and all(covered[row] == covered[named[0]] for row in named):
             exact = [row for row in named if _has_id(text, row)]
             if len(exact) == 1:
                 named.remove(exact[0])
-                doubt = (
-                    f"has the user name of {_names_of(exact)}, and is similar to {_names_of(named)}"
-                )
+                similar = _name_list(named)
+                doubt = f"has the user name of {_name_list(exact)}, and is similar to {similar}"
                 named = exact
         if len(named) != 1:
-            return Authors(doubt=f"matches {_names_of(named) or 'no student of the list'}")
+            return Authors(doubt=f"matches {_name_list(named) or 'no student of the list'}")
         has_mail = named[0].identity.mail in text.casefold().split()
         if not has_mail and not self._is_sure_match(named[0], words, covered[named[0]]):
-            return Authors(doubt=f"matches {_names_of(named)} only in part")
+            return Authors(doubt=f"matches {_name_list(named)} only in part")
         return Authors(named, doubt)
 
-    def _spelled_in(self, words: Sequence[str]) -> dict[ListRow, set[int]]:
+    def _students_in(self, words: Sequence[str]) -> dict[ListRow, set[int]]:
         """For each student, the indices of the words that spell a name, an ID or an address.
 
         A student is left out if another one has the same indices and more.
@@ -270,7 +268,7 @@ def _identifying_texts(student: ListRow) -> Iterator[str]:
     yield from ("".join(parts[first:] + parts[:first]) for first in range(len(parts)))
 
 
-def _short_names(student: ListRow) -> Iterator[str]:
+def _without_middle_names(student: ListRow) -> Iterator[str]:
     """The first name before or after later words: any of them may be the last name."""
     first, *rest = student.identity.name.split()
     for start, end in combinations(range(len(rest) + 1), 2):
@@ -278,7 +276,7 @@ def _short_names(student: ListRow) -> Iterator[str]:
         yield from _spellings(first + last) | _spellings(last + first)
 
 
-def _group_keys(name: str) -> list[str]:
+def _group_spellings(name: str) -> list[str]:
     key = plain(name)
     return [key, f"group{key}", f"team{key}"]
 
@@ -289,7 +287,7 @@ def _has_id(text: str, student: ListRow) -> bool:
     return any(re.search(form, text.casefold()) for form in forms)
 
 
-def _names_of(students: Sequence[ListRow]) -> str:
+def _name_list(students: Sequence[ListRow]) -> str:
     return " and ".join(f"{student.identity.name} (row {student.row})" for student in students[:3])
 
 

@@ -83,12 +83,12 @@ def _unpack_download(download: Download) -> None:
             copier.extract(entries, root)
             return
         groups = _group_by_submission(entries, root)
-        for top in sorted(groups, key=lambda top: _fraction_of_room(groups[top])):
+        for top in sorted(groups, key=lambda top: _share_of_size_limit(groups[top])):
             copier = Copier(safe_copy.FOLDER_MAX, download.room, spare=safe_copy.SUBMISSION_MAX)
             try:
                 copier.extract(groups[top], root)
             except (Unreadable, NoRoom) as error:
-                download.refused[_replace_by_empty(top)] = str(error)
+                download.refused[_blank_out_submission(top)] = str(error)
                 copier.release()
 
 
@@ -104,12 +104,12 @@ def _group_by_submission(entries: Sequence[Member], root: Path) -> dict[Path, li
     return groups
 
 
-def _fraction_of_room(entries: Sequence[Member]) -> float:
+def _share_of_size_limit(entries: Sequence[Member]) -> float:
     size, limits = sum(entry.size for entry in entries), safe_copy.CLASS_MAX
     return max(len(entries) / limits.files, size / limits.mebibytes / 2**20)
 
 
-def _replace_by_empty(path: Path) -> Path:
+def _blank_out_submission(path: Path) -> Path:
     """Replace it by an empty one, which keeps the student's row in the table."""
     name = os.fsencode(path.name)[:NAME_BYTES_MAX].decode(errors="ignore")
     path = path.with_name(os.fsdecode(name.encode()))

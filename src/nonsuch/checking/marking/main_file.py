@@ -92,12 +92,12 @@ def main_file_word(command: Sequence[str], files: Sequence[Path]) -> str:
             continue
         if (index == 0 and has_folder(word)) or _NAMED.fullmatch(word):
             return word
-        if (has_folder(word) or "." in word) and any(_ends_with(file, path) for file in files):
+        if (has_folder(word) or "." in word) and any(_path_ends_with(file, path) for file in files):
             return word
     return ""
 
 
-def _ends_with(path: Path, end: Path) -> bool:
+def _path_ends_with(path: Path, end: Path) -> bool:
     return path.parts[len(path.parts) - len(end.parts) :] == end.parts
 
 
@@ -114,9 +114,9 @@ def choose_file(top: Path, files: Sequence[Path], needed: str) -> Choice | None:
     kind = [
         path
         for path in files
-        if _source_suffix(path) in endings and _ends_with(path.parent.relative_to(top), above)
+        if _source_suffix(path) in endings and _path_ends_with(path.parent.relative_to(top), above)
     ]
-    starters = [path for path in kind if _is_starter(path)]
+    starters = [path for path in kind if _is_starter_code(path)]
     own = [path for path in kind if path not in starters]
     own = [path for path in own if path.stat().st_size] or own
     similar = [path for path in own if is_similar(path, needed)]
@@ -127,7 +127,7 @@ def choose_file(top: Path, files: Sequence[Path], needed: str) -> Choice | None:
     file = min(candidates, key=lambda path: path.name not in names)
     choice = Choice(file.parents[len(above.parts)], file, needs_points=file.name not in names)
     choice.is_starter = file in starters
-    rivals = _own_sources(files) if choice.is_starter else _rival_files(file, set(candidates), own)
+    rivals = _own_sources(files) if choice.is_starter else _other_mains(file, set(candidates), own)
     if starters:
         choice.notes.append(f"has the unchanged starter in {shown_path(starters[0], top)}")
     if file.name not in names or (starters and not choice.is_starter):
@@ -142,7 +142,7 @@ def _source_suffix(file: Path) -> str:
     return (f".{match[1]}" if match else file.suffix).lower()
 
 
-def _rival_files(file: Path, candidates: set[Path], own: Sequence[Path]) -> Iterator[Path]:
+def _other_mains(file: Path, candidates: set[Path], own: Sequence[Path]) -> Iterator[Path]:
     """Other candidates, and other versions under any name; but no copies, and no modules of it."""
     lines = set(_code_lines(file))
     words = set(re.findall(rb"\w+", b" ".join(lines)))
@@ -177,7 +177,7 @@ def choose_folder(top: Path, files: Sequence[Path], command: Sequence[str]) -> C
             folder = others[0]
         else:
             break
-    has_starter = any(path.parent == folder and _is_starter(path) for path in work)
+    has_starter = any(path.parent == folder and _is_starter_code(path) for path in work)
     sources = {path: _content_digest(path) for path in _own_sources(work)}
     used = {
         digest
@@ -196,10 +196,10 @@ def choose_folder(top: Path, files: Sequence[Path], command: Sequence[str]) -> C
 
 
 def _own_sources(files: Sequence[Path]) -> list[Path]:
-    return [file for file in files if SOURCE.search(file.name) and not _is_starter(file)]
+    return [file for file in files if SOURCE.search(file.name) and not _is_starter_code(file)]
 
 
-def _is_starter(file: Path) -> bool:
+def _is_starter_code(file: Path) -> bool:
     return bool(SOURCE.search(file.name)) and _content_digest(file) in _starter_digests()
 
 

@@ -145,9 +145,8 @@ class Marking:
         async with workspace.copy_of(submission) as copy:
             if copy.choice:
                 folder, command = copy.choice.folder, copy.command
-                report = await check(
-                    dataclasses.replace(self.order, folder=folder, command=command)
-                )
+                order = dataclasses.replace(self.order, folder=folder, command=command)
+                report = await check(order)
             else:
                 submission.problem = copy.problem
                 self._notes[submission] = "; ".join(self._notes_about(submission))
@@ -273,9 +272,8 @@ def _unchecked_report(order: CheckOrder, why: str) -> CheckReport:
         for step in order.steps
     )
     points_max = sum(step.points_max for step in steps)
-    return CheckReport(
-        order.name, quoting.join(order.command), Verdict.CANNOT_TELL, 0, points_max, 0, steps
-    )
+    command = quoting.join(order.command)
+    return CheckReport(order.name, command, Verdict.CANNOT_TELL, 0, points_max, 0, steps)
 
 
 def _feedback_lines(report: CheckReport) -> list[str]:

@@ -115,7 +115,7 @@ class Copier:
             self._copy_recursively(source, target, source.resolve(), 0)
 
     def _copy_recursively(self, source: Path, target: Path, top: Path, depth: int) -> None:
-        self._count_file(depth)
+        self._limit_files(depth)
         if depth and source.is_symlink():
             real = Path(os.path.realpath(source))
             if real.is_relative_to(top):
@@ -139,13 +139,13 @@ class Copier:
 
     def entries_of(self, archive: Path) -> AbstractContextManager[list[Member] | Iterator[Member]]:
         """Open an archive within the limits."""
-        return entries_of(archive, self._limits.files, self._count_bytes)
+        return entries_of(archive, self._limits.files, self._limit_bytes)
 
     def extract(self, entries: Iterable[Member], folder: Path) -> None:
         """Write entries of an archive into a folder."""
         with as_copy_errors(folder):
             for entry in entries:
-                self._count_file(len(parts := parts_of(entry.name)))
+                self._limit_files(len(parts := parts_of(entry.name)))
                 if not parts or LITTER.intersection(parts):
                     continue
                 self._make_folders((target := folder.joinpath(*parts)).parent)
@@ -159,7 +159,7 @@ class Copier:
         """An archive need not list its folders."""
         if not folder.is_dir():
             self._make_folders(folder.parent)
-            self._count_file(0)
+            self._limit_files(0)
             folder.mkdir()
 
     def _write_file(self, file: IO[bytes], target: Path, mode: int, changed_at: float) -> None:
@@ -168,13 +168,13 @@ class Copier:
             target = target.with_stem(f"{target.stem} ({self._files})")
         with target.open("xb") as copy:
             while chunk := file.read(_CHUNK_BYTES):
-                self._count_bytes(len(chunk))
+                self._limit_bytes(len(chunk))
                 copy.write(chunk)
         os.utime(target, (changed_at, changed_at))  # `make` compares the times.
         if mode & stat.S_IXUSR:
             try_make_executable(target)
 
-    def _count_file(self, depth: int) -> None:
+    def _limit_files(self, depth: int) -> None:
         self._files += 1
         self._room.files += 1
         if self._files > self._limits.files:
@@ -183,7 +183,7 @@ class Copier:
             raise Unreadable(f"has more than {DEPTH_MAX} levels of nested folders")
         self._room.check(self._spare)
 
-    def _count_bytes(self, count: int) -> None:
+    def _limit_bytes(self, count: int) -> None:
         self._bytes += count
         self._room.bytes += count
         if self._bytes > self._limits.mebibytes * 2**20:

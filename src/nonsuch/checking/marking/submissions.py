@@ -14,20 +14,10 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from nonsuch.checking.marking import safe_copy
+from nonsuch.checking.marking import main_file, safe_copy
 from nonsuch.checking.marking.archives import Unreadable
 from nonsuch.checking.marking.download import METADATA, UNPACK_IT, Download, visible_entries
-from nonsuch.checking.marking.main_file import (
-    SOURCE,
-    UNPACKED,
-    Choice,
-    choose_file,
-    choose_folder,
-    files_in,
-    is_similar,
-    main_file_word,
-    shown_path,
-)
+from nonsuch.checking.marking.main_file import UNPACKED, Choice, choose_file, choose_folder
 from nonsuch.checking.marking.safe_copy import ARCHIVE, Copier, NoRoom, Room, valid_name
 from nonsuch.checking.marking.submission_names import Label, labels_of
 from nonsuch.class_lists.class_list import ClassList
@@ -77,7 +67,7 @@ class Submission:
         """The file that is checked; or the folder, if the command names no file."""
         if self.choice is None:
             return ""
-        return shown_path(self.choice.file or self.choice.folder, self.top) or os.curdir
+        return main_file.shown_path(self.choice.file or self.choice.folder, self.top) or os.curdir
 
 
 class Copy:
@@ -115,18 +105,19 @@ def submissions_in(
     with as_local_error(f"cannot read {root}"):
         # The lecturer's own script may lie beside the submissions, also as `../run.sh`.
         named = (root / "student" / word for word in command)
-        scripts = (path for path in named if SOURCE.search(path.name))
+        scripts = (path for path in named if main_file.SOURCE.search(path.name))
         others = [*ours, *scripts, download.work, root / METADATA, root / _INDEX]
-        parts = _group_parts(root, others, listed)
+        parts = _paths_by_submission(root, others, listed)
         if not parts or len(parts) > 2 * STUDENTS_MAX:
             raise LocalError(f"{root.name} has {len(parts)} submissions: name the right download")
         # A word such as `miner.c` names a student's file only if a submission has that file.
-        guess = main_file_word(command, [])
+        guess = main_file.main_file_word(command, [])
         examined = [_examine_submission(download, paths, guess, command) for paths in parts]
-        needed = main_file_word(command, [file for upload in examined for file in upload.files])
+        files = [file for upload in examined for file in upload.files]
+        needed = main_file.main_file_word(command, files)
         if needed != guess:
             examined = [_examine_submission(download, paths, needed, command) for paths in parts]
-    if not any(_has_program(submission, needed) for submission in examined):
+    if not any(_is_named_as_program(submission, needed) for submission in examined):
         problem = examined[0].problem or f"has no {needed}: correct the command"
         raise LocalError(f"no submission can be checked; {examined[0].name} {problem}")
     attempts = defaultdict[object, list[Submission]](list)
@@ -136,7 +127,7 @@ def submissions_in(
     return sorted(last, key=lambda submission: submission.name.casefold())
 
 
-def _group_parts(
+def _paths_by_submission(
     root: Path, ours: Collection[Path], listed: ClassList | None
 ) -> list[dict[Path, Label]]:
     """The files and folders of each submission. An archive belongs to the folder of its name."""
@@ -159,26 +150,26 @@ def _examine_submission(
     first, label = next(iter(parts.items()))
     name = label.prefix if len(parts) > 1 and label.file else valid_name(first.name)
     submission = Submission(name, label, parts, needed, origin=first.resolve())
-    is_source = bool(SOURCE.search(name))
+    is_source = bool(main_file.SOURCE.search(name))
     if refused := [download.refused[path] for path in parts if path in download.refused]:
         submission.problem = f"{refused[0]}: {UNPACK_IT}"
     elif not (label.system or first.is_dir() or ARCHIVE.search(name) or is_source):
         submission.problem = "is a file: move it into the folder of its student"
         submission.is_stray = True
     else:
-        submission.problem = _prepare_or_explain(download, submission, command)
+        submission.problem = _prepare_program(download, submission, command)
         submission.is_stray = (
             is_source and first.is_file() and not (submission.choice or label.system)
         )
     return submission
 
 
-def _prepare_or_explain(download: Download, submission: Submission, command: Sequence[str]) -> str:
+def _prepare_program(download: Download, submission: Submission, command: Sequence[str]) -> str:
     copy = Copy(download.work / "examined", download.room)
     try:
         submission.top = submission.origin
         is_folder = len(submission.parts) == 1 and submission.origin.is_dir()
-        submission.files = files_in(submission.origin) if is_folder else ()
+        submission.files = main_file.files_in(submission.origin) if is_folder else ()
         if _needs_copy(submission, submission.files, command[0]):
             copy.fill(submission, copy.folder)
         return pick_program(submission, command, download.root, copy.copier)
@@ -202,13 +193,14 @@ def _needs_copy(submission: Submission, files: Sequence[Path], program: str) -> 
 
 
 def _unpack_nested(submission: Submission, copier: Copier) -> None:
-    submission.files = files = files_in(submission.top)
+    submission.files = files = main_file.files_in(submission.top)
     waiting = [(path, 1) for path in files]
     while waiting:
         file, nesting = waiting.pop(0)
         if not ARCHIVE.search(file.name):
             continue
-        name, folder = shown_path(file, submission.top), file.with_name(file.name + UNPACKED)
+        name = main_file.shown_path(file, submission.top)
+        folder = file.with_name(file.name + UNPACKED)
         if nesting > NESTING_MAX:
             submission.closed[name] = f"is nested in {NESTING_MAX} other archives"
         elif not os.path.lexists(folder):
@@ -217,7 +209,7 @@ def _unpack_nested(submission: Submission, copier: Copier) -> None:
             except Unreadable as error:
                 remove_foreign_folder(folder)
                 submission.closed[name] = str(error)
-            files += (inside := files_in(folder))
+            files += (inside := main_file.files_in(folder))
             waiting += ((path, nesting + 1) for path in inside)
 
 
@@ -272,7 +264,7 @@ def _restore_canvas_names(choice: Choice, files: Sequence[Path], copier: Copier)
     """Canvas renames `helper.py` to `helper-1.py` if it comes again, and so breaks its import."""
     for file in files:
         first = file.with_name((_COPY_NUMBER.sub("", file.stem) or file.stem) + file.suffix)
-        is_module = file != choice.file and SOURCE.search(file.name)
+        is_module = file != choice.file and main_file.SOURCE.search(file.name)
         if not os.path.lexists(first):
             copier.copy(file, first)
             choice.notes += [valid_name(f"has {file.name} for {first.name}")] if is_module else []
@@ -280,18 +272,18 @@ def _restore_canvas_names(choice: Choice, files: Sequence[Path], copier: Copier)
             choice.rivals.append(valid_name(file.name))
 
 
-def _has_program(submission: Submission, needed: str) -> bool:
+def _is_named_as_program(submission: Submission, needed: str) -> bool:
     """Whether the chosen file is named after the task or, as `Anna Berg.py`, after its student."""
     if submission.choice is None:
         return False
     file = submission.choice.file
-    return file is None or is_similar(file, needed) or file.name == submission.name
+    return file is None or main_file.is_similar(file, needed) or file.name == submission.name
 
 
 def _last_attempt(attempts: Sequence[Submission], needed: str) -> Submission:
     """Brightspace keeps all attempts, here the last one first. That one may have only a report."""
     own = [attempt for attempt in attempts if attempt.choice and not attempt.choice.is_starter]
-    last = min(own or attempts, key=lambda attempt: not _has_program(attempt, needed))
+    last = min(own or attempts, key=lambda attempt: not _is_named_as_program(attempt, needed))
     if last.choice and len(attempts) > 1:
         others = ", ".join(upload.label.sortable_time for upload in attempts if upload is not last)
         last.choice.notes.append(f"is the last attempt with the program (others: {others})")

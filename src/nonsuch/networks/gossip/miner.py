@@ -96,7 +96,7 @@ class Miner(BaseCore):
         self._propagation = Propagation(self, self.tree, settings)
         self._connections = PeerConnections(self._propagation, calls=settings.calls)
         self._third_party = ThirdPartyMiners(self._propagation, settings)
-        self._gaps = GapWatcher(self._third_party, settings, self._mine_on_tip, self._apply_changes)
+        self._gaps = GapWatcher(self._third_party, settings, self._mine_on_tip, self._on_new_blocks)
         # Payloads have numbers from 1, since two may be equal. `_own` has that of each own block.
         self._payloads: Mempool[int, tuple[int, bytes]] = Mempool(PAYLOADS_MAX, PAYLOAD_BYTES_MAX)
         self._payload_number = 0
@@ -156,7 +156,7 @@ class Miner(BaseCore):
             )
         block_id, parent = block.id.hex(), block.parent.hex()
         self.emit(facts.BlockMined(block_id, parent, entry.height, block.text, block.nonce))
-        self._apply_changes(changes, before, _OWN)
+        self._on_new_blocks(changes, before, _OWN)
 
     def on_received(self, event: node.Received) -> None:
         """Take a block."""
@@ -177,11 +177,11 @@ class Miner(BaseCore):
         if (entry := self.tree.entry(block.id)) is not None:
             self._gaps.on_known_block(peer)
             lags = not self.tree.on_best(entry) and self._has_less_work(entry)
-            self._answer_peer(peer, entry, lags=lags)
+            self._help_catch_up(peer, entry, lags=lags)
             return
         before = self.tree.tip
         changes = self.tree.connect(block, source=peer.number, now=self.now)
-        self._apply_changes(changes, before, peer, block)
+        self._on_new_blocks(changes, before, peer, block)
 
     def _validate_genesis(self, block: GossipBlock, parent: Entry[GossipBlock] | None) -> None:
         """A genesis must be the pinned one, if there is one. Other rules need no parent."""
@@ -189,7 +189,7 @@ class Miner(BaseCore):
         if parent is None and pinned is not None:
             check_genesis(block.id, pinned)
 
-    def _apply_changes(
+    def _on_new_blocks(
         self,
         changes: list[Change[GossipBlock]],
         before: Entry[GossipBlock] | None,
@@ -238,12 +238,12 @@ class Miner(BaseCore):
         self._propagation.note_sync_progress(peer, block)
         lags = is_fresh and isinstance(change, SideBranch) and self._has_less_work(entry)
         if lags and not self._propagation.is_syncing(peer):
-            self._answer_peer(peer, entry, lags=True)
+            self._help_catch_up(peer, entry, lags=True)
         if isinstance(change, Reorged):
             self._requeue_payloads(change)
         self._emit_block_facts(change, entry, peer)
 
-    def _answer_peer(self, peer: Peer, entry: Entry[GossipBlock], *, lags: bool) -> None:
+    def _help_catch_up(self, peer: Peer, entry: Entry[GossipBlock], *, lags: bool) -> None:
         """Send a peer what follows its block. It `lags` if it has built on a shorter branch."""
         if lags and self._third_party.is_ours_to_answer:
             self._third_party.answer(peer, entry)

@@ -167,10 +167,10 @@ class GapWatcher:
         """Note that the miner has started."""
         self._schedule_gap_request()
         self._was_away = self._listens = True
-        self._core.at(self._core.now + LISTENING_SECONDS, self._end_listening)
-        self._core.at(self._core.now + self._silent_seconds, self._end_gap_in_silence)
+        self._core.at(self._core.now + LISTENING_SECONDS, self._end_startup_pause)
+        self._core.at(self._core.now + self._silent_seconds, self._on_gap_timeout)
 
-    def _end_listening(self) -> None:
+    def _end_startup_pause(self) -> None:
         self._listens = False
 
     def on_orphan(self, block: GossipBlock, peer: Peer) -> None:
@@ -185,7 +185,7 @@ class GapWatcher:
             gap.blocks += 1 + follows_loss
             gap.latest, gap.at = block.id, now
             gap.senders.add(peer.number)
-            self._core.at(now + self._silent_seconds, self._end_gap_in_silence)
+            self._core.at(now + self._silent_seconds, self._on_gap_timeout)
 
     def on_block_added(self, block: GossipBlock, peer: Peer, *, is_fresh: bool) -> None:
         """Note that a block has joined the tree. If it `is_fresh`, the peer has just sent it."""
@@ -196,7 +196,7 @@ class GapWatcher:
             self._helped_at = self._core.now
         begins = block.parent == ROOT and len(self._tree) == 1 and (own or not self._tree.orphans)
         # While the miner listens, the sender may be a node of our kind that was away too.
-        if begins or self._is_gap_closed() or (third_party and not self._is_listening()):
+        if begins or self._is_gap_closed() or (third_party and not self._is_in_startup_pause()):
             self._end_gap()
 
     def on_known_block(self, peer: Peer) -> None:
@@ -222,9 +222,9 @@ class GapWatcher:
 
     def _end_gap(self) -> None:
         self._was_away, self._gap = False, None
-        self._core.cancel(self._end_gap_in_silence)
+        self._core.cancel(self._on_gap_timeout)
 
-    def _end_gap_in_silence(self) -> None:
+    def _on_gap_timeout(self) -> None:
         self._end_gap()
         self._third_party.send_withheld()
 
@@ -240,7 +240,7 @@ class GapWatcher:
     def settle(self) -> None:
         """Pause or continue the search, if that has changed."""
         gap, gives_way = self._gap, self._must_pause_for_gap()
-        is_paused = (gives_way or self._is_listening()) and bool(self._third_party.miners())
+        is_paused = (gives_way or self._is_in_startup_pause()) and bool(self._third_party.miners())
         if is_paused != self.is_paused:
             self.is_paused = is_paused
             self._restart_search()
@@ -249,7 +249,7 @@ class GapWatcher:
             reason = "other miners build on a block that this one has missed"
             self._core.emit(facts.MiningPaused(reason))
 
-    def _is_listening(self) -> bool:
+    def _is_in_startup_pause(self) -> bool:
         """Whether the miner pauses because it has just started, with a chain that may be old."""
         return self._listens and self._was_away and self._tree.tip is not None
 
@@ -344,12 +344,12 @@ class GapWatcher:
         tree = self._tree
         lacks = tree.tip is not None and tree.best(tree.lowest).block.parent != ROOT
         if lacks:
-            self._core.at(self._core.now + QUESTION_SECONDS, self._ask_for_beginning)
+            self._core.at(self._core.now + QUESTION_SECONDS, self._ask_for_chain_start)
         else:
-            self._core.cancel(self._ask_for_beginning)
+            self._core.cancel(self._ask_for_chain_start)
         return lacks
 
-    def _ask_for_beginning(self) -> None:
+    def _ask_for_chain_start(self) -> None:
         if self._schedule_gap_request():
             self._propagation.ask_for_beginning()
 

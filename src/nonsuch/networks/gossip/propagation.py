@@ -147,15 +147,15 @@ class Propagation:
     @property
     def is_echoing(self) -> bool:
         """Whether echoes are planned. They begin with the first peer."""
-        return self.core.planned_at(self._echo_to_active_peers) < math.inf
+        return self.core.planned_at(self._resend_tip_to_active) < math.inf
 
     def add_peer(self, peer: Peer) -> None:
         """Add a peer."""
         self.peers[peer.number] = peer
         peer.repeats = peer.repeats or peer.connected or self._uniform
         if not self.is_echoing:
-            self.schedule(self._echo_seconds, self._echo_to_active_peers)
-            self.schedule(self._silent_echo_seconds, self._echo_to_silent_peers)
+            self.schedule(self._echo_seconds, self._resend_tip_to_active)
+            self.schedule(self._silent_echo_seconds, self._resend_tip_to_silent)
 
     def greet(self, peer: Peer) -> None:
         """Add a peer that has connected, and show it our tip.
@@ -177,7 +177,7 @@ class Propagation:
         now = self.core.now
         if block.id == peer.last_sent:
             peer.echoed_at = now
-        if self._is_old_block(block):
+        if self._is_long_known(block):
             self.mark_repeating(peer)
         elif now >= peer.echoed_at + ECHO_SECONDS_MAX:
             peer.repeats = peer.connected or self._uniform
@@ -188,7 +188,7 @@ class Propagation:
         """Note that a peer runs a program like this one. A silent peer still counts as such."""
         peer.repeats, peer.echoed_at, peer.fresh_count = True, self.core.now, 0
 
-    def _is_old_block(self, block: GossipBlock) -> bool:
+    def _is_long_known(self, block: GossipBlock) -> bool:
         since = self.tree.orphans.since(block.id)
         if block.id in self.tree:
             since = self._came_at.get(block.id, -math.inf)
@@ -200,22 +200,22 @@ class Propagation:
     def _forward_last_block(self) -> None:
         self.send_blocks(self._repeating_peers(), self.tip_blocks())
 
-    def _echo_to_active_peers(self) -> None:
-        self.schedule(self._echo_seconds, self._echo_to_active_peers)
+    def _resend_tip_to_active(self) -> None:
+        self.schedule(self._echo_seconds, self._resend_tip_to_active)
         now = self.core.now
-        self._send_echo([peer for peer in self._repeating_peers() if _has_echoed(peer, now)])
+        self._resend_tip([peer for peer in self._repeating_peers() if _is_peer_active(peer, now)])
 
-    def _echo_to_silent_peers(self) -> None:
+    def _resend_tip_to_silent(self) -> None:
         """The pauses between these echoes get longer and longer."""
         now = self.core.now
-        silent = [peer for peer in self._repeating_peers() if not _has_echoed(peer, now)]
+        silent = [peer for peer in self._repeating_peers() if not _is_peer_active(peer, now)]
         if silent and self.tree.tip is not None:
             self._silent_echo_seconds = min(2 * self._silent_echo_seconds, ECHO_SECONDS_MAX)
             for _ in range(RARE_COPIES):
-                self._send_echo(silent)
-        self.schedule(self._silent_echo_seconds, self._echo_to_silent_peers)
+                self._resend_tip(silent)
+        self.schedule(self._silent_echo_seconds, self._resend_tip_to_silent)
 
-    def _send_echo(self, peers: list[Peer]) -> None:
+    def _resend_tip(self, peers: list[Peer]) -> None:
         self.send_blocks(peers, self.tip_blocks())
         self._send_genesis_if_silent(peers)
 
@@ -232,7 +232,7 @@ class Propagation:
             self._came_at.clear()  # All are old now, and a simulation has hundreds of miners.
         self._came_at[block.id] = self._last_came_at = now
         if entry is self.tree.tip:
-            self.schedule(self._silent_echo_seconds, self._echo_to_silent_peers)
+            self.schedule(self._silent_echo_seconds, self._resend_tip_to_silent)
         if self._forward_budget.spend(now):
             peers = [peer for peer in self.peers.values() if peer.repeats and peer is not sender]
             self.send_blocks(peers, [block])
@@ -336,14 +336,14 @@ class Propagation:
         self.core.do(*[Send(peer.number, message) for peer in peers for message in announcements])
 
 
-def _has_echoed(peer: Peer, now: float) -> bool:
+def _is_peer_active(peer: Peer, now: float) -> bool:
     """Whether the peer has repeated a block lately, or is connected."""
     return peer.connected or now < peer.echoed_at + ECHO_SECONDS_MAX
 
 
 def is_heard_lately(peer: Peer, now: float) -> bool:
     """Whether the peer has sent something as lately as its program does while it runs."""
-    return now < peer.heard_at + (HEARD_SECONDS if _has_echoed(peer, now) else ECHO_SECONDS_MAX)
+    return now < peer.heard_at + (HEARD_SECONDS if _is_peer_active(peer, now) else ECHO_SECONDS_MAX)
 
 
 def _datagram_bytes(blocks: Iterable[GossipBlock]) -> int:

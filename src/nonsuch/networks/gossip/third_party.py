@@ -81,7 +81,7 @@ class ThirdPartyMiners:
     def start(self) -> None:
         """The first peer is there."""
         if self._greets:
-            self.propagation.schedule(GREETED_SECONDS, self._greet_silent_peers)
+            self.propagation.schedule(GREETED_SECONDS, self._send_tip_to_silent)
         if self._withheld_from:
             self.propagation.schedule(0.0, self.send_withheld)  # The others join at this moment.
 
@@ -113,9 +113,9 @@ class ThirdPartyMiners:
             self.propagation.send_blocks([sender for sender in senders if sender.repeats], blocks)
             self._send_paced([sender for sender in senders if not sender.repeats], blocks)
 
-    def _greet_silent_peers(self) -> None:
+    def _send_tip_to_silent(self) -> None:
         """Send our tip to peers that have never sent a block, if no third-party miner is heard."""
-        self.propagation.schedule(GREETED_SECONDS, self._greet_silent_peers)
+        self.propagation.schedule(GREETED_SECONDS, self._send_tip_to_silent)
         if self._core.now >= self._heard_at + ABSENT_SECONDS:
             silent = [peer for peer in self.miners() if not peer.last_sent]
             ready = [peer for peer in silent if not self.withholds(peer)]
@@ -135,12 +135,12 @@ class ThirdPartyMiners:
             self._withheld_from = self._withheld_from or max(1, entry.height)
         if not ready:
             return
-        self.propagation.schedule(GREETED_SECONDS, self._greet_silent_peers)
+        self.propagation.schedule(GREETED_SECONDS, self._send_tip_to_silent)
         # A stranger's block may come from any peer that has sent nothing.
         stranger = self._stranger_built if len(miners) == 1 else b""
         shared_height = {peer: self._shared_height(peer.last_built or stranger) for peer in ready}
-        reminder_count = self._due_reminder_count(entry)
-        old = [*branch(entry.parent, max(reminder_count, self._unconfirmed_count(entry)))][::-1]
+        reminder_count = self._blocks_due_for_resend(entry)
+        old = [*branch(entry.parent, max(reminder_count, self._count_unconfirmed(entry)))][::-1]
         for ancestor in old:
             lacking = [peer for peer in ready if shared_height[peer] < ancestor.height]
             self._queue_block(lacking, ancestor.block)
@@ -152,7 +152,7 @@ class ThirdPartyMiners:
         if len(ready) == len(miners):
             self._withheld_from = 0
 
-    def _due_reminder_count(self, entry: Entry[GossipBlock]) -> int:
+    def _blocks_due_for_resend(self, entry: Entry[GossipBlock]) -> int:
         """The number of old blocks that are due before this one, from time to time.
 
         These are the blocks since the last such time; every second time also those before, every
@@ -166,7 +166,7 @@ class ThirdPartyMiners:
         self._reminders += 1
         return min((self._reminders & -self._reminders) * grown, REMINDED_BLOCKS)
 
-    def _unconfirmed_count(self, entry: Entry[GossipBlock]) -> int:
+    def _count_unconfirmed(self, entry: Entry[GossipBlock]) -> int:
         """The number of old blocks that are due because no third-party miner has built on them."""
         most = UNCONFIRMED_BLOCKS if self._unconfirmed_budget.spend(self._core.now) else 0
         if self._withheld_from:

@@ -99,7 +99,7 @@ class PeerClient(Caller):
         self._give_up_at = math.inf
         # Nothing is reported when the peer is back: the answer follows.
         make = _DialectLink if is_dialect else Link
-        self.link = make(self, rng, reached=lambda *_: None, lost=self._awaited_fact)
+        self.link = make(self, rng, reached=lambda *_: None, lost=self._waiting_fact)
         self._ended_count = 0
         self._awaits_proof = False
         self.reached = False
@@ -140,17 +140,17 @@ class PeerClient(Caller):
         self.cancel(self._on_answer_timeout)
         self._ended_count += event.peer != 0
         self._give_up_at = max(self._give_up_at, self.resumed_at + self._contact_seconds)
-        failure = "" if self._has_sent_stop else self._failure_after(event)
+        failure = "" if self._has_sent_stop else self._reason_to_give_up(event)
         self.link.told |= self._has_sent_stop or bool(failure)  # The client reports its end.
         self.link.disconnected(event)
         if self._has_sent_stop:
-            self._probe_after_stop(event)
+            self._confirm_peer_stopped(event)
         elif failure:
             self._fail(failure)
         else:
             self.link.dial_before(self._give_up_at)
 
-    def _failure_after(self, event: Disconnected) -> str:
+    def _reason_to_give_up(self, event: Disconnected) -> str:
         """Why the client gives up now; empty if it does not."""
         if self._has_sent_payment:
             return (
@@ -164,7 +164,7 @@ class PeerClient(Caller):
             )
         return event.why if self.now >= self._give_up_at else ""
 
-    def _probe_after_stop(self, event: Disconnected) -> None:
+    def _confirm_peer_stopped(self, event: Disconnected) -> None:
         """After `cc`: connect again soon, unless the peer still runs after many attempts."""
         if not event.peer:
             self._succeed(dialect.Stopped())
@@ -173,7 +173,7 @@ class PeerClient(Caller):
         else:
             self.link.dial_before(self.now + STOP_SECONDS)
 
-    def _awaited_fact(self, why: str) -> facts.PeerAwaited:
+    def _waiting_fact(self, why: str) -> facts.PeerAwaited:
         seconds = None if self._give_up_at == math.inf else self._contact_seconds
         return facts.PeerAwaited(why, seconds)
 

@@ -80,7 +80,7 @@ class ClockSkew:
         wrong = list(self._wrong_clock_facts(by_node.values(), right))
         self._emit_wrong_clocks(wrong, is_sure=right is not None)
         farthest = max(map(self._seconds_ahead, by_node.values()), key=abs, default=0.0)
-        self.warning = _client_warning(right, farthest)
+        self.warning = _clock_warning_for_client(right, farthest)
         if by_node and right is not None and abs(right) <= FAR_SECONDS:
             self._drop_future_blocks()
 
@@ -140,7 +140,7 @@ def _is_on_best_chain(ledger: PeerLedger, entry: Entry[Block]) -> bool:
     return here is not None and ledger.tree.on_best(here)
 
 
-def _client_warning(right: float | None, farthest: float) -> str:
+def _clock_warning_for_client(right: float | None, farthest: float) -> str:
     """The warning for a client's transaction; empty if other peers will take its block."""
     if right is None:
         where = f"the clocks of this peer and another are {format_span(farthest)} apart"

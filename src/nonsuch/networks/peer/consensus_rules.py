@@ -16,14 +16,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from nonsuch.chain.validation import (
-    InvalidBlock,
-    WrongTarget,
-    WrongVersion,
-    check_root,
-    check_unique,
-    check_work,
-)
+from nonsuch.chain import validation
 from nonsuch.networks.peer.block import (
     BLOCK_TRANSACTIONS,
     CONTENT_CHARACTERS_MAX,
@@ -41,13 +34,13 @@ _SENDER = re.compile("[a-zA-Z]{4}[0-9]{4}")
 _UNPRINTABLE = re.compile("[|\x00-\x1f\x7f-\x9f\u2028\u2029\ud800-\udfff]")
 
 
-class WrongTransaction(InvalidBlock):
+class WrongTransaction(validation.InvalidBlock):
     """A transaction that breaks a rule."""
 
     rule = "transaction"
 
 
-class WrongCount(InvalidBlock):
+class WrongCount(validation.InvalidBlock):
     """A block with the wrong number of transactions."""
 
     rule = "count"
@@ -78,10 +71,10 @@ def check_header(header: Header, bits: int) -> None:
     Raises `WrongVersion`, `WrongTarget`, `InsufficientWork`.
     """
     if header.version != VERSION:
-        raise WrongVersion(f"the block has version {header.version}, not {VERSION}")
+        raise validation.WrongVersion(f"the block has version {header.version}, not {VERSION}")
     if header.bits != bits:
-        raise WrongTarget(f"the block has target bits {header.bits:08x}, not {bits:08x}")
-    check_work(header.rank, target_of_bits(bits))
+        raise validation.WrongTarget(f"the block has target bits {header.bits:08x}, not {bits:08x}")
+    validation.check_work(header.rank, target_of_bits(bits))
 
 
 def check_body(block: Block) -> None:
@@ -101,5 +94,5 @@ def check_keys(keys: Sequence[bytes], root: bytes) -> None:
     """
     if len(keys) != BLOCK_TRANSACTIONS:
         raise WrongCount(f"the block has {len(keys)} transactions, not {BLOCK_TRANSACTIONS}")
-    check_unique(keys)
-    check_root(root, keys)
+    validation.check_unique(keys)
+    validation.check_root(root, keys)

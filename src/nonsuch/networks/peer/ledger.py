@@ -22,18 +22,12 @@ from itertools import islice
 
 import msgspec
 
+from nonsuch.chain import validation
 from nonsuch.chain.index import CandidateIndex, Candidates
 from nonsuch.chain.mempool import Mempool, TransactionRefused
 from nonsuch.chain.orphans import OrphanLimits
 from nonsuch.chain.tree import BlockTree, Change, Entry, Extended, Reorged, SideBranch, branch
-from nonsuch.chain.validation import (
-    AHEAD_SECONDS_MAX,
-    MEDIAN_BLOCKS,
-    DoubleTransaction,
-    InvalidBlock,
-    check_genesis,
-    check_timestamp,
-)
+from nonsuch.chain.validation import AHEAD_SECONDS_MAX
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer.block import (
     BLOCK_TRANSACTIONS,
@@ -109,7 +103,7 @@ class PeerLedger:
 
     def is_confirmed(self, key: bytes) -> bool:
         """Whether the transaction with this key is in the best chain."""
-        return any(map(self.tree.on_best, self._entries_holding(self._index.candidates((key,)))))
+        return any(map(self.tree.on_best, self._blocks_holding(self._index.candidates((key,)))))
 
     # Blocks.
 
@@ -126,17 +120,17 @@ class PeerLedger:
 
     def _validate_in_branch(self, block: Block, parent: Entry[Block] | None) -> None:
         if parent is None:
-            check_genesis(block.id, self.genesis.id)
+            validation.check_genesis(block.id, self.genesis.id)
             return
-        check_timestamp(block.timestamp, _recent_timestamps(parent), self._unix)
-        self._refuse_repeats(self._index.candidates(block.keys), parent)
+        validation.check_timestamp(block.timestamp, _recent_timestamps(parent), self._unix)
+        self._refuse_duplicates(self._index.candidates(block.keys), parent)
 
-    def _refuse_repeats(self, candidates: Candidates, parent: Entry[Block]) -> None:
+    def _refuse_duplicates(self, candidates: Candidates, parent: Entry[Block]) -> None:
         """Raise `DoubleTransaction` if the branch that ends in `parent` has one of these."""
-        for holder in self._entries_holding(candidates):
+        for holder in self._blocks_holding(candidates):
             if self.tree.includes(parent, holder):
                 height = holder.height
-                raise DoubleTransaction(f"a transaction is already in block {height}")
+                raise validation.DoubleTransaction(f"a transaction is already in block {height}")
 
     def _on_tree_change(self, change: Change[Block]) -> None:
         if isinstance(change, Extended | Reorged | SideBranch):
@@ -160,7 +154,7 @@ class PeerLedger:
         self._entries[entry.order] = None
         self._index.remove(entry.block.keys, entry.order)
 
-    def _entries_holding(self, candidates: Candidates) -> Iterator[Entry[Block]]:
+    def _blocks_holding(self, candidates: Candidates) -> Iterator[Entry[Block]]:
         """The candidates that really contain the transaction with their key."""
         for key, order in candidates:
             entry = self._entries[order]
@@ -298,7 +292,7 @@ class PeerLedger:
                     if isinstance(change, Reorged):
                         left.append(change.disconnected)
                     tip = self.tip
-        except (InvalidBlock, LocalError, msgspec.DecodeError) as error:
+        except (validation.InvalidBlock, LocalError, msgspec.DecodeError) as error:
             raise LocalError(f"block {number} of the journal is invalid: {error}") from None
         self.reorgs += len(left)
         self._return_to_mempool(left)
@@ -335,7 +329,7 @@ class PeerLedger:
             return KeptBlock(record.data, header.id, self._work)
         _, keys = read_body(record.data)
         check_keys(keys, header.root)
-        self._refuse_repeats(self._index.candidates(keys), parent)
+        self._refuse_duplicates(self._index.candidates(keys), parent)
         self._index.add(keys, order)
         return Block(record.data, header.id, self._work)
 
@@ -370,9 +364,8 @@ class PeerLedger:
         keys = {entry: entry.block.keys for entry in tree}
         confirmed = [key for entry in branch(tip) for key in keys[entry]]
         assert len(confirmed) == len(set(confirmed)), "a transaction is in the chain twice"
-        assert not any(key in self.waiting for key in confirmed), (
-            "a waiting transaction is in the chain"
-        )
+        for key in confirmed:
+            assert key not in self.waiting, "a waiting transaction is in the chain"
         self._check_index(keys)
 
     def _check_index(self, keys: dict[Entry[Block], tuple[bytes, ...]]) -> None:
@@ -394,4 +387,4 @@ def _transactions_in(blocks: Iterable[Block]) -> Iterator[tuple[bytes, Transacti
 
 def _recent_timestamps(entry: Entry[Block]) -> Iterator[int]:
     """The timestamps whose median the next block must exceed."""
-    return (ancestor.block.timestamp for ancestor in branch(entry, MEDIAN_BLOCKS))
+    return (ancestor.block.timestamp for ancestor in branch(entry, validation.MEDIAN_BLOCKS))

@@ -175,8 +175,7 @@ class OriginalChain:
         self._checked = self.shown
         for parent, block in zip(self.blocks, self.blocks[1:], strict=False):
             assert block.index == parent.index + 1
-        assert self.confirmed == Counter(
-            text for block in self.blocks for text in block.transactions
-        )
+        texts = (text for block in self.blocks for text in block.transactions)
+        assert self.confirmed == Counter(texts)
         assert self.size == sum(map(self._answer_bytes, self.blocks))
         assert self.shown == tuple(self.blocks)

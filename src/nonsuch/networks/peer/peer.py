@@ -90,10 +90,8 @@ class Peer(SharedState):
     def opened(self, session: PeerSession) -> None:
         """The end that has called says hello."""
         if session.link is not None:
-            network = self.ledger.genesis.id
-            self.send(
-                session.number, messages.Hello("peer", network, self.node, self.settings.name)
-            )
+            hello = messages.Hello("peer", self.ledger.genesis.id, self.node, self.settings.name)
+            self.send(session.number, hello)
 
     def last_word(self, reason: str, *, final: bool) -> object:
         """Say why the connection ends."""

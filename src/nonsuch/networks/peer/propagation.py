@@ -134,7 +134,7 @@ class Propagation:
         """Accept, pass on and store a client's transaction. Raises what `Ledger.submit` raises."""
         key = self._peer.ledger.submit(transaction, self._peer.unix)
         self.send_to(self._peer.peers(), messages.Transactions((transaction,)))
-        self._store_accepted(key, transaction, address, from_client=True)
+        self._save_transaction(key, transaction, address, from_client=True)
 
     def take_transactions(self, session: PeerSession, message: messages.Transactions) -> None:
         """Accept transactions from a peer. Those above its rate limit are ignored."""
@@ -153,11 +153,11 @@ class Propagation:
         if new:
             self.send_to(self._peers_except(session), messages.Transactions(tuple(new.values())))
         for key, transaction in new.items():
-            self._store_accepted(key, transaction, session.address, from_client=False)
+            self._save_transaction(key, transaction, session.address, from_client=False)
         if new and len(message.transactions) == messages.TRANSACTIONS_MAX:
             self.ask_transactions(session)  # The message was full, so there may be more.
 
-    def _store_accepted(
+    def _save_transaction(
         self, key: bytes, transaction: Transaction, address: str, *, from_client: bool
     ) -> None:
         peer = self._peer

@@ -240,13 +240,13 @@ class BasePeer(Server[PeerSession]):
         listed = {_peer_key(session) for session in reached.values()}
         callers = [peer for peer in peers if peer.link is None and _peer_key(peer) not in listed]
         configured = [
-            self._describe_peer(link.known_as, link.name, reached.get(link.name))
+            self._neighbour_statistics(link.known_as, link.name, reached.get(link.name))
             for link in self.links.values()
         ]
-        others = (self._describe_peer(peer.name, peer.address, peer) for peer in callers)
+        others = (self._neighbour_statistics(peer.name, peer.address, peer) for peer in callers)
         return [*configured, *others]
 
-    def _describe_peer(
+    def _neighbour_statistics(
         self, name: str, address: str, session: PeerSession | None
     ) -> NeighbourStatistics:
         tip = b"" if session is None or session.claim is None else session.claim.tip

@@ -163,7 +163,7 @@ class Sync:
 
     def on_headers(self, session: PeerSession, message: messages.Headers) -> None:
         """Take the requested headers. Raises `InvalidBlock`."""
-        download = self._download_from(session)
+        download = self._active_download_of(session)
         if download is None or download.plan or download.requested:
             self._peer.charge(session, UNASKED_COST, "headers that were not requested")
             return
@@ -174,7 +174,7 @@ class Sync:
             download.plan.extend(new)
             download.last = new[-1].id
             self._request_blocks(download)
-        elif len(headers) == messages.HEADERS_MAX and self._makes_progress(download, headers[-1]):
+        elif len(headers) == messages.HEADERS_MAX and self._headers_advance(download, headers[-1]):
             download.last = headers[-1].id
             self._request_headers(download)
         else:
@@ -191,7 +191,7 @@ class Sync:
                 check_parent(header.parent, previous.id)
             previous = header
 
-    def _makes_progress(self, download: _Download, header: Header) -> bool:
+    def _headers_advance(self, download: _Download, header: Header) -> bool:
         """Whether these known headers are higher than the last ones, so that the rounds end."""
         tree = self._peer.ledger.tree
         last = None if download.last is None else tree.entry(download.last)
@@ -217,10 +217,10 @@ class Sync:
     def on_blocks(self, session: PeerSession, message: messages.Blocks) -> None:
         """Take the requested blocks. Raises `InvalidBlock`."""
         unasked = False
-        began = self._download_from(session)
+        began = self._active_download_of(session)
         for form in message.blocks:
             header = Header(form.header)
-            download = self._download_from(session)
+            download = self._active_download_of(session)
             if began is not None and download is None:
                 break  # One of these blocks has ended the download; the others were requested.
             if download is None or download.requested.pop(header.id, None) is None:
@@ -231,10 +231,10 @@ class Sync:
             self._connect_block(download, block)
         if unasked:
             self._peer.charge(session, UNASKED_COST, "blocks that were not requested")
-        if (download := self._download_from(session)) is not None:
+        if (download := self._active_download_of(session)) is not None:
             self._continue_download(download)
 
-    def _download_from(self, session: PeerSession) -> _Download | None:
+    def _active_download_of(self, session: PeerSession) -> _Download | None:
         download = self._download
         return download if download is not None and download.session is session else None
 

@@ -78,7 +78,7 @@ class BranchWatch:
         enough = len(self._strays) + STRAY_BLOCKS
         while not self._has_chosen_branch():
             if len(self._strays) >= enough:
-                raise self._complaint("", self._strays[-1])
+                raise self._branch_error("", self._strays[-1])
             await self._await_next_block()
         await trial.pause(watched - trial.program.clock)
         self._has_chosen_branch()
@@ -92,7 +92,7 @@ class BranchWatch:
             if error.came != "nothing":
                 raise
             if following is None or self.has_stopped or not self._trial.program.is_alive:
-                raise self._complaint(f" {error}", b"nothing") from None
+                raise self._branch_error(f" {error}", b"nothing") from None
             self.has_stopped = True
             self._tips.add(following.id)
             self._heights[following.id] = len(self._choice.chain) + 1
@@ -111,14 +111,14 @@ class BranchWatch:
         # After a lost datagram, the length of a branch is unknown.
         height = self._heights[block.id] = self._heights.get(block.parent, math.inf) + 1
         if block.parent in self._refused:
-            raise self._complaint("", datagram)
+            raise self._branch_error("", datagram)
         if block.parent in self._tips:
             self._has_followed = True
         else:
             self._strays.append(datagram)
             self._has_overtaken |= height >= len(self._choice.chain)
 
-    def _complaint(self, more: str, came: bytes) -> Wrong:
+    def _branch_error(self, more: str, came: bytes) -> Wrong:
         choice = self._choice
         sent = f"a genesis block, {choice.sent}; the chain ends with {choice.chain[-1].id.hex()}"
         return Wrong(choice.complaint + more, sent=sent, came=shown(came))

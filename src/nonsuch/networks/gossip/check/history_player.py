@@ -15,19 +15,8 @@ from nonsuch.checking import Trial, Wrong
 from nonsuch.checking.links import shown
 from nonsuch.checking.program import TICK_SECONDS
 from nonsuch.checking.trial import CALM_PART, CALM_SECONDS
-from nonsuch.networks.gossip.check.histories import (
-    FALSE_GENESIS,
-    LEAD_LONG,
-    VALID,
-    Arrival,
-    Event,
-    Extends,
-    FalseStart,
-    Grows,
-    Look,
-    Repeats,
-    Sender,
-)
+from nonsuch.networks.gossip.check import histories
+from nonsuch.networks.gossip.check.histories import VALID, Arrival, Event, Grows, Look
 from nonsuch.networks.gossip.check.mock_peers import READ_SECONDS, MockPeers, decode_block
 from nonsuch.networks.gossip.check.model import ModelTree, ParentFault
 from nonsuch.networks.gossip.check.prepared_blocks import GENESIS, block_of, branch, without_work
@@ -138,7 +127,7 @@ class _HistoryRun:
     # The peers' blocks.
 
     async def _send_burst(self, events: Sequence[Event]) -> None:
-        if self._mined and Extends() in events:
+        if self._mined and histories.Extends() in events:
             await self._await_own_parent()
         ties = any(isinstance(event, Grows) and not event.lead for event in events)
         if self._mined and ties and self._is_homework:
@@ -157,19 +146,20 @@ class _HistoryRun:
 
     async def _play_event(self, event: Event) -> None:
         # A miner of COM-402 may take the first block that comes for the genesis block.
-        if not isinstance(event, Sender | FalseStart if self._is_homework else Sender):
+        is_false_start = self._is_homework and isinstance(event, histories.FalseStart)
+        if not (is_false_start or isinstance(event, histories.Sender)):
             self._send_genesis_once()
         match event:
-            case Sender():
+            case histories.Sender():
                 self._peer = 2
-            case FalseStart():
+            case histories.FalseStart():
                 lead = -max(self._tree.length, 0)
-                self._send_blocks(self._grow_branch(Grows(FALSE_GENESIS, lead)))
+                self._send_blocks(self._grow_branch(Grows(histories.FALSE_GENESIS, lead)))
             case Grows():
                 self._send_blocks(self._grow_branch(event))
-            case Extends():
+            case histories.Extends():
                 self._send_blocks(await self._mine_on_miners_block())
-            case Repeats():
+            case histories.Repeats():
                 self._send_blocks(self._blocks_to_repeat(event))
             case Look():
                 pass
@@ -178,11 +168,13 @@ class _HistoryRun:
         if GENESIS.id not in self._tree.certain:
             self._send_block(GENESIS, self._peer)
 
-    def _blocks_to_repeat(self, event: Repeats) -> list[GossipBlock]:
-        if event is Repeats.OLD:
+    def _blocks_to_repeat(self, event: histories.Repeats) -> list[GossipBlock]:
+        if event is histories.Repeats.OLD:
             certain = [block for block in self._sent if block.id in self._tree.certain]
             return [self._sent[-1], certain[len(certain) // 2], certain[-1]]
-        return [block for block, _ in self._mined[:2]] if event is Repeats.OWN else [GENESIS]
+        if event is histories.Repeats.OWN:
+            return [block for block, _ in self._mined[:2]]
+        return [GENESIS]
 
     def _grow_branch(self, event: Grows) -> list[GossipBlock]:
         """Blocks that the miner may have dropped come again."""
@@ -190,14 +182,14 @@ class _HistoryRun:
         chain = chain_of(event.branch)[: max(count - event.forged, 1)]
         forged = without_work(chain[-1].id, max(min(event.forged, count - 1), 0))
         for height, block in enumerate((*chain, *forged)):
-            self._names.setdefault(block.id, _prepared_name(event.branch, height))
+            self._names.setdefault(block.id, _prepared_block_name(event.branch, height))
         blocks = [block for block in (*chain, *forged) if block.id not in self._in_order]
         return _in_arrival_order(blocks, event.order)
 
     async def _mine_on_miners_block(self) -> list[GossipBlock]:
         """The miner has built on the base, so it has certainly added the base to its tree."""
         blocks: list[GossipBlock] = []
-        if (parent := self._miners_own_parent()) is not None:
+        if (parent := self._self_mined_parent()) is not None:
             for height in range(self._tree.heights[parent] + 1, self._tree.length + 3):
                 name = f"X{height}"
                 puzzle = gossip(name, parent)
@@ -207,7 +199,7 @@ class _HistoryRun:
                 parent, self._names[block.id] = block.id, f"block {name}"
         return blocks
 
-    def _miners_own_parent(self) -> bytes | None:
+    def _self_mined_parent(self) -> bytes | None:
         """The parent of the miner's last block, if it is the miner's too, and near the tip."""
         own = {block.id for block, _ in self._mined}
         parent = self._mined[-1][0].parent if own else ROOT
@@ -244,12 +236,13 @@ class _HistoryRun:
             self._judge_new_blocks()
             parents = [block.parent for block, _ in self._mined[count:]]
             high = [parent for parent in parents if tree.heights.get(parent, -1) >= height]
-            if high and self._names[high[0]] == _OWN and parents.index(high[0]) >= LEAD_LONG:
+            is_on_own = high and self._names[high[0]] == _OWN
+            if is_on_own and parents.index(high[0]) >= histories.LEAD_LONG:
                 raise Outrun  # A slower miner would show whether it ever leaves its own branch.
             return bool(high)
 
         seconds = READ_SECONDS + max(self._due - trial.program.clock, 0)
-        await self._wait_nudging(has_followed, seconds)
+        await self._wait_sending_blocks(has_followed, seconds)
         enough = len(self._mined) + STRAY_BLOCKS
         while not has_followed():
             if len(self._mined) >= enough:
@@ -262,7 +255,7 @@ class _HistoryRun:
                 )
             await self._await_next_block()
 
-    async def _wait_nudging(self, condition: Callable[[], bool], seconds: float) -> bool:
+    async def _wait_sending_blocks(self, condition: Callable[[], bool], seconds: float) -> bool:
         """After orphans, our own miner withholds its blocks until a new one fits its tree."""
         for part in NUDGE_PARTS:
             if await self._trial.wait(condition, part * seconds):
@@ -297,7 +290,7 @@ class _HistoryRun:
 
     async def _await_own_parent(self) -> None:
         for _ in range(STRAY_BLOCKS):
-            if self._miners_own_parent() is None:
+            if self._self_mined_parent() is None:
                 await self._await_next_block()
 
     async def _await_quiet_moment(self) -> None:
@@ -318,7 +311,7 @@ class _HistoryRun:
                 lists = (reversed(peer.received) for peer in self._peers.sockets)
                 return all(block.id in (decode_block(data).id for data in sent) for sent in lists)
 
-            if not await self._wait_nudging(has_reached_all, READ_SECONDS):
+            if not await self._wait_sending_blocks(has_reached_all, READ_SECONDS):
                 text = "Your block does not reach all other miners. Send each block to all."
                 raise Wrong(text, came=shown(datagram))
 
@@ -359,7 +352,7 @@ class _HistoryRun:
         return name if height is None or name.startswith("block") else f"{name} at height {height}"
 
 
-def _prepared_name(name: str, height: int) -> str:
+def _prepared_block_name(name: str, height: int) -> str:
     """A block that several branches share is named after the first."""
     while height < BRANCHES[name].first and BRANCHES[name].base:
         name = BRANCHES[name].base

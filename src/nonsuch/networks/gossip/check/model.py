@@ -62,13 +62,13 @@ class ModelTree:
         self._add_block(block)
         if block.id in self.heights:
             self.length = max(self.length, self.heights[block.id])
-            self._note_miner_had(block.parent)
+            self._note_miner_knows(block.parent)
         return fault
 
     def settle(self) -> None:
         """The miner has had the time to add its own blocks to its tree."""
         for own in self._own & self.heights.keys():
-            self._note_miner_had(own)
+            self._note_miner_knows(own)
 
     def fault(self, parent: bytes) -> ParentFault | None:
         """Why the miner must not build on this block; None if it may, or if it is unknown."""
@@ -103,7 +103,7 @@ class ModelTree:
         elif height < self.heights[self.tip]:
             self._faults[child] = ParentFault.PASSED
 
-    def _note_miner_had(self, block_id: bytes) -> None:
+    def _note_miner_knows(self, block_id: bytes) -> None:
         self._proven_height = max(self._proven_height, self.heights[block_id])
         if block_id != ROOT:
             self._mark_certain(block_id)

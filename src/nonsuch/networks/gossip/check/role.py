@@ -17,18 +17,12 @@ from dataclasses import replace
 from nonsuch.checking import Advice, CannotTell, Role, Skipped, Trial, Wrong, history_step, step
 from nonsuch.checking.links import shown
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.gossip.check import search_steps
+from nonsuch.networks.gossip.check import prepared_blocks, search_steps
 from nonsuch.networks.gossip.check.branch_steps import BranchWatch, Choice, Overtaken, watch_tries
 from nonsuch.networks.gossip.check.histories import Event, draw
 from nonsuch.networks.gossip.check.history_player import GossipPlayer
 from nonsuch.networks.gossip.check.mock_peers import READ_SECONDS, MockPeers, decode_block
-from nonsuch.networks.gossip.check.prepared_blocks import (
-    EASIEST,
-    FORK_HEIGHT,
-    branch,
-    just_above,
-    without_work,
-)
+from nonsuch.networks.gossip.check.prepared_blocks import EASIEST, FORK_HEIGHT, branch
 from nonsuch.networks.gossip.messages import ROOT, GossipBlock
 from nonsuch.networks.gossip.wire import GossipWire
 from nonsuch.work.miner_mistakes import mistake_in_hash, mistake_in_work
@@ -92,7 +86,7 @@ class GossipMiner(Role):
         self._shortage = None
         wanted = 1 + math.ceil(PROOF_BITS / math.log2(trial.target.work))
         has_block = _is_block(peers.received[0])
-        with self._noting_shortage():
+        with self._deferring_finding():
             for number in range(2, wanted + 1) if has_block else ():
                 await peers.await_count(number)
         count = min(len(peers.received), wanted)
@@ -101,21 +95,21 @@ class GossipMiner(Role):
         )
         self._datagrams = peers.received[:BLOCKS_MAX]
         if has_block and self._shortage is None:
-            await self._watch_longer_run(trial, peers)
+            await self._check_keeps_mining(trial, peers)
         if not is_shared:
             text = "Your blocks reach only one of the two other miners. Send each block to all."
             raise Wrong(text, goes_on=True)
 
-    async def _watch_longer_run(self, trial: Trial, peers: MockPeers) -> None:
+    async def _check_keeps_mining(self, trial: Trial, peers: MockPeers) -> None:
         if (quick := search_steps.quick_target(trial)) != peers.target:
             peers = await MockPeers.started(trial, quick, genesis=True)
-        with self._noting_shortage(), _letting_steps_go_on():
+        with self._deferring_finding(), _nonfatal_findings():
             await search_steps.check_keeps_mining(trial, peers)
         self._later = peers.received[: search_steps.BLOCKS_MANY]
         self._hash_rate = await search_steps.measure_hash_rate(trial, peers)
 
     @contextlib.contextmanager
-    def _noting_shortage(self) -> Iterator[None]:
+    def _deferring_finding(self) -> Iterator[None]:
         """Keep a finding for the step `genesis`."""
         try:
             yield
@@ -212,16 +206,16 @@ class GossipMiner(Role):
 
     # A miner among others.
 
-    async def _check_choice(self, trial: Trial, choice: Choice) -> bool:
+    async def _check_chooses(self, trial: Trial, choice: Choice) -> bool:
         """Check the miner's choice. Returns whether refused blocks have stopped its mining."""
         tries = [(choice, target) for target in _targets_for_tries(trial)]
         return (await watch_tries(trial, self._wire, self._hash_rate, tries)).has_stopped
 
-    async def _check_branch(self, trial: Trial, name: str, sent: str, complaint: str) -> None:
-        await self._check_choice(trial, Choice(sent, complaint, branch(name), branch(name)))
+    async def _check_follows(self, trial: Trial, name: str, sent: str, complaint: str) -> None:
+        await self._check_chooses(trial, Choice(sent, complaint, branch(name), branch(name)))
 
     async def _check_refuses(self, trial: Trial, choice: Choice, what: str) -> None:
-        if await self._check_choice(trial, choice) and not self._has_stopped:
+        if await self._check_chooses(trial, choice) and not self._has_stopped:
             self._has_stopped = True
             text = f"{what} stops your mining until the chain grows. Continue your search."
             raise _homework_finding(trial, text, sent=choice.sent, came="nothing")
@@ -235,7 +229,7 @@ class GossipMiner(Role):
         )
         choice = Choice("32 blocks", complaint, branch("main"), branch("main"))
         try:
-            await self._check_choice(trial, choice)
+            await self._check_chooses(trial, choice)
         except Wrong:
             if not await self._follows_if_frozen(trial, choice):
                 raise
@@ -260,12 +254,12 @@ class GossipMiner(Role):
             " Follow the longest-chain rule."
         )
         sent = "2 blocks, then a branch of 32"
-        await self._check_choice(trial, Choice(sent, complaint, main, (*branch("side"), *main)))
+        await self._check_chooses(trial, Choice(sent, complaint, main, (*branch("side"), *main)))
         complaint = "Your miner stays on its own branch if a longer one comes while it mines."
         sent = "32 blocks after your first one"
         with contextlib.suppress(Overtaken):
-            await self._check_choice(trial, Choice(sent, complaint, main, main, is_late=True))
-        with _letting_steps_go_on():
+            await self._check_chooses(trial, Choice(sent, complaint, main, main, is_late=True))
+        with _nonfatal_findings():
             await self._check_one_block_lead(trial)
 
     async def _check_one_block_lead(self, trial: Trial) -> None:
@@ -279,11 +273,11 @@ class GossipMiner(Role):
         complaint = "Your miner does not switch to a branch that is longer by one block."
         choice = Choice("a branch of 31 blocks, and one of 32", complaint, rival, blocks)
         try:
-            await self._check_choice(trial, choice)
+            await self._check_chooses(trial, choice)
         except Overtaken:
             sent = f"{choice.sent}, then block 32 of the first"
             proof = replace(choice, sent=sent, blocks=(*blocks, last), refused=[last])
-            await self._check_choice(trial, proof)
+            await self._check_chooses(trial, proof)
 
     @step("It stays on the longest branch", longest, weight=2)
     async def shorter(self, trial: Trial) -> None:
@@ -293,7 +287,7 @@ class GossipMiner(Role):
         complaint = "Your miner leaves the longest branch for a shorter one that came later."
         sent = "31 blocks, then branches of 2 and 30"
         choice = Choice(sent, complaint, main, (*main, *short), short, following)
-        with _letting_steps_go_on():
+        with _nonfatal_findings():
             await self._check_refuses(trial, choice, "A block on a shorter branch")
             if _is_homework(trial):  # In both orders, since a miner may choose by the hash.
                 await self._check_stays_at_tie(trial, "main", "rival")
@@ -303,22 +297,24 @@ class GossipMiner(Role):
         chain, rival = branch(first), branch(second)[FORK_HEIGHT:]
         complaint = "Your miner switches to a branch that is only as long as its chain."
         sent = "32 blocks, then another branch of 32"
-        await self._check_choice(trial, Choice(sent, complaint, chain, (*chain, *rival), rival))
+        await self._check_chooses(trial, Choice(sent, complaint, chain, (*chain, *rival), rival))
 
     @step("It rejects blocks without proof of work", shorter, weight=2)
     async def no_work(self, trial: Trial) -> None:
         """Several such blocks stay ahead of those that the miner finds meanwhile."""
         *main, following = branch("main")
-        false = without_work(main[-1].id, 6)
+        false = prepared_blocks.without_work(main[-1].id, 6)
         complaint = "Your miner does not ignore a block whose hash is above the target."
         sent = "31 blocks, then 6 without proof of work"
         choice = Choice(sent, complaint, main, (*main, *false), false, following)
         await self._check_refuses(trial, choice, "A block without proof of work")
-        near_misses = [_near_miss_try(trial, target) for target in _targets_for_tries(trial)]
+        near_misses = [_above_target_case(trial, target) for target in _targets_for_tries(trial)]
         await watch_tries(trial, self._wire, self._hash_rate, near_misses)
         if _is_homework(trial):
             complaint = "Your miner accepts a genesis block whose hash is above the target."
-            await search_steps.check_waits(trial, self._wire, complaint, without_work(ROOT, 1))
+            await search_steps.check_waits(
+                trial, self._wire, complaint, prepared_blocks.without_work(ROOT, 1)
+            )
 
     @step("It rejects blocks that do not lead to the genesis block", shorter)
     async def no_parent(self, trial: Trial) -> None:
@@ -332,7 +328,7 @@ class GossipMiner(Role):
         sent = "1 block, then 4 behind a gap"
         choice = Choice(sent, complaint, main[:1], (main[0], *beyond), beyond, main[1])
         with contextlib.suppress(Overtaken):
-            await self._check_choice(trial, choice)
+            await self._check_chooses(trial, choice)
         if _is_homework(trial):
             complaint = "Your miner treats the first block as a genesis block, even with a parent."
             await search_steps.check_waits(trial, self._wire, complaint, [following])
@@ -344,13 +340,13 @@ class GossipMiner(Role):
             "Your miner loses a block with 4,096 or 0 bytes of data."
             " A datagram can have 5,585 bytes: is your buffer smaller?"
         )
-        await self._check_branch(trial, "large", "4,096 bytes, 0 bytes, 30 more blocks", complaint)
+        await self._check_follows(trial, "large", "4,096 bytes, 0 bytes, 30 more blocks", complaint)
 
     @step("It accepts blocks whose data is not text", longest)
     async def binary(self, trial: Trial) -> None:
         """Miners often decode the data to print it."""
         complaint = "Your miner loses a block whose data is not UTF-8. The task allows any bytes."
-        await self._check_branch(trial, "binary", "the bytes fffe0080, 31 more blocks", complaint)
+        await self._check_follows(trial, "binary", "the bytes fffe0080, 31 more blocks", complaint)
 
     @step("It accepts a hash that equals the target", longest, only_with="{target}")
     async def equal(self, trial: Trial) -> None:
@@ -378,7 +374,7 @@ class GossipMiner(Role):
         """They follow the genesis block, since a miner may take its first datagram for that."""
         main, complaint = branch("main"), "One malformed datagram crashes your listener."
         sent = "5 malformed datagrams, 32 blocks"
-        await self._check_choice(trial, Choice(sent, complaint, main, (*GARBAGE, *main)))
+        await self._check_chooses(trial, Choice(sent, complaint, main, (*GARBAGE, *main)))
 
     @step("It keeps orphan blocks until their parent arrives", longest, advice=True)
     async def late_parent(self, trial: Trial) -> None:
@@ -389,7 +385,7 @@ class GossipMiner(Role):
             " UDP can change the order of datagrams, so keep such blocks until the parent comes."
         )
         sent = "blocks 2 to 32, then block 1"
-        await self._check_choice(trial, Choice(sent, complaint, main, (*main[1:], main[0])))
+        await self._check_chooses(trial, Choice(sent, complaint, main, (*main[1:], main[0])))
 
 
 def _is_homework(trial: Trial) -> bool:
@@ -403,7 +399,7 @@ def _homework_finding(
 
 
 @contextlib.contextmanager
-def _letting_steps_go_on() -> Iterator[None]:
+def _nonfatal_findings() -> Iterator[None]:
     try:
         yield
     except (Wrong, CannotTell) as finding:
@@ -418,9 +414,9 @@ def _targets_for_tries(trial: Trial) -> list[Target]:
     return targets
 
 
-def _near_miss_try(trial: Trial, target: Target) -> tuple[Choice, Target]:
+def _above_target_case(trial: Trial, target: Target) -> tuple[Choice, Target]:
     """A try with a block just above the target; above it by 1, if the miner takes a target."""
-    (*main, following), near = branch("main"), just_above(target)
+    (*main, following), near = branch("main"), prepared_blocks.just_above(target)
     complaint = (
         "Your miner accepts a block whose hash is just above the target. Compare the whole hash"
         " with it, as an integer."

@@ -116,14 +116,14 @@ async def check_reads_in_time(trial: Trial, wire: GossipWire) -> None:
     """
     target, work, seconds = trial.target, 0.0, SEARCH_SECONDS
     for _ in range(STARTS_MAX):
-        if (took := await _old_search_seconds(trial, wire, target)) is None:
+        if (took := await _stale_search_seconds(trial, wire, target)) is None:
             return
         work, seconds = work + target.work, seconds + took
         wanted = min(GROWTH_MAX * target.work, 2 * LATE_SECONDS * work / seconds)
         target = max(Target(TARGET_MAX // int(max(wanted, target.work))), HARDEST)
 
 
-async def _old_search_seconds(trial: Trial, wire: GossipWire, target: Target) -> float | None:
+async def _stale_search_seconds(trial: Trial, wire: GossipWire, target: Target) -> float | None:
     """How long the miner has searched for a child of the first block; None if it has changed."""
     first, second = branch("hard")
     peers, program = await MockPeers.started(trial, target), trial.program

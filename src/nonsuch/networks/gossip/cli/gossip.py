@@ -210,9 +210,8 @@ async def _listen_for_callers(node: Node, log: Logger) -> None:
     """
     ((host, port),) = node.addresses
     if not is_loopback(host):
-        errors.print(
-            f"nonsuch: other machines can send blocks to {HostPort(host, port)} without a token"
-        )
+        address = HostPort(host, port)
+        errors.print(f"nonsuch: other machines can send blocks to {address} without a token")
     try:
         await node.listen(Listener(host, port, GossipLines))
     except LocalError as error:

@@ -17,13 +17,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from nonsuch.networks.gossip.scenarios.mixed import (
-    FOUND_SECONDS,
-    STILL_SECONDS,
-    TARGET,
-    MinedBlock,
-    MixedNetwork,
-)
+from nonsuch.networks.gossip.scenarios import mixed
+from nonsuch.networks.gossip.scenarios.mixed import FOUND_SECONDS, STILL_SECONDS, TARGET
 from nonsuch.scenarios.base import BaseStory
 from nonsuch.sim.conditions import LAN
 
@@ -52,7 +47,7 @@ class GapStory(BaseStory, frozen=True):
     speed: float
 
 
-class GapScenario(MixedNetwork[GapStory]):
+class GapScenario(mixed.MixedNetwork[GapStory]):
     """One run."""
 
     network = "gossip-gaps"
@@ -78,7 +73,7 @@ class GapScenario(MixedNetwork[GapStory]):
         )
         if self._gap != "lost":
             world.run(world.seconds + self.rng.uniform(0, BLOCK_SECONDS))
-            self.wait_until(self._is_all_sent, FOUND_SECONDS, "blocks are always on their way")
+            self.wait_until(self._is_our_tip_sent, FOUND_SECONDS, "blocks are always on their way")
             self.draw_fault()()
         self._await_blocks(self._theirs, WATCHED_BLOCKS)
         self._await_blocks(self._ours, 1)
@@ -94,18 +89,18 @@ class GapScenario(MixedNetwork[GapStory]):
     def _has_new_block_by(self, names: list[str], count: int) -> bool:
         return len(self._blocks) > count and self._latest_block().miner in names
 
-    def _is_all_sent(self) -> bool:
+    def _is_our_tip_sent(self) -> bool:
         """Whether ours have sent their last block, and not only the old ones before it."""
         return not self._blocks or self.world.seconds > self._latest_block().seconds + STILL_SECONDS
 
-    def _latest_block(self) -> MinedBlock:
+    def _latest_block(self) -> mixed.MinedBlock:
         return next(reversed(self._blocks.values()))
 
-    def _on_mined(self, block: bytes, made: MinedBlock) -> None:
+    def _on_mined(self, block: bytes, made: mixed.MinedBlock) -> None:
         is_ours = made.miner in self._ours
         is_due = self._gap == "lost" and len(self._blocks) >= self._before and not self._lost
         self.world.heal()
-        if is_due and (self._is_all_sent() or not is_ours):
+        if is_due and (self._is_our_tip_sent() or not is_ours):
             self._lost.add(block)
             others = self._theirs if is_ours else self._ours
             self.world.partition({made.miner}, {*others}, seconds=STILL_SECONDS, one_way=True)

@@ -205,7 +205,7 @@ class MixedNetwork(Scenario[S]):
 
     # Checks at every moment.
 
-    def _ids_up_to(self, tip: bytes) -> list[bytes]:
+    def _chain_ids(self, tip: bytes) -> list[bytes]:
         """The ids of all blocks that lead to this one, the first one first."""
         ids = []
         while tip in self._blocks:
@@ -232,7 +232,7 @@ class MixedNetwork(Scenario[S]):
         if read.previous != before:
             self._check_reorg_depth(name, before, miner.tip)
 
-    def _recent_senders(self, since: float) -> set[str]:
+    def _our_recent_senders(self, since: float) -> set[str]:
         """Those of ours that may still have been sending a block at this time, or later."""
         recent = (made for made in self._blocks.values() if made.seconds > since - STILL_SECONDS)
         return {made.miner for made in recent if made.miner in self._ours}
@@ -243,11 +243,11 @@ class MixedNetwork(Scenario[S]):
             self.world.seconds < self._blocks[tip].seconds + STILL_SECONDS
         )
         is_rival = block != tip and is_unknown
-        return is_rival and len(self._ids_up_to(block)) == len(self._ids_up_to(tip))
+        return is_rival and len(self._chain_ids(block)) == len(self._chain_ids(tip))
 
     def _miners_we_stopped(self) -> Iterator[str]:
         for name, since in self._stopped_at.items():
-            if self._judges and len(self._recent_senders(since)) < 2:
+            if self._judges and len(self._our_recent_senders(since)) < 2:
                 yield f"{name} stands still since {since:.3f} s, stopped by a block from ours"
 
     def _our_idle_miners(self, when: str = "") -> Iterator[str]:
@@ -257,7 +257,7 @@ class MixedNetwork(Scenario[S]):
                 yield f"{name} does not search{when}"
 
     def _check_reorg_depth(self, name: str, before: bytes, tip: bytes) -> None:
-        left = {*self._ids_up_to(before)} - {*self._ids_up_to(tip)} if tip != before else set()
+        left = {*self._chain_ids(before)} - {*self._chain_ids(tip)} if tip != before else set()
         replaced = sum(self._blocks[block].miner not in self._ours for block in left)
         if replaced > REPLACED_MAX and not (self._lost and len(self._ours) > 1):
             raise Broken(f"ours have replaced {replaced} blocks of third-party miners at {name}")
@@ -321,7 +321,7 @@ class MixedGossipScenario(MixedNetwork[MixedGossipStory]):
         return partial(self._inject_fault, fault, victim, judged=judged)
 
     def _inject_fault(self, fault: Callable[[], object], victim: str, *, judged: bool) -> None:
-        self._judges &= judged and victim not in self._recent_senders(self.world.seconds)
+        self._judges &= judged and victim not in self._our_recent_senders(self.world.seconds)
         fault()
 
     def _await_consensus(self) -> None:
@@ -336,13 +336,13 @@ class MixedGossipScenario(MixedNetwork[MixedGossipStory]):
         self.wait_until(self._have_same_tip, FOUND_SECONDS, "the miners have different tips")
 
     def _check_block_shares(self) -> dict[str, int]:
-        since = len(self._ids_up_to(self._tip_of(self._steady)))
+        since = len(self._chain_ids(self._tip_of(self._steady)))
         self._submit_payloads()
         speed = sum(self._rates.values())
         seconds = FAIR_BLOCKS * TARGET.work / speed
         self.world.run(self.world.seconds + seconds)
         self.wait_until(self._have_same_tip, FOUND_SECONDS, "the miners part without any fault")
-        blocks = self._ids_up_to(self._tip_of(self._steady))[since:]
+        blocks = self._chain_ids(self._tip_of(self._steady))[since:]
         counts = Counter(self._blocks[block].miner for block in blocks)
         for name in self._all:
             chances = (self._rates[name] / speed,) * len(blocks)
@@ -361,7 +361,7 @@ class MixedGossipScenario(MixedNetwork[MixedGossipStory]):
         return self._have_same_tip() and not miner.statistics().payloads
 
     def _check_payloads(self) -> None:
-        chain = self._ids_up_to(self._tip_of(self._steady))
+        chain = self._chain_ids(self._tip_of(self._steady))
         counts = Counter(self._blocks[block].data for block in chain)
         unsure = [name for name, _ in self.facts_of(facts.BeginningMissing)].count(self._steady)
         most = 1 + unsure

@@ -133,7 +133,7 @@ def advise_on_hashes(chain: RawChain) -> None:
 
 def is_linked(parent: RawBlock, block: RawBlock) -> bool:
     """Whether a block names its parent in one of the two usual ways."""
-    return block["previousHash"] in _hashes_naming(parent)
+    return block["previousHash"] in _allowed_parent_hashes(parent)
 
 
 def is_hashed(block: RawBlock) -> bool:
@@ -143,11 +143,11 @@ def is_hashed(block: RawBlock) -> bool:
 
 def relinked(block: RawBlock, old: RawBlock, new: RawBlock, proof: int) -> RawBlock:
     """The child of the `old` parent as a child of the `new` one, with this proof."""
-    way = _hashes_naming(old).index(block["previousHash"]) if is_linked(old, block) else 0
-    return rehashed(block, previousHash=_hashes_naming(new)[way], proof=proof)
+    way = _allowed_parent_hashes(old).index(block["previousHash"]) if is_linked(old, block) else 0
+    return rehashed(block, previousHash=_allowed_parent_hashes(new)[way], proof=proof)
 
 
-def _hashes_naming(parent: RawBlock) -> tuple[object, str]:
+def _allowed_parent_hashes(parent: RawBlock) -> tuple[object, str]:
     return parent["currentHash"], _sha256(json.dumps(parent.fields, sort_keys=True, default=str))
 
 

@@ -240,7 +240,9 @@ class _HistoryDrawer:
             shorter = Shows(first, random.choice("XYZ"), max(length - random.randint(0, 2), 1))
             false = self._draw_forgery(second)
             if self._waiting < BLOCK_TRANSACTIONS - 2:  # They must outlast the refused chain.
-                yield self._note_sent(Sends(self._any_client(), 2, false.branch, false.length), 2)
+                yield self._count_sent(
+                    Sends(self._random_client(), 2, false.branch, false.length), 2
+                )
             yield from (shorter if kind == "shorter" else self._draw_forgery(first), false)
             return
         step = 2 if kind == "two longer" else random.choice((1, 1, 2) if room > 2 else (1,))
@@ -251,7 +253,7 @@ class _HistoryDrawer:
         if self._length > length and random.random() < 0.5:
             count, number = random.randint(2, 4), random.randint(length + 1, self._length)
             if self._waiting + count < BLOCK_TRANSACTIONS:
-                yield Sends(self._any_client(), count, branch, number)
+                yield Sends(self._random_client(), count, branch, number)
         yield Shows(first, branch, self._length)
         if stops:
             yield Stops(second)
@@ -281,20 +283,20 @@ class _HistoryDrawer:
         random = self._random
         if may_mine and random.random() < 0.5:
             count = BLOCK_TRANSACTIONS - self._waiting + random.choice((0, 0, 1, 2, 6))
-            yield self._note_sent(Sends(self._any_client(), count), count)
+            yield self._count_sent(Sends(self._random_client(), count), count)
         for _ in range(4):
             self._forms.append(form := self._forms.pop(0))
             if not form.is_valid or may_mine or self._waiting < BLOCK_TRANSACTIONS - 1:
-                yield self._note_sent(Tries(self._any_client(), form), form.is_valid)
+                yield self._count_sent(Tries(self._random_client(), form), form.is_valid)
         if random.random() < 0.15 and self._waiting < BLOCK_TRANSACTIONS - 2:
-            yield self._note_sent(SendsTwins(self._any_client()), 2)
+            yield self._count_sent(SendsTwins(self._random_client()), 2)
         for proof in random.sample(list(Proof), 2):
-            yield Offers(self._any_client(), proof)
+            yield Offers(self._random_client(), proof)
 
-    def _note_sent(self, request: Request, count: int) -> Request:
+    def _count_sent(self, request: Request, count: int) -> Request:
         blocks, self._waiting = divmod(self._waiting + count, BLOCK_TRANSACTIONS)
         self._length += blocks
         return request
 
-    def _any_client(self) -> int:
+    def _random_client(self) -> int:
         return self._random.randint(1, CLIENTS)

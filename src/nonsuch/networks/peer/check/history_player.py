@@ -10,32 +10,11 @@ from dataclasses import dataclass, replace
 from nonsuch.checking import CannotTell, Trial, Wrong
 from nonsuch.checking.links import shown
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
+from nonsuch.networks.peer.check import histories, mock_nodes
 from nonsuch.networks.peer.check.answer_parser import SENDER, RawChain, hides_chain, new_content
 from nonsuch.networks.peer.check.forgeries import false_proof, forged, valid_proof
-from nonsuch.networks.peer.check.histories import (
-    BRANCH_BLOCKS,
-    SHARED_BLOCKS,
-    Change,
-    Event,
-    Form,
-    Offers,
-    Proof,
-    Request,
-    Sends,
-    SendsTwins,
-    Shows,
-    StartsLate,
-    Stops,
-    Tries,
-)
-from nonsuch.networks.peer.check.mock_nodes import (
-    HANDLING_SECONDS,
-    HEARTBEAT_SECONDS,
-    MINER_SECONDS,
-    MockClient,
-    MockNeighbour,
-    RunningPeer,
-)
+from nonsuch.networks.peer.check.histories import BRANCH_BLOCKS, Change, Event, Proof, Shows
+from nonsuch.networks.peer.check.mock_nodes import MockClient, MockNeighbour, RunningPeer
 from nonsuch.networks.peer.check.model import ChainModel, plain_request
 from nonsuch.networks.peer.original import proves
 
@@ -54,7 +33,7 @@ BACKLOG_BLOCKS_MAX = BRANCH_BLOCKS + 4
 REFUSED_SECONDS = 1.5
 """A peer may reject a valid transaction while its mempool is full. Then it gets time to mine."""
 
-_PLAIN = Form("", is_valid=True)
+_PLAIN = histories.Form("", is_valid=True)
 
 
 @dataclass(frozen=True)
@@ -76,7 +55,7 @@ async def grown_tree(
     """Let three runs of the program make the branches. `start` gets what neighbours show."""
     tree = SampleTree({}, RawChain(()))
     for branch in "XYZ":
-        shared = [tree.chain("X", SHARED_BLOCKS)] * 2 if branch == "Y" else []
+        shared = [tree.chain("X", histories.SHARED_BLOCKS)] * 2 if branch == "Y" else []
         peer = await start(shared).start()
         if shared:
             with contextlib.suppress(CannotTell):
@@ -103,13 +82,13 @@ class PeerPlayer:
         """Start the peer. Neighbours that change one after the other do so in the same round."""
         if not (history and isinstance(history[0], Change)):
             await self._play_round([])
-        for part in _rounds_and_requests(history):
+        for part in _group_into_rounds(history):
             if isinstance(part, list):
                 await self._play_round(part)
             else:
                 await self._play_request(part)
         if waiting := self.model.waiting.total():
-            await self._play_request(Sends(1, BLOCK_TRANSACTIONS - waiting))
+            await self._play_request(histories.Sends(1, BLOCK_TRANSACTIONS - waiting))
         await self._peer.watch(lambda _: False, LAST_SECONDS)
         await self._check_answers_agree()
 
@@ -118,7 +97,7 @@ class PeerPlayer:
         while len((chain := await self._peer.chain()).blocks) < BRANCH_BLOCKS:
             for _ in range(BLOCK_TRANSACTIONS):
                 await self._send_transaction(self._peer.client, _PLAIN, new_content())
-            await self._peer.rewards(_proof_number(proof, chain))
+            await self._peer.rewards(_proof_of_kind(proof, chain))
             await self._await_backlog_mined(helps=True)
         await self._check_answers_agree()
         return await self._peer.chain("hb")
@@ -132,9 +111,8 @@ class PeerPlayer:
         shows = self._change_neighbours(changes)
         counts = {neighbour: neighbour.heartbeats for neighbour in shows}
         if not is_running:
-            await self._start_peer(
-                "".join(change.neighbour for change in changes if isinstance(change, StartsLate))
-            )
+            late = (change for change in changes if isinstance(change, histories.StartsLate))
+            await self._start_peer("".join(change.neighbour for change in late))
         for neighbour in shows:
             await self._peer.join(neighbour)
         if changes and not shows:
@@ -156,7 +134,7 @@ class PeerPlayer:
         shows = {}
         for event in changes:
             neighbour = self._neighbours[event.neighbour]
-            if isinstance(event, Stops):
+            if isinstance(event, histories.Stops):
                 neighbour.stop()
             elif isinstance(event, Shows):
                 neighbour.chain, shows[neighbour] = self._chain_to_show(event), event
@@ -188,7 +166,7 @@ class PeerPlayer:
         def is_over(*_: RawChain) -> bool:
             return not unasked()
 
-        await self._peer.watch(is_over, HEARTBEAT_SECONDS, wakes=is_over)
+        await self._peer.watch(is_over, mock_nodes.HEARTBEAT_SECONDS, wakes=is_over)
         if not (is_over() or self._may_be_confused):
             raise Wrong(
                 f"Neighbour {unasked()[0]} runs, but gets no more heartbeats. The task sends `hb`"
@@ -205,12 +183,12 @@ class PeerPlayer:
         def has_it(chain: RawChain) -> bool:
             return len(chain.blocks) >= wanted
 
-        chain = await peer.watch(has_it, HANDLING_SECONDS + LAST_SECONDS)
+        chain = await peer.watch(has_it, mock_nodes.HANDLING_SECONDS + LAST_SECONDS)
         tips = [neighbour.chain.blocks[-1].contents for neighbour in valid[1:]]
         has_chosen = len(chain.blocks) > own and chain.blocks[-1].contents in tips
         if not (has_it(chain) or has_chosen):
             await peer.watch_heartbeats(has_it)
-            chain = await peer.watch(has_it, HANDLING_SECONDS)
+            chain = await peer.watch(has_it, mock_nodes.HANDLING_SECONDS)
         if not (has_it(chain) or self._may_be_confused):
             raise Wrong(
                 f"Neighbour {valid[0].name} has shown a valid chain of {wanted} blocks, but your"
@@ -224,31 +202,31 @@ class PeerPlayer:
 
     # Clients.
 
-    async def _play_request(self, event: Request) -> None:
+    async def _play_request(self, event: histories.Request) -> None:
         client = self._peer.client
         if self._clients is not None:
             name = f"client {event.client}"
             client = self._clients.setdefault(event.client, self._peer.new_client(name))
         match event:
-            case Sends(count=count, branch=branch, number=number) if branch:
+            case histories.Sends(count=count, branch=branch, number=number) if branch:
                 # With a time or a number of its own, the same text is another transaction.
                 words = self._tree.chain(branch, number).blocks[-1].contents * self.model.is_plain
-                await self._send_known_words(client, words[:count])
-            case Sends(count=count):
+                await self._send_chain_contents(client, words[:count])
+            case histories.Sends(count=count):
                 for _ in range(count):
                     await self._send_transaction(client, _PLAIN, new_content())
-            case Tries(form=form):
+            case histories.Tries(form=form):
                 await self._send_transaction(client, form, new_content())
-            case SendsTwins():
+            case histories.SendsTwins():
                 await self._send_transaction(client, _PLAIN, word := new_content())
                 twin = replace(_PLAIN, sender=SENDER.replace("a", "z"))
                 await self._send_transaction(client, twin, word)
-            case Offers(proof=proof):
+            case histories.Offers(proof=proof):
                 await self._offer_proof(client, proof)
         await self._await_backlog_mined()
 
     async def _send_transaction(
-        self, client: MockClient, form: Form, word: str, tries: int = BACKLOG_BLOCKS_MAX
+        self, client: MockClient, form: histories.Form, word: str, tries: int = BACKLOG_BLOCKS_MAX
     ) -> None:
         request = f"tx|{form.sender}|{form.content_with(word)}"
         answer = await client.ask(request)
@@ -256,20 +234,20 @@ class PeerPlayer:
         if expected.lower() in answer.text.lower():
             (self.model.accepted if form.is_valid else self.model.rejected)(word, request)
         elif form.is_valid and tries > 1:
-            await self._grows_within(REFUSED_SECONDS, helps=True)
+            await self._mines_within(REFUSED_SECONDS, helps=True)
             await self._send_transaction(client, form, word, tries - 1)
         else:
             what = f" with {form.description}" * bool(form.description)
             text = f"This transaction{what} must get `{expected}`."
             raise Wrong(text, sent=request, came=str(answer))
 
-    async def _send_known_words(self, client: MockClient, words: Sequence[str]) -> None:
+    async def _send_chain_contents(self, client: MockClient, words: Sequence[str]) -> None:
         """The peer may reject them, since it may have them from a neighbour's chain."""
         for word in itertools.filterfalse(self.model.knows, words):
             if "accepted" in (await client.ask(request := plain_request(word))).text.lower():
                 self.model.accepted(word, request)
 
-    async def _grows_within(self, seconds: float, *, helps: bool) -> bool:
+    async def _mines_within(self, seconds: float, *, helps: bool) -> bool:
         """Whether the peer makes a block in this time. The checker `helps` with proofs, or not."""
         count = len(self.model.chain.blocks)
         chain = await self._peer.watch(lambda now: len(now.blocks) > count, seconds, mines=helps)
@@ -278,7 +256,7 @@ class PeerPlayer:
     async def _offer_proof(self, client: MockClient, proof: Proof) -> None:
         """To refuse a valid proof gets only advice, since the peer's own miner may be faster."""
         before = await self._peer.chain()
-        number = _proof_number(proof, before)
+        number = _proof_of_kind(proof, before)
         answer = await client.ask(f"up|{number}")
         after = await self._peer.chain()
         lasts = (before.blocks[-1], *after.blocks[len(before.blocks) - 1 :])
@@ -292,11 +270,11 @@ class PeerPlayer:
         for _ in range(BACKLOG_BLOCKS_MAX):
             if self.model.waiting.total() < BLOCK_TRANSACTIONS:
                 return
-            if not await self._grows_within(MINER_SECONDS, helps=helps):
+            if not await self._mines_within(mock_nodes.MINER_SECONDS, helps=helps):
                 break
         count = self.model.waiting.total()
         text = f"{count} transactions that you have accepted do not get into a block"
-        if not helps and await self._grows_within(HANDLING_SECONDS, helps=True):
+        if not helps and await self._mines_within(mock_nodes.HANDLING_SECONDS, helps=True):
             rule = "Your own miner must ask `gp` every second, and send a valid proof with `up`."
             raise Wrong(f"{text} until the checker sends a proof. {rule}")
         raise Wrong(f"{text}. A transaction must wait in the mempool until it is in the chain.")
@@ -320,11 +298,11 @@ class PeerPlayer:
             raise Wrong(f"{text} ({len(chain.blocks)} blocks).", sent="hb", came=str(answer))
 
 
-def _rounds_and_requests(history: Sequence[Event]) -> Iterator[list[Change] | Request]:
+def _group_into_rounds(history: Sequence[Event]) -> Iterator[list[Change] | histories.Request]:
     """Requests, and rounds. A round ends before a neighbour changes for the second time."""
     changes: list[Change] = []
     for event in history:
-        changed = [change.neighbour for change in changes if not isinstance(change, StartsLate)]
+        changed = [old.neighbour for old in changes if not isinstance(old, histories.StartsLate)]
         if changes and (not isinstance(event, Change) or event.neighbour in changed):
             yield changes
             changes = []
@@ -336,7 +314,7 @@ def _rounds_and_requests(history: Sequence[Event]) -> Iterator[list[Change] | Re
         yield changes
 
 
-def _proof_number(proof: Proof, chain: RawChain) -> int:
+def _proof_of_kind(proof: Proof, chain: RawChain) -> int:
     last = chain.blocks[-1].proof
     match proof:
         case Proof.FIRST | Proof.SECOND:

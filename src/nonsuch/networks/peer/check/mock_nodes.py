@@ -9,17 +9,8 @@ from collections.abc import Callable, Sequence
 from nonsuch.checking import CannotTell, Link, Listener, Trial, Wrong
 from nonsuch.checking.links import shown
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
-from nonsuch.networks.peer.check.answer_parser import (
-    PICKLE_WRAPPER,
-    SENDER,
-    MessageSplitter,
-    RawChain,
-    RawMessage,
-    encoded,
-    hides_chain,
-    new_content,
-    number_in,
-)
+from nonsuch.networks.peer.check import answer_parser
+from nonsuch.networks.peer.check.answer_parser import PICKLE_WRAPPER, RawChain, RawMessage
 from nonsuch.networks.peer.check.forgeries import valid_proof
 from nonsuch.networks.peer.dialects.pickle import PICKLE
 from nonsuch.networks.peer.dialects.text import TEXT
@@ -89,7 +80,7 @@ class MockNeighbour:
             self._links.remove(ended)
             ended.hang_up()
         self._links.append(link)
-        link.reader = MessageSplitter().feed
+        link.reader = answer_parser.MessageSplitter().feed
         link.handle = functools.partial(self._answer_requests, link, set())
 
     def _answer_requests(self, link: Link, kinds: set[str]) -> None:
@@ -100,7 +91,7 @@ class MockNeighbour:
             self.heartbeats += kind == "hb"
             printed = RawChain(chain.blocks, (str,)) if PICKLE_WRAPPER in chain.form else chain
             answers = {"hb": chain.answer, "pb": printed.answer, "gp": chain.blocks[-1].proof}
-            self.hears_transactions |= SENDER in message.text
+            self.hears_transactions |= answer_parser.SENDER in message.text
             if kind not in (*answers, "tx"):
                 kind = "news"
                 self.news.append(message)
@@ -111,7 +102,7 @@ class MockNeighbour:
 
 
 def _send_value(link: Link, value: object, dialect: str) -> None:
-    link.send(encoded(value, dialect), RawMessage(value, dialect == PICKLE))
+    link.send(answer_parser.encoded(value, dialect), RawMessage(value, dialect == PICKLE))
 
 
 class MockClient:
@@ -119,7 +110,7 @@ class MockClient:
 
     def __init__(self, trial: Trial, port: int, dialect: str, name: str = "client") -> None:
         self._trial, self._port, self._dialect, self._name = trial, port, dialect, name
-        self._messages = MessageSplitter()
+        self._messages = answer_parser.MessageSplitter()
         self._link: Link | None = None
         self._request_count = 0
         self._requests_max = REQUESTS_MAX
@@ -127,7 +118,7 @@ class MockClient:
     async def link(self) -> Link:
         """The open connection."""
         if self._link is None or self._link.is_closed or self._request_count >= self._requests_max:
-            self._messages, self._request_count = MessageSplitter(), 0
+            self._messages, self._request_count = answer_parser.MessageSplitter(), 0
             self._link = await self._trial.connect(self._name, self._port, self._messages.feed)
         return self._link
 
@@ -236,9 +227,9 @@ class RunningPeer:
     async def submit(self, count: int = BLOCK_TRANSACTIONS) -> None:
         """Send new transactions."""
         for _ in range(count):
-            await self.accepts(new_content())
+            await self.accepts(answer_parser.new_content())
 
-    async def accepts(self, content: str, sender: str = SENDER) -> bool:
+    async def accepts(self, content: str, sender: str = answer_parser.SENDER) -> bool:
         """Whether the peer accepts a transaction."""
         if "accepted" in (await self.client.ask(f"tx|{sender}|{content}")).text.lower():
             self.accepted.add(content)
@@ -254,7 +245,7 @@ class RunningPeer:
         if answer.text != str(expected):
             await self._trial.pause(DIGITS_SECONDS)
         digits = answer.text + "".join(map(str, (await self.client.link()).messages))
-        if (proof := number_in(digits)) is None:
+        if (proof := answer_parser.number_in(digits)) is None:
             raise Wrong("Your answer to `gp` is not a number. The task asks for the last proof.")
         return proof
 
@@ -262,7 +253,7 @@ class RunningPeer:
         """The peer's chain."""
         answer = await self.client.ask(request)
         for _ in range(HEARTBEATS_ASKED_MAX):
-            if hides_chain(answer):
+            if answer_parser.hides_chain(answer):
                 answer = await self.client.ask(request)
         chain = RawChain.of(answer, request)
         if request == "pb":

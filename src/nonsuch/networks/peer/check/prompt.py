@@ -15,13 +15,15 @@ PRINT_SECONDS = 0.1
 
 async def check_prompt(trial: Trial, *, shows_chain: bool) -> None:
     """Type `tx`, an unknown command, and `pb` if the peer's server `shows_chain`."""
-    await _try_command(trial, f"tx {SENDER} typed", "accepted", "the server's answer, `Accepted`")
-    await _try_command(trial, "what", r"\w", "a help text")
+    await _type_and_expect(
+        trial, f"tx {SENDER} typed", "accepted", "the server's answer, `Accepted`"
+    )
+    await _type_and_expect(trial, "what", r"\w", "a help text")
     if shows_chain:
-        await _try_command(trial, "pb", "proof|hash|[0-9a-f]{16}", "the chain")
+        await _type_and_expect(trial, "pb", "proof|hash|[0-9a-f]{16}", "the chain")
 
 
-async def _try_command(trial: Trial, line: str, pattern: str, wanted: str) -> None:
+async def _type_and_expect(trial: Trial, line: str, pattern: str, wanted: str) -> None:
     program, before = trial.program, trial.program.output_bytes
 
     def may_have_printed() -> object:

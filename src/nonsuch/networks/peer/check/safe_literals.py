@@ -45,7 +45,7 @@ def unpickled(data: bytes) -> tuple[object] | None:
     stream, plain = io.BytesIO(data), bytearray()
     try:
         for opcode, argument, start in itertools.islice(pickletools.genops(stream), OPCODES_MAX):
-            plain += _tag_opcode(opcode.name, argument) or data[start : stream.tell()]
+            plain += _defuse_opcode(opcode.name, argument) or data[start : stream.tell()]
         taken = PickleReader().take(plain, ANSWER_BYTES_MAX)
     except ValueError as error:
         if stream.tell() == len(data):
@@ -54,12 +54,12 @@ def unpickled(data: bytes) -> tuple[object] | None:
     if taken is None:
         raise RemoteProtocolError("it is too large")
     try:
-        return (_restore_tagged(_validate_size(taken[0])),)
+        return (_restore_defused(_validate_size(taken[0])),)
     except (ValueError, TypeError, OverflowError) as error:
         raise RemoteProtocolError(f"invalid pickle: {error}") from None
 
 
-def _tag_opcode(opcode: str, argument: object) -> bytes:
+def _defuse_opcode(opcode: str, argument: object) -> bytes:
     """Plain opcodes in place of this one; empty if it stays."""
 
     def text(value: str) -> bytes:
@@ -72,18 +72,18 @@ def _tag_opcode(opcode: str, argument: object) -> bytes:
     return b""
 
 
-def _restore_tagged(value: object) -> object:
+def _restore_defused(value: object) -> object:
     match value:
         case (str(digits), "BINFLOAT"):
             return float.fromhex(digits)
         case (str(digits), "SHORT_BINBYTES"):
             return bytes.fromhex(digits)
         case ((module, name, "STACK_GLOBAL"), arguments, "REDUCE"):
-            return _build_datetime(f"{module}.{name}", _restore_tagged(arguments))
+            return _build_datetime(f"{module}.{name}", _restore_defused(arguments))
         case list() | tuple():
-            return type(value)(map(_restore_tagged, value))
+            return type(value)(map(_restore_defused, value))
         case dict():
-            return {key: _restore_tagged(item) for key, item in value.items()}
+            return {key: _restore_defused(item) for key, item in value.items()}
         case _:
             return value
 
@@ -142,17 +142,17 @@ def _parse_python_literal(text: str) -> object:
     if len(text) > LITERAL_CHARACTERS_MAX:
         return None
     with warnings.catch_warnings(action="ignore"):  # The parser warns of unknown escapes.
-        return _node_value(ast.parse(text, mode="eval").body)
+        return _ast_value(ast.parse(text, mode="eval").body)
 
 
-def _node_value(node: ast.expr | None) -> object:
+def _ast_value(node: ast.expr | None) -> object:
     match node:
         case ast.List(items):
-            return list(map(_node_value, items))
+            return list(map(_ast_value, items))
         case ast.Tuple(items):
-            return tuple(map(_node_value, items))
+            return tuple(map(_ast_value, items))
         case ast.Dict(keys, items):
-            return dict(zip(map(str, map(_node_value, keys)), map(_node_value, items), strict=True))
+            return dict(zip(map(str, map(_ast_value, keys)), map(_ast_value, items), strict=True))
         case ast.Call():
             return _PrintedCall(ast.unparse(node))
         case _:

@@ -100,7 +100,7 @@ class PeerRole(Role):
         return RunningPeer(trial, self._dialect, [*shows[:1], *shows[-1:]])
 
     @contextlib.contextmanager
-    def _noting_fault(self, rule: str) -> Iterator[None]:
+    def _recording_fault(self, rule: str) -> Iterator[None]:
         """Remember a mistake, so that later steps leave out their trials of the same rule."""
         self._faulty.discard(rule)
         try:
@@ -181,13 +181,13 @@ class PeerRole(Role):
         chain = RawChain.of(answer, "pb")
         self._prints = bool(chain.blocks[0].key("transaction"))
         block_rules.check_form(chain, may_be_printed=self._is_pickle)
-        _advise_on_wrapper(chain, "pb")
+        _advise_if_chain_wrapped(chain, "pb")
 
     @step("`gp` gives a proof, and `up` rewards only a valid one", print_)
     async def proof(self, trial: Trial) -> None:
         """Later steps go on unless the peer has a formula of its own."""
         peer = await self._run_peer(trial)
-        with self._noting_fault("zeros"):
+        with self._recording_fault("zeros"):
             await _offer_false_proof(peer, 0, "does not begin with 00")
             false, refusal = await _offer_false_proof(peer, 1, "begins with only one 0")
         last = await peer.last_proof()
@@ -198,7 +198,7 @@ class PeerRole(Role):
             text = "The task answers a valid proof with exactly `Reward`."
             raise wording(text, sent=f"up|{right}", came=str(reward), goes_on=True)
         if is_refused := reward.text != "Reward" and await peer.last_proof() == last:
-            await _check_formula(peer, last)
+            await _check_proof_formula(peer, last)
         if refusal.text != "No reward" and not (self._is_pickle and refusal.text == "No Reward"):
             kind = Advice if refusal.text == "No Reward" else wording
             text = "The task answers an invalid proof with exactly `No reward`."
@@ -242,7 +242,7 @@ class PeerRole(Role):
         if self._serves_several:  # All clients must share one chain.
             peer.client = peer.new_client("client 2")
         chain = await self._mine_five_more(peer, "The next five transactions")
-        with self._noting_fault("fields"):
+        with self._recording_fault("fields"):
             block_rules.check_fields(chain, peer.accepted)
         await _check_timestamps(trial, peer, chain)
         block_rules.advise_on_hashes(chain)
@@ -277,10 +277,10 @@ class PeerRole(Role):
     @step("Fifteen transactions at once get into the chain, each once", block)
     async def burst(self, trial: Trial) -> None:
         """The transactions come faster than a miner that asks every second."""
-        with self._noting_fault("mempool"):
-            await self._check_burst(trial)
+        with self._recording_fault("mempool"):
+            await self._check_transaction_burst(trial)
 
-    async def _check_burst(self, trial: Trial) -> None:
+    async def _check_transaction_burst(self, trial: Trial) -> None:
         peer, invalid = await self._run_peer(trial), new_content()
         with contextlib.suppress(Wrong):  # The answer is the subject of the step rules.
             await peer.accepts(invalid, "ab12")
@@ -316,12 +316,12 @@ class PeerRole(Role):
     async def heartbeat(self, trial: Trial) -> None:
         """Neighbours answer in the form that the peer itself uses."""
         self._first = await (await self._run_peer(trial)).chain("hb")
-        with self._noting_fault("heartbeats"):
+        with self._recording_fault("heartbeats"):
             await neighbour_trials.check_heartbeats(trial, await self._run_peer(trial, self._first))
         await neighbour_trials.check_absence(
             trial, RunningPeer(trial, self._dialect, [self._first] * 2)
         )
-        _advise_on_wrapper(self._first, "hb")
+        _advise_if_chain_wrapped(self._first, "hb")
 
     @step("A neighbour's longer chain replaces the peer's own", heartbeat, block, weight=2)
     async def longer(self, trial: Trial) -> None:
@@ -343,7 +343,7 @@ class PeerRole(Role):
         """More than 4,096 bytes. In a second run, the peer has eleven blocks of its own."""
         # A server with one thread must get all requests on one connection.
         length = LONG_BLOCKS if self._serves_several else LONG_BLOCKS // 2
-        chain = await self._check_adopts_length(trial, length)
+        chain = await self._check_adopts_long_chain(trial, length)
         await neighbour_trials.check_fork(await self._run_peer(trial, self._first), chain)
 
     @step("A chain of forty blocks is adopted too", long, advice=True)
@@ -351,7 +351,7 @@ class PeerRole(Role):
         """More than 10,000 bytes."""
         if not self._serves_several:  # 300 requests take several connections.
             raise Skipped("The step clients must pass first.")
-        await self._check_adopts_length(trial, VERY_LONG_BLOCKS)
+        await self._check_adopts_long_chain(trial, VERY_LONG_BLOCKS)
 
     @step("A neighbour's shorter chain is ignored", longer)
     async def shorter(self, trial: Trial) -> None:
@@ -392,19 +392,19 @@ class PeerRole(Role):
         offers = [forged(short, Fault.NO_ZERO if "zeros" in self._faulty else Fault.ONE_ZERO)]
         if "fields" not in self._faulty:
             offers.append(forged(short, Fault.LINK))
-        await self._show_forged(trial, Wrong, *offers)
+        await self._check_refuses_forgery(trial, Wrong, *offers)
         if "mempool" in self._faulty:
             return
         long = await self._grow_sample_chain(trial, len(short.blocks) + 1)
         offers = [forged(long, Fault.NO_ZERO, len(long.blocks) - 1)]
         if "senders" not in self._faulty:
             offers.append(forged(long, Fault.SENDER))
-        await self._show_forged(trial, Wrong, *offers)
+        await self._check_refuses_forgery(trial, Wrong, *offers)
         if "fields" not in self._faulty:
             unwise = forged(long, Fault.HASH), forged(long, Fault.SPENT)
-            await self._show_forged(trial, Advice, *unwise)
+            await self._check_refuses_forgery(trial, Advice, *unwise)
 
-    async def _show_forged(
+    async def _check_refuses_forgery(
         self, trial: Trial, finding: type[Wrong | Advice], *offers: Forgery
     ) -> None:
         peer = await self._run_peer(trial, *(offer.chain for offer in offers))
@@ -433,7 +433,7 @@ class PeerRole(Role):
     async def _new_peer_adopts(self, trial: Trial, shows: RawChain) -> bool:
         return await (await self._run_peer(trial, shows)).adopts(shows)
 
-    async def _check_adopts_length(self, trial: Trial, length: int) -> RawChain:
+    async def _check_adopts_long_chain(self, trial: Trial, length: int) -> RawChain:
         chain = await self._grow_sample_chain(trial, length)
         if not await self._new_peer_adopts(trial, chain):
             raise Wrong(
@@ -523,7 +523,7 @@ async def _try_first_request(peer: RunningPeer) -> RawMessage | None:
         return None
 
 
-def _advise_on_wrapper(chain: RawChain, request: str) -> None:
+def _advise_if_chain_wrapped(chain: RawChain, request: str) -> None:
     if chain.is_wrapped:
         raise Advice(
             f"Your answer to `{request}` has the chain inside another value. Other programs may"
@@ -544,7 +544,7 @@ async def _offer_false_proof(peer: RunningPeer, zeros: int, fault: str) -> tuple
     return false, answer
 
 
-async def _check_formula(peer: RunningPeer, last: int) -> None:
+async def _check_proof_formula(peer: RunningPeer, last: int) -> None:
     """Offer two proofs for each usual mistake, and name the mistake that is rewarded."""
     for mistake in FORMULAS:
         offers = (proof for proof in proofs_with(mistake, last) if not proves(last, proof))

@@ -11,7 +11,7 @@ from typing import Annotated
 import msgspec
 
 from nonsuch import LocalError
-from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options
+from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options, serving
 from nonsuch.cli.access import check_strangers, parse_address
 from nonsuch.cli.input_lines import read_lines
 from nonsuch.cli.inputs import chosen_target
@@ -19,14 +19,6 @@ from nonsuch.cli.join_instructions import WITHOUT_TOKEN, JoinMethod, joinable
 from nonsuch.cli.logs import add_nonce_text, fact_logger
 from nonsuch.cli.node_dashboard import ChainView, NodeDashboard, Page, dashboard_token
 from nonsuch.cli.options import argument, option
-from nonsuch.cli.serving import (
-    NAME_CHARACTERS_MAX,
-    Service,
-    new_rng,
-    open_journal,
-    origin_seconds,
-    send_time,
-)
 from nonsuch.cli.terminal import errors, output, printable, printable_json
 from nonsuch.errors import check_text
 from nonsuch.live.driver import Node
@@ -35,15 +27,9 @@ from nonsuch.live.run import run
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, MICROSECONDS, BlockForm, Header
+from nonsuch.networks.peer.cli import requests
 from nonsuch.networks.peer.cli.neighbours import read_neighbours
-from nonsuch.networks.peer.cli.requests import (
-    DIALECT_WORDS,
-    WORDS,
-    format_answer,
-    parse_dialect_request,
-    parse_request,
-    read_status,
-)
+from nonsuch.networks.peer.cli.requests import read_status
 from nonsuch.networks.peer.client import Answer, PeerClient, Request
 from nonsuch.networks.peer.dialects import ledger as dialect_records
 from nonsuch.networks.peer.dialects import messages as dialects
@@ -122,9 +108,9 @@ def peer(
         raise LocalError(f"--control needs the dialect {OURS}, not {dialect}")
     neighbours = read_neighbours(config)
     settings = PeerSettings(
-        name=name[:NAME_CHARACTERS_MAX],
+        name=name[: serving.NAME_CHARACTERS_MAX],
         neighbours=tuple(str(node.address) for node in neighbours),
-        neighbour_names=tuple(node.name[:NAME_CHARACTERS_MAX] for node in neighbours),
+        neighbour_names=tuple(node.name[: serving.NAME_CHARACTERS_MAX] for node in neighbours),
         network=network,
         target=chosen_target(target) or PEER_TARGET,
         mines=mine,
@@ -143,10 +129,10 @@ def peer(
         look=lambda _now: _dashboard_reports(core, chain_view),
         fleet=_SinglePeerFleet,
     )
-    return Service(
+    return serving.Service(
         core,
         log,
-        send_time,
+        serving.send_time,
         prompt.read,
         watching=watching,
         listeners=[Listener(host, port, protocol.server_wire, write_bytes_max=WRITE_BYTES_MAX)],
@@ -212,7 +198,7 @@ def ask(
     timestamp = time.time_ns() * MICROSECONDS // 10**9
     protocol = _Protocol(dialect)
     question = protocol.parse(" ".join(request), timestamp=timestamp)
-    core = PeerClient(question, new_rng(), contact_seconds=FIRST_CONTACT_SECONDS)
+    core = PeerClient(question, serving.new_rng(), contact_seconds=FIRST_CONTACT_SECONDS)
     dial = Address(*remote, protocol.client_wire)
     signal = run(
         lambda: Node(core, dial=dial, observe=lambda fact: _print_wait_reason(fact, remote))
@@ -221,7 +207,7 @@ def ask(
         return EXIT_SIGNAL + signal
     if core.answer is None:
         raise _no_answer_error(core, remote)
-    output.print(_answer_as_json(core.answer) if json else format_answer(core.answer))
+    output.print(_answer_as_json(core.answer) if json else requests.format_answer(core.answer))
     return 0 if _is_success(core.answer) else EXIT_NO
 
 
@@ -294,11 +280,11 @@ class _Protocol:
             raise LocalError(f"there is no dialect {dialect!r}: choose from {', '.join(_WIRES)}")
         self._dialect = dialect
         self.is_ours = dialect == OURS
-        self.words = WORDS if self.is_ours else DIALECT_WORDS
+        self.words = requests.WORDS if self.is_ours else requests.DIALECT_WORDS
         self.server_wire, self.client_wire = _WIRES[dialect]
 
     def core(self, settings: PeerSettings) -> Peer | DialectPeer:
-        rng, origin = new_rng(), origin_seconds()
+        rng, origin = serving.new_rng(), serving.origin_seconds()
         if self.is_ours:
             return Peer(settings, rng, origin)
         # Third-party programs write and compare local times, also after summer time has begun.
@@ -306,15 +292,15 @@ class _Protocol:
 
     def journal(self, option: str | None, name: str, port: int) -> Journal | None:
         if self.is_ours:
-            return open_journal(option, records, "peer", "peer", name, port)
+            return serving.open_journal(option, records, "peer", "peer", name, port)
         owner = f"peer of the dialect {self._dialect}"
-        return open_journal(option, dialect_records, owner, "peer", name, port)
+        return serving.open_journal(option, dialect_records, owner, "peer", name, port)
 
     def parse(self, line: str, *, timestamp: int = 0, template: int = 0) -> Request:
         """Read a request. Raises `LocalError` if the line is not one."""
         if self.is_ours:
-            return parse_request(line, timestamp=timestamp, template=template)
-        return parse_dialect_request(line)
+            return requests.parse_request(line, timestamp=timestamp, template=template)
+        return requests.parse_dialect_request(line)
 
 
 class _Prompt:
@@ -329,7 +315,7 @@ class _Prompt:
         assert isinstance(message, Answer)
         if isinstance(message, messages.Template):
             self._template = message.number
-        output.print(_answer_as_json(message) if self._json else format_answer(message))
+        output.print(_answer_as_json(message) if self._json else requests.format_answer(message))
 
     async def read(self, node: Node) -> None:
         """Read requests until standard input ends."""

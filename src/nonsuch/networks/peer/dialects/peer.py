@@ -134,7 +134,7 @@ class DialectPeer(BasePeer):
         """Make the next block if that is possible, and answer the heartbeats that have waited."""
         self._make_block_or_search()
         for session in self._third_party.take_ready():
-            self.send(session.number, self._state_answer(session))
+            self.send(session.number, self._heartbeat_answer(session))
 
     # Connections.
 
@@ -192,7 +192,7 @@ class DialectPeer(BasePeer):
         if session.shown_tip is None and not isinstance(message, messages.Heartbeat):
             session.is_client = True
         if session.late_request is not None:  # The answers must keep their order.
-            self._answer_late(session)
+            self._answer_postponed(session)
             self.charge(session, REFUSAL_COST, TOO_FAST)
         if session.number not in self.sessions:
             return  # That was one error too many.
@@ -200,12 +200,12 @@ class DialectPeer(BasePeer):
             self._answer_request(session, message)
         elif isinstance(message, messages.GetProof | messages.UpdateProof):
             session.late_request = message
-            self.at(self.now + LATE_SECONDS, partial(self._answer_late, session), key=session)
+            self.at(self.now + LATE_SECONDS, partial(self._answer_postponed, session), key=session)
         else:
             self._refuse_request(session, message)
             self.charge(session, REFUSAL_COST, TOO_FAST)
 
-    def _answer_late(self, session: PeerSession) -> None:
+    def _answer_postponed(self, session: PeerSession) -> None:
         self.cancel(session)
         message, session.late_request = session.late_request, None
         self._answer_request(session, message)
@@ -229,7 +229,7 @@ class DialectPeer(BasePeer):
 
     def _answer_request(self, session: PeerSession, message: object) -> None:
         if self._third_party.release(session):  # The answers must keep their order.
-            self.send(session.number, self._state_answer(session))
+            self.send(session.number, self._heartbeat_answer(session))
         answer = self._carry_out_request(session, message)
         if answer is not None:
             self.send(session.number, answer)
@@ -242,7 +242,7 @@ class DialectPeer(BasePeer):
         match message:
             case messages.KEEPS_TIMES if self._dialect != TEXT and self._is_peer(session):
                 return messages.Verdict(True)
-            case messages.Transaction(text=text) if self._is_earlier_release(session):
+            case messages.Transaction(text=text) if self._may_be_old_version(session):
                 return messages.Verdict(self._ledger.learn_text(text, session.address))
             case messages.Transaction() | messages.Unacceptable():
                 verdict = self._submit_transaction(message, session)
@@ -257,7 +257,7 @@ class DialectPeer(BasePeer):
             case messages.GetChain():
                 return messages.Chain(self.chain.shown)
             case messages.Heartbeat():
-                return None if self._try_postpone(session) else self._state_answer(session)
+                return None if self._try_postpone(session) else self._heartbeat_answer(session)
             case messages.CloseConnection():
                 self._on_close_request(session)
                 return None
@@ -268,7 +268,7 @@ class DialectPeer(BasePeer):
         """Whether a caller has begun with a heartbeat, as peers do."""
         return not caller.is_client and caller is not self._user
 
-    def _is_earlier_release(self, caller: PeerSession) -> bool:
+    def _may_be_old_version(self, caller: PeerSession) -> bool:
         """Whether a caller may be a neighbour that forwards transactions without their times."""
         return self._is_peer(caller) and any(peer.keeps_times is False for peer in self.peers())
 
@@ -304,7 +304,7 @@ class DialectPeer(BasePeer):
             self._ask_for_state(neighbour)
         return self._third_party.postpone(session)
 
-    def _state_answer(self, session: PeerSession) -> messages.HeartbeatAnswer:
+    def _heartbeat_answer(self, session: PeerSession) -> messages.HeartbeatAnswer:
         """What waits, and the chain if this connection has not been sent it yet.
 
         Our own user sees all that waits, and others what fits into a block. A caller that may be a
@@ -355,7 +355,7 @@ class DialectPeer(BasePeer):
             case messages.Chain(blocks=chain):
                 self._on_chain(session, chain)
             case messages.Verdict(accepted=accepted):
-                if self._is_release_unknown(session):
+                if self._is_version_unknown(session):
                     session.keeps_times = accepted
             case _:
                 raise RemoteProtocolError(f"{type(message).__name__} was not asked for")
@@ -366,7 +366,7 @@ class DialectPeer(BasePeer):
             self.send(session.number, request)
 
     def _next_request(self, neighbour: PeerSession) -> messages.Request | messages.Relayed | None:
-        if self._is_release_unknown(neighbour):
+        if self._is_version_unknown(neighbour):
             return messages.KEEPS_TIMES
         # Third-party neighbours are sent transactions only if this peer cannot make blocks.
         hands_over = self._dialect == TEXT and not self._can_make_blocks()
@@ -374,7 +374,7 @@ class DialectPeer(BasePeer):
             return self._third_party.next_for(neighbour, self.waiting)
         return None
 
-    def _is_release_unknown(self, neighbour: PeerSession) -> bool:
+    def _is_version_unknown(self, neighbour: PeerSession) -> bool:
         """Whether one of our peers must still answer `KEEPS_TIMES`."""
         return self._dialect != TEXT and neighbour.nonsuch and neighbour.keeps_times is None
 
@@ -384,7 +384,7 @@ class DialectPeer(BasePeer):
         return self.settings.mines or self._proofs.has_miner or awaits
 
     def _on_mempool(self, session: PeerSession, mempool: Iterable[messages.Entry]) -> None:
-        if self._is_release_unknown(session):
+        if self._is_version_unknown(session):
             return  # Its next heartbeat shows the mempool again.
         for entry in mempool:
             if session.keeps_times is False:

@@ -22,15 +22,8 @@ import pickle
 from collections.abc import Callable, Iterator
 
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.peer.dialects import messages
-from nonsuch.networks.peer.dialects.plain_blocks import (
-    NESTING_MAX,
-    VALUES_MAX,
-    block_as_dict,
-    chain_of_text,
-    chain_text,
-    heartbeat_of,
-)
+from nonsuch.networks.peer.dialects import messages, plain_blocks
+from nonsuch.networks.peer.dialects.plain_blocks import NESTING_MAX, VALUES_MAX, block_as_dict
 from nonsuch.networks.peer.dialects.wires import ClientWire, DialectWire
 from nonsuch.networks.peer.encoding_cache import EncodedOnce
 from nonsuch.protocols.service_detection import PEER
@@ -120,7 +113,7 @@ def _to_pickle(value: object) -> bytes:
 
 
 _pickled_chain: EncodedOnce[tuple[messages.Block, ...]] = EncodedOnce(
-    lambda blocks: _to_pickle(chain_text(blocks))
+    lambda blocks: _to_pickle(plain_blocks.chain_text(blocks))
 )
 
 
@@ -131,9 +124,9 @@ def _parse_answer(value: object, request: messages.Request | messages.Relayed) -
         case messages.UpdateProof():
             return messages.Reward(_expect_word(_REWARDS, value))
         case messages.GetChain():
-            return messages.Chain(chain_of_text(_expect_text(value)))
+            return messages.Chain(plain_blocks.chain_of_text(_expect_text(value)))
         case messages.Heartbeat():
-            return heartbeat_of(value)
+            return plain_blocks.heartbeat_of(value)
         case _:
             return messages.Verdict(_expect_word(_VERDICTS, value))
 

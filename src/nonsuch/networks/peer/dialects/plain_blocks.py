@@ -22,18 +22,8 @@ import msgspec
 from msgspec import Meta
 
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.peer.dialects.messages import (
-    BLOCK_TRANSACTIONS_MAX,
-    BLOCKS_MAX,
-    MEMPOOL_MAX,
-    NUMBER_MAX,
-    TEXT_CHARACTERS_MAX,
-    Block,
-    Entry,
-    HeartbeatAnswer,
-    Number,
-    Text,
-)
+from nonsuch.networks.peer.dialects import messages
+from nonsuch.networks.peer.dialects.messages import TEXT_CHARACTERS_MAX, Block, HeartbeatAnswer
 
 NESTING_MAX = 8
 """Most levels of nesting. A transaction in a block in a chain in an answer is at level four."""
@@ -48,15 +38,15 @@ QUOTED_CHARACTERS_MAX = 10 * TEXT_CHARACTERS_MAX
 class _PlainBlock(msgspec.Struct, rename="camel"):
     """A block as its dict shows it."""
 
-    index: Number
-    timestamp: Text
+    index: messages.Number
+    timestamp: messages.Text
     # `str`, not `Text`: msgspec 0.23 confuses the bounds of `Text` with the length of the pair.
     transaction: Annotated[
-        tuple[str | tuple[str, str], ...], Meta(max_length=BLOCK_TRANSACTIONS_MAX)
+        tuple[str | tuple[str, str], ...], Meta(max_length=messages.BLOCK_TRANSACTIONS_MAX)
     ]
-    proof: Number
-    previous_hash: Text
-    current_hash: Text | None
+    proof: messages.Number
+    previous_hash: messages.Text
+    current_hash: messages.Text | None
 
     def block(self) -> Block:
         """The block. Raises `RemoteProtocolError` if a text is too long or a time is missing."""
@@ -74,8 +64,8 @@ class _PlainBlock(msgspec.Struct, rename="camel"):
         return Block(self.index, self.timestamp, texts, self.proof, *links, times)
 
 
-_Chain = Annotated[tuple[_PlainBlock, ...], Meta(max_length=BLOCKS_MAX)]
-_Mempool = Annotated[tuple[Entry, ...], Meta(max_length=MEMPOOL_MAX)]
+_Chain = Annotated[tuple[_PlainBlock, ...], Meta(max_length=messages.BLOCKS_MAX)]
+_Mempool = Annotated[tuple[messages.Entry, ...], Meta(max_length=messages.MEMPOOL_MAX)]
 _Heartbeat = tuple[_Mempool, _Chain | None, bool]
 
 
@@ -190,7 +180,7 @@ _SHORT = {
     r"\r": "\r",
     r"\t": "\t",
 }
-_DIGITS_MAX = len(str(NUMBER_MAX))
+_DIGITS_MAX = len(str(messages.NUMBER_MAX))
 
 
 class _LiteralParser:
@@ -257,7 +247,7 @@ class _LiteralParser:
 
 
 def _parse_number(token: str) -> int:
-    if len(token) > _DIGITS_MAX or int(token) > NUMBER_MAX:
+    if len(token) > _DIGITS_MAX or int(token) > messages.NUMBER_MAX:
         raise RemoteProtocolError("invalid list: a number has more than 64 bits")
     return int(token)
 

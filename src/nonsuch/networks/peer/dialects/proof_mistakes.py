@@ -61,11 +61,11 @@ def explain_proofs(pairs: Iterable[tuple[int, int]]) -> str:
     invalid = [(old, new) for old, new in last if old != new and not proves(old, new)]
     if len(invalid) == 1:
         return _explain_single_proof(*invalid[0])
-    mistake = mistake_in_work([_proof_attempt(*pair) for pair in invalid], PEER_TARGET)
+    mistake = mistake_in_work([_formula_variants(*pair) for pair in invalid], PEER_TARGET)
     return f"The proofs are valid only {mistake}" if mistake else ""
 
 
-def _proof_attempt(previous: int, proof: int) -> Attempt:
+def _formula_variants(previous: int, proof: int) -> Attempt:
     variants = {
         mistake: str(formula(previous, proof)).encode() for mistake, formula in FORMULAS.items()
     }
@@ -73,7 +73,7 @@ def _proof_attempt(previous: int, proof: int) -> Attempt:
 
 
 def _explain_single_proof(previous: int, proof: int) -> str:
-    digests, puzzle = _proof_attempt(previous, proof).digests(), peer(previous)
+    digests, puzzle = _formula_variants(previous, proof).digests(), peer(previous)
     fitting = [
         mistake
         for mistake in FORMULAS

@@ -22,14 +22,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable
 
-from nonsuch.networks.peer.dialects.messages import (
-    Block,
-    Entry,
-    GetProof,
-    Relayed,
-    Transaction,
-    parse_request,
-)
+from nonsuch.networks.peer.dialects import messages
 from nonsuch.networks.peer.dialects.transaction_identity import key_of
 from nonsuch.networks.peer.shared_state import BasePeer, PeerSession
 from nonsuch.node import LOCAL
@@ -59,11 +52,11 @@ class ThirdPartyPeers:
     def typed_by_user(self, session: PeerSession, request: object) -> str | None:
         """The transaction that a user gave to this peer, if this request proves one."""
         previous, session.last_transaction = session.last_transaction, None
-        if isinstance(request, Transaction):
+        if isinstance(request, messages.Transaction):
             if session.number == LOCAL:
                 return request.text
             session.last_transaction = request.text
-        return previous if isinstance(request, GetProof) else None
+        return previous if isinstance(request, messages.GetProof) else None
 
     def share(self, texts: Iterable[str]) -> None:
         """Send these transactions to third-party neighbours too, as if a user had typed them."""
@@ -75,8 +68,8 @@ class ThirdPartyPeers:
         self._sent_keys.pop(neighbour, None)
 
     def next_for(
-        self, session: PeerSession, waiting: Iterable[Entry]
-    ) -> Transaction | Relayed | None:
+        self, session: PeerSession, waiting: Iterable[messages.Entry]
+    ) -> messages.Transaction | messages.Relayed | None:
         """The next waiting transaction to send to a neighbour."""
         sent_keys = self._sent_keys.setdefault(session.known_address, set())
         for text, time in waiting:
@@ -85,15 +78,15 @@ class ThirdPartyPeers:
                 continue
             sent_keys.add(key)
             if session.keeps_times:
-                return Relayed(text, time)
-            request = parse_request(text)
-            if isinstance(request, Transaction):
+                return messages.Relayed(text, time)
+            request = messages.parse_request(text)
+            if isinstance(request, messages.Transaction):
                 return request
         return None
 
     # The chains of neighbours.
 
-    def begin_reading(self, tip: Block, *, is_new: bool) -> list[PeerSession]:
+    def begin_reading(self, tip: messages.Block, *, is_new: bool) -> list[PeerSession]:
         """Begin to read the neighbours that may have another last block than `tip`.
 
         Returns those that must be asked. For a new caller, lost neighbours are called at once: the
@@ -125,11 +118,11 @@ class ThirdPartyPeers:
         """Let a caller's heartbeat wait, unless all neighbours are read."""
         if self._unread:
             self._callers[session.number] = session
-            if self._peer.planned_at(self._give_up_reading) == math.inf:
-                self._peer.at(self._peer.now + WAIT_SECONDS, self._give_up_reading)
+            if self._peer.planned_at(self._give_up_on_unread_peers) == math.inf:
+                self._peer.at(self._peer.now + WAIT_SECONDS, self._give_up_on_unread_peers)
         return bool(self._unread)
 
-    def _give_up_reading(self) -> None:
+    def _give_up_on_unread_peers(self) -> None:
         self._unread.clear()
 
     def release(self, session: PeerSession) -> bool:
@@ -140,6 +133,6 @@ class ThirdPartyPeers:
         """The callers whose heartbeats can be answered now."""
         if self._unread:
             return ()
-        self._peer.cancel(self._give_up_reading)
+        self._peer.cancel(self._give_up_on_unread_peers)
         ready, self._callers = self._callers, {}
         return ready.values()

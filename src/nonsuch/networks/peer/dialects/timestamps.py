@@ -66,9 +66,8 @@ class Timestamps:
         """The date for something that happens now or `at` another time, plus `steps` of `STEP`."""
         here = self._peer.origin_seconds
         when = self._peer.now if at is None else at
-        return self._format_date(
-            when + (here if self._there is None else min(here, self._there)), steps * STEP
-        )
+        origin = here if self._there is None else min(here, self._there)
+        return self._format_date(when + origin, steps * STEP)
 
     def of_block(self, entries: Iterable[Entry]) -> str:
         """The date for a block that is made now with these transactions."""

@@ -10,13 +10,7 @@ from collections import deque
 from collections.abc import Iterator
 
 from nonsuch.errors import LocalError, RemoteProtocolError
-from nonsuch.networks.peer.dialects.messages import (
-    Answer,
-    CloseConnection,
-    Relayed,
-    Request,
-    request_text,
-)
+from nonsuch.networks.peer.dialects import messages
 
 UNANSWERED_MAX = 16
 """Requests that may wait for answers. A client should send them one by one."""
@@ -59,7 +53,7 @@ class ClientWire(DialectWire):
 
     def __init__(self) -> None:
         super().__init__()
-        self._unanswered: deque[Request | Relayed] = deque()
+        self._unanswered: deque[messages.Request | messages.Relayed] = deque()
         self._has_left = False
 
     def encode(self, message: object) -> bytes:
@@ -68,13 +62,13 @@ class ClientWire(DialectWire):
         Raises `LocalError` if the peer would read it as another request, or if `UNANSWERED_MAX`
         requests already wait for answers.
         """
-        if not isinstance(message, Request):
+        if not isinstance(message, messages.Request):
             return b""
-        return self._note_request(message, self._encode_request(request_text(message)))
+        return self._note_request(message, self._encode_request(messages.request_text(message)))
 
-    def _note_request(self, message: Request | Relayed, written: bytes) -> bytes:
+    def _note_request(self, message: messages.Request | messages.Relayed, written: bytes) -> bytes:
         """Remember that a request waits for its answer. Returns `written`, its bytes."""
-        if isinstance(message, CloseConnection):
+        if isinstance(message, messages.CloseConnection):
             self._has_left = True
         elif len(self._unanswered) >= UNANSWERED_MAX:
             raise LocalError(f"{UNANSWERED_MAX} requests already wait for their answers")
@@ -98,6 +92,6 @@ class ClientWire(DialectWire):
     def _encode_request(self, text: str) -> bytes:
         raise NotImplementedError
 
-    def _take_answer(self, request: Request | Relayed) -> Answer | None:
+    def _take_answer(self, request: messages.Request | messages.Relayed) -> messages.Answer | None:
         """Take the answer to a request out of the buffer; None if it is not complete."""
         raise NotImplementedError

@@ -22,16 +22,8 @@ import math
 import random
 from collections.abc import Iterator, Sequence
 
-from nonsuch.networks.peer import messages
-from nonsuch.networks.peer.block import (
-    HEADER_BYTES,
-    ID_BYTES,
-    BlockForm,
-    Header,
-    Template,
-    Transaction,
-    target_of_bits,
-)
+from nonsuch.networks.peer import block, messages
+from nonsuch.networks.peer.block import BlockForm, Header, Transaction
 from nonsuch.node import Core, Effect, Event, Send, Started
 from nonsuch.scenarios.cores import TamperingCore
 from nonsuch.work.puzzle import Puzzle
@@ -80,7 +72,7 @@ class PeerCheat(TamperingCore):
             case "starves", messages.Blocks():
                 return []
             case "boasts", messages.Heartbeat() as beat:
-                tip = self._rng.randbytes(ID_BYTES)
+                tip = self._rng.randbytes(block.ID_BYTES)
                 more = messages.Heartbeat(beat.height, b"\xff" * 16, tip, beat.waiting, beat.digest)
                 return [Send(send.peer, more)]
             case "floods", messages.Heartbeat():
@@ -102,15 +94,15 @@ class PeerCheat(TamperingCore):
         if self._kind == "forges":
             return BlockForm(form.header, form.transactions[::-1])
         nonce = self._rng.randbytes(8)
-        return BlockForm(form.header[: HEADER_BYTES - 8] + nonce, form.transactions)
+        return BlockForm(form.header[: block.HEADER_BYTES - 8] + nonce, form.transactions)
 
 
 @functools.lru_cache
 def _rival_block(form: BlockForm) -> BlockForm:
     """The same block, one second later; or the block itself if none is found."""
     header = Header(form.header)
-    template = Template(header.parent, form.transactions, header.timestamp + 1, header.bits)
-    nonce = next(_valid_nonces(template.puzzle, target_of_bits(header.bits)), None)
+    template = block.Template(header.parent, form.transactions, header.timestamp + 1, header.bits)
+    nonce = next(_valid_nonces(template.puzzle, block.target_of_bits(header.bits)), None)
     variant = header if nonce is None else template.header(nonce)
     return BlockForm(variant.data, form.transactions)
 

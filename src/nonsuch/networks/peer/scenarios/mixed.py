@@ -131,7 +131,7 @@ class MixedPeerScenario(Scenario[MixedPeerStory]):
         self.end_faults((*self._theirs, *self._ours, *self._clients, *self._miners))
         world.run(world.seconds + RESTORED_SECONDS)
         self._check_nothing_lost()
-        self._due = self._accepted_counts(*self._ours)
+        self._due = self._accepted_payments(*self._ours)
         for number in range(ROUNDS_MAX):
             until = world.seconds + ROUND_SECONDS * (1 + number / 2)
             while not self._have_same_chain() and world.seconds < until:
@@ -144,8 +144,8 @@ class MixedPeerScenario(Scenario[MixedPeerStory]):
         else:
             raise Broken(f"the peers do not agree: {self.progress()}")
         self._check_final_chain()
-        height = len(self._block_contents(self._ours[0])) - 1
-        accepted = self._accepted_counts(*self._ours).total()
+        height = len(self._payments_by_block(self._ours[0])) - 1
+        accepted = self._accepted_payments(*self._ours).total()
         shares = self._race_miners()
         return MixedPeerStory(*self.story_fields(), self._dialect, height, accepted, shares)
 
@@ -319,16 +319,16 @@ class MixedPeerScenario(Scenario[MixedPeerStory]):
             own_seconds = pause + proof / HASH_RATE
         fair = chances([proof / self._rates[name] for name in programs], own_seconds)
         world.run(world.seconds + REWARDED_SECONDS)
-        first = {name: self._rewarded_at(name, begun, proof) for name in programs}
+        first = {name: self._reward_time(name, begun, proof) for name in programs}
         winner = min(first, key=first.__getitem__)
         return (winner if first[winner] < math.inf else peer), fair
 
     def _await_block(self, peer: str, client: str) -> None:
-        height = len(self._block_contents(peer))
+        height = len(self._payments_by_block(peer))
         for _ in range(5):
             self._send_transaction(client)
         self.wait_until(
-            lambda: len(self._block_contents(peer)) > height,
+            lambda: len(self._payments_by_block(peer)) > height,
             ROUND_SECONDS,
             f"{peer} makes no block of five transactions",
         )
@@ -340,7 +340,7 @@ class MixedPeerScenario(Scenario[MixedPeerStory]):
         assert isinstance(core, ThirdPartyTextPeer)
         return core.last_proof
 
-    def _rewarded_at(self, miner: str, begun: float, proof: int) -> float:
+    def _reward_time(self, miner: str, begun: float, proof: int) -> float:
         rewards = self.world.core_of(miner, ThirdPartyMiner).rewards
         return min((at for at, paid in rewards if at > begun and paid == proof), default=math.inf)
 
@@ -354,21 +354,21 @@ class MixedPeerScenario(Scenario[MixedPeerStory]):
             if self.world.in_touch(name) and len(peer.waiting) >= BLOCK_TRANSACTIONS:
                 yield f"{stays}, although transactions wait"
             for other in peer.links:
-                is_longer = len(self._block_contents(other)) > len(peer.chain.blocks)
+                is_longer = len(self._payments_by_block(other)) > len(peer.chain.blocks)
                 if is_longer and self.world.in_touch(name, other):
                     yield f"{stays}, behind {other}"
 
-    def _block_contents(self, name: str) -> list[tuple[str, ...]]:
+    def _payments_by_block(self, name: str) -> list[tuple[str, ...]]:
         core = self.world.core(name)
         if isinstance(core, DialectPeer):
             return [block.transactions for block in core.chain.blocks]
         assert isinstance(core, ThirdPartyTextPeer | ThirdPartyPicklePeer)
         return core.contents
 
-    def _confirmed_counts(self, name: str) -> Counter[str]:
-        return Counter(text for block in self._block_contents(name) for text in block)
+    def _payments_in_chain(self, name: str) -> Counter[str]:
+        return Counter(text for block in self._payments_by_block(name) for text in block)
 
-    def _accepted_counts(self, *peers: str) -> Counter[str]:
+    def _accepted_payments(self, *peers: str) -> Counter[str]:
         """How often these peers have answered `Accepted` to each transaction of a client."""
         return Counter(
             text
@@ -380,28 +380,28 @@ class MixedPeerScenario(Scenario[MixedPeerStory]):
     def _check_nothing_lost(self) -> None:
         for name in self._ours:
             waiting = self.world.core_of(name, DialectPeer).waiting
-            held = self._confirmed_counts(name) + Counter(text for text, _ in waiting)
-            for text, count in self._accepted_counts(name).items():
+            held = self._payments_in_chain(name) + Counter(text for text, _ in waiting)
+            for text, count in self._accepted_payments(name).items():
                 if held[text] < count:
                     raise Broken(f"{name} has accepted {text} {count} times, and kept {held[text]}")
 
     def _have_same_chain(self) -> bool:
-        first, *others = (self._block_contents(name) for name in (*self._ours, *self._theirs))
+        first, *others = (self._payments_by_block(name) for name in (*self._ours, *self._theirs))
         if any(other != first for other in others):
             return False
-        return self._confirmed_counts(self._ours[0]) >= self._due
+        return self._payments_in_chain(self._ours[0]) >= self._due
 
     def progress(self) -> str:
         """See `Scenario`."""
-        stands = {name: len(self._block_contents(name)) for name in (*self._ours, *self._theirs)}
-        missing = sorted(self._due - self._confirmed_counts(self._ours[0]))
+        stands = {name: len(self._payments_by_block(name)) for name in (*self._ours, *self._theirs)}
+        missing = sorted(self._due - self._payments_in_chain(self._ours[0]))
         return f"{stands}, missing: {missing[:10]}"
 
     def _check_final_chain(self) -> None:
         self._check_nothing_lost()
         chain = self.world.core_of(self._ours[0], DialectPeer).chain.blocks
-        count = self._confirmed_counts(self._ours[0])
-        for text in self._accepted_counts(*self._ours):
+        count = self._payments_in_chain(self._ours[0])
+        for text in self._accepted_payments(*self._ours):
             # A crash may lose the answer to a transaction that the peer has kept.
             if count[text] > (1 if self._dialect == TEXT else self._sent[text]):
                 raise Broken(f"{text} was accepted, and is in the chain {count[text]} times")

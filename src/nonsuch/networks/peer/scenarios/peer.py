@@ -244,10 +244,8 @@ class PeerScenario(Scenario[PeerStory]):
             if key in accepted or not (key in ledger.waiting or ledger.is_confirmed(key)):
                 raise Broken(f"{name}'s transaction was accepted, but is lost")
             accepted.append(key)
-        for node, misnamed in [
-            *self.facts_of(facts.NeighbourMisnamed),
-            *self.facts_of(facts.SameId),
-        ]:
+        conflicts = [*self.facts_of(facts.NeighbourMisnamed), *self.facts_of(facts.SameId)]
+        for node, misnamed in conflicts:
             raise Broken(f"{node} calls a correct ID wrong: {misnamed}")
         for node, dropped in self.facts_of(facts.PeerDropped):
             are_honest = {node, dropped.address} <= set(self._honest)

@@ -61,10 +61,10 @@ class BlockDict(TypedDict):
 @functools.cache
 def next_proof(previous: int) -> int:
     """The number that every third-party miner finds after `previous`, counting up from 0."""
-    return next(number for number in itertools.count() if _proves(previous, number))
+    return next(number for number in itertools.count() if _is_valid_proof(previous, number))
 
 
-def _proves(previous: int, proof: int) -> bool:
+def _is_valid_proof(previous: int, proof: int) -> bool:
     return _sha256(str(proof**2 - previous**2)).startswith("00")
 
 
@@ -72,7 +72,7 @@ def _sha256(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()
 
 
-def _whole_hash(block: BlockDict) -> str:
+def _hash_block_json(block: BlockDict) -> str:
     return _sha256(json.dumps(block, sort_keys=True))
 
 
@@ -238,8 +238,8 @@ class ThirdPartyTextPeer(_Peer):
         request = data.decode()
         before, self._last[peer] = self._last.get(peer, ""), request
         answer = self._answer_request(request, before)
-        if len(self._mempool) >= MEMPOOL_MAX and _proves(self.last_proof, self._proof):
-            self._add_block(self._proof, _whole_hash(self.chain[-1]))
+        if len(self._mempool) >= MEMPOOL_MAX and _is_valid_proof(self.last_proof, self._proof):
+            self._add_block(self._proof, _hash_block_json(self.chain[-1]))
         return answer.encode()
 
     def _answer_request(self, request: str, before: str) -> str:
@@ -256,7 +256,7 @@ class ThirdPartyTextPeer(_Peer):
                 return str(self.last_proof)
             case "up":
                 proof = int(request.split("|")[1])
-                if not _proves(self.last_proof, proof):
+                if not _is_valid_proof(self.last_proof, proof):
                     return "No reward"
                 self._proof = proof
                 return "Reward"
@@ -334,9 +334,9 @@ class ThirdPartyPicklePeer(_Peer):
         self.at(self.now + PICKLE_MINE_SECONDS, self._on_mining_timer)
         for request in self._repeated:
             self._answer_request(request)
-        self._add_block_if_full(next_proof(self.last_proof))
+        self._mine_if_mempool_full(next_proof(self.last_proof))
 
-    def _add_block_if_full(self, proof: int) -> None:
+    def _mine_if_mempool_full(self, proof: int) -> None:
         if len(self._mempool) == MEMPOOL_MAX:
             self._add_block(proof, str(self.chain[-1]["currentHash"]))
 
@@ -356,9 +356,9 @@ class ThirdPartyPicklePeer(_Peer):
                 return self.last_proof
             case "up":
                 proof = int(request.split("|")[1])
-                if not _proves(self.last_proof, proof):
+                if not _is_valid_proof(self.last_proof, proof):
                     return "No Reward"
-                self._add_block_if_full(proof)
+                self._mine_if_mempool_full(proof)
                 return "Reward"
             case "hb":
                 return self._heartbeat_answer()

@@ -62,27 +62,27 @@ class PeerPart(ChainPart):
     # Mempools, and the user's transactions.
 
     def _on_transaction_accepted(self, now: Observation, fact: facts.TransactionAccepted) -> None:
-        self._show_arrival(now, fact.peer, "message")
+        self._animate_arrival(now, fact.peer, "message")
         # Old recordings have no keys, and do not say what a block leaves in a mempool.
         if fact.key or now.node in self.mempools.rows:
             self._set_mempool_size(now.node, fact.waiting)
         is_own = fact.from_client if self._board.about.row.reporter else fact.sender == SENDER
         if is_own and fact.key and fact.key not in self._keys:
             self._keys[fact.key] = None
-            self._start_trail(now, fact.key, fact.content)
+            self._track_payment(now, fact.key, fact.content)
         if trail := self._trails.get(fact.key):
             trail.arrive(now.node)
             self._have_trails_changed = True
             if fact.from_client:
-                self._announce(now, trail, f"waits in the mempool of {now.node}.")
+                self._announce_payment(now, trail, f"waits in the mempool of {now.node}.")
 
     def _on_transaction_refused(self, now: Observation, fact: facts.TransactionRefused) -> None:
         if self._board.about.row.reporter or fact.sender == SENDER:
             why = f"refused by {now.node}: {fact.reason[:REASON_MAX]}."
-            trail = self._start_trail(now, f"refused {self._sent}", fact.content, f"It was {why}")
-            self._announce(now, trail, f"was {why}", "bad")
+            trail = self._track_payment(now, f"refused {self._sent}", fact.content, f"It was {why}")
+            self._announce_payment(now, trail, f"was {why}", "bad")
 
-    def _start_trail(self, now: Observation, key: str, content: str, refusal: str = "") -> Trail:
+    def _track_payment(self, now: Observation, key: str, content: str, refusal: str = "") -> Trail:
         self._sent += 1
         self._trails[key] = trail = Trail(self._sent, content[:TEXT_MAX], now.at, refusal)
         self._have_trails_changed = True
@@ -97,7 +97,9 @@ class PeerPart(ChainPart):
         for trail in filter(None, map(self._trails.get, keys)):
             self._have_trails_changed = True
             if trail.include(block):
-                self._announce(now, trail, f"is in block {block.height:,} of {now.node}.", "good")
+                self._announce_payment(
+                    now, trail, f"is in block {block.height:,} of {now.node}.", "good"
+                )
 
     def _on_tip_moved(self, now: Observation, fact: facts.TipMoved) -> None:
         self._set_mempool_size(now.node, fact.waiting)
@@ -108,7 +110,9 @@ class PeerPart(ChainPart):
         for trail in self._trails.values():
             if left := trail.move(now.node, fact.tip, self.blocks.rows):
                 why = f"block {left.height:,} has left its chain"
-                self._announce(now, trail, f"is back in the mempool of {now.node}: {why}.", "bad")
+                self._announce_payment(
+                    now, trail, f"is back in the mempool of {now.node}: {why}.", "bad"
+                )
             if not fact.waiting and trail.locations.get(now.node) == MEMPOOL:
                 del trail.locations[now.node]  # The peer has crashed before it was on disk.
 
@@ -117,7 +121,9 @@ class PeerPart(ChainPart):
         row.waiting = waiting
         self.mempools.put(node, row)
 
-    def _announce(self, now: Observation, trail: Trail, after: str, kind: Kind = "info") -> None:
+    def _announce_payment(
+        self, now: Observation, trail: Trail, after: str, kind: Kind = "info"
+    ) -> None:
         text = f"Your transaction {trail.number:,} {after}"
         self._board.notify(now.at, now.node, text, kind, Weight.NOTABLE)
 

@@ -65,7 +65,7 @@ class Trail:
 
         Returns the block that the transaction has left for the mempool, for the first such peer.
         """
-        location, before = self._locate_from_tip(tip, blocks), self.locations.get(node, MEMPOOL)
+        location, before = self._locate_transaction(tip, blocks), self.locations.get(node, MEMPOOL)
         if location is None or location == before:
             return None
         self.locations[node] = location
@@ -76,7 +76,7 @@ class Trail:
         self._steps.append(self._state)
         return self._blocks.get(before)
 
-    def _locate_from_tip(self, tip: str, blocks: Mapping[str, Block]) -> str | None:
+    def _locate_transaction(self, tip: str, blocks: Mapping[str, Block]) -> str | None:
         """The location of the transaction for a peer with this tip; None if a block is unknown."""
         if not self._blocks:
             return MEMPOOL
