@@ -35,7 +35,5 @@ def menu() -> dict[str, dict[str, str]]:
         network.load(network.simulated, type)
         network.load(network.picture, type)
         networks[name] = network.load(network.plan, Plan).title
-    return {
-        "network": networks,
-        "study": {name: experiment.question for name, experiment in built_in().items()},
-    }
+    studies = {name: experiment.question for name, experiment in built_in().items()}
+    return {"network": networks, "study": studies}

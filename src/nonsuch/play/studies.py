@@ -43,9 +43,8 @@ def launch_study(name: str, query: Mapping[str, str], user_file: Path | None) ->
     jobs = [PointJob(experiment, point) for point in points_of(experiment, values)]
     seed, precision = parse_number(settings["seed"].value, "seed"), settings["precision"].value
     unit = experiment.measures[0].unit
-    study = Study(
-        jobs, parse_quantity(precision, "precision", unit) if precision else ANY_PRECISION, seed
-    )
+    half_width = parse_quantity(precision, "precision", unit) if precision else ANY_PRECISION
+    study = Study(jobs, half_width, seed)
     fleet = StudyFleet(name if user_file is None else user_file.name, jobs, seed)
 
     async def run() -> None:

@@ -1,7 +1,7 @@
 """What stands in for the dashboard's server in a browser's web worker (`page/worker.js`).
 
 A tab shows one network or study at a time. The page calls the methods of `Tab`; those that are
-awaited answer with the JSON of an `TabResponse`.
+awaited answer with the JSON of a `TabResponse`.
 
 The worker sends SIGINT to code that does not return after a click on Stop. So an endless loop ends
 with the number of its line, and Python need not be loaded again.
@@ -56,7 +56,7 @@ class Tab:
 
     async def start(self, query: str, file: str = "", code: str = "") -> str:
         """Show what an address's query asks for. `file` is the name for the editor's `code`."""
-        return await _respond(self._launch(query, file, code))
+        return await _json_reply(self._launch(query, file, code))
 
     async def _launch(self, query: str, file: str, code: str) -> TabResponse:
         await self.close()
@@ -94,7 +94,7 @@ class Tab:
             await show.run()
             return TabResponse(HTTPStatus.OK, "")
 
-        self._ended(await _respond(played()))
+        self._ended(await _json_reply(played()))
 
     async def stop(self) -> str:
         """Let no more time pass. The picture stays."""
@@ -134,7 +134,7 @@ class Tab:
 
     async def post(self, path: str, body: str) -> str:
         """Carry out the request of a button."""
-        return await _respond(self._perform_action(unquote(path), body.encode(errors="replace")))
+        return await _json_reply(self._perform_action(unquote(path), body.encode(errors="replace")))
 
     async def _perform_action(self, path: str, body: bytes) -> TabResponse:
         if self._launched is None:
@@ -170,7 +170,7 @@ async def _await_interruptibly(work: Awaitable[TabResponse]) -> TabResponse:
     return await work
 
 
-async def _respond(work: Awaitable[TabResponse]) -> str:
+async def _json_reply(work: Awaitable[TabResponse]) -> str:
     """Nothing may escape: there is no terminal that would show it."""
     try:
         answer = await _await_interruptibly(work)

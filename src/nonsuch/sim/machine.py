@@ -136,10 +136,10 @@ class Machine:
 
     def stop_soon(self) -> None:
         """Stop the core in an orderly way, after all that is due now."""
-        stop = partial(self.when_awake, partial(self._stop_core, self.life))
+        stop = partial(self.when_awake, partial(self._shut_down_node, self.life))
         self.world.call_at(self.world.microseconds, stop)
 
-    def _stop_core(self, life: int) -> None:
+    def _shut_down_node(self, life: int) -> None:
         if not self.up or self.life != life:
             return
         self.handle(node.Stopping())

@@ -134,10 +134,10 @@ class Network:
     def crash(self, name: str, *, silent: bool) -> None:
         """Kill the process: its system hangs up for it. With `silent`, the power fails instead."""
         for end in self._shut_down_host(name, "dark" if silent else "down"):
-            self._on_end_crashed(end)
+            self._notify_peer_of_crash(end)
             self._remove_end(end)
 
-    def _on_end_crashed(self, end: End) -> None:
+    def _notify_peer_of_crash(self, end: End) -> None:
         """Notify the other end now, or later if the power of this end's machine has failed."""
         if end.host.state == "dark":
             end.host.dark.append(end.connection)
@@ -190,12 +190,12 @@ class Network:
             if not message:
                 return
         receiver, conditions, rng = end.other, self.conditions, self._world.rng
-        if self._partitions and self._is_silenced(end, receiver):
+        if self._partitions and self._is_silently_cut(end, receiver):
             receiver.hole = True
         elif conditions.cut and rng.random() < conditions.cut:
             self._reset_connection(end.connection, "connection reset")
         elif receiver.wire is not None:
-            self._call_in_order(receiver, partial(self._on_arrival, receiver, message))
+            self._arrive_in_order(receiver, partial(self._on_arrival, receiver, message))
         elif not (conditions.loss and rng.random() < conditions.loss):
             self._schedule_arrival(receiver, message)
             if conditions.duplication and rng.random() < conditions.duplication:
@@ -264,13 +264,13 @@ class Network:
         # The answer arrives first; messages can only follow it.
         ours.arrives_at = self._random_arrival()
         self._world.call_at(ours.arrives_at, partial(self._on_dial_answered, ours, host.life))
-        self._open_end(theirs)
+        self._notify_connected(theirs)
 
     def _on_dial_answered(self, end: End, life: int) -> None:
         if end.host.life != life:
-            self._on_end_crashed(end)
+            self._notify_peer_of_crash(end)
             self._remove_end(end)
-        elif self._partitions and self._is_silenced(end.other, end):
+        elif self._partitions and self._is_silently_cut(end.other, end):
             # The other end keeps a connection that was never complete, until the network heals.
             end.other.hole = True
             self._remove_end(end)
@@ -278,9 +278,9 @@ class Network:
             self._fail_dial_at(end.host, end.connection.dialled, until, "no answer")
         else:
             end.host.dialling.discard(end.connection.dialled)
-            self._open_end(end)
+            self._notify_connected(end)
 
-    def _open_end(self, end: End) -> None:
+    def _notify_connected(self, end: End) -> None:
         host = end.host
         host.number += 1
         end.number = host.number
@@ -315,7 +315,7 @@ class Network:
     def _random_arrival(self) -> int:
         return self._world.microseconds + self.delay()
 
-    def _call_in_order(self, end: End, arrive: Callable[[], None]) -> None:
+    def _arrive_in_order(self, end: End, arrive: Callable[[], None]) -> None:
         """Call this when a message that is sent now reaches this end: after all earlier ones."""
         end.arrives_at = max(end.arrives_at, self._random_arrival())
         self._world.call_at(end.arrives_at, arrive)
@@ -326,12 +326,12 @@ class Network:
             when = max(receiver.arrives_at, self._random_arrival()) + self.delay()
             self._world.call_at(when, arrive)  # Others may overtake it.
         else:
-            self._call_in_order(receiver, arrive)
+            self._arrive_in_order(receiver, arrive)
 
     def _on_arrival(self, end: End, message: object) -> None:
         if end.gone or end.hole or end.why:
             return
-        if self._partitions and self._is_silenced(end.other, end):
+        if self._partitions and self._is_silently_cut(end.other, end):
             end.hole = True
             return
         garbling, name = self.conditions.garbling, end.host.name
@@ -364,14 +364,14 @@ class Network:
         connection.broken = True
         for end in connection.ends:
             if not end.gone:
-                self._call_in_order(end, partial(self._disconnect_end, end, why))
+                self._arrive_in_order(end, partial(self._disconnect_end, end, why))
 
     def _send_close_notice(self, end: End, why: str) -> None:
         if not end.gone:
-            self._call_in_order(end, partial(self._on_close_notice, end, why))
+            self._arrive_in_order(end, partial(self._on_close_notice, end, why))
 
     def _on_close_notice(self, end: End, why: str) -> None:
-        if self._partitions and self._is_silenced(end.other, end):
+        if self._partitions and self._is_silently_cut(end.other, end):
             end.hole = True
         if not end.hole:
             self._disconnect_end(end, why)
@@ -415,7 +415,7 @@ class Network:
         dialler, listener = (end.host.name for end in connection.ends)
         return partition.stops(dialler, listener) or partition.stops(listener, dialler)
 
-    def _is_silenced(self, sender: End, receiver: End) -> bool:
+    def _is_silently_cut(self, sender: End, receiver: End) -> bool:
         source, target = sender.host.name, receiver.host.name
         return any(cut.silent and cut.stops(source, target) for cut in self._partitions)
 

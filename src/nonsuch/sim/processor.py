@@ -78,15 +78,15 @@ class _RangeScan:
                 return
 
     def _collect_shares(self, start: int, stop: int, limit: Target, until: Target | None) -> None:
-        proofs = [] if until is None else self._admitted_nonces(start, stop, until)
+        proofs = [] if until is None else self._nonces_under_limit(start, stop, until)
         if not proofs:
-            self._shares += self._admitted_nonces(start, stop, limit)
+            self._shares += self._nonces_under_limit(start, stop, limit)
             return
         self.ended = True
         self.stop = proofs[0] + 1
-        self._shares += [*self._admitted_nonces(start, proofs[0], limit), proofs[0]]
+        self._shares += [*self._nonces_under_limit(start, proofs[0], limit), proofs[0]]
 
-    def _admitted_nonces(self, start: int, stop: int, limit: Target) -> list[int]:
+    def _nonces_under_limit(self, start: int, stop: int, limit: Target) -> list[int]:
         return self._ranks.admitted(self._puzzle, start, stop, limit) if start < stop else []
 
 
@@ -210,7 +210,7 @@ class Processor:
             if self.workers is None or rate != task.rate:
                 task.update_progress(self._world.microseconds)
                 task.rate = rate
-                self._plan_next_turn(task)
+                self._schedule_progress(task)
 
     def _rates_by_task(self) -> dict[int, float]:
         if self.workers is None:
@@ -222,7 +222,7 @@ class Processor:
         pairs = zip(self._assigned, self.workers, strict=True)
         return local | {number: rate for number, rate in pairs if number is not None}
 
-    def _plan_next_turn(self, task: _RunningSearch) -> None:
+    def _schedule_progress(self, task: _RunningSearch) -> None:
         task.plan += 1
         if not task.rate:
             return
@@ -230,16 +230,16 @@ class Processor:
         scan = task.scan
         scan.search_up_to(task.start + math.ceil(task.tried + turn * task.rate))
         left = (scan.stop - task.start - task.tried) / task.rate
-        action = self._on_search_ended if left <= turn else self._on_turn_ended
+        action = self._on_search_ended if left <= turn else self._report_progress
         when = self._world.microseconds + max(1, math.ceil(min(left, turn) * SECOND))
         self._world.call_at(when, partial(action, task, task.plan))
 
-    def _on_turn_ended(self, task: _RunningSearch, plan: int) -> None:
+    def _report_progress(self, task: _RunningSearch, plan: int) -> None:
         if task.plan != plan or self._tasks.get(task.number) is not task:
             return
         task.update_progress(self._world.microseconds)
         task.unreported_seconds = 0.0
-        self._plan_next_turn(task)
+        self._schedule_progress(task)
         self._machine.receive(Advanced(task.number, int(task.tried)))
 
     def _on_search_ended(self, task: _RunningSearch, plan: int) -> None:

@@ -20,23 +20,10 @@ from heapq import heappop, heappush
 from itertools import count
 from typing import NamedTuple
 
+from nonsuch import node
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import LocalError
-from nonsuch.node import (
-    Cancel,
-    Connected,
-    Core,
-    Effect,
-    Emit,
-    Event,
-    Persist,
-    Received,
-    Search,
-    Searched,
-    Send,
-    Started,
-    Tick,
-)
+from nonsuch.node import Core, Effect, Event, Searched
 
 __all__ = ["Fault", "SealedWorld"]
 
@@ -105,14 +92,14 @@ class SealedWorld:
         self._order = count(1)
         self._copies: BoundedDict[Hashable, list[float]] = BoundedDict(COPIED_MAX)
         self._cuts: list[Fault] = []
-        numbers = [{node: peer for peer, (node, _) in enumerate(edges, 1)} for edges in links]
+        peers = [{number: peer for peer, (number, _) in enumerate(edges, 1)} for edges in links]
         self._nodes = [
             _SealedNode(
-                make(node),
-                [(neighbour, numbers[neighbour][node], delay) for neighbour, delay in edges],
+                make(number),
+                [(neighbour, peers[neighbour][number], delay) for neighbour, delay in edges],
                 list(records),
             )
-            for node, edges in enumerate(links)
+            for number, edges in enumerate(links)
         ]
         for number in range(len(self._nodes)):
             self._start_node(number)
@@ -142,48 +129,48 @@ class SealedWorld:
         while heap and heap[0][0] <= until:
             self.now, _, number, peer, message = heappop(heap)
             if peer > 0:
-                if self._can_receive(number, peer) and not self._is_late_copy(message, number):
-                    self._handle_event(number, Received(peer, message))
+                if self._can_receive(number, peer) and not self._is_overtaken(message, number):
+                    self._handle_event(number, node.Received(peer, message))
             elif isinstance(message, Fault):
                 self._begin_or_end_fault(message)
             elif nodes[number].tick_at == self.now:
                 nodes[number].tick_at = math.inf
-                self._handle_event(number, Tick())
+                self._handle_event(number, node.Tick())
         self.now = max(self.now, until)
 
     def _handle_event(self, number: int, event: Event) -> None:
-        node = self._nodes[number]
-        if effects := node.core.handle(event, self.now):
-            self._carry_out_effects(number, node, effects)
-        deadline = node.core.deadline()
-        if deadline is not None and deadline < node.tick_at:
-            node.tick_at = max(deadline, self.now + TICK_SECONDS_MIN)
-            heappush(self._heap, (node.tick_at, next(self._order), number, 0, None))
+        host = self._nodes[number]
+        if effects := host.core.handle(event, self.now):
+            self._carry_out_effects(number, host, effects)
+        deadline = host.core.deadline()
+        if deadline is not None and deadline < host.tick_at:
+            host.tick_at = max(deadline, self.now + TICK_SECONDS_MIN)
+            heappush(self._heap, (host.tick_at, next(self._order), number, 0, None))
 
-    def _carry_out_effects(self, number: int, node: _SealedNode, effects: list[Effect]) -> None:
+    def _carry_out_effects(self, number: int, host: _SealedNode, effects: list[Effect]) -> None:
         sends = []
         for effect in effects:
-            if isinstance(effect, Send):
+            if isinstance(effect, node.Send):
                 sends.append(effect)
-            elif isinstance(effect, Emit):
+            elif isinstance(effect, node.Emit):
                 if self._on_fact is not None:
                     self._on_fact(self.now, number, effect.fact)
-            elif isinstance(effect, Search):
-                node.task = effect.task
-            elif isinstance(effect, Cancel):
-                node.task = 0
-            elif self._content_of is None and isinstance(effect, Persist):
-                node.records.append(effect.record)
-        self._send_messages(number, node, sends)
+            elif isinstance(effect, node.Search):
+                host.task = effect.task
+            elif isinstance(effect, node.Cancel):
+                host.task = 0
+            elif self._content_of is None and isinstance(effect, node.Persist):
+                host.records.append(effect.record)
+        self._send_messages(number, host, sends)
 
-    def _send_messages(self, number: int, node: _SealedNode, sends: list[Send]) -> None:
+    def _send_messages(self, number: int, host: _SealedNode, sends: list[node.Send]) -> None:
         """Send those messages that are not lost, and of which no other copy comes earlier."""
         message, times = None, None
         for send in sends:
             # A node mostly sends the same message to all neighbours.
             if times is None or send.message is not message:
                 message, times = send.message, self._first_arrival_times(send.message)
-            neighbour, peer, delay = node.neighbours[send.peer - 1]
+            neighbour, peer, delay = host.neighbours[send.peer - 1]
             at = self.now + delay
             if times is not None:
                 if at >= times[neighbour]:
@@ -203,12 +190,12 @@ class SealedWorld:
             times = self._copies[content] = [math.inf] * len(self._nodes)
         return times
 
-    def _is_late_copy(self, message: object, node: int) -> bool:
+    def _is_overtaken(self, message: object, number: int) -> bool:
         """Whether a copy that was sent later has already come."""
         if self._content_of is None:
             return False
         times = self._copies.get(self._content_of(message))
-        return times is not None and times[node] < self.now
+        return times is not None and times[number] < self.now
 
     def _is_message_lost(self, sender: int, receiver: int) -> bool:
         loss = self._loss
@@ -216,9 +203,9 @@ class SealedWorld:
 
     def _can_receive(self, number: int, peer: int) -> bool:
         """A fault may have begun while a message was on its way."""
-        node = self._nodes[number]
-        is_cut_off = self._cuts and self._is_cut_off(number, node.neighbours[peer - 1][0])
-        return not (node.outages or is_cut_off)
+        host = self._nodes[number]
+        is_cut_off = self._cuts and self._is_cut_off(number, host.neighbours[peer - 1][0])
+        return not (host.outages or is_cut_off)
 
     def _is_cut_off(self, sender: int, receiver: int) -> bool:
         return any((sender in cut.nodes) != (receiver in cut.nodes) for cut in self._cuts)
@@ -226,10 +213,10 @@ class SealedWorld:
     # Nodes that start, and faults.
 
     def _start_node(self, number: int) -> None:
-        node = self._nodes[number]
-        self._handle_event(number, Started(tuple(node.records)))
-        for peer, (neighbour, _, _) in enumerate(node.neighbours, 1):
-            self._handle_event(number, Connected(peer, f"n{neighbour}"))
+        host = self._nodes[number]
+        self._handle_event(number, node.Started(tuple(host.records)))
+        for peer, (neighbour, _, _) in enumerate(host.neighbours, 1):
+            self._handle_event(number, node.Connected(peer, f"n{neighbour}"))
 
     def _schedule_faults(self, faults: Sequence[Fault]) -> None:
         """Beginnings come first: a node stays down if one fault begins just as another ends."""
@@ -242,7 +229,7 @@ class SealedWorld:
     def _validate_fault(self, fault: Fault) -> None:
         if self._content_of is not None:
             raise LocalError("copies tell nodes what they have missed: do not use `same` here")
-        has_nodes = all(0 <= node < len(self._nodes) for node in fault.nodes)
+        has_nodes = all(0 <= number < len(self._nodes) for number in fault.nodes)
         if not (has_nodes and 0 <= fault.since < fault.until):
             raise LocalError(f"{fault} does not fit this world")
 
@@ -252,9 +239,9 @@ class SealedWorld:
             (self._cuts.append if begins else self._cuts.remove)(fault)
             return
         for number in sorted(fault.nodes):
-            node = self._nodes[number]
-            node.outages += 1 if begins else -1
-            node.task, node.tick_at = 0, math.inf
-            if not node.outages:
-                node.core = self._make_core(number)
+            host = self._nodes[number]
+            host.outages += 1 if begins else -1
+            host.task, host.tick_at = 0, math.inf
+            if not host.outages:
+                host.core = self._make_core(number)
                 self._start_node(number)

@@ -199,9 +199,8 @@ class World:
         def call_later(seconds: float, action: Callable[[], None]) -> None:
             self.at(self.seconds + seconds, partial(self.when_awake, name, action))
 
-        tally = Tally(
-            lambda: self.seconds, call_later, report, None if is_brief else self.advanced_seconds
-        )
+        interval = None if is_brief else self.advanced_seconds
+        tally = Tally(lambda: self.seconds, call_later, report, interval)
         self._machine_named(name).processor.tally = tally
 
     def _machine_named(self, name: str) -> Machine:

@@ -90,7 +90,13 @@ def play_history(experiment: Experiment, point: Point, seed: int) -> RunHistory:
 def _simulate_history(experiment: Played, point: Point, seed: int) -> RunHistory:
     setup, loss = experiment.setup(point), point.number("loss")
     nodes = len(setup.weights)
-    _validate_node_count(nodes, loss)
+    most = LOSSY_NODES_MAX if loss else NODES_MAX
+    if nodes > most:
+        lossy = " if messages are lost" if loss else ""
+        raise LocalError(
+            f"this point has {nodes:,} miners, but a history is only simulated with up to"
+            f" {most}{lossy}: choose a point with fewer"
+        )
     names, reports = _node_names(setup), list[MinerFact]()
 
     def on_fact(seconds: float, node: int, fact: object) -> None:
@@ -131,16 +137,6 @@ def _history_blocks(
         )
         for number in range(1, len(blocks))
     ]
-
-
-def _validate_node_count(nodes: int, loss: float) -> None:
-    most = LOSSY_NODES_MAX if loss else NODES_MAX
-    if nodes > most:
-        lossy = " if messages are lost" if loss else ""
-        raise LocalError(
-            f"this point has {nodes:,} miners, but a history is only simulated with up to"
-            f" {most}{lossy}: choose a point with fewer"
-        )
 
 
 def _node_names(setup: Setup) -> Sequence[str]:

@@ -81,10 +81,10 @@ def user_module_of(part: object) -> str:
     name = part.__name__ if isinstance(part, ModuleType) else part.__module__
     if is_our_module(str(name)) or not (file := getattr(sys.modules.get(name), "__file__", None)):
         return ""
-    return "" if _is_library_file(file) and not _is_simulation_class(part) else name
+    return "" if _is_library_file(file) and not _is_experiment_or_strategy(part) else name
 
 
-def _is_simulation_class(part: object) -> bool:
+def _is_experiment_or_strategy(part: object) -> bool:
     return isinstance(part, type) and issubclass(part, Experiment | Strategy)
 
 

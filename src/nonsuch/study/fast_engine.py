@@ -25,13 +25,13 @@ from nonsuch.study.blocks import Blocks
 from nonsuch.study.network import Network
 from nonsuch.study.strategies import Strategy, View, check_known
 
+_Strategies = Mapping[int, Strategy]
+
 HONEST: Mapping[int, Strategy] = MappingProxyType({})
 """No node has a strategy."""
 
 
-def check_nodes(
-    network: Network, strategies: Mapping[int, Strategy], weights: Sequence[float]
-) -> None:
+def check_nodes(network: Network, strategies: _Strategies, weights: Sequence[float]) -> None:
     """Raise `LocalError` if strategies or hash rates are for nodes that do not exist."""
     for node in strategies:
         if not 0 <= node < network.nodes:
@@ -95,11 +95,7 @@ class _StrategyEvents:
     """A history with the events of its strategies: blocks that reach them."""
 
     def __init__(
-        self,
-        network: Network,
-        strategies: Mapping[int, Strategy],
-        seed: int,
-        weights: Sequence[float],
+        self, network: Network, strategies: _Strategies, seed: int, weights: Sequence[float]
     ) -> None:
         check_nodes(network, strategies, weights)
         self._network = network.with_quiet(strategies) if strategies else network

@@ -5,13 +5,13 @@ from __future__ import annotations
 import copy
 import difflib
 import inspect
-import itertools
 import logging
 import numbers
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import partial
 from importlib import import_module
+from itertools import chain, count, islice
 from pathlib import Path
 
 from nonsuch.basics.plain_numbers import whole_number
@@ -48,7 +48,7 @@ def find_experiment(name: str, folder: Path | None = None) -> Experiment:
     classes = {
         member.__name__: member
         for member in vars(module).values()
-        if inspect.isclass(member) and member.__module__ == MODULE and _is_usable_class(member)
+        if inspect.isclass(member) and member.__module__ == MODULE and _is_runnable_class(member)
     }
     if not colon and len(classes) == 1:
         class_name = next(iter(classes))
@@ -69,7 +69,7 @@ def _create_built_in(name: str) -> Experiment:
     return experiment
 
 
-def _is_usable_class(cls: type) -> bool:
+def _is_runnable_class(cls: type) -> bool:
     return issubclass(cls, Experiment | Strategy) and not inspect.isabstract(cls)
 
 
@@ -105,9 +105,8 @@ def experiment_of(chosen: Experiment | type[Experiment | Strategy] | str) -> Exp
     if isinstance(chosen, type) and issubclass(chosen, Experiment | Strategy):
         return _experiment_from_class(chosen)
     if isinstance(chosen, Strategy):
-        raise LocalError(
-            f'an attack is no experiment: write run("selfish", strategy={_display_name(chosen)})'
-        )
+        name = _display_name(chosen)
+        raise LocalError(f'an attack is no experiment: write run("selfish", strategy={name})')
     if not isinstance(chosen, Experiment):
         raise LocalError(
             f"{chosen!r:.60} is no experiment: give a name such as 'selfish', or base your class on"
@@ -144,7 +143,7 @@ def with_user_code(
             settings[parameter.name] = Given(named, parameter.name)
             if makers := {str(code): code for code in named if isinstance(code, _UserCode)}:
                 with seeded(0):  # It makes objects to check them, and these may draw numbers.
-                    experiment = _with_makers(experiment, parameter, makers)
+                    experiment = _with_user_choices(experiment, parameter, makers)
     return experiment, settings
 
 
@@ -184,14 +183,12 @@ def _is_strategy_or_rule(value: object) -> bool:
 
 def _name_user_code(parameter: Parameter, value: object) -> list[object]:
     """The values of a parameter, with a name of its own for each piece of code."""
-    named = (
-        list(itertools.islice(value, VALUES_MAX + 1)) if isinstance(value, Iterable) else [value]
-    )
+    named = list(islice(value, VALUES_MAX + 1)) if isinstance(value, Iterable) else [value]
     taken = {*parameter.choices, *(word for word in named if isinstance(word, str))}
     for index, item in enumerate(named):
         if callable(item) or _is_strategy_or_rule(item):
             first = _display_name(item)
-            names = itertools.chain([first], (f"{first} {n}" for n in itertools.count(2)))
+            names = chain([first], (f"{first} {n}" for n in count(2)))
             taken.add(name := next(name for name in names if name not in taken))
             named[index] = _UserCode(name, item)
     return named
@@ -215,7 +212,7 @@ def _is_shown_in_name(argument: object, default: object = None) -> bool:
     return isinstance(argument, numbers.Real | str) and argument != default
 
 
-def _with_makers(
+def _with_user_choices(
     experiment: Experiment, parameter: Parameter, makers: dict[str, _UserCode]
 ) -> Experiment:
     for maker in makers.values():

@@ -26,6 +26,8 @@ CACHED_DELAYS_MAX = 2**21
 Links = list[list[tuple[int, float]]]
 """The neighbours of each node, and the seconds to them."""
 
+_RowOf = Callable[[int], Sequence[float]]
+
 
 class Network(ABC):
     """A network of `nodes` nodes, numbered from 0.
@@ -192,11 +194,7 @@ class _CompleteNetwork(Network):
     """All nodes are linked, and the direct way is the shortest."""
 
     def __init__(
-        self,
-        nodes: int,
-        function: Callable[[int], Sequence[float]],
-        horizon: float,
-        quiet: frozenset[int] = frozenset(),
+        self, nodes: int, function: _RowOf, horizon: float, quiet: frozenset[int] = frozenset()
     ) -> None:
         super().__init__(nodes, quiet)
         self._function = function

@@ -140,18 +140,18 @@ class _Attack:
         self._extras, self.decisions = [], []
         values = _Gains((), -LONGEST * price)
         for public in range(LONGEST - 1, 0, -1):
-            values = self._best_values_at(public, values, price)
+            values = self._best_gains_at_length(public, values, price)
         self._first = values
         # Without a public branch, the attacker can hide its first block, but there is no race.
-        publishes, waits = 1 - price, self._gains_with_lead(0, values, price)[0]
+        publishes, waits = 1 - price, self._gains_of_waiting(0, values, price)[0]
         self.decisions.append(Decision(0, waits > publishes, hides_in_race=False))
         return self._share * max(publishes, waits) + (1 - self._share) * values.at(1)
 
-    def _best_values_at(self, public: int, longer: _Gains, price: float) -> _Gains:
+    def _best_gains_at_length(self, public: int, longer: _Gains, price: float) -> _Gains:
         """The values at one length of the public branch, from those at the next length."""
         share, honest = self._share, 1 - self._share
         publishes, lost = (public + 1) * (1 - price), -public * price
-        waits, races = self._gains_with_lead(public, longer, price)
+        waits, races = self._gains_of_waiting(public, longer, price)
         if races > publishes or self._extras:
             self._extras.insert(0, max(0.0, races - publishes))
         raced = self._race_gain(public, 1, longer, price)
@@ -165,7 +165,7 @@ class _Attack:
         self.decisions.append(Decision(len(behind) - 1, waits > publishes, races > publishes))
         return _Gains(behind, lost)
 
-    def _gains_with_lead(self, public: int, longer: _Gains, price: float) -> tuple[float, float]:
+    def _gains_of_waiting(self, public: int, longer: _Gains, price: float) -> tuple[float, float]:
         """The gains of waiting with a lead of one block: without a race, and with one."""
         share, honest = self._share, 1 - self._share
         publishes = (public + self._lead.honest_blocks + 1) * (1 - price)

@@ -96,7 +96,7 @@ def values_of(parameter: Parameter, setting: Given) -> tuple[Value, ...]:
     try:
         values = list(itertools.islice(parsed, VALUES_MAX + 1))
     except LocalError as error:
-        if not (fraction := re.fullmatch(r"0,([1-9]\d{0,9})", _single_text_of(setting))):
+        if not (fraction := re.fullmatch(r"0,([1-9]\d{0,9})", _text_if_single(setting))):
             raise
         raise LocalError(f"{error}; a comma separates two values: write 0.{fraction[1]}") from None
     if not values:
@@ -106,7 +106,7 @@ def values_of(parameter: Parameter, setting: Given) -> tuple[Value, ...]:
     return tuple(dict.fromkeys(values))
 
 
-def _single_text_of(setting: Given) -> str:
+def _text_if_single(setting: Given) -> str:
     """Its text, if it is one; an option has a list with a text for each time that it was typed."""
     match setting.value:
         case str(text) | [str(text)]:
@@ -123,7 +123,7 @@ def _parse_values(parameter: Parameter, raw: object, where: str) -> Iterable[Val
     elif isinstance(raw, Mapping):
         if set(raw) != RANGE_KEYS:
             raise LocalError(f"{where}: write a range as {{ from = 0, to = 1, step = 0.25 }}")
-        yield from _range_values(parameter, raw["from"], raw["to"], raw["step"], where)
+        yield from _expand_range(parameter, raw["from"], raw["to"], raw["step"], where)
     elif isinstance(raw, Iterable):
         for item in raw:
             if isinstance(item, str):
@@ -158,15 +158,15 @@ def _parse_range_or_value(parameter: Parameter, part: str, where: str) -> Iterab
     if len(ends) != 3:
         raise LocalError(f"{where}: write a range as FROM:TO:STEP, such as 0:1:0.25, not {part!r}")
     start, end, step = ends
-    return _range_values(parameter, start, end, step, where)
+    return _expand_range(parameter, start, end, step, where)
 
 
-def _range_values(
+def _expand_range(
     parameter: Parameter, start: object, end: object, step: object, where: str
 ) -> Iterable[Value]:
     """The values from `start` to `end`, both included. Decimals make 0.1 + 0.2 equal to 0.3."""
     free = parameter._replace(least=None, most=None)  # A step may be below the least value.
-    limits = (_parse_in_bounds(free, raw, where) for raw in (start, end, step))
+    limits = (_parse_bounded_number(free, raw, where) for raw in (start, end, step))
     first, last, width = (Decimal(repr(limit)) for limit in limits)
     if width <= 0 or last < first:
         raise LocalError(f"{where}: a range goes up, by a step above 0")
@@ -178,7 +178,7 @@ def _range_values(
 
 def _parse_value(parameter: Parameter, raw: object, where: str) -> Value:
     if not isinstance(parameter.usual[0], str):
-        return _parse_in_bounds(parameter, raw, where)
+        return _parse_bounded_number(parameter, raw, where)
     if isinstance(raw, int):
         raw = shown(raw)
     word = raw.strip() if isinstance(raw, str) else str(raw)
@@ -188,7 +188,7 @@ def _parse_value(parameter: Parameter, raw: object, where: str) -> Value:
     return word
 
 
-def _parse_in_bounds(parameter: Parameter, raw: object, where: str) -> int | float:
+def _parse_bounded_number(parameter: Parameter, raw: object, where: str) -> int | float:
     number = _parse_finite_number(parameter, raw, where)
     if isinstance(parameter.usual[0], int):
         if number != int(number):

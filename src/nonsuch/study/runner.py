@@ -258,9 +258,9 @@ class _PointRuns:
         while self._complete in self._runs:
             self._complete += 1
             if self._complete == self._wanted and not self.is_done:
-                self._review_precision()
+                self._finish_or_double_runs()
 
-    def _review_precision(self) -> None:
+    def _finish_or_double_runs(self) -> None:
         estimate = best_estimate(self.counted, self.job.experiment.measures[0])
         self.half_width = None if estimate is None else estimate.half_width
         enough = self.half_width is not None and self.half_width <= self._precision

@@ -92,9 +92,8 @@ def distance(measured: Estimate, theory: Theory) -> float | None:
     if measured.tries and 0 < theory.value < measured.scale:
         variance = theory.value * (measured.scale - theory.value) / measured.tries
         error = max(error, math.sqrt(variance))
-    if (theory.bound == "at most" and difference < 0) or (
-        theory.bound == "at least" and difference > 0
-    ):
+    bound = theory.bound
+    if (bound == "at most" and difference < 0) or (bound == "at least" and difference > 0):
         return 0.0
     if abs(difference) <= 1e-9 * abs(theory.value):  # Both were computed, and rounded.
         return 0.0

@@ -90,9 +90,8 @@ def theories_of(experiment: Experiment, point: Point) -> Mapping[str, Theory]:
     try:
         theories = experiment.theory(point)
     except Exception as error:
-        raise LocalError(
-            f"theory of {experiment.name}{point.told}: {describe_mistake(error)}"
-        ) from error
+        mistake = describe_mistake(error)
+        raise LocalError(f"theory of {experiment.name}{point.told}: {mistake}") from error
     for name, theory in theories.items():
         if not isinstance(theory, Theory):
             raise LocalError(f"theory of {name!r} must be a Theory(…), not {theory!r:.60}")
@@ -101,13 +100,11 @@ def theories_of(experiment: Experiment, point: Point) -> Mapping[str, Theory]:
 
 def best_estimate(runs: Sequence[Run], measure: Measure) -> Estimate | None:
     """The estimate of a measure, corrected for luck if the runs know their luck."""
-    value, better = _both_estimates(runs, measure)
+    value, better = _raw_and_corrected(runs, measure)
     return better or value
 
 
-def _both_estimates(
-    runs: Sequence[Run], measure: Measure
-) -> tuple[Estimate | None, Estimate | None]:
+def _raw_and_corrected(runs: Sequence[Run], measure: Measure) -> tuple[Estimate | None, ...]:
     ratios = [run.measures[measure.name] for run in runs]
     value = estimate(ratios)
     better = corrected(ratios, [run.luck for run in runs if run.luck is not None])
@@ -119,7 +116,7 @@ def entries_of(results: Sequence[Result]) -> Iterator[Entry]:
     for result in results:
         theories = theories_of(result.experiment, result.point)
         for measure in result.experiment.measures:
-            value, better = _both_estimates(result.runs, measure)
+            value, better = _raw_and_corrected(result.runs, measure)
             theory, best = theories.get(measure.name), better or value
             z = None if theory is None or best is None else distance(best, theory)
             yield Entry(result, measure, value, better, theory, z)

@@ -130,13 +130,13 @@ def double_spend_within(share: float, confirmations: int, horizon: int) -> float
     """
     chance, fails = (1 - share) ** confirmations, []
     for own in range(confirmations):
-        gains = _chance_to_gain(share, confirmations - own, horizon - confirmations)
+        gains = _chance_to_catch_up(share, confirmations - own, horizon - confirmations)
         fails.append(chance * (1 - gains))
         chance *= share * (own + confirmations) / (own + 1)
     return max(0.0, 1 - math.fsum(fails))
 
 
-def _chance_to_gain(share: float, gap: int, blocks: int) -> float:
+def _chance_to_catch_up(share: float, gap: int, blocks: int) -> float:
     """The chance to gain `gap` blocks on the others before these have found `blocks`.
 
     By the ballot theorem, gap / n * comb(n, k) orders of n = gap + 2k blocks gain it with the last.

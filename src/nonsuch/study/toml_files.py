@@ -80,10 +80,9 @@ def read_study_file(path: Path) -> StudyFile:
         check_name(key, (*SETTINGS, *TABLES), f"{where(key)} is unknown")
     if experiment is None:
         raise LocalError(f'{path.name} must say which experiment: experiment = "selfish"')
-    precision, seed = (
-        Given(content[key], where(key)) if key in content else None for key in SETTINGS[1:]
-    )
-    return StudyFile(experiment, _parameter_values(content, where, parameters), precision, seed)
+    settings = {key: Given(content[key], where(key)) for key in SETTINGS if key in content}
+    values = _merge_parameter_tables(content, where, parameters)
+    return StudyFile(experiment, values, settings.get("precision"), settings.get("seed"))
 
 
 def _validate_toml_limits(file: str, text: str) -> None:
@@ -110,7 +109,7 @@ def _validate_toml_limits(file: str, text: str) -> None:
             )
 
 
-def _parameter_values(
+def _merge_parameter_tables(
     content: Mapping[str, object], where: _KeyLocator, parameters: Collection[str]
 ) -> Mapping[str, Given]:
     values: dict[str, Given] = {}

@@ -121,11 +121,9 @@ def is_wrong(entry: Entry) -> bool:
 
 def _points_to_check(checks: Sequence[_Check], *, quick: bool) -> Iterator[PointJob]:
     agreement = Agreement()
-    for point in points_of(agreement, {}):
-        yield PointJob(agreement, point)
+    yield from (PointJob(agreement, point) for point in points_of(agreement, {}))
     for check in checks:
         if check.quick or not quick:
             experiment = find_experiment(check.experiment)
             values = {name: Given(value, name) for name, value in check.values.items()}
-            for point in points_of(experiment, values):
-                yield PointJob(experiment, point)
+            yield from (PointJob(experiment, point) for point in points_of(experiment, values))

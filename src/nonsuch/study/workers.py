@@ -81,7 +81,7 @@ class ParallelRunner(WorkerPool):
         self._room = FairSemaphore(processes)
         """For texts that are not printed yet. A run waits if it prints faster than the parent."""
         self._jobs, self._changed = jobs, dict[Member, None]()
-        super().__init__(processes, functools.partial(_set_up_worker, _worker_setup(jobs)))
+        super().__init__(processes, functools.partial(_set_up_worker, _pack_worker_setup(jobs)))
 
     @property
     def concurrency(self) -> int:
@@ -132,7 +132,7 @@ class ParallelRunner(WorkerPool):
                 print(arrived.text, end="", file=getattr(sys, arrived.stream), flush=True)
                 self._room.release(1)
 
-    def _on_note(self, note: object) -> None:
+    def _on_worker_note(self, note: object) -> None:
         if self._room.acquire(1, self._closed.is_set):
             self._arrived.put(cast(_Printed, note))
 
@@ -175,7 +175,7 @@ def _create_local_runner(jobs: Sequence[PointJob], why: LocalError | None) -> Lo
     return LocalRunner(jobs)
 
 
-def _worker_setup(jobs: Sequence[PointJob]) -> _Setup:
+def _pack_worker_setup(jobs: Sequence[PointJob]) -> _Setup:
     if sys.modules["__main__"].__name__ != "__main__":  # A script, in a worker of multiprocessing.
         cloudpickle.register_pickle_by_value(sys.modules["__main__"])
     written = io.BytesIO()
@@ -198,13 +198,13 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
             return marshal.loads, (marshal.dumps(part),)
         if isinstance(part, CACHED) and not is_importable(part):  # It would send only the name.
             settings = part.cache_parameters()
-            return _with_lru_cache, (part.__wrapped__, settings["maxsize"], settings["typed"])
+            return _restore_lru_cache, (part.__wrapped__, settings["maxsize"], settings["typed"])
         if module := global_generators().get(id(part)):  # After `from random import random`.
             return global_generator, (module,)
         return super().reducer_override(part)
 
 
-def _with_lru_cache(function: Callable[..., object], size: int | None, typed: bool) -> object:  # type: ignore[explicit-any]
+def _restore_lru_cache(function: Callable[..., object], size: int | None, typed: bool) -> object:  # type: ignore[explicit-any]
     return functools.lru_cache(size, typed)(function)
 
 

@@ -86,7 +86,7 @@ def play(
         make,
         [list(network.links(node)) for node in range(network.nodes)],
         records=(GENESIS,),
-        same=None if has_faults else _announcement_key,
+        same=None if has_faults else _announcement_nonce,
         faults=faults,
         loss=loss,
         rng=stream(seed, "loss"),
@@ -108,7 +108,7 @@ def _register_mined_block(register: BlockNumbers, core: Core, finder: int, now: 
     register.blocks.send(register.add(block.id, block.parent, finder, now), finder, now)
 
 
-def _announcement_key(message: object) -> bytes:
+def _announcement_nonce(message: object) -> bytes:
     """What names a block here: each has another nonce."""
     assert isinstance(message, Announcement)
     return message.p_o_w

@@ -79,7 +79,7 @@ _LOGIN_PAGE = """<!doctype html>
 <main class="mine">
 <form id="form" class="panel">
 {wrong}<label class="field">{label}
-<input name="{name}" {attributes} required autofocus></label>
+<input name="{name}" {attrs} required autofocus></label>
 <button class="main large">Open</button>
 <section><h2>Where is the {name}?</h2>
 {where}</section>
@@ -120,11 +120,9 @@ people find it."""
 
 
 def _login_page(name: str, *, is_wrong: bool) -> str:
-    label, attributes, advice, where = _LOGIN_TEXTS[name]
+    label, attrs, advice, where = _LOGIN_TEXTS[name]
     wrong = _WRONG.format(name=name, advice=advice) if is_wrong else ""
-    return _LOGIN_PAGE.format(
-        wrong=wrong, label=label, name=name, attributes=attributes, where=where
-    )
+    return _LOGIN_PAGE.format(wrong=wrong, label=label, name=name, attrs=attrs, where=where)
 
 
 _HEADERS = {
@@ -240,10 +238,8 @@ class Guard:
             return
         if request.method != "POST" and (access.is_open or path in _LOGIN_FILES):
             return
-        if access.is_open and _is_mining_path(path):
-            return
         key_cookie = request.cookies.get(_cookie_names(request)[1], "")
-        if _is_mining_path(path) and access.is_mining_key(key_cookie):
+        if _is_mining_path(path) and (access.is_open or access.is_mining_key(key_cookie)):
             return
         headers = {"www-authenticate": 'Bearer realm="nonsuch"'}
         if request.method == "GET" and "text/html" in _get_header(request, "accept"):

@@ -87,7 +87,7 @@ class NewJob(ApiRequest, frozen=True):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        _validate_upto(self.upto)
+        _validate_last_nonce(self.upto)
 
 
 class NewTargetJob(ApiRequest, frozen=True):
@@ -99,10 +99,10 @@ class NewTargetJob(ApiRequest, frozen=True):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        _validate_upto(self.upto or 0)
+        _validate_last_nonce(self.upto or 0)
 
 
-def _validate_upto(upto: int) -> None:
+def _validate_last_nonce(upto: int) -> None:
     if upto > UPTO_MAX:  # msgspec has no bounds above 2**63.
         raise BadRequest(f"upto: at most {UPTO_MAX:,}, not {shown(upto)}")
 
@@ -306,7 +306,7 @@ async def perform(fleet: Fleet, path: str, body: bytes, *, control: bool) -> str
 
 def _parse_request(kind: type[ApiRequest], node: re.Match[str] | None, body: bytes) -> ApiRequest:
     try:
-        return _convert_fields(node.groupdict() if node else _parse_json_body(body), kind)
+        return _convert_to_request(node.groupdict() if node else _parse_json_body(body), kind)
     except LocalError as error:
         raise BadRequest(f"{error}.{'' if node else _expected_fields_text(kind)}") from None
 
@@ -332,7 +332,7 @@ _REWRITES = {
 """The messages of msgspec, and the same with the field first."""
 
 
-def _convert_fields(fields: object, kind: type[ApiRequest]) -> ApiRequest:
+def _convert_to_request(fields: object, kind: type[ApiRequest]) -> ApiRequest:
     try:
         return msgspec.convert(fields, kind)
     except UnicodeEncodeError:

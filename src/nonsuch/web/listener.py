@@ -36,12 +36,10 @@ def _listening_socket(host: str, port: int) -> socket.socket:
     family, kind, _, _, address = socket.getaddrinfo(
         host or None, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
     )[0]
-    listener = (
-        bind_to_all(host, port) if host == "::" else bound_socket(family, kind, address, *REUSE)
-    )
+    sock = bind_to_all(host, port) if host == "::" else bound_socket(family, kind, address, *REUSE)
     try:
-        listener.listen(BACKLOG)  # Without this, another process could take the port as well.
+        sock.listen(BACKLOG)  # Without this, another process could take the port as well.
     except OSError:
-        listener.close()
+        sock.close()
         raise
-    return listener
+    return sock

@@ -90,7 +90,7 @@ def _health_route(statistics: Callable[[], Measured]) -> Route:
     return Route(HEALTH_PATH, answer)
 
 
-def _report_route(report: AddressReport) -> Route:
+def _mining_json_route(report: AddressReport) -> Route:
     # Starlette calls it in the event loop because it is `async`. Only there the core may be read.
     async def answer(request: Request) -> Response:
         try:
@@ -110,7 +110,7 @@ async def serve_metrics(
 
     With `report`, the server also has JSON at `REPORT_PATH`.
     """
-    routes = [_health_route(statistics), *([] if report is None else [_report_route(report)])]
+    routes = [_health_route(statistics), *([] if report is None else [_mining_json_route(report)])]
     metrics = Mount("/", prometheus_client.make_asgi_app(_create_registry(statistics)))
     server = HttpServer(Starlette(routes=[*routes, metrics]))
     await server.listen(host, port)
@@ -141,7 +141,7 @@ class _Counts(msgspec.Struct, frozen=True):
     rows: Annotated[Mapping[str, int], Gauge("Rows of each table", ("table",))]
 
 
-def _dashboard_counts(feed: Feed) -> _Counts:
+def _dashboard_metrics(feed: Feed) -> _Counts:
     picture = feed.present or feed.picture  # A counter must not go back.
     nodes = picture.board.nodes.rows
     return _Counts(
@@ -160,4 +160,4 @@ def _dashboard_counts(feed: Feed) -> _Counts:
 
 def metrics_text(feed: Feed) -> bytes:
     """The metrics of the picture, in the format `CONTENT_TYPE_LATEST`."""
-    return prometheus_client.generate_latest(_create_registry(lambda: _dashboard_counts(feed)))
+    return prometheus_client.generate_latest(_create_registry(lambda: _dashboard_metrics(feed)))

@@ -52,11 +52,11 @@ _INFO = {
 _REF = "#/components/schemas/{name}"
 
 
-def _json_content(name: str) -> dict[str, object]:
+def _json_schema_ref(name: str) -> dict[str, object]:
     return {"application/json": {"schema": {"$ref": _REF.format(name=name)}}}
 
 
-_SENTENCE = _json_content("Sentence")
+_SENTENCE = _json_schema_ref("Sentence")
 _UNTYPED: dict[str, object] = {"application/json": {"schema": {}}}
 _ACTION_ERRORS = (400, 403, 404, 409, 422)
 
@@ -67,7 +67,7 @@ _OPERATIONS = (
         "picture",
         "Every row of every table, as it is now.\n\n"
         "Without the token, or with `?public`, a contest gives only what its projector shows.",
-        _json_content("PictureMessage"),
+        _json_schema_ref("PictureMessage"),
     ),
     _Operation(
         "get",
@@ -90,7 +90,7 @@ _OPERATIONS = (
         "/api/access",
         "allowed",
         "Whether requests from here may change anything. Everybody may read an open dashboard.",
-        _json_content("Allowed"),
+        _json_schema_ref("Allowed"),
     ),
     *(
         _Operation(
@@ -109,10 +109,9 @@ def description(network: str) -> dict[str, object]:
         paths.setdefault(operation.path, {})[operation.method] = _describe_operation(operation)
     requests = [operation.request for operation in _OPERATIONS if operation.request]
     _, answers = msgspec.json.schema_components([Allowed, Sentence])
+    types = [_picture_message_type(network), *requests]
     # In one call, msgspec would rename `Sentence` if a plug-in has a row with the same name.
-    _, others = msgspec.json.schema_components(
-        [_picture_message_type(network), *requests], ref_template=_REF
-    )
+    _, others = msgspec.json.schema_components(types, ref_template=_REF)
     components = {"schemas": answers | others}
     return {"openapi": "3.1.0", "info": _INFO, "paths": paths, "components": components}
 
@@ -133,7 +132,7 @@ def _describe_operation(operation: _Operation) -> dict[str, object]:
 def _describe_request(request: type[actions.ApiRequest] | None) -> dict[str, object]:
     """Describe what an action takes: a body, the parts of its path, or nothing."""
     if request is not actions.OnNode:
-        content = request and _json_content(request.__name__)
+        content = request and _json_schema_ref(request.__name__)
         return {"requestBody": {"required": True, "content": content}} if request else {}
     fields = msgspec.structs.fields(request)
     parts = ({"name": field.name, "schema": msgspec.json.schema(field.type)} for field in fields)

@@ -348,7 +348,7 @@ class _GzipReader(RawIOBase):
     """
 
     def __init__(self, file: BinaryIO) -> None:
-        self._texts = _decompress_members(file)
+        self._texts = _decompress_gzip(file)
         self._text = memoryview(b"")
 
     def readable(self) -> bool:
@@ -367,7 +367,7 @@ class _GzipReader(RawIOBase):
         return len(taken)
 
 
-def _decompress_members(file: BinaryIO) -> Iterator[bytes]:
+def _decompress_gzip(file: BinaryIO) -> Iterator[bytes]:
     members, lines, size, rest = 0, 0, 0, b""
     while rest := (rest or file.read(PIECE_BYTES)).lstrip(b"\0"):  # A crash can leave zeros.
         members, size, waiting = members + 1, 0, []

@@ -118,15 +118,15 @@ class Page:
         self._served = served or {}
         self._html_attributes = f'data-network="{escape(network)}" data-program="{escape(program)}"'
         bodies = _read_page_files(folder)
-        self._files = {name: self._create_file(name, body) for name, body in bodies.items()}
+        self._files = {name: self._prepare_file(name, body) for name, body in bodies.items()}
 
     @functools.cached_property
-    def _view_files(self) -> dict[str, File]:
+    def _network_view_files(self) -> dict[str, File]:
         folder = self._view_folder
         bodies = {"view.css": b""} | (_read_page_files(folder) if folder else {"view.js": _NO_VIEW})
-        return {name: self._create_file(name, body) for name, body in bodies.items()}
+        return {name: self._prepare_file(name, body) for name, body in bodies.items()}
 
-    def _create_file(self, name: str, body: bytes) -> File:
+    def _prepare_file(self, name: str, body: bytes) -> File:
         suffix = PurePosixPath(name).suffix
         if suffix == ".html":  # `program.js` and `views.js` read it there.
             body = body.replace(b"<html ", f"<html {self._html_attributes} ".encode(), 1)
@@ -138,17 +138,16 @@ class Page:
         if name in self._served and name not in self._files:
             path = self._served[name]
             with as_local_error(f"cannot read {path}"):
-                self._files[name] = self._create_file(path.name, path.read_bytes())
+                self._files[name] = self._prepare_file(path.name, path.read_bytes())
         own = name.removeprefix(f"networks/{self._network}/")
         if own != name:
-            return self._view_files.get(own)
+            return self._network_view_files.get(own)
         return self._files.get(self._pages.get(name, name))
 
     def answer(self, name: str, request: Request) -> Response:
         """The same as an answer."""
         file = self.find(name)
         if file is None:
-            return Response(
-                "There is no such page.\n", HTTPStatus.NOT_FOUND, media_type="text/plain"
-            )
+            text = "There is no such page.\n"
+            return Response(text, HTTPStatus.NOT_FOUND, media_type="text/plain")
         return file.answer(request)

@@ -96,7 +96,7 @@ class Timeline:
         self._position = min(max(at, self._recording.begin), self._end_time)
         self._set_at = asyncio.get_running_loop().time()
 
-    def _change_clock(self, **changed: float | None) -> None:
+    def _publish_clock(self, **changed: float | None) -> None:
         """Change the state of the clock. This also sends its time to all browsers."""
         self._update_about(**changed)
         self.changed.set()
@@ -122,11 +122,11 @@ class Timeline:
     async def _show_due_observations(self) -> None:
         await self._show_up_to(bisect_right(self._recording.times, self.at))
         if self._shown == len(self._recording) and self.at >= self._end_time:
-            self._on_end_reached()
+            self._return_to_present()
 
-    def _on_end_reached(self) -> None:
+    def _return_to_present(self) -> None:
         self._set_clock(self._end_time)
-        self._change_clock(paused=True)
+        self._publish_clock(paused=True)
 
     def _seconds_until_work(self) -> float | None:
         """Real time until there is work again; None if only a request can bring some."""
@@ -148,10 +148,10 @@ class Timeline:
             raise LocalError(f"a time in the {self.noun} must be a number of seconds, not {at}")
         self._set_clock(self.at)
         paused = about.paused if paused is None else paused
-        self._change_clock(paused=paused, speed=speed, asked_speed=speed)
+        self._publish_clock(paused=paused, speed=speed, asked_speed=speed)
         if at is not None:
             await self.seek(at)
-        return self._clock_sentence()
+        return self._describe_clock()
 
     async def step(self) -> str:
         """Pause, and go to the next event that people see (`Picture.events`)."""
@@ -160,8 +160,8 @@ class Timeline:
             try:
                 await self._step_to_next_event()
             finally:
-                self._change_clock()
-        return self._clock_sentence()
+                self._publish_clock()
+        return self._describe_clock()
 
     async def _step_to_next_event(self) -> bool:
         """Show observations up to the next event. Returns False if the end comes first."""
@@ -172,10 +172,10 @@ class Timeline:
             await self._show_up_to(bisect_right(times, times[self._shown]))
             if picture.events != events:
                 return True
-        self._on_end_reached()
+        self._return_to_present()
         return False
 
-    def _clock_sentence(self) -> str:
+    def _describe_clock(self) -> str:
         about = self._about()
         state = "is paused" if about.paused else f"runs at speed {about.speed:g}"
         shown = f"{self.noun} shows the past and" if about.past else self.noun
@@ -201,7 +201,7 @@ class Timeline:
         picture = pickle.loads(self._checkpoints[start])
         assert isinstance(picture, Picture)
         while start < stop:
-            start = self._fold_slice(picture, start, stop)
+            start = self._fold_observations(picture, start, stop)
             picture.take()  # No client waits for these changes.
             await asyncio.sleep(0)
         picture.board.marks.follow(self._newest.board.marks)
@@ -215,7 +215,7 @@ class Timeline:
         picture.describe(self._about())
         self._feed.show(picture)
 
-    def _fold_slice(self, picture: Picture, start: int, stop: int) -> int:
+    def _fold_observations(self, picture: Picture, start: int, stop: int) -> int:
         """Add the first slice of these observations to a picture. Returns the slice's end."""
         stop = min(stop, start + SLICE_OBSERVATIONS)
         for number in range(start, stop):
@@ -226,7 +226,7 @@ class Timeline:
         """Add the observations before number `stop` to the picture that is shown."""
         await self._advance_newest_picture(stop)
         while self._shown < stop:
-            self._shown = self._fold_slice(self._feed.picture, self._shown, stop)
+            self._shown = self._fold_observations(self._feed.picture, self._shown, stop)
             self._feed.send_changes()
             await asyncio.sleep(0)
 
@@ -234,7 +234,7 @@ class Timeline:
         """Add the observations before number `stop` to the newest picture, and show its marks."""
         stop = min(stop, len(self._recording))
         while self._scanned < stop:
-            self._scanned = self._fold_slice(self._newest, self._scanned, stop)
+            self._scanned = self._fold_observations(self._newest, self._scanned, stop)
             self._newest.take()
             if self._is_checkpoint_due():
                 self._save_checkpoint()
@@ -258,10 +258,8 @@ class Timeline:
                 del self._checkpoints[number]
 
 
-def validate_speed(speed: float, speed_max: float = SPEED_MAX) -> float:
+def validate_speed(speed: float, most: float = SPEED_MAX) -> float:
     """The speed of a clock. Raises `LocalError` if it is out of range."""
-    if not SPEED_MIN <= speed <= speed_max:
-        raise LocalError(
-            f"the speed must be between {SPEED_MIN:g} and {speed_max:g}, not {speed:g}"
-        )
+    if not SPEED_MIN <= speed <= most:
+        raise LocalError(f"the speed must be between {SPEED_MIN:g} and {most:g}, not {speed:g}")
     return speed

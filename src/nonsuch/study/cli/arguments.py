@@ -86,7 +86,7 @@ def plan_study(
     jobs = [PointJob(experiment, point) for point in points]
     half_width = _parse_precision(experiment, stated_precision)
     seed = int(_parse_single_value(Parameter("seed", "", 1, least=0, most=SEED_MAX), stated_seed))
-    return StudyPlan(jobs, half_width, seed, [name, *_option_words(options)])
+    return StudyPlan(jobs, half_width, seed, [name, *_options_as_argv(options)])
 
 
 def plan_paper(paper: Paper, precision: str | None, seed: int | None) -> StudyPlan:
@@ -102,7 +102,7 @@ def _parse_precision(experiment: Experiment, setting: Given | None) -> float | N
     return None if setting is None else float(_parse_single_value(half_width, setting))
 
 
-def _option_words(options: Mapping[str, Given]) -> Iterator[str]:
+def _options_as_argv(options: Mapping[str, Given]) -> Iterator[str]:
     for values, option in options.values():
         assert isinstance(values, list)
         for value in values:

@@ -22,15 +22,9 @@ from nonsuch.live.run import run_until_signal
 from nonsuch.search.engines.background_loop import BackgroundLoop
 from nonsuch.study.block_history import play_history
 from nonsuch.study.checkpoint import Checkpoint, checkpoint_path
+from nonsuch.study.cli import tables
 from nonsuch.study.cli.arguments import StudyPlan, plan_paper, plan_study, single_point, split_words
 from nonsuch.study.cli.output import Outputs
-from nonsuch.study.cli.tables import (
-    checks_table,
-    description_of,
-    history_table,
-    names_table,
-    paper_report,
-)
 from nonsuch.study.code_hash import code_hash, program_text
 from nonsuch.study.loading import built_in
 from nonsuch.study.paper import Paper, find_paper
@@ -118,13 +112,13 @@ def study(
     if verify or quick:
         options.refuse_useless(context, UNVERIFIED)
         why = f"{'--verify' if verify else '--quick'} checks all experiments"
-        _reject_experiment(why, name, values)
+        _forbid_experiment_args(why, name, values)
         seed = 1 if seed is None else seed
         return _run_verification(quick=quick, seed=seed, processes=processes, json=json)
     outputs = Outputs(out, plot, json)
     if paper is not None:
         options.refuse_useless(context, UNCOMPARED)
-        _reject_experiment("--paper simulates the points of its paper", name, values)
+        _forbid_experiment_args("--paper simulates the points of its paper", name, values)
         _reproduce_paper(find_paper(paper), precision, seed, processes, outputs)
         return 0
     if name is None:
@@ -152,7 +146,7 @@ def study(
     return 0
 
 
-def _reject_experiment(why: str, name: str | None, values: Mapping[str, Given]) -> None:
+def _forbid_experiment_args(why: str, name: str | None, values: Mapping[str, Given]) -> None:
     if name is not None or values:
         raise LocalError(f"{why}: leave out the name and parameters")
 
@@ -164,7 +158,7 @@ def _reproduce_paper(
         raise LocalError(f"{paper.name} has tables and no figure to draw: use --out, not --plot")
     plan = plan_paper(paper, precision, seed)
     outputs.check(plan)
-    _run_study(plan, processes, partial(outputs.write, plan, partial(paper_report, paper)))
+    _run_study(plan, processes, partial(outputs.write, plan, partial(tables.paper_report, paper)))
 
 
 @contextlib.contextmanager
@@ -199,23 +193,22 @@ async def _wait_for_ctrl_c(say: Printer) -> None:
 def _print_history(job: PointJob, seed: int, *, json: bool) -> None:
     history = play_history(job.experiment, job.point, seed)
     blocks = [block._asdict() for block in history.blocks]
-    print_result(blocks, lambda: output.print(history_table(history)), json=json)
+    print_result(blocks, lambda: output.print(tables.history_table(history)), json=json)
 
 
 def _list_experiments(*, json: bool) -> None:
     experiments = built_in().values()
+    command = f"{program()} study"
 
     def print_text() -> None:
-        output.print(names_table({entry.name: entry.question for entry in experiments}))
-        output.print(
-            f"\n`{program()} study NAME` simulates one; with --help it shows its parameters."
-        )
+        output.print(tables.names_table({entry.name: entry.question for entry in experiments}))
+        output.print(f"\n`{command} NAME` simulates one; with --help it shows its parameters.")
         output.print("The documentation has a page with exercises for each, under Experiments.")
-        output.print(f"\n{names_table(PAPERS)}")
-        output.print(f"\n`{program()} study --paper NAME` simulates the numbers of such a paper.")
+        output.print(f"\n{tables.names_table(PAPERS)}")
+        output.print(f"\n`{command} --paper NAME` simulates the numbers of such a paper.")
         output.print(f"\n{program_text(code_hash())}")
 
-    print_result([description_of(experiment) for experiment in experiments], print_text, json=json)
+    print_result([tables.description_of(entry) for entry in experiments], print_text, json=json)
 
 
 def _run_verification(*, quick: bool, seed: int, processes: int | None, json: bool) -> int:
@@ -225,7 +218,7 @@ def _run_verification(*, quick: bool, seed: int, processes: int | None, json: bo
     right = f"none is more than {Z_MAX:g} standard deviations from theory"
 
     def print_text() -> None:
-        output.print(checks_table(entries))
+        output.print(tables.checks_table(entries))
         output.print(f"\n{len(entries)} rows, {f'{wrong} of them wrong' if wrong else right}")
         output.print(entries[0].result.origin)
 

@@ -9,15 +9,8 @@ from nonsuch.study.block_history import RunHistory
 from nonsuch.study.experiment import Experiment, Value
 from nonsuch.study.paper import Comparison, Exhibit, Number, Paper, comparisons_of, paper_rows
 from nonsuch.study.parameter_values import chosen_parameters, value_text
-from nonsuch.study.reports.report import (
-    UNWRITTEN,
-    StudyReport,
-    distance_text,
-    notes_of,
-    parameters_of,
-    setting_text,
-    titled,
-)
+from nonsuch.study.reports import report
+from nonsuch.study.reports.report import StudyReport, distance_text, titled
 from nonsuch.study.table import Entry, Result, estimate_text, theory_text
 from nonsuch.study.verify import is_wrong
 from nonsuch.text.encodings import escape_controls
@@ -48,7 +41,7 @@ def checks_table(entries: Sequence[Entry]) -> str:
 
 def _format_point(result: Result) -> str:
     chosen = chosen_parameters(result.experiment, result.point)
-    return ", ".join(setting_text(result.point, parameter) for parameter in chosen)
+    return ", ".join(report.setting_text(result.point, parameter) for parameter in chosen)
 
 
 def history_table(history: RunHistory) -> str:
@@ -85,12 +78,11 @@ def parameters_table(experiment: Experiment) -> str:
         option = f"  {option_of(parameter.name)}".ljust(OPTION_WIDTH - 1)
         usual = ",".join(_format_option_value(value) for value in parameter.usual)
         choice = f": {', '.join(parameter.choices)}" if parameter.choices else ""
-        unit = f", in {parameter.unit}" if parameter.unit not in UNWRITTEN else ""
+        unit = f", in {parameter.unit}" if parameter.unit not in report.UNWRITTEN else ""
         text = f"{option} {parameter.help}{choice}{unit}  [default: {usual}]"
         indent = " " * OPTION_WIDTH
-        lines.append(
-            textwrap.fill(text, HELP_WIDTH, subsequent_indent=indent, break_on_hyphens=False)
-        )
+        text = textwrap.fill(text, HELP_WIDTH, subsequent_indent=indent, break_on_hyphens=False)
+        lines.append(text)
     return escape_controls("\n".join(lines))
 
 
@@ -100,35 +92,35 @@ def _format_option_value(value: Value) -> str:
 
 def paper_report(paper: Paper, results: Sequence[Result]) -> StudyReport:
     """A table for each part of the paper, after its source and before the differences."""
-    tables = [_part_table(paper, part, results) for part in paper.parts]
+    tables = [_paper_part_table(paper, part, results) for part in paper.parts]
     differences = [_wrap_text(f"- {text}", "  ") for text in paper.differences]
     after = "\n".join(["What differs:", *differences])
     return StudyReport(paper_rows(paper, results), tables, [_wrap_text(paper.source)], [after])
 
 
-def _part_table(paper: Paper, part: Exhibit, results: Sequence[Result]) -> Table:
+def _paper_part_table(paper: Paper, part: Exhibit, results: Sequence[Result]) -> Table:
     """Columns that are empty in all rows are left out."""
     comparisons = comparisons_of(paper, part, results)
-    parameters, same = parameters_of(paper.experiment, [row.point for row in comparisons])
+    parameters, same = report.parameters_of(paper.experiment, [row.point for row in comparisons])
     titles = ["", *map(titled, parameters), "published", "formula", "measured", "theory", "z"]
     lines = [[*titles, "runs"]]
     for row in comparisons:
         values = [value_text(row.point[parameter.name]) for parameter in parameters]
-        cited = _published_text(row.number), _formula_text(row.number)
+        cited = _format_published(row.number), _format_formula(row.number)
         lines.append([row.number.label, *values, *cited, *_measured_cells(row)])
     columns = [column for column in zip(*lines, strict=True) if any(column[1:])]
-    notes = notes_of([row.entry for row in comparisons if row.entry is not None])
+    notes = report.notes_of([row.entry for row in comparisons if row.entry is not None])
     head = [f"{part.location[:1].upper()}{part.location[1:]}: {part.title}", *same]
     return Table(head, list(zip(*columns, strict=True)), notes)
 
 
-def _published_text(number: Number) -> str:
+def _format_published(number: Number) -> str:
     if number.published and number.upper:
         return f"{number.published} to {number.upper}"
     return f"< {number.upper}" if number.upper else number.published
 
 
-def _formula_text(number: Number) -> str:
+def _format_formula(number: Number) -> str:
     """With the digits of the published number, so that a reader sees whether both are equal."""
     decimals = len(number.published.partition(".")[2]) if number.published else DECIMALS
     return "" if number.formula is None else f"{number.formula:.{decimals}f}"

@@ -14,32 +14,25 @@ from collections.abc import Iterator, Mapping
 from nonsuch.study import theory
 from nonsuch.study.blocks import Blocks
 from nonsuch.study.experiment import PER_THOUSAND, Measure, Parameter, Point, Ratio, Run, Theory
+from nonsuch.study.experiments import selfish
 from nonsuch.study.experiments.played import ENGINE, Setup, luck
-from nonsuch.study.experiments.selfish import (
-    ATTACKER,
-    GAMMA,
-    MINERS,
-    STRATEGY,
-    SelfishMining,
-    hearing_first,
-)
 
 REORGANISATIONS = Measure("reorganisations", "Reorganisations of this depth or more", PER_THOUSAND)
 
 
-class Depth(SelfishMining):
+class Depth(selfish.SelfishMining):
     """The reorganisations that one attacker causes."""
 
     name = "depth"
     question = "How deep are the reorganisations that an attacker causes?"
     parameters = (
-        ATTACKER,
-        GAMMA._replace(default=0.0),
-        STRATEGY,
+        selfish.ATTACKER,
+        selfish.GAMMA._replace(default=0.0),
+        selfish.STRATEGY,
         Parameter(
             "depth", "Smallest number of blocks given up", (1, 2, 4, 6, 10), least=1, most=1_000
         ),
-        MINERS,
+        selfish.MINERS,
         *ENGINE,
     )
     measures = (REORGANISATIONS,)
@@ -58,7 +51,7 @@ class Depth(SelfishMining):
         match self.strategy_at(point):
             case "selfish":
                 share, miners = point.number("attacker"), point.count("miners")
-                gamma, depth = hearing_first(point), point.count("depth")
+                gamma, depth = selfish.hearing_first(point), point.count("depth")
                 rate = theory.reorganisations(share, gamma, depth, miners)
                 return {REORGANISATIONS.name: Theory(rate * REORGANISATIONS.scale)}
             case "honest":

@@ -21,16 +21,9 @@ from nonsuch.chain.retarget import Retarget
 from nonsuch.errors import LocalError
 from nonsuch.study.block_schedule import stream
 from nonsuch.study.experiment import Experiment, Measure, Parameter, Point, Ratio, Run, Theory
+from nonsuch.study.retargeting import chain
 from nonsuch.study.retargeting import theory as ruletheory
-from nonsuch.study.retargeting.chain import (
-    PERIOD,
-    SPACING,
-    Hoppers,
-    RuleChain,
-    deviation,
-    gain,
-    slow,
-)
+from nonsuch.study.retargeting.chain import PERIOD, SPACING, Hoppers, RuleChain
 from nonsuch.study.retargeting.rules import RULES
 
 STEADY_PERIODS = 10
@@ -96,17 +89,17 @@ class Difficulty(Experiment):
         """See `Experiment`."""
         rule, hoppers, rng = point.word("rule"), _hoppers_at(point), stream(seed, "mining")
         user_rule = cast("Retarget", self._own_rules[rule]()) if rule in self._own_rules else None
-        chain = RuleChain(user_rule or rule, hoppers, lambda: -math.log(1.0 - rng.random()))
-        chain.extend(PERIOD)
-        steady = chain.extend(STEADY_PERIODS * PERIOD)
-        after = chain.extend(AFTER_PERIODS * PERIOD, point.number("step"))
+        mined = RuleChain(user_rule or rule, hoppers, lambda: -math.log(1.0 - rng.random()))
+        mined.extend(PERIOD)
+        steady = mined.extend(STEADY_PERIODS * PERIOD)
+        after = mined.extend(AFTER_PERIODS * PERIOD, point.number("step"))
         mean = None if hoppers.hash_rate or user_rule else ruletheory.mean_difficulty(rule)
         measures = {
             "interval": Ratio(steady.seconds, len(steady.blocks)),
             "ahead": Ratio(len(after.blocks) - after.seconds / SPACING, 1),
-            "deviation": deviation(steady.blocks, mean),
-            "slow": slow(steady.blocks),
-            "gain": gain(steady.blocks, mean, hoppers.hash_rate),
+            "deviation": chain.deviation(steady.blocks, mean),
+            "slow": chain.slow(steady.blocks),
+            "gain": chain.gain(steady.blocks, mean, hoppers.hash_rate),
         }
         return Run(measures, PERIOD + len(steady.blocks) + len(after.blocks))
 

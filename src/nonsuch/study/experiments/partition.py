@@ -73,7 +73,7 @@ class Partition(Experiment):
         """See `Experiment`."""
         duration, mined, lost, upsets = point.number("duration"), 0, 0, 0
         apart = Network.complete(2, duration)  # Nothing arrives before they reconnect.
-        partitions = list(_draw_partitions(point, seed))
+        partitions = list(_finds_per_partition(point, seed))
         for end, plan in partitions:
             blocks = play(plan, apart)
             small, large = (blocks.height[blocks.tip(part, end)] for part in (0, 1))
@@ -103,7 +103,7 @@ def _blocks_per_part(point: Point) -> tuple[float, float]:
     return share * blocks, (1 - share) * blocks
 
 
-def _draw_partitions(point: Point, seed: int) -> Iterator[tuple[float, list[Find]]]:
+def _finds_per_partition(point: Point, seed: int) -> Iterator[tuple[float, list[Find]]]:
     """The end of each partition, and the finds of both parts in it."""
     duration, share = point.number("duration"), point.number("share")
     count = max(1, min(PARTITIONS_MAX, round(BLOCKS / _expected_blocks(point))))

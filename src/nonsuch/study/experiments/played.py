@@ -111,10 +111,9 @@ class Played(Experiment):
 
     def check(self, point: Point) -> None:
         """See `Experiment`."""
-        if point["loss"] and point["engine"] == "fast":
-            raise LocalError(
-                f"loss is {point['loss']:g}: only --engine world can simulate lost messages"
-            )
+        loss = point["loss"]
+        if loss and point["engine"] == "fast":
+            raise LocalError(f"loss is {loss:g}: only --engine world can simulate lost messages")
 
     def run(self, point: Point, seed: int) -> Run:
         """See `Experiment`."""

@@ -36,13 +36,13 @@ def paper() -> Paper:
         DoubleSpending(),
         0.01,
         [
-            Exhibit("section 11, list 1", title, _chance_rows(0.1, 1, TENTH)),
-            Exhibit("section 11, list 2", title, _chance_rows(0.3, 5, THREE_TENTHS)),
+            Exhibit("section 11, list 1", title, _cited_chances(0.1, 1, TENTH)),
+            Exhibit("section 11, list 2", title, _cited_chances(0.3, 5, THREE_TENTHS)),
             Exhibit("section 11, list 3", "confirmations for a probability below 0.1 %", needed),
             Exhibit(
                 "section 11, list 3, played",
                 "the probability after the published confirmations",
-                [_chance_row(*row, upper=RISK) for row in NEEDED],
+                [_cited_chance(*row, upper=RISK) for row in NEEDED],
             ),
         ],
         [
@@ -58,11 +58,11 @@ def paper() -> Paper:
     )
 
 
-def _chance_rows(share: float, step: int, chances: Sequence[str]) -> list[Number]:
-    return [_chance_row(share, step * index, chance) for index, chance in enumerate(chances, 1)]
+def _cited_chances(share: float, step: int, chances: Sequence[str]) -> list[Number]:
+    return [_cited_chance(share, step * index, chance) for index, chance in enumerate(chances, 1)]
 
 
-def _chance_row(share: float, confirmations: int, published: str = "", upper: str = "") -> Number:
+def _cited_chance(share: float, confirmations: int, published: str = "", upper: str = "") -> Number:
     values = {"attacker": share, "confirmations": confirmations}
     return Number(values, published, upper, theory.nakamoto(share, confirmations))
 

@@ -147,11 +147,10 @@ def _draw_series_names(series: Sequence[graph.Series], panel: _Panel) -> Iterato
     """The name of each series at the right end of its points, moved apart if they are close."""
     if len(series) < 2:
         return
+    across = panel.frame.across.name
     ends = []
     for line in series:
-        last = max(
-            line.entries, key=lambda entry: panel.x(entry.result.point[panel.frame.across.name])
-        )
+        last = max(line.entries, key=lambda entry: panel.x(entry.result.point[across]))
         assert last.best is not None
         ends.append((panel.y(last.best.value), line))
     ends.sort(key=lambda end: end[0])
@@ -201,7 +200,6 @@ def _draw_measured_legend(entries: Sequence[Entry], y: float) -> Iterator[str]:
     marker = graph.MARKERS[0]
     yield f'<path class="q" fill="#5b5f66" d="{marker}" transform="translate({LEFT + 8},{y})"/>'
     has_luck = any(entry.corrected is not None for entry in entries)
-    name = "measured, with its 95 % confidence interval" + (
-        ", corrected for luck" if has_luck else ""
-    )
+    luck = ", corrected for luck" if has_luck else ""
+    name = f"measured, with its 95 % confidence interval{luck}"
     yield label(LEFT + SAMPLE_WIDTH + 6, y + 4, name, "q")

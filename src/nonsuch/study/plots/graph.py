@@ -119,11 +119,11 @@ def frame_of(across: Parameter, series: Sequence[Series], theories: Mapping[int,
     words = [] if numbers else values
     x_scale = scale_for(numbers) if numbers else Scale(-0.5, len(words) - 0.5)
     expected = [theory.value for line in theories.values() for _, theory in line if theory.holds]
-    heights = _y_axis_values(entries, expected)
+    heights = _y_values_to_fit(entries, expected)
     return Frame(across, words, x_scale, scale_for(heights, from_zero=True))
 
 
-def _y_axis_values(entries: Sequence[Entry], expected: Sequence[float]) -> list[float]:
+def _y_values_to_fit(entries: Sequence[Entry], expected: Sequence[float]) -> list[float]:
     """The values that the vertical axis must have room for.
 
     Theory may give a chance of 1e-27, and a measured 0 has a narrow interval above it. An axis that

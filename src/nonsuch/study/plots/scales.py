@@ -38,7 +38,7 @@ class Scale(NamedTuple):
         """Round values along the axis. With `whole` they are whole numbers."""
         if self.is_log:
             return [tick for tick in self._log_ticks() if tick >= 1 or not whole]
-        step = _round_step((self.high - self.low) / TICKS)
+        step = _round_tick_step((self.high - self.low) / TICKS)
         step = max(1, math.floor(step)) if whole else step
         first = math.ceil(self.low / step - 1e-9)
         last = math.floor(self.high / step + 1e-9)
@@ -87,7 +87,7 @@ def labels(ticks: Sequence[float]) -> list[str]:
     return [f"{tick:g}" for tick in ticks]
 
 
-def _round_step(least: float) -> float:
+def _round_tick_step(least: float) -> float:
     """The least of 1, 2, 2.5, 5 times a power of ten that is not below `least`."""
     power = 10.0 ** math.floor(math.log10(least))
     return next(power * digit for digit in (1, 2, 2.5, 5, 10) if power * digit >= least * 0.999)

@@ -8,21 +8,11 @@ from typing import NamedTuple
 
 from msgspec.json import encode
 
+from nonsuch.study import table
 from nonsuch.study.experiment import Experiment, Measure, Parameter, Point
 from nonsuch.study.parameter_values import value_text, varying
 from nonsuch.study.reports.latex import tex_text
-from nonsuch.study.table import (
-    Cell,
-    Entry,
-    Result,
-    csv_text,
-    entries_of,
-    estimate_text,
-    note_of,
-    remarks_of,
-    row_of,
-    theory_text,
-)
+from nonsuch.study.table import Cell, Entry, Result
 from nonsuch.text.csv_files import as_text
 from nonsuch.text.drawing import write_file
 from nonsuch.text.encodings import escape_controls
@@ -51,17 +41,17 @@ class StudyReport(NamedTuple):
             case ".json":
                 text = f"{escape_controls(encode(self.rows).decode())}\n"
             case _:
-                text = csv_text([_escape_formulas(row) for row in self.rows])
+                text = table.csv_text([_escape_csv_formulas(row) for row in self.rows])
         return write_file(path, text.encode())
 
 
 def study_report(results: Sequence[Result]) -> StudyReport:
     """The report of an experiment."""
-    entries = list(entries_of(results))
-    return StudyReport([row_of(entry) for entry in entries], [results_table(entries)])
+    entries = list(table.entries_of(results))
+    return StudyReport([table.row_of(entry) for entry in entries], [results_table(entries)])
 
 
-def _escape_formulas(row: Mapping[str, Cell]) -> dict[str, Cell]:
+def _escape_csv_formulas(row: Mapping[str, Cell]) -> dict[str, Cell]:
     """A row whose words are no formulas. A negative number stays a number."""
     return {
         as_text(name): as_text(cell) if isinstance(cell, str) else cell
@@ -79,10 +69,10 @@ def results_table(entries: Sequence[Entry]) -> Table:
     lines = [[*titles, "runs"]]
     for entry in entries:
         cells = [value_text(entry.result.point[column.name]) for column in columns]
-        cells += [titled(entry.measure), estimate_text(entry.value)]
-        cells += [estimate_text(entry.corrected)] if has_luck else []
-        cells += [theory_text(entry), distance_text(entry), format_count(len(entry.result.runs))]
-        lines.append(cells)
+        cells += [titled(entry.measure), table.estimate_text(entry.value)]
+        cells += [table.estimate_text(entry.corrected)] if has_luck else []
+        cells += [table.theory_text(entry), distance_text(entry)]
+        lines.append([*cells, format_count(len(entry.result.runs))])
     head = [f"{experiment.name}: {experiment.question}", *same]
     return Table(head, lines, notes_of(entries))
 
@@ -101,8 +91,8 @@ def parameters_of(
 def notes_of(entries: Sequence[Entry]) -> list[str]:
     """Why theory has nothing to say of some rows, and the remarks of the experiment."""
     theories = [entry.theory for entry in entries if entry.theory is not None]
-    reasons = [note_of(theory) for theory in theories if not theory.holds]
-    return [*dict.fromkeys(reasons), *remarks_of(entries)]
+    reasons = [table.note_of(theory) for theory in theories if not theory.holds]
+    return [*dict.fromkeys(reasons), *table.remarks_of(entries)]
 
 
 def setting_text(point: Point, parameter: Parameter) -> str:

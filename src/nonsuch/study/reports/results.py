@@ -60,7 +60,7 @@ class Results(Rows[Cell]):
 
     def plot(self, measure: str | None = None) -> Drawing:
         """The plot of one measure, or of all. A notebook shows it, and it has `save(path)`."""
-        entries = self._row_entries()
+        entries = self._measurements_of_rows()
         if measure is not None:
             names = dict.fromkeys(entry.measure.name for entry in entries)
             check_name(str(measure), names, f"the rows have no measure {measure!r:.60}")
@@ -78,7 +78,7 @@ class Results(Rows[Cell]):
             return self.plot().save(path)
         if path.suffix.lower() != ".tex":
             return StudyReport(self, []).save(path, [])
-        entries = self._row_entries()
+        entries = self._measurements_of_rows()
         return StudyReport(self, [results_table(entries)]).save(path, origins_of(entries))
 
     def __add__(self, other: Iterable[dict[str, Cell]]) -> Self:  # type: ignore[override]
@@ -94,7 +94,7 @@ class Results(Rows[Cell]):
             self._known = _Known(self._known | other._known)
         super().extend(other)
 
-    def _row_entries(self) -> list[Entry]:
+    def _measurements_of_rows(self) -> list[Entry]:
         """The entry of each row. Raises `LocalError` if the rows are not those of an experiment."""
         if not self:
             raise LocalError("there are no rows: the list is empty")
@@ -113,7 +113,7 @@ class Results(Rows[Cell]):
 
     def _table_of_rows(self, numbers: Sequence[int]) -> Table:
         try:
-            entries = self._row_entries()
+            entries = self._measurements_of_rows()
         except LocalError:
             return super()._table_of_rows(numbers)
         head, (titles, *lines), notes = results_table(entries)
@@ -125,7 +125,7 @@ class Results(Rows[Cell]):
         if table is None:
             return None
         try:
-            if varying([entry.result.point for entry in self._row_entries()]):
+            if varying([entry.result.point for entry in self._measurements_of_rows()]):
                 plot = self.plot()._repr_html_()
         except LocalError as error:
             table = table._replace(notes=[*table.notes, f"no plot: {error}"])

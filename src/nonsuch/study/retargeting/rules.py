@@ -152,8 +152,8 @@ class Sma:
         """The target by a window whose ends are each the middle one of three blocks."""
         if height < SMA_WINDOW + 3:
             return compact_target(self.limit.value, self.limit)
-        first = _median_time_height(height - SMA_WINDOW, ancestor)
-        last = _median_time_height(height, ancestor)
+        first = _height_of_median_time(height - SMA_WINDOW, ancestor)
+        last = _height_of_median_time(height, ancestor)
         work = sum([_cached_work(ancestor(at).target.value) for at in range(first + 1, last + 1)])
         usual = SMA_WINDOW * self.spacing_seconds
         elapsed = ancestor(last).timestamp - ancestor(first).timestamp
@@ -162,7 +162,7 @@ class Sma:
         return compact_target(Target.from_work(hashes).value, self.limit)
 
 
-def _median_time_height(height: int, ancestor: Callable[[int], Ancestor]) -> int:
+def _height_of_median_time(height: int, ancestor: Callable[[int], Ancestor]) -> int:
     """Of the three heights below this one, the one with the median timestamp.
 
     If timestamps are equal, the order of the comparisons decides. `sorted` would choose another

@@ -34,8 +34,8 @@ def expected(rule: str, step: float, periods: int, threshold: float) -> Mapping[
     """All measures. The chain goes on for `periods` after the step."""
     return {
         "interval": interval(rule),
-        "ahead": _blocks_ahead(rule, step, periods),
-        "deviation": _rule_deviation(rule),
+        "ahead": _blocks_ahead_of_schedule(rule, step, periods),
+        "deviation": _difficulty_std(rule),
         "slow": _slow_block_share(rule),
         "gain": _hopper_gain(rule, threshold),
     }
@@ -67,14 +67,14 @@ def mean_difficulty(rule: str) -> float:
     return interval(rule).value / SPACING
 
 
-def _blocks_ahead(rule: str, step: float, periods: int) -> Theory:
+def _blocks_ahead_of_schedule(rule: str, step: float, periods: int) -> Theory:
     if rule == "bitcoin":
         return _bitcoin_blocks_ahead(step, periods)
     if rule == "asert":
         return Theory(HALF_LIFE / SPACING * math.log2(step))
     late = periods * PERIOD * (mean_difficulty(rule) - 1)
     why = "the rule without chance, and then its mean interval"
-    return Theory(_ahead_without_chance(rule, step) - late, bound="about", why=why)
+    return Theory(_blocks_ahead_noiseless(rule, step) - late, bound="about", why=why)
 
 
 def _bitcoin_blocks_ahead(step: float, periods: int) -> Theory:
@@ -88,12 +88,12 @@ def _bitcoin_blocks_ahead(step: float, periods: int) -> Theory:
 
 
 @lru_cache(maxsize=STEPS_CACHED)
-def _ahead_without_chance(rule: str, step: float) -> float:
+def _blocks_ahead_noiseless(rule: str, step: float) -> float:
     return PERIOD - RuleChain(rule, Hoppers(), lambda: 1.0).extend(PERIOD, step).seconds / SPACING
 
 
 @cache
-def _rule_deviation(rule: str) -> Theory:
+def _difficulty_std(rule: str) -> Theory:
     match rule:
         case "bitcoin":
             # The difficulty is the inverse of a sum of 2015 exponential times.
@@ -104,17 +104,17 @@ def _rule_deviation(rule: str) -> Theory:
             return Theory(math.sqrt(pull / 2))
         case "lwma":
             total = WINDOW * (WINDOW + 1) / 2
-            value = _window_deviation(WINDOW, [weight / total for weight in range(WINDOW, 0, -1)])
+            value = _window_rule_std(WINDOW, [weight / total for weight in range(WINDOW, 0, -1)])
         case "digishield":
             unseen = [0.0] * (MEDIAN_BLOCKS // 2)
             seen = [1 / (DAMPING * DIGISHIELD_WINDOW)] * DIGISHIELD_WINDOW
-            value = _window_deviation(DIGISHIELD_WINDOW, unseen + seen)
+            value = _window_rule_std(DIGISHIELD_WINDOW, unseen + seen)
         case _:
             value = 1 / math.sqrt(SMA_WINDOW)
     return Theory(value, bound="about", why="first order in the deviation")
 
 
-def _window_deviation(window: int, weights: Sequence[float]) -> float:
+def _window_rule_std(window: int, weights: Sequence[float]) -> float:
     """The deviation of a rule that scales the average of `window` targets by weighted intervals.
 
     `weights` begin with the last interval. An interval that is too long by chance raises later
@@ -133,14 +133,14 @@ def _window_deviation(window: int, weights: Sequence[float]) -> float:
 def _slow_block_share(rule: str) -> Theory:
     """The mean of exp(-6 / difficulty), by its Taylor series at the difficulty 1."""
     slope, curvature = SLOW_INTERVALS, SLOW_INTERVALS * (SLOW_INTERVALS - 2)
-    more = slope * (mean_difficulty(rule) - 1) + curvature * _rule_deviation(rule).value ** 2 / 2
+    more = slope * (mean_difficulty(rule) - 1) + curvature * _difficulty_std(rule).value ** 2 / 2
     why = "second order in the deviation"
     return Theory(math.exp(-SLOW_INTERVALS) * (1 + more), bound="about", why=why)
 
 
 def _hopper_gain(rule: str, threshold: float) -> Theory:
     """The part of the blocks that is below the threshold, divided by their part of the work."""
-    spread = _rule_deviation(rule).value
+    spread = _difficulty_std(rule).value
     z = math.log(threshold / mean_difficulty(rule)) / spread + spread / 2
     value = math.erfc(-z / math.sqrt(2)) / math.erfc((spread - z) / math.sqrt(2)) - 1
     return Theory(value, bound="about", why="for a log-normal difficulty")

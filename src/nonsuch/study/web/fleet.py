@@ -108,18 +108,16 @@ class StudyFleet(Fleet):
         begun = monotonic()
         if begun >= self._draw_at:
             state = progress.told
-            self._plot_runs(f"{state[:1].upper()}{state[1:]}", progress.known())
+            self._redraw_plot(f"{state[:1].upper()}{state[1:]}", progress.known())
             took = monotonic() - begun
             self._draw_at = begun + max(DRAWN_SECONDS, took / DRAWING_SHARE)
 
     def finish(self, results: Sequence[Result]) -> None:
         """Draw the results as the table has them."""
-        runs = sum(len(result.runs) for result in results)
-        self._plot_runs(
-            f"The study is done after {runs:,} runs.", [result.runs for result in results]
-        )
+        runs = [result.runs for result in results]
+        self._redraw_plot(f"The study is done after {sum(map(len, runs)):,} runs.", runs)
 
-    def _plot_runs(self, state: str, runs: Sequence[Sequence[Run]]) -> None:
+    def _redraw_plot(self, state: str, runs: Sequence[Sequence[Run]]) -> None:
         self._in_loop(partial(self.draw, state, self._plot.panels(runs)))
 
     def draw(self, state: str, panels: dict[str, rows.Panel]) -> None:
@@ -134,7 +132,7 @@ class StudyFleet(Fleet):
         if self._playing.locked():
             raise LocalError("another run is being simulated: choose again in a moment")
         async with self._playing:
-            history, recording = await self._record_run_in_thread(point, run)
+            history, recording = await self._simulate_in_thread(point, run)
             async with self._showing:
                 await self._show_recording(recording, history.interval)
         seed, name = seed_of(self._seed, run), self._plot.names[point]
@@ -145,9 +143,9 @@ class StudyFleet(Fleet):
         async with self._playing:
             pass
 
-    async def _record_run_in_thread(self, point: int, run: int) -> tuple[RunHistory, Recording]:
+    async def _simulate_in_thread(self, point: int, run: int) -> tuple[RunHistory, Recording]:
         """Play a run in a thread, and record it. Raises `LocalError` if the dashboard stops."""
-        work = asyncio.ensure_future(asyncio.to_thread(self._record_run, point, run))
+        work = asyncio.ensure_future(asyncio.to_thread(self._simulate_and_record, point, run))
         over = asyncio.ensure_future(self._over.wait())
         await asyncio.wait([work, over], return_when=asyncio.FIRST_COMPLETED)
         over.cancel()
@@ -155,18 +153,14 @@ class StudyFleet(Fleet):
             raise LocalError("this dashboard is stopping")
         return work.result()
 
-    def _record_run(self, point: int, run: int) -> tuple[RunHistory, Recording]:
-        history = _play_history_guarded(self._jobs[point], seed_of(self._seed, run))
-        begun = self._history_begun_fact(point, run, history)
-        return history, _recording_of(history, begun, self._about.title)
-
-    def _history_begun_fact(self, point: int, run: int, history: RunHistory) -> HistoryBegun:
+    def _simulate_and_record(self, point: int, run: int) -> tuple[RunHistory, Recording]:
         job, name, seed = self._jobs[point], self._plot.names[point], seed_of(self._seed, run)
+        history = _play_history_guarded(job, seed)
         command = command_of(self._name, job.experiment, job.point, seed)
-        measures = _measure_texts(job.experiment, history.run)
+        measures = _format_measures(job.experiment, history.run)
         blocks, plotters = len(history.blocks), tuple(history.plotters)
         row = rows.History(point, run, seed, name, command, blocks, plotters, dict(measures))
-        return HistoryBegun(row, history.shares)
+        return history, _recording_of(history, HistoryBegun(row, history.shares), self._about.title)
 
     async def _show_recording(self, recording: Recording, interval: float) -> None:
         """Show the end of a history, from where readers can go back."""
@@ -214,7 +208,7 @@ def _play_history_guarded(job: PointJob, seed: int) -> RunHistory:
         raise LocalError(f"seed {seed}: {describe_mistake(error)}") from error
 
 
-def _measure_texts(experiment: Experiment, run: Run) -> Iterator[tuple[str, str]]:
+def _format_measures(experiment: Experiment, run: Run) -> Iterator[tuple[str, str]]:
     """What these blocks alone would give, by the titles of the measures."""
     for measure in experiment.measures:
         part, whole = run.measures[measure.name]

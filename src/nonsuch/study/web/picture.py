@@ -83,7 +83,7 @@ class StudyPart(GossipPart):
             self.blocks.touch(fact.block)
             self._board.notify_of(now, f" keeps its block at height {row.height:,} secret.")
 
-    def _on_block_sent(self, now: Observation, fact: BlockSent) -> None:
+    def _on_secret_block_sent(self, now: Observation, fact: BlockSent) -> None:
         row = self.blocks.get(fact.block)
         if row is not None:
             row.secret, row.sent = False, now.at

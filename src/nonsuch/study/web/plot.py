@@ -8,18 +8,12 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator, Sequence
 
+from nonsuch.study import table
 from nonsuch.study.experiment import Measure, Run, Value
 from nonsuch.study.parameter_values import chosen_parameters, varying
 from nonsuch.study.plots import graph
 from nonsuch.study.runs import PointJob
-from nonsuch.study.table import (
-    Entry,
-    Result,
-    best_estimate,
-    estimate_text,
-    theories_of,
-    theory_text,
-)
+from nonsuch.study.table import Entry, Result
 from nonsuch.study.web import rows
 
 DIGITS = 4
@@ -42,7 +36,7 @@ class StudyPlot:
         points = [job.point for job in jobs]
         self._across = graph.across_of(self._experiment, points)
         begun = time.perf_counter()
-        self._theories = [theories_of(job.experiment, job.point) for job in jobs]
+        self._theories = [table.theories_of(job.experiment, job.point) for job in jobs]
         self._is_slow = (time.perf_counter() - begun) / len(jobs) > THEORY_SECONDS
         self._lines: dict[str, dict[int, graph.Line]] = {}
         self._numbers = {tuple(point.values()): number for number, point in enumerate(points)}
@@ -56,16 +50,16 @@ class StudyPlot:
         """A plot for each measure that has a value. `runs` are those of each point until now."""
         drawn = {}
         for measure in self._experiment.measures:
-            series = graph.series_of(self._entries_for(measure, runs), self._across)
+            series = graph.series_of(self._point_estimates(measure, runs), self._across)
             if any(entry.best is not None for line in series for entry in line.entries):
                 drawn[measure.name] = self._build_panel(measure, series)
         return drawn
 
-    def _entries_for(self, measure: Measure, runs: Sequence[Sequence[Run]]) -> list[Entry]:
+    def _point_estimates(self, measure: Measure, runs: Sequence[Sequence[Run]]) -> list[Entry]:
         entries = []
         for job, theories, point_runs in zip(self._jobs, self._theories, runs, strict=True):
             result = Result(job.experiment, job.point, self._seed, point_runs)
-            best = best_estimate(point_runs, measure)
+            best = table.best_estimate(point_runs, measure)
             entries.append(Entry(result, measure, best, None, theories.get(measure.name), None))
         return entries
 
@@ -77,7 +71,7 @@ class StudyPlot:
         up = [(frame.y_scale.position(value), text) for value, text in graph.ticks_up(frame)]
         across = [(frame.part(value), text) for value, text in graph.ticks_across(frame)]
         curves = graph.curves_of(series, theories)
-        lines = [line for curve in curves for line in _curve_rows(frame, curve)]
+        lines = [line for curve in curves for line in _theory_curve_rows(frame, curve)]
         entries = [entry for line in series for entry in line.entries]
         measured = [(line.number, entry) for line in series for entry in line.entries if entry.best]
         return rows.Panel(
@@ -88,7 +82,7 @@ class StudyPlot:
             series=tuple(rows.Series(line.name, graph.MARKERS[line.number]) for line in series),
             lines=tuple(lines),
             marks=tuple(self._build_mark(frame, number, entry) for number, entry in measured),
-            honest=tuple(_position_in(frame, x, x) for x in graph.honest_line(frame, entries)),
+            honest=tuple(_xy_in_frame(frame, x, x) for x in graph.honest_line(frame, entries)),
             notes=tuple(graph.notes_of(entries)),
         )
 
@@ -112,18 +106,18 @@ class StudyPlot:
             low=_round_position(scale.position(best.low)),
             high=_round_position(scale.position(best.high)),
             name=self.names[number],
-            value=estimate_text(best),
-            theory=theory_text(entry),
+            value=table.estimate_text(best),
+            theory=table.theory_text(entry),
         )
 
 
-def _curve_rows(frame: graph.Frame, curve: graph.Curve) -> Iterator[rows.Line]:
+def _theory_curve_rows(frame: graph.Frame, curve: graph.Curve) -> Iterator[rows.Line]:
     for part in curve.parts:
-        points = tuple(_position_in(frame, x, y) for x, y in part)
+        points = tuple(_xy_in_frame(frame, x, y) for x, y in part)
         yield rows.Line(curve.series, points, curve.is_dashed, curve.name, curve.hue)
 
 
-def _position_in(frame: graph.Frame, x: Value, y: float) -> tuple[float, float]:
+def _xy_in_frame(frame: graph.Frame, x: Value, y: float) -> tuple[float, float]:
     return _round_position(frame.part(x)), _round_position(frame.y_scale.position(y))
 
 

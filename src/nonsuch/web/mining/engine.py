@@ -46,7 +46,7 @@ class _Search:
         self.number = 0
         """The task that the page has now."""
         self.portions: tuple[Portion, ...] = ()
-        self.stop = _effective_stop(piece.start, piece.stop, piece.goal)
+        self.stop = _likely_end_nonce(piece.start, piece.stop, piece.goal)
         self.seconds = 0.0
         self.hit: int | None = None
         self.best: Merit | None = None
@@ -119,7 +119,7 @@ class _Search:
         )
 
 
-def _effective_stop(start: int, stop: int, goal: Goal) -> int:
+def _likely_end_nonce(start: int, stop: int, goal: Goal) -> int:
     """Where the search of a range can stop: a proof almost certainly ends it before that."""
     until = until_of(goal)
     return stop if until is None else min(stop, start + HITS_EXPECTED * until.work)
@@ -130,7 +130,7 @@ def can_search(puzzle: Puzzle, nonces: range, goal: Goal) -> bool:
 
     With a function that pages lack, this server would search a short range alone, in their name.
     """
-    stop = _effective_stop(nonces.start, nonces.stop, goal)
+    stop = _likely_end_nonce(nonces.start, nonces.stop, goal)
     return algorithm_of(puzzle) in PORTABLE and not lacks_code(puzzle, nonces.start, stop)
 
 
@@ -190,7 +190,7 @@ class TabEngine(Executor):
             self.busy_since = asyncio.get_running_loop().time()
         self._start_task(search, planned)
         # The spreader cancels the pieces that it does not need any more.
-        future.add_done_callback(functools.partial(self._on_future_done, search))
+        future.add_done_callback(functools.partial(self._forget_or_halt_search, search))
         return cast("Future[T]", future)
 
     def _start_task(self, search: _Search, planned: Plan) -> None:
@@ -208,7 +208,7 @@ class TabEngine(Executor):
 
     def _search_on_server(self, search: _Search, ranges: tuple[tuple[int, int], ...]) -> None:
         loop = asyncio.get_running_loop()
-        task = loop.run_in_executor(self._beside, _candidates_in, search.piece, ranges)
+        task = loop.run_in_executor(self._beside, _find_candidates, search.piece, ranges)
         task.add_done_callback(functools.partial(self._on_server_search_done, search))
 
     def _on_server_search_done(self, search: _Search, task: asyncio.Future[list[int]]) -> None:
@@ -255,7 +255,7 @@ class TabEngine(Executor):
         del self._searches[search.number]
         self._start_task(search, planned)
 
-    def _on_future_done(self, search: _Search, future: Future[Answer]) -> None:
+    def _forget_or_halt_search(self, search: _Search, future: Future[Answer]) -> None:
         del self._searches[search.number]
         if future.cancelled():
             self._send(Halt(search.number))
@@ -286,7 +286,7 @@ def _plan_search(puzzle: Puzzle, start: int, stop: int) -> Plan:
     raise LocalError("browsers have no code for the puzzle of this job")
 
 
-def _candidates_in(piece: Piece, ranges: tuple[tuple[int, int], ...]) -> list[int]:
+def _find_candidates(piece: Piece, ranges: tuple[tuple[int, int], ...]) -> list[int]:
     """All nonces of these ranges that can matter for a piece, searched in this thread."""
     nonces: list[int] = []
     for start, stop in ranges:

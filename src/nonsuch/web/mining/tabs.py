@@ -99,13 +99,12 @@ class Tab(ABC):
         """The page listens: mine until it leaves. `abort` must end this connection."""
         self.close()
         self._client, self._abort = FeedClient(self._abort_connection), abort
-        self._engine = TabEngine(
-            self._slots, self._send_to_page, self._mining.beside, self._keep_best
-        )
+        beside = self._mining.beside
+        self._engine = TabEngine(self._slots, self._send_to_page, beside, self._keep_best_hash)
         self._silence = Stopwatch(STATE_SECONDS)
         self._set_pool_state("connecting")
         self._over = asyncio.Event()
-        miner = asyncio.ensure_future(self._run_miners(self._over, set(self._miners)))
+        miner = asyncio.ensure_future(self._keep_mining(self._over, set(self._miners)))
         self._miners.add(miner)
         miner.add_done_callback(self._miners.discard)
         self._send_state_or_time_out()
@@ -169,7 +168,7 @@ class Tab(ABC):
 
     # Its miner.
 
-    async def _run_miners(self, over: asyncio.Event, before: set[asyncio.Task[None]]) -> None:
+    async def _keep_mining(self, over: asyncio.Event, before: set[asyncio.Task[None]]) -> None:
         """Run miners until the connection is over. First wait for the end of those `before`."""
         if before:
             await asyncio.wait(before)
@@ -212,7 +211,7 @@ class Tab(ABC):
     def _set_pool_state(self, state: PoolState, why: str = "") -> None:
         self._pool, self._why = state, why
 
-    def _keep_best(self, puzzle: Puzzle, merit: Merit) -> None:
+    def _keep_best_hash(self, puzzle: Puzzle, merit: Merit) -> None:
         # With an origin, the best hash of a job is not a low one.
         if puzzle.prefers_low and (self._best is None or merit < self._best[0]):
             self._best = merit, puzzle.prove(merit[1]).hexdigest

@@ -29,13 +29,8 @@ from nonsuch.tally import HashesCounted
 from nonsuch.text.formatting import format_duration, plural
 from nonsuch.web import fleet, node_reports
 from nonsuch.web.observations import Observation, event_name
-from nonsuch.web.pictures.event_sentences import (
-    SENTENCE_CHARACTERS_MAX,
-    Again,
-    Sentences,
-    Words,
-    general,
-)
+from nonsuch.web.pictures import event_sentences
+from nonsuch.web.pictures.event_sentences import Again, Sentences, Words
 from nonsuch.web.pictures.links import TRAVELS_MAX, LinkTables
 from nonsuch.web.pictures.timeline_marks import Marks
 from nonsuch.web.rows import GONE, About, Kind, Node, NodeState, Rate, Told, TravelKind, Weight
@@ -330,7 +325,7 @@ class Board:
         for name in gone:
             self._people.give_back(name)
         for key, seen in nodes.items():
-            self._update_seen_node(self.caller(*key), seen, now.at)
+            self._update_reported_node(self.caller(*key), seen, now.at)
         still = set(self._seen.values())
         for name in gone:
             row = self.nodes.get(name)
@@ -340,7 +335,7 @@ class Board:
                 row.tip = None
                 self.set_state(name, "left", now.at)
 
-    def _update_seen_node(self, name: str, seen: node_reports.NodeSeen, at: float) -> None:
+    def _update_reported_node(self, name: str, seen: node_reports.NodeSeen, at: float) -> None:
         row = self.nodes.get(name) or self.node(name, seen.role)
         state: NodeState = "up" if seen.heard else "silent"
         reported = (seen.address, seen.tip, seen.height, seen.rate, state)
@@ -416,7 +411,7 @@ class Board:
         assert declared.sentence is not None
         after, kind, cause = declared.sentence
         values = msgspec.structs.asdict(declared)
-        same = general(values[cause]) if cause else None
+        same = event_sentences.general(values[cause]) if cause else None
         self.notify_of(now, after.format_map(values), kind, cause=same)
 
     def notify_count(self, now: Observation, name: str, after: str, count: int) -> None:
@@ -436,9 +431,8 @@ class Board:
         row = self.nodes.get(name)
         if row is not None and row.lies and row.state in ("starting", "up") and not row.note:
             self.set_note(name, f"{refusal[0].upper()}{refusal[1:]}.")
-            self.notify(
-                now.at, name, f"{name} was caught cheating: {refusal}.", "fault", Weight.MAJOR
-            )
+            text = f"{name} was caught cheating: {refusal}."
+            self.notify(now.at, name, text, "fault", Weight.MAJOR)
 
     # Plug-ins may use these names of earlier releases.
     tell, tell_of, tell_moved = notify, notify_of, notify_count
@@ -448,7 +442,7 @@ class Board:
         """Say what holds for a node from now on. The start and the end of its process remove it."""
         row = self.nodes.get(name)
         if row is not None:
-            row.note = text[:SENTENCE_CHARACTERS_MAX]
+            row.note = text[: event_sentences.SENTENCE_CHARACTERS_MAX]
             self.touch(row)
 
     def add_kill_consequence(self, name: str, consequence: str) -> bool:
@@ -525,11 +519,11 @@ class Board:
         row.cut = True
         self._set_node_state(row, "cut" if row.state in ("starting", "up") else row.state, now.at)
 
-    def _on_node_mended(self, now: Observation, fact: fleet.NodeMended) -> None:
-        self._clear_cut(self.node(fact.name), now.at)
+    def _on_node_reconnected(self, now: Observation, fact: fleet.NodeMended) -> None:
+        self._mark_reconnected(self.node(fact.name), now.at)
         self._notify_action(now, fact.name, " can reach the others again.")
 
-    def _clear_cut(self, row: Node, at: float) -> None:
+    def _mark_reconnected(self, row: Node, at: float) -> None:
         row.cut = False
         self._set_node_state(row, "up" if row.state == "cut" else row.state, at)
 
@@ -539,27 +533,27 @@ class Board:
         text = f"{fact.name} cheats from now on{how}."
         self.notify(now.at, fact.name, text, "fault", Weight.ASKED)
 
-    def _set_loss(self, share: float) -> None:
+    def _set_message_loss(self, share: float) -> None:
         self._loss_share = share
         self.describe(self.about.row)
 
-    def _on_loss_set(self, now: Observation, fact: fleet.LossSet) -> None:
-        self._set_loss(fact.share)
+    def _on_message_loss_set(self, now: Observation, fact: fleet.LossSet) -> None:
+        self._set_message_loss(fact.share)
         if fact.share > 0:
             text = f"{fact.share:.0%} of all messages are lost from now on."
             self.notify(now.at, "", text, "fault", Weight.ASKED)
         else:
             self.notify(now.at, "", "No more messages are lost.", weight=Weight.ASKED)
 
-    def _on_healed(self, now: Observation, fact: fleet.Healed) -> None:
+    def _on_network_healed(self, now: Observation, fact: fleet.Healed) -> None:
         for row in list(self.nodes.rows.values()):
             if row.cut:
-                self._clear_cut(row, now.at)
-        self._set_loss(0.0)
+                self._mark_reconnected(row, now.at)
+        self._set_message_loss(0.0)
         text = "All nodes can reach each other again, and no more messages are lost."
         self.notify(now.at, "", text, weight=Weight.ASKED)
 
-    def _on_messages_passed(self, now: Observation, fact: fleet.MessagesPassed) -> None:
+    def _on_traffic_reported(self, now: Observation, fact: fleet.MessagesPassed) -> None:
         self.links.count(fact.messages, fact.seconds)
         for sender, target in fact.ways[:TRAVELS_MAX]:
             self.travel(now, sender, target, "message")

@@ -95,18 +95,18 @@ class ChainPart(Part):
 
     def _on_block_accepted(self, now: Observation, fact: BlockAccepted) -> None:
         self._update_block_row(now, fact)
-        self._show_arrival(now, fact.peer, "block")
+        self._animate_arrival(now, fact.peer, "block")
         if fact.best:
             self._move_tip(now, fact.block, fact.height)
 
     def _on_block_content(self, now: Observation, fact: BlockContent) -> None:
         self._update_block_row(now, fact)
 
-    def _show_arrival(self, now: Observation, sender: str, kind: TravelKind) -> None:
+    def _animate_arrival(self, now: Observation, sender: str, kind: TravelKind) -> None:
         if sender:
             self._board.travel(now, sender, now.node, kind)
 
-    def _on_restored(self, now: Observation, fact: Restored) -> None:
+    def _on_chain_restored(self, now: Observation, fact: Restored) -> None:
         if fact.blocks <= 0 or not fact.tip:
             return
         self._move_tip(now, fact.tip, fact.height)
@@ -130,7 +130,7 @@ class ChainPart(Part):
         row = self._ensure_block_row(now, block.block, block.height)
         if row is not None:
             if not row.parent:
-                row.parent = block.parent or self._tip_below(now.node, block.height)
+                row.parent = block.parent or self._presumed_parent(now.node, block.height)
                 self._mark_if_fork(row)
             is_long = len(block.data) > DATA_CHARACTERS_MAX
             row.data = row.data or block.data[: DATA_CHARACTERS_MAX - is_long] + "…" * is_long
@@ -165,7 +165,7 @@ class ChainPart(Part):
         else:
             self._first_children[row.parent] = row.id
 
-    def _tip_below(self, node: str, height: int) -> str:
+    def _presumed_parent(self, node: str, height: int) -> str:
         """The tip of a node, if it is the parent of a block that was reported without one."""
         row = self._board.nodes.get(node)
         return row.tip or "" if row is not None and row.height == height - 1 else ""
@@ -230,12 +230,12 @@ class ChainPart(Part):
                 if parent is not None and parent.height == row.height - 1:
                     above[row.parent] += above[row.id]
                 if row.best != (2 * above[row.id] > len(self._tips)):
-                    self._toggle_best(row)
+                    self._toggle_on_best_chain(row)
         if self._has_best_changed:
             self._has_best_changed = False
-            self._update_shares()
+            self._update_node_shares()
 
-    def _toggle_best(self, row: Block) -> None:
+    def _toggle_on_best_chain(self, row: Block) -> None:
         row.best = not row.best
         change = 1 if row.best else -1
         self.blocks.touch(row.id)
@@ -248,7 +248,7 @@ class ChainPart(Part):
         if miner is not None:
             miner.kept += change
 
-    def _update_shares(self) -> None:
+    def _update_node_shares(self) -> None:
         rows = self._member_rows()
         self._board.share_out(rows, self._best_count)
         self._board.share_rates(rows)

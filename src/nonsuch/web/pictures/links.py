@@ -83,12 +83,12 @@ class LinkTables:
         if sender and target and kind == "block":
             self._learn_link(sender, target)
         spare = TRAVELS_MAX - MESSAGES_MAX if kind == "message" else 0
-        if sender == target or not self._take_travel_slot(at, spare):
+        if sender == target or not self._take_animation_slot(at, spare):
             return
         self._count = (self._count + 1) % TRAVELS_MAX
         self.travels.put(str(self._count), Travel(at, sender, target, kind))
 
-    def _take_travel_slot(self, at: float, spare: int) -> bool:
+    def _take_animation_slot(self, at: float, spare: int) -> bool:
         """Whether there is room for one more travel, besides `spare` others."""
         speed = max(self._about.row.speed, 1e-6)
         # Between two steps of a paused clock, people have time to see all travels.
