@@ -62,9 +62,8 @@ def _parse_digits(text: str) -> int | float | None:
     sign, whole, point, exponent = match.groups(default="")
     if exponent or not point:
         zeros = int(exponent or 0) - len(point[1:])
-        number, rest = divmod(
-            int(sign + whole + point[1:]) * 10 ** max(zeros, 0), 10 ** max(-zeros, 0)
-        )
+        mantissa = int(sign + whole + point[1:])
+        number, rest = divmod(mantissa * 10 ** max(zeros, 0), 10 ** max(-zeros, 0))
         if not rest:
             return int(number)
     return float(text) if math.isfinite(float(text)) else None

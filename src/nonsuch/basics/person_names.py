@@ -24,7 +24,7 @@ ABSENT_MAX = 1_000
 _NUMBER = re.compile(r" \(([2-9]|[1-9][0-9]{1,5})\)$")
 
 
-def _with_number(name: str, number: int) -> str:
+def _numbered_name(name: str, number: int) -> str:
     suffix = f" ({number})"
     return name[: NAME_CHARACTERS_MAX - len(suffix)] + suffix
 
@@ -32,7 +32,7 @@ def _with_number(name: str, number: int) -> str:
 def _is_numbered_form(name: str, wanted: str) -> bool:
     """Whether a server may have given this name to a person who wanted the other one."""
     match = _NUMBER.search(name)
-    return match is not None and name == _with_number(wanted, int(match[1]))
+    return match is not None and name == _numbered_name(wanted, int(match[1]))
 
 
 class _NumberAllocator:
@@ -100,7 +100,7 @@ class PersonNames:
         numbers = self._numbers.setdefault(wanted, _NumberAllocator())
         numbers.taken += 1
         # A person may have chosen a name with such a number.
-        while (name := _with_number(wanted, number := numbers.take())) in self._taken:
+        while (name := _numbered_name(wanted, number := numbers.take())) in self._taken:
             pass
         self._taken[name] = wanted, number
         return name

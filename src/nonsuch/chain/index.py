@@ -101,7 +101,7 @@ class CandidateIndex:
             bucket = buckets[hash(key[:KEY_BYTES]) % BUCKETS]
             prefix = key[:SHORT_BYTES]
             if bucket is not None and bucket.find(prefix) >= 0:
-                candidates += [(key, number) for number in _numbers_with_prefix(bucket, prefix)]
+                candidates += [(key, number) for number in _block_numbers_in(bucket, prefix)]
         return candidates
 
 
@@ -114,7 +114,7 @@ def _find_record(bucket: bytearray, prefix: bytes, start: int) -> int:
     return position
 
 
-def _numbers_with_prefix(bucket: bytearray, prefix: bytes) -> list[int]:
+def _block_numbers_in(bucket: bytearray, prefix: bytes) -> list[int]:
     numbers = []
     position = _find_record(bucket, prefix, 0)
     while position >= 0:

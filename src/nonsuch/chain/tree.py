@@ -369,7 +369,7 @@ class BlockTree(Generic[B]):
         entry = Entry(block, parent, self._order, self.adopted.get(block.parent, _NONE_MISSING))
         self._order += 1
         self._insert_entry(entry)
-        return self._choose_tip(entry, prefer)
+        return self._switch_if_more_work(entry, prefer)
 
     def _connect_orphans(self, first: Change[B]) -> Iterator[Change[B]]:
         """Connect the orphans that waited for a block, and those that waited for them."""
@@ -408,7 +408,7 @@ class BlockTree(Generic[B]):
         self._leaves[entry] = None
         self._entries[entry.block.id] = entry
 
-    def _choose_tip(self, entry: Entry[B], prefer: bool) -> Change[B]:
+    def _switch_if_more_work(self, entry: Entry[B], prefer: bool) -> Change[B]:
         """Make a new entry the tip if its branch took more work."""
         tip = self.tip
         if tip is None:
@@ -591,7 +591,7 @@ class BlockTree(Generic[B]):
         for entry in self:
             assert previous < entry.order < self._order
             previous = entry.order
-            self._check_entry(entry)
+            self._assert_entry_valid(entry)
             if not (children := entry.children):
                 leaves.append(entry)
                 continue
@@ -603,9 +603,9 @@ class BlockTree(Generic[B]):
         assert len(linked) == len(self)
         assert set(linked) == set(self)
         assert list(self._leaves) == leaves
-        self._check_best_chain()
+        self._assert_best_chain()
 
-    def _check_entry(self, entry: Entry[B]) -> None:
+    def _assert_entry_valid(self, entry: Entry[B]) -> None:
         parent, block = entry.parent, entry.block
         assert self._entries[block.id] is entry
         assert block.work > 0
@@ -618,7 +618,7 @@ class BlockTree(Generic[B]):
             assert entry.height == parent.height + 1
             assert entry.chainwork == parent.chainwork + block.work
 
-    def _check_best_chain(self) -> None:
+    def _assert_best_chain(self) -> None:
         """Assert that the best list is the tip's branch, and that no branch took more work."""
         tip = self.tip
         assert self._best == [*branch(tip)][::-1]

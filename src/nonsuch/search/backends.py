@@ -145,10 +145,8 @@ class Backend:
         """Whether it has code for this layout. The assembly loop and slices lack rare ones."""
         if self.is_sliced and layout.blocks > 1:
             return False
-        is_usual = layout.blocks <= BLOCKS_MAX and not (
-            layout.last_word and layout.algorithm.longer
-        )
-        return self.serves(layout.algorithm) and (is_usual or not self.streams)
+        is_rare = layout.blocks > BLOCKS_MAX or (layout.last_word and layout.algorithm.longer)
+        return self.serves(layout.algorithm) and not (is_rare and self.streams)
 
     def tail_blocks(self, layout: Layout) -> int:
         """How many blocks its code reads from the table of the tail."""
@@ -166,48 +164,48 @@ class Backend:
         return lanes_module(layout, self.lanes, self.ways, self.is_ternary)
 
 
-def _lanes_backend(group: str, lanes: int, ways: int = 1) -> Backend:
+def _simd_backend(group: str, lanes: int, ways: int = 1) -> Backend:
     return Backend(f"{group}-{lanes * ways}", group, lanes, ways)
 
 
 def _multiway_backend(group: str, lanes: int, ways: int) -> Backend:
-    return replace(_lanes_backend(group, lanes, ways), for_short_rounds=True)
+    return replace(_simd_backend(group, lanes, ways), for_short_rounds=True)
 
 
-def _wide_backend(group: str, lanes: int, ways: int = 1) -> Backend:
-    return replace(_lanes_backend(group, lanes, ways), bits=2 * WORD_BITS)
+def _backend_64_bit(group: str, lanes: int, ways: int = 1) -> Backend:
+    return replace(_simd_backend(group, lanes, ways), bits=2 * WORD_BITS)
 
 
-def _streams_backend(group: str, streams: int) -> Backend:
+def _sha_asm_backend(group: str, streams: int) -> Backend:
     return Backend(f"sha+{group}", group, LANES, 1, streams)
 
 
-_SHA = tuple(_lanes_backend("sha", 1, streams) for streams in (2, 3, 4))
+_SHA = tuple(_simd_backend("sha", 1, streams) for streams in (2, 3, 4))
 
 BACKENDS: dict[str, tuple[Backend, ...]] = {
     "x86_64": (
-        _streams_backend("avx512", 6),
-        _streams_backend("avx2", 4),  # More streams would leave too few registers for the vectors.
-        _lanes_backend("avx512", 16),
-        _lanes_backend("avx512", 16, 2),
+        _sha_asm_backend("avx512", 6),
+        _sha_asm_backend("avx2", 4),  # More streams would leave too few registers for the vectors.
+        _simd_backend("avx512", 16),
+        _simd_backend("avx512", 16, 2),
         _multiway_backend("avx512", 16, 3),
         *_SHA,
-        _lanes_backend("avx2", 8),
+        _simd_backend("avx2", 8),
         _multiway_backend("avx2", 8, 2),
         _multiway_backend("avx2", 8, 3),
-        _lanes_backend("sse2", 4),
-        _wide_backend("avx512", 8),
-        _wide_backend("avx512", 8, 2),
+        _simd_backend("sse2", 4),
+        _backend_64_bit("avx512", 8),
+        _backend_64_bit("avx512", 8, 2),
         Backend("avx2-sliced", "avx2", keccak_avx2.BATCH, 1, bits=2 * WORD_BITS, is_sliced=True),
-        _wide_backend("avx2", 4),
-        _wide_backend("sse2", 2),
+        _backend_64_bit("avx2", 4),
+        _backend_64_bit("sse2", 2),
     ),
     "aarch64": (
         *_SHA,
-        _lanes_backend("neon", 4),
-        _lanes_backend("neon", 4, 2),
-        _wide_backend("neon", 2),
-        _wide_backend("neon", 2, 2),
+        _simd_backend("neon", 4),
+        _simd_backend("neon", 4, 2),
+        _backend_64_bit("neon", 2),
+        _backend_64_bit("neon", 2, 2),
     ),
 }
 """All back ends of an architecture; a number after a hyphen is the batch."""
@@ -224,7 +222,7 @@ def feature_groups() -> tuple[str, ...]:
 
     Raises `KernelUnavailable` where nothing is left, `LocalError` for a list that makes no sense.
     """
-    present = _present_groups()
+    present = _cpu_feature_groups()
     chosen = os.environ.get(FEATURES_VARIABLE, "").replace(",", " ").split()
     if NO_FEATURES in chosen:
         raise KernelUnavailable(f"{FEATURES_VARIABLE}={NO_FEATURES}")
@@ -236,25 +234,23 @@ def feature_groups() -> tuple[str, ...]:
             )
     groups = tuple(group for group in present if not chosen or group in chosen)
     if not groups:
-        raise KernelUnavailable(_why_no_groups())
+        raise KernelUnavailable(_why_cpu_unsupported())
     return groups
 
 
-def _why_no_groups() -> str:
+def _why_cpu_unsupported() -> str:
     architecture = processors.architecture()
     if architecture not in _NEEDED:
         return f"there is no kernel for {architecture} processors"
     return f"this {architecture} processor reports none of {', '.join(_NEEDED[architecture])}"
 
 
-def _present_groups() -> tuple[str, ...]:
+def _cpu_feature_groups() -> tuple[str, ...]:
     needed = _NEEDED.get(processors.architecture(), {})
     if jit.target_model().startswith("apple-"):
         return tuple(needed)  # Every Apple arm64 has them; LLVM does not report features there.
     features = jit.host_features()
-    return tuple(
-        group for group, names in needed.items() if all(features.get(name) for name in names)
-    )
+    return tuple(group for group, names in needed.items() if all(map(features.get, names)))
 
 
 def host_processor() -> jit.Processor:
@@ -282,7 +278,7 @@ def _disabled_features(groups: tuple[str, ...]) -> list[str]:
     if "avx512" in groups:
         return []
     without = _DISABLED_FEATURE[processors.architecture()]
-    return [f"-{without[g]}" for g in _present_groups() if g not in groups and g in without]
+    return [f"-{without[g]}" for g in _cpu_feature_groups() if g not in groups and g in without]
 
 
 def available_backends(algorithm: Algorithm = SHA256) -> tuple[Backend, ...]:

@@ -61,9 +61,8 @@ def cache_folder() -> Path | None:
 
 
 def _log_cache_unusable(reason: str) -> None:
-    log_once(
-        _log.info, f"compiled code is not kept: {reason}; set {CACHE_VARIABLE} to another folder"
-    )
+    advice = f"set {CACHE_VARIABLE} to another folder"
+    log_once(_log.info, f"compiled code is not kept: {reason}; {advice}")
 
 
 def read_cache(kind: str, key: str) -> bytes | None:

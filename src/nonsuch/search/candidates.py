@@ -31,10 +31,10 @@ Evaluator = Callable[[Sequence[int], Sequence[bytes]], StepResult]
 def make_evaluator(puzzle: Puzzle, limit: Target | None, until: Target | None) -> Evaluator:
     """`limit` admits the shares, and `until` the proofs that end the search."""
     if _sorts_as_bytes(puzzle):
-        bounds = _digest_bound(limit), _digest_bound(until)
-        return _key_evaluator(puzzle, lambda digests: digests, *bounds)
+        bounds = _target_as_bytes(limit), _target_as_bytes(until)
+        return _make_step_evaluator(puzzle, lambda digests: digests, *bounds)
     ranks = limit.value if limit else -1, until.value if until else -1
-    return _key_evaluator(puzzle, puzzle.ranks, *ranks)
+    return _make_step_evaluator(puzzle, puzzle.ranks, *ranks)
 
 
 def _sorts_as_bytes(puzzle: Puzzle) -> bool:
@@ -43,12 +43,12 @@ def _sorts_as_bytes(puzzle: Puzzle) -> bool:
     return is_whole and puzzle.prefers_low and puzzle.order == "big"
 
 
-def _digest_bound(target: Target | None) -> bytes:
+def _target_as_bytes(target: Target | None) -> bytes:
     """What a digest of any length must not exceed. Without a target, every digest exceeds it."""
     return target.value.to_bytes(DIGEST_SIZE).ljust(SIZES.stop, b"\xff") if target else b""
 
 
-def _key_evaluator(
+def _make_step_evaluator(
     puzzle: Puzzle, keys_of: Callable[[Sequence[bytes]], Sequence[Key]], limit: Key, until: Key
 ) -> Evaluator:
     def evaluate(nonces: Sequence[int], digests: Sequence[bytes]) -> StepResult:

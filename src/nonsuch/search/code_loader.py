@@ -11,18 +11,13 @@ from __future__ import annotations
 import os
 import threading
 from collections.abc import Callable, Hashable
+from functools import partial
 from typing import Generic, TypeVar
 
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import KernelUnavailable, LocalError
-from nonsuch.search.backends import (
-    COMPILED_MAX,
-    FEATURES_VARIABLE,
-    Kernel,
-    best_kernel,
-    calibration,
-    first_kernel,
-)
+from nonsuch.search import backends
+from nonsuch.search.backends import COMPILED_MAX, FEATURES_VARIABLE, Kernel
 from nonsuch.search.generators.generic_kernel import GeneralCode
 from nonsuch.search.generators.hashes.algorithm import Algorithm, State
 from nonsuch.search.generators.hashes.sha256 import SHA256
@@ -98,14 +93,10 @@ class CodeLoader(Generic[K, T]):
         if entry.nonces + ahead < self._worth_nonces or entry.value or entry.error:
             return
         if self._making.acquire(blocking=False):  # Else it is asked for again, a stripe later.
-            thread = threading.Thread(
-                target=self._make_and_unlock,
-                args=(key, entry),
-                name="nonsuch-compile",
-                daemon=self._is_daemon,
-            )
+            make = partial(self._make_and_unlock, key, entry)
+            thread = threading.Thread(target=make, name="nonsuch-compile", daemon=self._is_daemon)
             if not start_if_allowed(thread):
-                self._make_and_unlock(key, entry)
+                make()
 
     def load(self, key: K) -> T:
         """The code, when it is there. Raises `LocalError`, or `KernelUnavailable`."""
@@ -141,8 +132,8 @@ class _KernelLoader(CodeLoader[Layout, Kernel]):
     """A search gets the `first_kernel` soon, and the `best_kernel` if it is long."""
 
     def __init__(self) -> None:
-        super().__init__(best_kernel, CALIBRATION_WORTH_NONCES)
-        self._first = CodeLoader(first_kernel, FIRST_KERNEL_WORTH_NONCES)
+        super().__init__(backends.best_kernel, CALIBRATION_WORTH_NONCES)
+        self._first = CodeLoader(backends.first_kernel, FIRST_KERNEL_WORTH_NONCES)
 
     def get(self, key: Layout) -> Kernel | None:
         return super().get(key) or self._first.get(key)
@@ -180,7 +171,7 @@ def load_kernel() -> str | None:
     """
     try:
         general_code.load(SHA256)
-        calibration(False)
+        backends.calibration(False)
     except LocalError as reason:
         return str(reason)
     return None

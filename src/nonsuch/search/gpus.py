@@ -19,12 +19,11 @@ continues without it, and searches its last part again.
 from __future__ import annotations
 
 import atexit
-import functools
 import logging
 import threading
 import time
 from collections.abc import Callable, Sequence
-from functools import partial
+from functools import cache, partial
 from typing import TypeVar
 
 from nonsuch.errors import KernelUnavailable, LocalError
@@ -35,17 +34,7 @@ from nonsuch.search.generators.hashes import PORTABLE
 from nonsuch.search.generators.layout import Field, radix_of, word_of
 from nonsuch.search.generators.trace import Layout
 from nonsuch.search.generators.wgsl import FOUND_MAX, Shape, wgsl_source
-from nonsuch.search.gpu import webgpu
-from nonsuch.search.gpu.buffers import (
-    CHUNKS_MAX,
-    JOB_NONCES_MAX,
-    JobSize,
-    ShaderCheck,
-    allocate,
-    field_job,
-    found_pairs,
-    workgroups,
-)
+from nonsuch.search.gpu import buffers, webgpu
 from nonsuch.search.gpu.process import DriverFailed, GpuProcess, ProcessGpu, Program
 from nonsuch.search.halt import Halt
 from nonsuch.search.scanners import Scanner
@@ -133,7 +122,7 @@ class Gpu:
 
     def _compile_and_check(self, layout: Layout) -> Program:
         program = self.call(partial(self._device.program, wgsl_source(layout, self.shape)))
-        check = ShaderCheck(layout)
+        check = buffers.ShaderCheck(layout)
         pairs = self.call(lambda: check.run(program, self.shape))
         if pairs != check.expected:
             raise self.leave_out("it computes wrong hashes")
@@ -161,9 +150,9 @@ class GpuScanner(Scanner):
         self._after_prefix = after_prefix(field.algorithm, field.puzzle.prefix)
         program = gpu.kernels.load(field.layout)
         tables = bytes(field.row_table), b"".join(map(bytes, field.lane_table))
-        call = partial(allocate, program, field.layout, CHUNKS_MAX, tables, halt)
+        call = partial(buffers.allocate, program, field.layout, buffers.CHUNKS_MAX, tables, halt)
         self._dispatch = gpu.call(call)
-        self._size = JobSize()
+        self._size = buffers.JobSize()
         self._digests: Sequence[bytes] = ()
 
     def digests(self, _puzzle: Puzzle, _nonces: Sequence[int]) -> Sequence[bytes]:
@@ -171,7 +160,7 @@ class GpuScanner(Scanner):
         return self._digests
 
     def _scan_step(self, stop: int, ceiling: int) -> Sequence[int]:
-        stop = min(stop, self._job_stop(self.position, ceiling))
+        stop = min(stop, self._job_end_nonce(self.position, ceiling))
         found = self._find_candidates(self.position, stop, ceiling)
         if found is None:
             return ()
@@ -183,11 +172,11 @@ class GpuScanner(Scanner):
         self.position = stop
         return nonces
 
-    def _job_stop(self, start: int, limit: int) -> int:
+    def _job_end_nonce(self, start: int, limit: int) -> int:
         """Up to which nonce a job from `start` on may go."""
         count = min(self._size.nonces, (CANDIDATES_EXPECTED << WORD_BITS) // (limit + 1))
         count = max(self._field.radix.row, count)
-        span = min(CHUNKS_MAX * self._field.chunk, JOB_NONCES_MAX)
+        span = min(buffers.CHUNKS_MAX * self._field.chunk, buffers.JOB_NONCES_MAX)
         return min(start + count, self._field.chunk_of(start) + span)
 
     def _find_candidates(self, start: int, stop: int, limit: int) -> list[tuple[int, int]] | None:
@@ -199,14 +188,14 @@ class GpuScanner(Scanner):
         row, shape = field.radix.row, self._gpu.shape
         first = field.row_of(start)
         rows = -(-(stop - first) // row)
-        job = field_job(field, self._after_prefix, first, rows, limit)
+        job = buffers.field_job(field, self._after_prefix, first, rows, limit)
         began = time.perf_counter()
-        run = partial(self._dispatch.run, job, workgroups(rows, shape), self._halt)
+        run = partial(self._dispatch.run, job, buffers.workgroups(rows, shape), self._halt)
         found = self._gpu.call(run)
         if found is None:
             return None
         self._size.learn(rows * row, time.perf_counter() - began)
-        pairs = found_pairs(found)
+        pairs = buffers.found_pairs(found)
         if pairs is None and rows == 1:
             raise self._gpu.leave_out("it found more candidates than there are nonces")
         if pairs is None:  # Too many candidates, against all odds.
@@ -225,7 +214,7 @@ Gpus = CodeLoader[None, tuple[Gpu, ...]]
 """The GPUs of one choice, under the key None, once they are open."""
 
 
-@functools.cache
+@cache
 def gpus_of(choice: str = "") -> Gpus:
     """The GPUs of this choice (`chosen_adapters`), opened once for the whole program."""
     return CodeLoader(lambda _key: _open_gpus(choice), OPEN_WORTH_NONCES, is_daemon=True)
@@ -237,7 +226,7 @@ def _open_gpus(choice: str) -> tuple[Gpu, ...]:
     reason = ""
     first = GpuProcess(STREAMS)
     try:
-        chosen = choose_adapters(choice, _list_adapters(first))
+        chosen = choose_adapters(choice, _ask_for_adapters(first))
     except BaseException:
         first.end()
         raise
@@ -271,12 +260,12 @@ def list_adapters() -> list[webgpu.Adapter]:
     """
     process = GpuProcess()
     try:
-        return _list_adapters(process)
+        return _ask_for_adapters(process)
     finally:
         process.end()
 
 
-def _list_adapters(process: GpuProcess) -> list[webgpu.Adapter]:
+def _ask_for_adapters(process: GpuProcess) -> list[webgpu.Adapter]:
     try:
         return process.ask(webgpu.adapters, LIST_SECONDS_MAX)
     except DriverFailed as reason:

@@ -114,9 +114,8 @@ class HasherPool:
         with self._lock:
             self._threads = [thread for thread in self._threads if thread.is_alive()]
             while len(self._threads) < count and monotonic() >= self._pause_end:
-                thread = threading.Thread(
-                    target=self._run_hasher, name="nonsuch-hasher", daemon=True
-                )
+                name = "nonsuch-hasher"
+                thread = threading.Thread(target=self._run_hasher, name=name, daemon=True)
                 if not start_if_allowed(thread):
                     return
                 self._threads.append(thread)
@@ -134,7 +133,7 @@ class HasherPool:
             hasher.ended.set()
             if not isinstance(error, LocalError):
                 raise
-            self._pause_starts(error, halt)
+            self._back_off_spawning(error, halt)
             return None
         self._release_hasher(hasher)
         return hits
@@ -159,7 +158,7 @@ class HasherPool:
         try:
             hasher = _Hasher()
         except LocalError as error:
-            self._pause_starts(error, self._closing)
+            self._back_off_spawning(error, self._closing)
             return
         self._started.add(hasher)
         try:
@@ -167,17 +166,17 @@ class HasherPool:
             self._ready.add(hasher)
             self._release_hasher(hasher)
             while not (
-                self._closing or hasher.ended.wait(IDLE_SECONDS) or self._try_retire(hasher)
+                self._closing or hasher.ended.wait(IDLE_SECONDS) or self._retire_if_idle(hasher)
             ):
                 hasher.was_used = False
         except LocalError as error:
-            self._pause_starts(error, self._closing)
+            self._back_off_spawning(error, self._closing)
         finally:
             self._ready.discard(hasher)
             hasher.end()
             self._started.discard(hasher)
 
-    def _try_retire(self, hasher: _Hasher) -> bool:
+    def _retire_if_idle(self, hasher: _Hasher) -> bool:
         """Take a hasher away from the searches, if none has used it."""
         if hasher.was_used or not self._free_count.acquire(1, lambda: True):
             return False
@@ -188,13 +187,11 @@ class HasherPool:
             return False
         return True
 
-    def _pause_starts(self, error: LocalError, halt: Halt) -> None:
+    def _back_off_spawning(self, error: LocalError, halt: Halt) -> None:
         if not (halt or self._closing):
             self._pause_end = monotonic() + PAUSE_SECONDS
-            log_once(
-                _log.warning,
-                f"searching with fewer processors, because a worker process failed: {error}",
-            )
+            text = f"searching with fewer processors, because a worker process failed: {error}"
+            log_once(_log.warning, text)
 
 
 hashers = HasherPool()

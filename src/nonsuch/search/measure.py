@@ -173,7 +173,7 @@ def _hashlib_constructor(function: HashFunction) -> Constructor | None:
     return new
 
 
-def _decimal_loop(new: Constructor, prefix: bytes, *, double: bool) -> Loop:
+def _naive_decimal_loop(new: Constructor, prefix: bytes, *, double: bool) -> Loop:
     template = prefix.replace(b"%", b"%%") + b"%d"
 
     def loop(nonces: range, best: bytes) -> bytes:
@@ -188,7 +188,7 @@ def _decimal_loop(new: Constructor, prefix: bytes, *, double: bool) -> Loop:
     return loop
 
 
-def _raw_loop(new: Constructor, prefix: bytes, encoding: Raw, *, double: bool) -> Loop:
+def _naive_binary_loop(new: Constructor, prefix: bytes, encoding: Raw, *, double: bool) -> Loop:
     size, order = encoding.size, encoding.order
 
     def loop(nonces: range, best: bytes) -> bytes:
@@ -209,8 +209,8 @@ def hashlib_loop(puzzle: Puzzle) -> Loop:
     if new is None:  # Such a hash takes so long that one more call does not matter.
         return lambda nonces, best: min(best, *puzzle.digests(nonces))
     if not isinstance(puzzle.nonce, Raw):
-        return _decimal_loop(new, puzzle.prefix, double=double)
-    return _raw_loop(new, puzzle.prefix, puzzle.nonce, double=double)
+        return _naive_decimal_loop(new, puzzle.prefix, double=double)
+    return _naive_binary_loop(new, puzzle.prefix, puzzle.nonce, double=double)
 
 
 def midstate_loop(puzzle: Puzzle) -> Loop | None:

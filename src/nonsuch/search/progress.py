@@ -73,13 +73,13 @@ def bar_state(
 ) -> BarState:
     """The bar of a search or a job. `details` come last: a narrow terminal cuts the line's end."""
     parts = [_format_eta(hashes, total, rate, expected), format_rate(rate)] if rate > 0 else []
-    parts.insert(0 if expected is None else len(parts), _format_done(hashes, total, expected))
+    parts.insert(0 if expected is None else len(parts), _percent_text(hashes, total, expected))
     whole = total if expected is None else min(total, expected)
     part = hashes / whole if whole and hashes <= whole else None
     return BarState(part, " · ".join(parts + details))
 
 
-def _format_done(hashes: int, total: int, expected: int | None) -> str:
+def _percent_text(hashes: int, total: int, expected: int | None) -> str:
     if expected is None:
         return format_part(hashes, total, 0)
     return f"{format_part(hashes, expected, 0)} of the expected work"
@@ -95,4 +95,4 @@ def _format_eta(hashes: int, total: int, rate: float, expected: int | None) -> s
 
 def _format_summary(expected: int | None, last: Progress) -> str:
     work = f"{format_hashes(last.hashes)} in {format_duration(last.seconds)}"
-    return f"{_format_done(last.hashes, last.total, expected)} · {work} · {format_rate(last.rate)}"
+    return f"{_percent_text(last.hashes, last.total, expected)} · {work} · {format_rate(last.rate)}"

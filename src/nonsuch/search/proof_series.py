@@ -84,7 +84,7 @@ class Series:
             self._is_batch, self._seconds_before = bool(batch), self.seconds
             if batch and target:
                 outcome = self._add_outcome(search(batch, Shares(target)))
-                yield from self._batch_proofs(batch, outcome)
+                yield from self._proofs_of_batch(batch, outcome)
             else:
                 outcome = self._add_outcome(search(left, self._next_goal()))
                 yield from self._search_proofs(left, outcome)
@@ -115,7 +115,7 @@ class Series:
 
     def progress(self, now: Progress) -> Progress:
         """Take that of the running search, and return that of the whole series."""
-        self._add_best(now.best)
+        self._update_best(now.best)
         self.seconds = self._seconds_before + now.seconds
         if now.next_nonce is not None and not self._is_batch:  # A batch keeps its proofs till then.
             self.next_nonce = now.next_nonce
@@ -157,7 +157,7 @@ class Series:
         else:
             yield self._count_proof(proof)
 
-    def _batch_proofs(self, batch: range, outcome: Outcome) -> Iterator[Proof]:
+    def _proofs_of_batch(self, batch: range, outcome: Outcome) -> Iterator[Proof]:
         gap, puzzle = _first_gap(outcome, batch), self.question.puzzle
         shares = outcome.shares[: min(self.missing, bisect_left(outcome.shares, gap))]
         count = scaled_nonces(puzzle, PROOFS_AT_ONCE)
@@ -176,14 +176,14 @@ class Series:
         self.next_nonce = self.question.needed(proof).stop
         return proof
 
-    def _add_best(self, proof: Proof | None) -> None:
+    def _update_best(self, proof: Proof | None) -> None:
         if proof is not None and (self.best is None or proof.merit < self.best.merit):
             self.best = proof
 
     def _add_outcome(self, outcome: Outcome) -> Outcome:
         for part in outcome.covered:
             self.covered.add(part.start, part.stop)
-        self._add_best(outcome.proof or outcome.best)
+        self._update_best(outcome.proof or outcome.best)
         self.hashes += outcome.hashes
         self.seconds = self._seconds_before + outcome.seconds
         self.stopped = outcome.stopped

@@ -52,13 +52,13 @@ class GeneratedRehash:
             or plan.puzzle is not puzzle
             or not plan.start <= nonces[0] <= nonces[-1] < plan.stop
         ):
-            plan = self._find_or_prepare(puzzle, nonces)
+            plan = self._plan_if_worthwhile(puzzle, nonces)
             if plan is None:
                 return hashed_extremes(puzzle, nonces)
             self._last = plan
         return self._code.extremes(plan, nonces)
 
-    def _find_or_prepare(self, puzzle: Puzzle, nonces: Sequence[int]) -> PreparedPuzzle | None:
+    def _plan_if_worthwhile(self, puzzle: Puzzle, nonces: Sequence[int]) -> PreparedPuzzle | None:
         """How to hash these, if that can be done at once, and is worth it."""
         if len(puzzle.suffix) > SUFFIX_BYTES_MAX or self._code.serving(puzzle) is not SHA256:
             return None

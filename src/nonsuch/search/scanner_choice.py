@@ -19,6 +19,7 @@ import itertools
 from collections.abc import Iterator
 
 from nonsuch.errors import KernelUnavailable, LocalError, shown
+from nonsuch.search import hash_workers, scanners
 from nonsuch.search.backends import Kernel, feature_groups
 from nonsuch.search.code_loader import CODE_WORTH_NONCES, general_code, kernels
 from nonsuch.search.generators.generic_kernel import GeneralCode
@@ -27,29 +28,10 @@ from nonsuch.search.generators.trace import Layout
 from nonsuch.search.gpus import Gpu, Gpus, GpuScanner, gpus_of, gpus_serve
 from nonsuch.search.halt import Halt
 from nonsuch.search.hash_cost import is_costly, is_worth_midstate, scaled_nonces, weight_of
-from nonsuch.search.hash_workers import (
-    HASHER_BYTES,
-    WORTH_NONCES,
-    HasherScanner,
-    hashers,
-    hashers_serve,
-)
+from nonsuch.search.hash_workers import HasherScanner, hashers, hashers_serve
 from nonsuch.search.machine import THREADS_MAX, default_threads, hash_memory, hashes_at_once
-from nonsuch.search.scanners import (
-    GeneralScanner,
-    HashlibScanner,
-    KernelScanner,
-    Scanner,
-    is_dense,
-    per_version,
-)
-from nonsuch.search.scrypt import (
-    ScryptScanner,
-    is_worth_tables,
-    memory_for,
-    scrypt_code,
-    tables_for,
-)
+from nonsuch.search.scanners import GeneralScanner, HashlibScanner, KernelScanner, Scanner
+from nonsuch.search.scrypt import ScryptScanner, memory_for, scrypt_code, tables_for, tables_pay_off
 from nonsuch.search.segments import Segment, Segments, warn_of_slow_way
 from nonsuch.subprocesses.refused_threads import WORKER_FILES
 from nonsuch.system.open_files import count_with_files
@@ -112,7 +94,7 @@ class ScannerChoice:
         self._weight = weight_of(puzzle)
         self._is_costly = is_costly(puzzle)
         if kernel_worth_nonces is None:
-            is_easy = threads != 0 and is_dense(puzzle, share_word)
+            is_easy = threads != 0 and scanners.is_dense(puzzle, share_word)
             usual = KERNEL_WORTH_NONCES // min(self._weight, KERNEL_WEIGHT_MAX)
             kernel_worth_nonces = NONCE_COUNT_MAX + 1 if is_easy else usual
         # A proof may come so soon that to set up a kernel, or even to plan one, takes longer.
@@ -125,7 +107,7 @@ class ScannerChoice:
         wanted = self._wanted_threads(threads)
         if self._gpus is not None and not gpus_serve(puzzle):
             self._gpus = None
-        is_worth = is_worth_tables(puzzle, likely, wanted)
+        is_worth = tables_pay_off(puzzle, likely, wanted)
         self._tables = tables_for(puzzle, wanted) if is_worth else 0
         has_code = self._can_have_code()
         self.wants_hashers = not has_code and hashers_serve(puzzle)
@@ -157,13 +139,13 @@ class ScannerChoice:
         if isinstance(kind, ScryptCode):
             return ScryptScanner(puzzle, halt, kind, self._tables)
         if isinstance(kind, GeneralCode):
-            return per_version(puzzle, halt, lambda p: GeneralScanner(p, halt, kind))
+            return scanners.per_version(puzzle, halt, lambda p: GeneralScanner(p, halt, kind))
         assert field is not None, "only a field has a kernel"
         if isinstance(kind, Gpu):
-            return per_version(puzzle, halt, lambda p: GpuScanner(field.of(p), halt, kind))
+            return scanners.per_version(puzzle, halt, lambda p: GpuScanner(field.of(p), halt, kind))
         if kind.backend.shares_words and segment.shared(field.layout).versions > 1:
             return KernelScanner(field, halt, kind, puzzle)
-        return per_version(puzzle, halt, lambda p: KernelScanner(field.of(p), halt, kind))
+        return scanners.per_version(puzzle, halt, lambda p: KernelScanner(field.of(p), halt, kind))
 
     def memory(self, kind: ScannerKind) -> int:
         """The bytes that a thread holds while it searches a stripe."""
@@ -221,8 +203,8 @@ class ScannerChoice:
 
     def _request_hashers(self, threads: int, position: int) -> None:
         """Start them if the search is long, and use them once they are faster than the threads."""
-        if (self._likely_stop(position) - self._start) * self._weight >= WORTH_NONCES:
-            wanted = min(threads, hash_memory() // HASHER_BYTES)
+        if (self._likely_stop(position) - self._start) * self._weight >= hash_workers.WORTH_NONCES:
+            wanted = min(threads, hash_memory() // hash_workers.HASHER_BYTES)
             hashers.want(count_with_files(wanted, WORKER_FILES))
         self._uses_hashers = len(hashers) >= (threads if self._is_costly else 1)
 

@@ -56,7 +56,7 @@ scrypt_code: CodeLoader[None, ScryptCode] = CodeLoader(lambda _: ScryptCode(), W
 """The code for all parameters."""
 
 
-def is_worth_tables(puzzle: Puzzle, nonces: int, threads: int) -> bool:
+def tables_pay_off(puzzle: Puzzle, nonces: int, threads: int) -> bool:
     """Whether a search that is likely to have this many nonces gains from the code."""
     return nonces >= max(THREAD_NONCES_MIN * threads, scaled_nonces(puzzle, SEARCH_NONCES_MIN))
 
@@ -64,7 +64,7 @@ def is_worth_tables(puzzle: Puzzle, nonces: int, threads: int) -> bool:
 def tables_for(puzzle: Puzzle, threads: int = 1) -> int:
     """How many tables each of these threads may have; 0 if `hashlib` must search this puzzle."""
     is_scrypt = isinstance(puzzle.hash, str) and puzzle.function.family == "scrypt"
-    if not is_scrypt or _nonce_bytes(puzzle) > NONCE_BYTES_MAX:
+    if not is_scrypt or _bytes_per_nonce(puzzle) > NONCE_BYTES_MAX:
         return 0
     mixed = 2 * puzzle.function.parameters["n"] * blocks_size(puzzle.function)
     if len(puzzle.prefix) + len(puzzle.suffix) > mixed:
@@ -79,11 +79,11 @@ def memory_for(puzzle: Puzzle, tables: int) -> int:
     """The bytes of a thread: its tables, a step's messages, and one hash by the library."""
     if not tables:
         return puzzle.function.memory
-    step = STEP_COPIES * max(STEP_BYTES, tables * _nonce_bytes(puzzle))
+    step = STEP_COPIES * max(STEP_BYTES, tables * _bytes_per_nonce(puzzle))
     return tables_size(puzzle.function, tables) + step + puzzle.function.memory
 
 
-def _nonce_bytes(puzzle: Puzzle) -> int:
+def _bytes_per_nonce(puzzle: Puzzle) -> int:
     function = puzzle.function
     return len(puzzle.prefix) + len(puzzle.suffix) + blocks_size(function) + function.size
 
@@ -106,7 +106,8 @@ class ScryptScanner(HashlibScanner):
         self._held = memory_for(puzzle, tables)
         self._size = tables_size(puzzle.function, tables)
         self._tables = min(tables, code.tables_max)
-        self._step_max = min(scaled_nonces(puzzle, STEP_NONCES), STEP_BYTES // _nonce_bytes(puzzle))
+        fitting = STEP_BYTES // _bytes_per_nonce(puzzle)
+        self._step_max = min(scaled_nonces(puzzle, STEP_NONCES), fitting)
         self._pages: Pages | None = None
         self._digits = digits_of(puzzle.nonce)
         self._run: BatchRun | None = None
@@ -122,7 +123,7 @@ class ScryptScanner(HashlibScanner):
 
     def _scan_step(self, stop: int, ceiling: int) -> Sequence[int]:
         if self.position >= self._found_stop:
-            if min(self._tables, stop - self.position) < HASHES_MIN or self._is_dense(ceiling):
+            if min(self._tables, stop - self.position) < HASHES_MIN or self._has_many_hits(ceiling):
                 return super()._scan_step(stop, ceiling)
             try:
                 self._find_candidates(stop, ceiling)
@@ -138,7 +139,7 @@ class ScryptScanner(HashlibScanner):
         self.position = max(self.position, self._found_stop)
         return ()
 
-    def _is_dense(self, ceiling: int) -> bool:
+    def _has_many_hits(self, ceiling: int) -> bool:
         """Whether too many nonces would be checked. A limit that has fallen goes on falling."""
         self._first_ceiling = max(self._first_ceiling, ceiling)
         return ceiling == self._first_ceiling > NO_LIMIT // HASHES_MIN

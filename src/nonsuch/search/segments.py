@@ -96,7 +96,7 @@ def _split_by_width(puzzle: Puzzle, start: int, stop: int, worth_nonces: int) ->
     while start < stop:
         width, end = width_at(first, start // versions)
         end = min(versions * end, stop)
-        field = _field_or_none(first, width, end - start) if end - start >= worth_nonces else None
+        field = _try_nonce_field(first, width, end - start) if end - start >= worth_nonces else None
         yield Segment(start, end, field, versions)
         start = end
 
@@ -110,7 +110,7 @@ def _join_kernelless(segments: Iterator[Segment]) -> Iterator[Segment]:
             yield replace(first, stop=others[-1].stop) if others else first
 
 
-def _field_or_none(puzzle: Puzzle, width: int, count: int) -> Field | None:
+def _try_nonce_field(puzzle: Puzzle, width: int, count: int) -> Field | None:
     """The field for nonces of this width, or None if it cannot have a kernel.
 
     If that costs time, because there are many nonces, the log says why; but not for a hash function

@@ -28,7 +28,7 @@ from nonsuch.search.backends import feature_groups, host_processor
 from nonsuch.search.generators import jit
 from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS
 from nonsuch.search.generators.hashes.sha256 import INITIAL_STATE, SHA256
-from nonsuch.search.generators.ir import vector_of
+from nonsuch.search.generators.llvm_text import vector_of
 from nonsuch.search.generators.shaext import VECTOR, block_code
 from nonsuch.search.generators.vector_ir import block_function, vector_declarations
 from nonsuch.system import processors
@@ -60,9 +60,8 @@ class ShareHasher:
         module = share_module(processors.architecture(), has_sha="sha" in feature_groups())
         prototypes = {"hash_share": _PROTOTYPE}
         self._hash = jit.compile_functions(module, host_processor(), prototypes)["hash_share"]
-        self._header = ctypes.create_string_buffer(
-            bytes(BITCOIN_HEADER_SIZE) + SHA256.pad(BITCOIN_HEADER_SIZE)
-        )
+        padded = bytes(BITCOIN_HEADER_SIZE) + SHA256.pad(BITCOIN_HEADER_SIZE)
+        self._header = ctypes.create_string_buffer(padded)
         self._digest = ctypes.create_string_buffer(DIGEST_SIZE)
         self._self_test()
 

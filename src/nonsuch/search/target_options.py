@@ -69,7 +69,7 @@ class TargetOptions(NamedTuple):
         needs_target = stop is None or has_count
         target = self.read(subject, wording) or (subject.target if needs_target else None)
         if target is None and needs_target:
-            raise LocalError(subject.missing_preset or _no_goal_text(wording, has_count=has_count))
+            raise LocalError(subject.missing_preset or _no_goal_hint(wording, has_count=has_count))
         question = subject.ask(target, start, stop)
         question.check()
         return question
@@ -108,11 +108,11 @@ class TargetOptions(NamedTuple):
 
     def _read_pattern(self, subject: Subject, wording: Wording) -> Pattern | None:
         if self.begins is not None:
-            return partial(Puzzle.begins, digits=_typed_hex_digits(self.begins, "begins"))
+            return partial(Puzzle.begins, digits=_require_hex_text(self.begins, "begins"))
         if self.ends is not None:
-            return partial(Puzzle.ends, digits=_typed_hex_digits(self.ends, "ends"))
+            return partial(Puzzle.ends, digits=_require_hex_text(self.ends, "ends"))
         if self.equals is not None:
-            return partial(Puzzle.equals, hexdigest=_typed_hex_digits(self.equals, "equals"))
+            return partial(Puzzle.equals, hexdigest=_require_hex_text(self.equals, "equals"))
         least = self.least
         if isinstance(least, str):
             digits = 2 * subject.puzzle.function.size
@@ -138,7 +138,7 @@ class TargetOptions(NamedTuple):
         return "".join(f"{verb} {hex_digits(text)}" for verb, text in typed.items() if text)
 
 
-def _no_goal_text(wording: Wording, *, has_count: bool) -> str:
+def _no_goal_hint(wording: Wording, *, has_count: bool) -> str:
     targets = ", ".join(map(wording.name, _TARGETS))
     if has_count:
         return f"{wording.name('count')} needs a target: {targets}"
@@ -176,7 +176,7 @@ def hex_digits(text: str) -> str:
     return text.strip().lower().removeprefix("0x")
 
 
-def _typed_hex_digits(value: object, what: str) -> str:
+def _require_hex_text(value: object, what: str) -> str:
     """A number would lose its leading zeros."""
     if not isinstance(value, str):
         raise LocalError(f"{what} must be a text of hex digits such as 'beef', not {value!r:.40}")

@@ -17,13 +17,8 @@ from concurrent.futures import Executor, Future, InvalidStateError
 from functools import partial
 from typing import ParamSpec, TypeVar, cast
 
-from nonsuch.subprocesses.refused_threads import (
-    ThreadsRefused,
-    refusals_explained,
-    start_if_allowed,
-    warn_of_fewer,
-    workers_possible,
-)
+from nonsuch.subprocesses import refused_threads
+from nonsuch.subprocesses.refused_threads import ThreadsRefused
 from nonsuch.subprocesses.worker import Call, CallReply, Worker, WorkerLost
 from nonsuch.system.interruptible_waits import result_of
 
@@ -55,7 +50,7 @@ class WorkerPool(Executor):
         self._closed = threading.Event()
         self._workers: dict[int, Worker] = {}
         self._starts: dict[threading.Thread, Future[None]] = {}
-        count = workers_possible(count)
+        count = refused_threads.workers_possible(count)
         try:
             with self._lock:  # A thread that gives up waits until `_size` is known.
                 self._size = 0
@@ -70,9 +65,9 @@ class WorkerPool(Executor):
         name = f"nonsuch-slot-{slot}"
         thread = threading.Thread(target=self._run_slot, args=(slot, start), name=name, daemon=True)
         if slot == 0:
-            with refusals_explained():
+            with refused_threads.refusals_explained():
                 thread.start()
-        elif not start_if_allowed(thread):
+        elif not refused_threads.start_if_allowed(thread):
             return False
         self._starts[thread] = start
         return True
@@ -115,7 +110,7 @@ class WorkerPool(Executor):
         try:
             self._ensure_worker(slot)
         except ThreadsRefused as reason:
-            if self._try_to_drop_slot(reason):
+            if self._drop_slot_unless_last(reason):
                 return
         except WorkerLost as reason:  # The first call tries again.
             if not self._closed.is_set():
@@ -130,13 +125,13 @@ class WorkerPool(Executor):
         self._calls.put(None)  # For the next thread.
         self._end_worker(slot)
 
-    def _try_to_drop_slot(self, reason: ThreadsRefused) -> bool:
+    def _drop_slot_unless_last(self, reason: ThreadsRefused) -> bool:
         """Leave the work to the other slots, unless this is the last one."""
         with self._lock:
             if self._size == 1:
                 return False
             self._size -= 1
-        warn_of_fewer(reason)
+        refused_threads.warn_of_fewer(reason)
         return True
 
     def _call_with_retries(self, slot: int, call: partial[object]) -> object:
@@ -161,10 +156,10 @@ class WorkerPool(Executor):
     def _call_worker(self, worker: Worker, call: partial[object]) -> CallReply:
         worker.send(call)
         while not (reply := worker.receive()).is_last:
-            self._on_note(reply.result)
+            self._on_worker_note(reply.result)
         return reply
 
-    def _on_note(self, note: object) -> None:
+    def _on_worker_note(self, note: object) -> None:
         """For subclasses: take what a call has passed to `worker.send_note`."""
 
     def _ensure_worker(self, slot: int) -> Worker:

@@ -31,16 +31,10 @@ from typing import TYPE_CHECKING, NamedTuple
 from nonsuch.errors import LocalError
 from nonsuch.subprocesses.interpreters import command_of, environment
 from nonsuch.subprocesses.refused_threads import ThreadsRefused, refusal_error, refusals_explained
+from nonsuch.system import worker_start
 from nonsuch.system.console import detach_stdin
 from nonsuch.system.interruptible_waits import wait_readable
 from nonsuch.system.processes import KILLED, describe_exit, wake_when_orphaned
-from nonsuch.system.worker_start import (
-    after_fork,
-    ignore_ctrl_c,
-    inherited_pipe,
-    shut_pipe,
-    start_python,
-)
 
 if TYPE_CHECKING:
     from nonsuch.system.interruptible_waits import Pipe
@@ -84,9 +78,8 @@ class Worker:
 
     def __init__(self, calls_max: int = 1, output: int | None = None) -> None:
         try:
-            self.process, self._pipes = start_python(
-                command_of(__name__), environment(), calls_max, output
-            )
+            command, env = command_of(__name__), environment()
+            self.process, self._pipes = worker_start.start_python(command, env, calls_max, output)
         except BlockingIOError:  # The limit on threads holds for processes too.
             raise refusal_error() from None
         except OSError as error:
@@ -129,7 +122,7 @@ class Worker:
         self._why_killed = self._why_killed or reason
         self.process.kill()
         for pipe in self._pipes:
-            shut_pipe(pipe)  # The system cannot end a process while a driver holds it.
+            worker_start.shut_pipe(pipe)  # The system cannot end a process while a driver holds it.
 
     def end(self) -> None:
         """Kill the process, and wait for its end."""
@@ -166,7 +159,7 @@ def _close_pipes_in_fork() -> None:
 
 
 _workers: weakref.WeakSet[Worker] = weakref.WeakSet()
-after_fork(_close_pipes_in_fork)
+worker_start.after_fork(_close_pipes_in_fork)
 
 
 # In the worker.
@@ -178,12 +171,12 @@ _pipes: list[Pipe] = []
 def main() -> None:
     """Carry out calls from the pipes in the arguments until the parent has ended."""
     gc.disable()  # Until `_freeze_and_enable_gc`.
-    ignore_ctrl_c()
+    worker_start.ignore_ctrl_c()
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     wake_when_orphaned()
     while os.open(os.devnull, os.O_WRONLY) < 2:  # In place of streams that the parent has closed.
         pass
-    _pipes.extend(inherited_pipe(int(number)) for number in sys.argv[1:])
+    _pipes.extend(worker_start.inherited_pipe(int(number)) for number in sys.argv[1:])
     try:
         with refusals_explained():
             threading.Thread(target=_serve_interrupts, args=(detach_stdin(),), daemon=True).start()

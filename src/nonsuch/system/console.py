@@ -53,7 +53,7 @@ def prepare_streams() -> None:
             raw = _RedirectedStream(old.fileno(), old.mode, closefd=False)
             new = io.TextIOWrapper(
                 io.BufferedReader(raw) if raw.readable() else io.BufferedWriter(raw),
-                _encoding_variable() or "utf-8",
+                _python_io_encoding() or "utf-8",
                 old.errors,
                 newline="\n",
                 line_buffering=old.line_buffering or old.write_through,
@@ -67,10 +67,10 @@ def may_be_recoded(stream: TextIO) -> bool:
     PowerShell decodes a program's output with the code page of the console, such as 437.
     """
     raw = getattr(getattr(stream, "buffer", None), "raw", None)
-    return isinstance(raw, _RedirectedStream) and not _encoding_variable()
+    return isinstance(raw, _RedirectedStream) and not _python_io_encoding()
 
 
-def _encoding_variable() -> str:
+def _python_io_encoding() -> str:
     return os.environ.get("PYTHONIOENCODING", "").partition(":")[0]
 
 

@@ -16,17 +16,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from nonsuch.system.files import (
-    MOMENT_SECONDS,
-    NOT_OFFERED,
-    InUse,
-    remove,
-    replace,
-    retry_while_in_use,
-    state_path,
-    sync,
-    sync_folder,
-)
+from nonsuch.system import files
+from nonsuch.system.files import NOT_OFFERED, InUse, retry_while_in_use
 from nonsuch.system.permissions import copy_ownership, create
 
 _CANNOT_REPLACE = NOT_OFFERED | {errno.EBUSY, errno.EROFS}
@@ -72,7 +63,7 @@ def has_content(path: Path, data: bytes) -> bool:
 def state_folder() -> Path:
     """The user's folder for what commands keep, if no option names another folder."""
     try:
-        return state_path("nonsuch").expanduser()
+        return files.state_path("nonsuch").expanduser()
     except RuntimeError:  # The user of a service may have no home. Docker gives such users `/`.
         return Path("/.local/state/nonsuch")
 
@@ -96,10 +87,10 @@ def write_private_once(path: Path, data: bytes) -> bool:
     except OSError as error:
         if error.errno not in NOT_OFFERED or not new.exists():
             raise
-        replace(new, path)  # The file system has no hard links.
+        files.replace(new, path)  # The file system has no hard links.
     finally:
         discard(new)
-    sync_folder(path.parent)
+    files.sync_folder(path.parent)
     return True
 
 
@@ -164,13 +155,13 @@ def _write_atomically(
         with create(new, is_private=is_private) as file:
             file.write(data)
             file.flush()
-            sync(file.fileno())
+            files.sync(file.fileno())
         if keeps_rights:
             copy_ownership(new, path)
-        replace(new, path, seconds)
+        files.replace(new, path, seconds)
     finally:
         discard(new)
-    sync_folder(path.parent)
+    files.sync_folder(path.parent)
 
 
 def draft_path(path: Path) -> Path:
@@ -181,4 +172,4 @@ def draft_path(path: Path) -> Path:
 def discard(draft: Path) -> None:
     """Delete a file that is of no use any more. If that fails, the caller still goes on."""
     with contextlib.suppress(OSError):
-        remove(draft, MOMENT_SECONDS)
+        files.remove(draft, files.MOMENT_SECONDS)

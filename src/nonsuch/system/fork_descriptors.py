@@ -23,7 +23,7 @@ def close_unshared(descriptor: int) -> None:
     os.close(descriptor)
 
 
-def _null_unshared_in_fork() -> None:
+def _release_fds_in_fork() -> None:
     """The numbers stay in use, because the objects that own them may close them in the fork too."""
     if _unshared:
         null = os.open(os.devnull, os.O_RDWR)
@@ -33,4 +33,4 @@ def _null_unshared_in_fork() -> None:
 
 
 if sys.platform != "win32":
-    os.register_at_fork(after_in_child=_null_unshared_in_fork)
+    os.register_at_fork(after_in_child=_release_fds_in_fork)

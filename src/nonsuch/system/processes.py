@@ -162,7 +162,7 @@ class Group:
             with contextlib.ExitStack() as failed:
                 job = self._job = job_objects.JobObject()
                 failed.callback(self.close)
-                env = self._add_lifeline(env, job.event)
+                env = self._lifeline_env(env, job.event)
                 process = start_child(command, (stdin, stdout, stderr), env, cwd, is_group=True)
                 failed.enter_context(process)
                 failed.callback(process.kill)
@@ -200,7 +200,7 @@ class Group:
                 "stdin": stdin,
                 "stdout": stdout,
                 "stderr": stderr,
-                "env": self._add_lifeline(env, "".join(map(str, passed))),
+                "env": self._lifeline_env(env, "".join(map(str, passed))),
                 "cwd": cwd,
                 "pass_fds": passed,
                 "process_group": 0 if passed else None,
@@ -213,7 +213,7 @@ class Group:
                 transport = PipeTransport(subprocess.Popen(command, **options), protocol)  # noqa: ASYNC220
             self.number = transport.get_pid()
 
-    def _add_lifeline(self, env: Mapping[str, str] | None, value: str) -> Mapping[str, str] | None:
+    def _lifeline_env(self, env: Mapping[str, str] | None, value: str) -> Mapping[str, str] | None:
         return env if self._lifeline is None else {**(env or os.environ), PARENT_VARIABLE: value}
 
     if sys.platform == "win32":

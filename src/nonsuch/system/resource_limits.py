@@ -35,7 +35,7 @@ def thread_limits() -> dict[str, int]:
         own, _most = resource.getrlimit(resource.RLIMIT_NPROC)
         if own != resource.RLIM_INFINITY:
             limits["ulimit -u"] = own
-    words = [_read_words(group / "pids.max") for group in _control_groups("pids", Path("/"))]
+    words = [_read_file_words(group / "pids.max") for group in _control_groups("pids", Path("/"))]
     allowed = [int(value[0]) for value in words if value and value[0].isdecimal()]
     if allowed:
         limits["the container's pids.max"] = min(allowed)
@@ -79,9 +79,9 @@ def processor_quota(root: Path = Path("/")) -> float:
 
 
 def _group_cpu_quota(group: Path) -> float:
-    words = _read_words(group / "cpu.max") or [
-        *_read_words(group / "cpu.cfs_quota_us"),
-        *_read_words(group / "cpu.cfs_period_us"),
+    words = _read_file_words(group / "cpu.max") or [
+        *_read_file_words(group / "cpu.cfs_quota_us"),
+        *_read_file_words(group / "cpu.cfs_period_us"),
     ]
     try:
         quota, period = map(int, words)
@@ -109,7 +109,7 @@ def memory_limit(root: Path = Path("/")) -> int:
         limits += [] if own == resource.RLIM_INFINITY else [own]
     for group in _control_groups("memory", root):
         for name in ("memory.max", "memory.high", "memory.limit_in_bytes"):
-            limits += [int(word) for word in _read_words(group / name) if word.isdecimal()]
+            limits += [int(word) for word in _read_file_words(group / name) if word.isdecimal()]
     return min(limits)
 
 
@@ -130,7 +130,7 @@ def _control_groups(kind: str, root: Path) -> Iterator[Path]:
         yield from (folder for folder in (group, *group.parents) if folder.is_relative_to(top))
 
 
-def _read_words(path: Path) -> list[str]:
+def _read_file_words(path: Path) -> list[str]:
     return _read_or_empty(path).split()
 
 

@@ -120,7 +120,7 @@ def check_unshared(host: str, port: int, kind: int) -> None:
             raise _os_error(errno.EADDRINUSE)
     if sys.platform == "darwin" and port and kind == socket.SOCK_STREAM:
         is_shared = any(_is_bound(other, port) for other in _overlapping_hosts(host))
-        if is_shared and not _is_beside_airplay(host, port):
+        if is_shared and not _may_share_with_airplay(host, port):
             raise _os_error(errno.EADDRINUSE)
 
 
@@ -142,7 +142,7 @@ def _is_bound(host: str, port: int) -> bool:
     return False
 
 
-def _is_beside_airplay(host: str, port: int) -> bool:
+def _may_share_with_airplay(host: str, port: int) -> bool:
     """AirPlay has the usual port of a race, but only other machines call it. So both can work."""
     is_local = host in ("127.0.0.1", "::1", "localhost") and port in AIRPLAY_PORTS
     return is_local and all(_is_bound("0.0.0.0", airplay) for airplay in AIRPLAY_PORTS)
@@ -191,10 +191,10 @@ def held_port(host: str) -> socket.socket:
     """A free TCP port, at which the system refuses calls until a `listener_beside` listens."""
     held = "0.0.0.0" if sys.platform == "win32" else host
     sock = bound_socket(socket.AF_INET, socket.SOCK_STREAM, (held, 0), *REUSE, *SHARED)
-    return _hold_by_connection(sock) if sys.platform == "darwin" else sock
+    return _keep_port_reserved(sock) if sys.platform == "darwin" else sock
 
 
-def _hold_by_connection(sock: socket.socket) -> socket.socket:
+def _keep_port_reserved(sock: socket.socket) -> socket.socket:
     """Replace a bound socket by one end of a connection, which keeps the port and gets no calls."""
     with sock:
         sock.settimeout(OWN_CALL_SECONDS)

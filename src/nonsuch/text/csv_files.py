@@ -278,25 +278,25 @@ def as_text(cell: str) -> str:
     """
     if _NEGATIVE.fullmatch(cell):
         return cell
-    return _FORMULA.sub(r"\1'", _UNUSUAL.sub(_escape_match, cell))
+    return _FORMULA.sub(r"\1'", _UNUSUAL.sub(_escape_character, cell))
 
 
 def from_text(cell: str) -> str:
     """The cell before `as_text`."""
     if "'" not in cell and "\\" not in cell:  # Nearly all cells of a large table.
         return cell
-    return _ESCAPE.sub(_unescape_match, _MARKED.sub(r"\1", cell))
+    return _ESCAPE.sub(_unescape_character, _MARKED.sub(r"\1", cell))
 
 
 def _needs_escape(character: str) -> bool:
     return character in f"\\{_DIRECTION_MARKS}" or escape_controls(character) != character
 
 
-def _escape_match(match: re.Match[str]) -> str:
+def _escape_character(match: re.Match[str]) -> str:
     return f"\\u{ord(match[0]):04x}" if _needs_escape(match[0]) else match[0]
 
 
-def _unescape_match(match: re.Match[str]) -> str:
+def _unescape_character(match: re.Match[str]) -> str:
     character = chr(int(match[1], 16))
     return character if _needs_escape(character) else match[0]
 

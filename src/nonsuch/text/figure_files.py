@@ -36,11 +36,8 @@ DOTS_MAX = 2**25
 FONT_SCALE = 0.9
 """matplotlib brings the font DejaVu Sans, which is a tenth wider than the fonts of browsers."""
 
-_ANCHORS: Mapping[str, Literal["left", "center", "right"]] = {
-    "start": "left",
-    "middle": "center",
-    "end": "right",
-}
+_Alignment = Literal["left", "center", "right"]
+_ANCHORS: Mapping[str, _Alignment] = {"start": "left", "middle": "center", "end": "right"}
 _UNDRAWN = ("svg", "g", "title", "desc", "style")
 
 
@@ -49,9 +46,8 @@ def require_matplotlib(what: str) -> None:
     try:
         import_module("matplotlib")
     except ImportError:
-        raise LocalError(
-            f"{what} needs the package matplotlib: {install_advice('plots')}"
-        ) from None
+        advice = install_advice("plots")
+        raise LocalError(f"{what} needs the package matplotlib: {advice}") from None
 
 
 @contextlib.contextmanager
@@ -145,10 +141,8 @@ def _shape_artist(outline: str, style: Mapping[str, str]) -> Artist:
 
 
 def _rect_to_svg_path(rect: Element) -> str:
-    x, y, width, height, radius = (
-        float(rect.get(name, 0)) for name in ("x", "y", "width", "height", "rx")
-    )
-    r = min(radius, width / 2, height / 2)
+    x, y, width, height = (float(rect.get(name, 0)) for name in ("x", "y", "width", "height"))
+    r = min(float(rect.get("rx", 0)), width / 2, height / 2)
     across, down, arc = width - 2 * r, height - 2 * r, f"a{r},{r} 0 0 1 "
     if not r:
         return f"M{x},{y}h{across}v{down}h{-across}z"

@@ -28,17 +28,17 @@ _UV_VARIABLE = "UV_RUN_RECURSION_DEPTH"
 
 def program() -> str:
     """What to type before the name of a command, on this machine and in this folder."""
-    return quoting.join_command(_program_words())
+    return quoting.join_command(_typed_command())
 
 
 def program_elsewhere() -> str:
     """The same for people on other machines, who have other folders."""
-    return quoting.join_portable(map(programs.bare_name, _program_words()))
+    return quoting.join_portable(map(programs.bare_name, _typed_command()))
 
 
 def python_elsewhere() -> str:
     """A remark for people on other systems, if `program_elsewhere()` does not work for them."""
-    first = programs.bare_name(_program_words()[0])
+    first = programs.bare_name(_typed_command()[0])
     if first == "py":
         return "on Linux and macOS, type python3 in place of py"
     return f"on Windows, type py in place of {first}" if first.startswith("python3") else ""
@@ -46,7 +46,7 @@ def python_elsewhere() -> str:
 
 def pass_program_on() -> None:
     """Let child processes name the program as this one does."""
-    os.environ[PROGRAM_VARIABLE] = quoting.join_posix(_program_words())
+    os.environ[PROGRAM_VARIABLE] = quoting.join_posix(_typed_command())
 
 
 def as_typed(text: str) -> str:
@@ -65,14 +65,14 @@ def option_of(name: str) -> str:
     return f"--{name.replace('_', '-')}"
 
 
-def _program_words() -> list[str]:
-    first, *others = quoting.split_posix(os.environ.get(PROGRAM_VARIABLE, "")) or _launch_words()
+def _typed_command() -> list[str]:
+    first, *others = quoting.split_posix(os.environ.get(PROGRAM_VARIABLE, "")) or _launch_command()
     if os.environ.get(_UV_VARIABLE) and first != "uv":
         return ["uv", "run", programs.bare_name(first), *others]
     return programs.shorten_command([first, *others])
 
 
-def _launch_words() -> list[str]:
+def _launch_command() -> list[str]:
     """The words with which this process was started, if it is a command of this package."""
     started = sys.argv[0] if sys.argv else ""
     if Path(started).parts[-2:] == (NAME, "__main__.py") and "-m" in sys.orig_argv:

@@ -72,7 +72,7 @@ def observer_of(
         return nullcontext(progress)
     if progress not in (True, False, None):
         raise LocalError(f"progress must be True, False or a function, not {progress!r:.40}")
-    return Bar(_choose_surface(), describe, summarize) if progress else nullcontext()
+    return Bar(_choose_bar_display(), describe, summarize) if progress else nullcontext()
 
 
 class Bar(Generic[T]):
@@ -112,9 +112,9 @@ class Bar(Generic[T]):
         self._surface.close(None)
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        self._surface.close(self._last_state(kind))
+        self._surface.close(self._final_state(kind))
 
-    def _last_state(self, kind: type[BaseException] | None) -> BarState | None:
+    def _final_state(self, kind: type[BaseException] | None) -> BarState | None:
         if self._summarize is None:
             return None
         # Ctrl-C and a cancelled task raise no `Exception`.
@@ -144,7 +144,7 @@ class _Surface:
             _print_if_possible(f"nonsuch: {last.text}")
 
 
-def _choose_surface() -> _Surface:
+def _choose_bar_display() -> _Surface:
     # Workers would draw over each other, and a forked copy of a kernel can display nothing.
     if "multiprocessing" in sys.modules and sys.modules["multiprocessing"].parent_process():
         return _LogBar(_print_if_possible)

@@ -52,7 +52,7 @@ def parse_number(text: str, what: str) -> int:
     """Read a whole number: `1000000`, `1,000,000`, `1e6`, `2**20`, `0xff`."""
     number = whole_numeral(text)
     if number is None:
-        raise _parse_error(text, what, "a whole number such as 1000000, 1_000_000, 1e6 or 2**20")
+        raise _number_error(text, what, "a whole number such as 1000000, 1_000_000, 1e6 or 2**20")
     if abs(number) >= 10**DIGITS_MAX:
         raise LocalError(f"{what} must have at most {DIGITS_MAX} digits, not {text[:40]}")
     return number
@@ -62,7 +62,7 @@ def parse_decimal(text: str, what: str) -> float:
     """Read a number, whole or not: `0.5`, `0,5`, `1,000.5`, `2**32`."""
     number = real_numeral(text)
     if number is None:
-        raise _parse_error(text, what, "a finite number such as 0.5, 1000 or 1e6")
+        raise _number_error(text, what, "a finite number such as 0.5, 1000 or 1e6")
     return number
 
 
@@ -88,7 +88,7 @@ def unit_in(text: str) -> str:
     return "" if split is None else split[2]
 
 
-def _parse_error(text: str, what: str, wanted: str) -> LocalError:
+def _number_error(text: str, what: str, wanted: str) -> LocalError:
     if "," in text and numeral(text) is None and not unit_in(text):
         return LocalError(
             f"{what} {text[:40]!r} has a comma that does not separate thousands:"

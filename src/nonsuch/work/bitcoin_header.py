@@ -229,7 +229,7 @@ def _unwrap_blocks(value: object) -> list[object]:
     if isinstance(value, Mapping):
         value = value.get("result", value)
     for wrapper in _WRAPPERS:
-        if not isinstance(value, Mapping) or _find_key(value, MERKLE_ROOT.keys):
+        if not isinstance(value, Mapping) or _find_json_key(value, MERKLE_ROOT.keys):
             break
         if isinstance(inner := value.get(wrapper), Mapping | list):
             value = inner
@@ -248,7 +248,7 @@ def _parse_hex(text: str) -> bytes:
     return bytes.fromhex(digits)
 
 
-def _find_key(block: Mapping[str, object], keys: tuple[str, ...]) -> str | None:
+def _find_json_key(block: Mapping[str, object], keys: tuple[str, ...]) -> str | None:
     """The first of these names that the block has, as the block spells it."""
     if exact := next((key for key in keys if key in block), None):
         return exact
@@ -262,7 +262,7 @@ def _normalize_key(key: str) -> str:
 
 def _read_claimed_id(block: Mapping[str, object]) -> str | None:
     for name in _ID_KEYS:
-        if (key := _find_key(block, (name,))) and block[key] is not None:
+        if (key := _find_json_key(block, (name,))) and block[key] is not None:
             return _validate_hash_hex(key, block[key])
     return None
 
@@ -274,11 +274,11 @@ def _claimed_id_or_none(block: object) -> str | None:
 
 
 def _header_from_json(block: Mapping[str, object]) -> bytes:
-    has_nonce = block.get(_find_key(block, NONCE.keys) or "nonce") is not None
+    has_nonce = block.get(_find_json_key(block, NONCE.keys) or "nonce") is not None
     fields = FIELDS if has_nonce else FIELDS[:-1]
     header = b"".join(_encode_field(field, block) for field in fields)
     # Some explorers mean UTC, and others local time. Only the id can prove that it is UTC.
-    time = str(block[_find_key(block, TIME.keys) or "time"]).strip()
+    time = str(block[_find_json_key(block, TIME.keys) or "time"]).strip()
     if re.fullmatch(_DATE, time, re.IGNORECASE) and _claimed_id_or_none(block) != id_of(header):
         raise LocalError(
             f'the block\'s time "{time[:40]}" has no time zone: add Z for UTC, or the difference'
@@ -288,7 +288,7 @@ def _header_from_json(block: Mapping[str, object]) -> bytes:
 
 
 def _encode_field(field: HeaderField, block: Mapping[str, object]) -> bytes:
-    key = _find_key(block, field.keys)
+    key = _find_json_key(block, field.keys)
     # The first block has no previous hash: Bitcoin Core leaves it out, and Esplora writes null.
     if field is PREVIOUS and (block[key] is None if key else block.get("height") in (0, "0")):
         return bytes(DIGEST_SIZE)

@@ -74,12 +74,12 @@ class Attempt:
                 digests[Mistake("SHA-256 is used", rule)] = usual[: len(own)]
             if name == "keccak256":
                 digests[Mistake("sha3_256 is used", rule)] = _hashlib_digest("sha3_256", right)
-        for mistake, data in (*self.others.items(), *self._mistaken_preimages()):
+        for mistake, data in (*self.others.items(), *self._guess_wrong_inputs()):
             if data != right:
                 digests[mistake] = function.digest(data)
         return digests
 
-    def _mistaken_preimages(self) -> Iterator[tuple[Mistake, bytes]]:
+    def _guess_wrong_inputs(self) -> Iterator[tuple[Mistake, bytes]]:
         parts = {**self.fields, self.nonce_name: self.puzzle.nonce.encode(self.nonce)}
         end, everything = self.puzzle.suffix, f"The task hashes {join_with_and(list(parts))}."
         for name, value in parts.items():

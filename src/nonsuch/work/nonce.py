@@ -108,7 +108,7 @@ class Digits:
 
 
 @functools.lru_cache(ENCODINGS_KEPT_MAX)
-def _uniform_digits(
+def _digits_of_alphabet(
     characters: bytes, width: int, widest: int, *, restarts: bool = False, is_little: bool = False
 ) -> Digits:
     powers = [len(characters) ** length for length in range(width, widest + 1)]
@@ -117,7 +117,7 @@ def _uniform_digits(
 
 
 @functools.lru_cache(ENCODINGS_KEPT_MAX)
-def _mask_digits(classes: tuple[bytes, ...]) -> Digits:
+def _digits_of_mask(classes: tuple[bytes, ...]) -> Digits:
     stop = min(text_count(classes), NONCE_COUNT_MAX)
     return Digits(classes[::-1], len(classes), (stop,), restarts=False, is_little=False)
 
@@ -152,7 +152,7 @@ class Decimal:
     @property
     def digits(self) -> Digits:
         """How it writes nonces."""
-        return _uniform_digits(b"0123456789", self.width, WIDTH_MAX)
+        return _digits_of_alphabet(b"0123456789", self.width, WIDTH_MAX)
 
     def encode(self, nonce: int) -> bytes:
         """The ASCII digits. Raises `LocalError` unless 0 <= nonce < 2**64."""
@@ -161,7 +161,7 @@ class Decimal:
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
         """Encode many ascending nonces, three times as fast as `encode`."""
         nonces = _validate_nonces(nonces, self.count)
-        if _is_long_run(nonces):
+        if _is_long_range(nonces):
             return _encode_consecutive(self, nonces)
         form = b"%d" if self.width == 1 else b"%%0%dd" % self.width
         return [form % nonce for nonce in nonces]
@@ -200,7 +200,7 @@ class Hex:
     def digits(self) -> Digits:
         """How it writes nonces."""
         characters = b"0123456789ABCDEF" if self.upper else b"0123456789abcdef"
-        return _uniform_digits(characters, self.width or 1, self.width or WIDTH_MAX)
+        return _digits_of_alphabet(characters, self.width or 1, self.width or WIDTH_MAX)
 
     def encode(self, nonce: int) -> bytes:
         """The ASCII digits. Raises `LocalError` unless 0 <= nonce < `count`."""
@@ -210,7 +210,7 @@ class Hex:
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
         """Encode many ascending nonces, three times as fast as `encode`."""
         nonces = _validate_nonces(nonces, self.count)
-        if _is_long_run(nonces):
+        if _is_long_range(nonces):
             return _encode_consecutive(self, nonces)
         form = (b"%%0%dX" if self.upper else b"%%0%dx") % (self.width or 1)
         return [form % nonce for nonce in nonces]
@@ -256,7 +256,7 @@ class Alphabet:
     @property
     def digits(self) -> Digits:
         """How it writes nonces."""
-        return _uniform_digits(self.characters, self.length, self.length_max, restarts=True)
+        return _digits_of_alphabet(self.characters, self.length, self.length_max, restarts=True)
 
     def encode(self, nonce: int) -> bytes:
         """The text of a nonce. Raises `LocalError` unless 0 <= nonce < `count`."""
@@ -323,7 +323,7 @@ class Mask:
     @property
     def digits(self) -> Digits:
         """How it writes nonces."""
-        return _mask_digits(self.classes)
+        return _digits_of_mask(self.classes)
 
     def encode(self, nonce: int) -> bytes:
         """The text of a nonce. Raises `LocalError` unless 0 <= nonce < `count`."""
@@ -376,19 +376,19 @@ def _encode_consecutive(encoding: TextEncoding, nonces: range) -> list[bytes]:
     texts: list[bytes] = []
     while (nonce := nonces.start + len(texts)) < nonces.stop:
         text = encoding.encode(nonce)
-        endings = _ending_table(digits.classes[: len(text)])
+        endings = _suffix_table(digits.classes[: len(text)])
         head = text[: -len(endings[0])]
         first = (nonce - digits.zero(len(text))) % len(endings)
         texts += [head + ending for ending in endings[first : first + nonces.stop - nonce]]
     return texts
 
 
-def _is_long_run(nonces: Sequence[int]) -> TypeGuard[range]:
+def _is_long_range(nonces: Sequence[int]) -> TypeGuard[range]:
     return type(nonces) is range and nonces.step == 1 and len(nonces) >= ENDINGS_WORTH_NONCES
 
 
 @functools.lru_cache(ENCODINGS_KEPT_MAX)
-def _ending_table(classes: tuple[bytes, ...]) -> list[bytes]:
+def _suffix_table(classes: tuple[bytes, ...]) -> list[bytes]:
     """The last characters of the texts with these classes, in their order."""
     length = max(n for n in range(1, len(classes) + 1) if text_count(classes[:n]) <= ENDINGS_MAX)
     return [*map(bytes, product(*reversed(classes[:length])))]
@@ -457,7 +457,7 @@ class Raw:
     @property
     def digits(self) -> Digits:
         """How it writes nonces."""
-        return _uniform_digits(_BYTES, self.size, self.size, is_little=self.order == "little")
+        return _digits_of_alphabet(_BYTES, self.size, self.size, is_little=self.order == "little")
 
     def encode(self, nonce: int) -> bytes:
         """Exactly `size` bytes. Raises `LocalError` unless 0 <= nonce < 256**size."""

@@ -47,10 +47,8 @@ def cause_of_hash(subject: Subject, proof: Proof, claimed: str) -> str | None:
         first = "last" if puzzle.order == "little" else "first"
         return f"The claimed hash has its bytes reversed. Write the {first} byte of a digest first."
     for mistake, digest, header in _guess_mistakes(subject, proof):
-        hashes = (
-            Proof(puzzle, proof.nonce, digest).hexdigest,
-            header and bitcoin_header.id_of(header),
-        )
+        mistaken = Proof(puzzle, proof.nonce, digest)
+        hashes = mistaken.hexdigest, header and bitcoin_header.id_of(header)
         if claimed in hashes:
             return f"The claimed hash results {mistake}"
         if reversed_hash in hashes:
@@ -92,11 +90,11 @@ def _guess_mistakes(subject: Subject, proof: Proof) -> Iterator[_MistakeGuess]:
         yield _guess_other_chain(subject, proof)
         for mistake, header in _misordered_headers(preimage):
             yield _MistakeGuess(mistake, function.digest(header), header)
-    for mistake, digest in _as_attempt(subject, proof).digests().items():
+    for mistake, digest in _attempt_of_proof(subject, proof).digests().items():
         yield _MistakeGuess(mistake, digest)
 
 
-def _as_attempt(subject: Subject, proof: Proof) -> Attempt:
+def _attempt_of_proof(subject: Subject, proof: Proof) -> Attempt:
     message, prefix = subject.message, proof.puzzle.prefix
     if not message or not prefix.startswith(message):
         name = "the rest of the header" if subject.preset.nonce_of else "the text before the nonce"

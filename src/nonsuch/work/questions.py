@@ -109,10 +109,8 @@ class Subject(NamedTuple):
         puzzle = self._with_hash_function(puzzle)
         if callable(wanted):
             puzzle, target = wanted(puzzle)
-        nonces = range(
-            preset.first_nonce if start is None else start,
-            puzzle.nonce.count if stop is None else stop,
-        )
+        start = preset.first_nonce if start is None else start
+        nonces = range(start, puzzle.nonce.count if stop is None else stop)
         check_range(puzzle, nonces)
         return Question(self, puzzle, target, nonces)
 

@@ -70,7 +70,7 @@ def _parse_encoding(form: str) -> TextEncoding:
         return Decimal(int(width or 1))
     if alphabet := re.fullmatch(_ALPHABET, form):
         listed, length, length_max = alphabet.groups()
-        return Alphabet(_parse_class(listed), int(length), int(length_max or length))
+        return Alphabet(_parse_alphabet(listed), int(length), int(length_max or length))
     if len(re.findall(_POSITIONS, form)) > 1:
         return mask_of(form[1:])
     raise _unknown_form_error(f"{{nonce{form}}}")
@@ -84,7 +84,7 @@ def mask_of(listed: str) -> Mask:
             " each class as [a-z] or [a-z]{2}, and search each length with a template of its own"
         )
     positions = re.findall(_POSITIONS, listed)
-    runs = (repeat(_parse_class(text), int(count or 1)) for text, count in positions)
+    runs = (repeat(_parse_alphabet(text), int(count or 1)) for text, count in positions)
     return Mask(chain.from_iterable(runs))
 
 
@@ -92,12 +92,10 @@ def _unknown_form_error(placeholder: str) -> LocalError:
     return LocalError(f"unknown form of a nonce, {placeholder[:60]!a}: {_FORMS}")
 
 
-def _parse_class(listed: str) -> bytes:
+def _parse_alphabet(listed: str) -> bytes:
     if not listed.isascii():
-        typed = listed.encode("latin-1").decode(errors="replace")
-        raise LocalError(
-            rf"the alphabet {typed[:40]!r} is not ASCII: write each other byte as \xNN"
-        )
+        typed = listed.encode("latin-1").decode(errors="replace")[:40]
+        raise LocalError(rf"the alphabet {typed!r} is not ASCII: write each other byte as \xNN")
     if listed.startswith("^"):
         raise LocalError(
             r"an alphabet cannot begin with ^: list the characters that it has, and write \^ for ^"
@@ -150,17 +148,16 @@ def form_of(encoding: NonceEncoding) -> str:
             return (f":0{digits}" if digits else ":") + ("X" if upper else "x")
         case Alphabet(characters=characters, length=length, length_max=length_max):
             longest = f",{length_max}" if length_max > length else ""
-            return f":[{_format_class(characters)}]{{{length}{longest}}}"
+            return f":[{_format_alphabet(characters)}]{{{length}{longest}}}"
         case Mask(classes=classes):
-            runs = ((_format_class(listed), len([*run])) for listed, run in groupby(classes))
-            return ":" + "".join(
-                f"[{ranges}]" + f"{{{count}}}" * (count > 1) for ranges, count in runs
-            )
+            runs = ((_format_alphabet(listed), len([*run])) for listed, run in groupby(classes))
+            parts = (f"[{ranges}]" + f"{{{count}}}" * (count > 1) for ranges, count in runs)
+            return ":" + "".join(parts)
         case _:
             return ""
 
 
-def _format_class(characters: bytes) -> str:
+def _format_alphabet(characters: bytes) -> str:
     """The characters as a regular expression lists them: `a-z` for bytes that follow each other."""
     if characters == b"-":
         return "-"

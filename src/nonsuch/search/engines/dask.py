@@ -161,7 +161,7 @@ class _DaskSession(Executor):
         try:
             # With a timeout of 0, pieces keep their order even if their worker is lost.
             return self.client.submit(
-                *_importless_call(call), key=key, pure=False, retries=RETRIES, fifo_timeout="0 ms"
+                *_pickled_call(call), key=key, pure=False, retries=RETRIES, fifo_timeout="0 ms"
             )
         except Exception as error:  # The error of a closed client has no public name.
             if self.is_connected:
@@ -245,7 +245,7 @@ def _explain_error(error: Exception) -> Exception:
     return error
 
 
-def _importless_call(call: Callable[[], T]) -> tuple[Callable[[bytes], T], bytes]:
+def _pickled_call(call: Callable[[], T]) -> tuple[Callable[[bytes], T], bytes]:
     """A call as a function and its argument, which import nothing before the call.
 
     Python sends a function without a global name as code. So a scheduler can pass it on without

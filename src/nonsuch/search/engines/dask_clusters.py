@@ -109,7 +109,7 @@ class Size(NamedTuple):
 Connect = Callable[[], Coroutine[object, object, Client]]
 
 
-def _close_and_forget(stream: SSLIOStream) -> None:
+def _close_tls_stream(stream: SSLIOStream) -> None:
     """Close an encrypted connection of Dask, and clear this thread's errors in OpenSSL.
 
     With a recent OpenSSL, Python keeps the reset of one connection and raises it for the next ones
@@ -123,7 +123,7 @@ def _close_and_forget(stream: SSLIOStream) -> None:
 # The workers on this machine import this file too. A tornado without this method stays as it is.
 if hasattr(SSLIOStream, "close_fd"):
     _close_fd = SSLIOStream.close_fd
-    SSLIOStream.close_fd = _close_and_forget  # type: ignore[method-assign, assignment]
+    SSLIOStream.close_fd = _close_tls_stream  # type: ignore[method-assign, assignment]
 
 
 # A client.

@@ -24,17 +24,8 @@ from contextlib import suppress
 
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import LocalError
-from nonsuch.search.engines.engine import (
-    SLOTS_MAX,
-    Answer,
-    Piece,
-    PieceEngine,
-    can_send,
-    check_sendable,
-    perform,
-    reason_of,
-    submit_to,
-)
+from nonsuch.search.engines import engine as engines
+from nonsuch.search.engines.engine import SLOTS_MAX, Answer, Piece, PieceEngine, perform
 from nonsuch.search.engines.pieces import WINDOW, Flight, SplitSearch, WorkerSpeed, validate_answer
 from nonsuch.search.findings import Findings, Outcome
 from nonsuch.search.halt import Halt
@@ -91,7 +82,7 @@ class PieceDispatcher:
     def serves(self, puzzle: Puzzle) -> bool:
         """False if the workers cannot get the class of its nonce: this process must search then."""
         kind = type(puzzle.nonce)
-        if kind in NonceEncoding.__args__ or can_send(self._engine, puzzle.nonce):
+        if kind in NonceEncoding.__args__ or engines.can_send(self._engine, puzzle.nonce):
             return True
         reason = f"workers cannot import the class {kind.__name__}; define it in a module"
         warn_of_slow_way(reason, "this process alone")
@@ -104,7 +95,7 @@ class PieceDispatcher:
         workers cannot get.
         """
         check_range(puzzle, nonces)
-        check_sendable(self._engine, puzzle)
+        engines.check_sendable(self._engine, puzzle)
         with self._lock:
             job = f"nonsuch-{secrets.token_hex(12)}"
             merged = Findings(nonces.start, max(nonces.start, nonces.stop), goal)
@@ -171,28 +162,28 @@ class PieceDispatcher:
                 return
             self._is_sending = True
         try:
-            while self._take_send_request():
+            while self._must_send_again():
                 while (task := self._next_piece()) is not None:
                     self._submit_piece(*task)
         except BaseException:
             self._is_sending = False
             raise
 
-    def _take_send_request(self) -> bool:
+    def _must_send_again(self) -> bool:
         with self._lock:
             self._is_sending, self._must_send = self._must_send, False
             return self._is_sending
 
     def _submit_piece(self, search: SplitSearch, piece: Piece) -> None:
         try:
-            future = submit_to(self._engine.executor, perform, piece)
+            future = engines.submit_to(self._engine.executor, perform, piece)
         except Exception as error:  # noqa: BLE001  # set in the outcome
             with self._lock:
                 self._in_flight -= 1
                 self._memory -= self._piece_memory(search)
             self._fail_search(search, error)
             return
-        if self._record_if_running(search, piece, future):
+        if self._track_sent_piece(search, piece, future):
             future.add_done_callback(functools.partial(self._on_piece_done, search))
         elif not future.cancel():
             self._engine.halt(search.job)
@@ -238,7 +229,7 @@ class PieceDispatcher:
                 return search
         return None
 
-    def _record_if_running(self, search: SplitSearch, piece: Piece, future: Future[Answer]) -> bool:
+    def _track_sent_piece(self, search: SplitSearch, piece: Piece, future: Future[Answer]) -> bool:
         """Record that a piece was sent. False if its search has ended meanwhile."""
         with self._lock:
             if search.job not in self._searches or search.is_halted:
@@ -254,7 +245,7 @@ class PieceDispatcher:
             flight = search.flights.pop(future, None)
             if flight is None:
                 return  # The search has ended.
-            self._uncount_flight(flight)
+            self._free_slot_of(flight)
         error = None if future.cancelled() else future.exception()
         if isinstance(error, LocalError):
             self._fail_search(search, error)
@@ -263,7 +254,7 @@ class PieceDispatcher:
             self._merge_answer(search, flight.piece, answer, error)
         self._send_pieces()
 
-    def _uncount_flight(self, flight: Flight) -> None:
+    def _free_slot_of(self, flight: Flight) -> None:
         self._in_flight -= not flight.is_overdue
         self._overdue -= flight.is_overdue
 
@@ -288,7 +279,7 @@ class PieceDispatcher:
         if isinstance(error, LocalError):
             failure = error
         else:
-            reason = "its answers are invalid" if error is None else reason_of(error)
+            reason = "its answers are invalid" if error is None else engines.reason_of(error)
             failure = LocalError(f"the engine {self._engine.name} fails: {reason}")
         self._end_search(search, lambda _: search.outcome.set_exception(failure))
 
@@ -300,7 +291,7 @@ class PieceDispatcher:
             outcome = search.result()
             flights, search.flights = search.flights, {}
             for flight in flights.values():
-                self._uncount_flight(flight)
+                self._free_slot_of(flight)
         with suppress(InvalidStateError):  # It was cancelled meanwhile.
             settle(outcome)
         if flights:

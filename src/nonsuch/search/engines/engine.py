@@ -112,10 +112,8 @@ def submit_to(
     with refusals_explained(), spawning() if starts_processes(executor) else nullcontext():
         future: object = executor.submit(work, *args, **kwargs)
     if not isinstance(future, Future):
-        kind = type(executor).__name__
-        raise LocalError(
-            f"the executor {kind} returned {type(future).__name__} instead of a future"
-        )
+        kind, returned = type(executor).__name__, type(future).__name__
+        raise LocalError(f"the executor {kind} returned {returned} instead of a future")
     return future
 
 
@@ -189,13 +187,9 @@ def perform(piece: Piece) -> Answer:
 
     Raises `LocalError` as `search` does.
     """
-    outcome = run_search(
-        piece.puzzle,
-        range(piece.start, piece.stop),
-        piece.goal,
-        threads=piece.threads,
-        halt=_halt_flag_of(piece.job),
-    )
+    nonces = range(piece.start, piece.stop)
+    halt = _halt_flag_of(piece.job)
+    outcome = run_search(piece.puzzle, nonces, piece.goal, threads=piece.threads, halt=halt)
     return Answer(
         proof=None if outcome.proof is None else outcome.proof.nonce,
         best=None if outcome.best is None else outcome.best.nonce,

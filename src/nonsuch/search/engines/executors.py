@@ -15,7 +15,6 @@ The folder also has a file `.open`. Without it all jobs are halted, and pieces t
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import importlib
 import logging
@@ -33,19 +32,8 @@ from pathlib import Path
 from typing import ParamSpec, TypeVar, cast
 
 from nonsuch.errors import LocalError
-from nonsuch.search.engines.engine import (
-    HALTED_MAX,
-    SLOTS_MAX,
-    Answer,
-    Piece,
-    PieceEngine,
-    halt_here,
-    perform,
-    prepare_spawning,
-    reason_of,
-    starts_processes,
-    submit_to,
-)
+from nonsuch.search.engines import engine
+from nonsuch.search.engines.engine import SLOTS_MAX, Answer, Piece, PieceEngine, reason_of
 from nonsuch.search.engines.resilient_executor import ResilientExecutor, process_killer
 from nonsuch.subprocesses.refused_threads import start_if_allowed
 
@@ -76,10 +64,10 @@ class ExecutorEngine:
         self, name: str, first: Executor, make: Callable[[], Executor], slots: int | None = None
     ) -> None:
         self.name = name
-        self._slots = _require_slots(name, first) if slots is None else slots
+        self._slots = _slots_or_raise(name, first) if slots is None else slots
         real = first.executor if isinstance(first, _BorrowedExecutor) else first
         self._workers = 0 if isinstance(real, ThreadPoolExecutor) else self._slots
-        self.shares_memory = starts_processes(real)
+        self.shares_memory = engine.starts_processes(real)
         self._halts = HaltFolder()
         unused = [first]
         self._resilient = ResilientExecutor(
@@ -122,7 +110,7 @@ class _HaltableExecutor(Executor):
         self._path = path
 
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
-        if fn is perform:
+        if fn is engine.perform:
             piece = cast(Piece, args[0])
             return cast("Future[T]", self._executor.submit(perform_watched, self._path, piece))
         return self._executor.submit(fn, *args, **kwargs)
@@ -135,7 +123,7 @@ class _BorrowedExecutor(Executor):
         self.executor = executor
 
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
-        return submit_to(self.executor, fn, *args, **kwargs)
+        return engine.submit_to(self.executor, fn, *args, **kwargs)
 
 
 def borrow_executor(source: object) -> ExecutorEngine:
@@ -182,7 +170,7 @@ def _declared_slots(executor: Executor) -> int | None:
     return None
 
 
-def _require_slots(name: str, executor: Executor) -> int:
+def _slots_or_raise(name: str, executor: Executor) -> int:
     if slots := _declared_slots(executor):
         return slots
     raise LocalError(
@@ -230,7 +218,7 @@ def _wrap_as_engine(
 
 def _close_quietly(created: PieceEngine | Executor) -> None:
     """Close a refused engine, because its threads could keep this process from ending."""
-    with contextlib.suppress(Exception):
+    with suppress(Exception):
         if isinstance(created, Executor):
             created.shutdown(wait=False, cancel_futures=True)
         else:
@@ -257,7 +245,7 @@ def _import_factory(where: str, module: str, name: str) -> Callable[[], object]:
 
 def _call_factory(where: str, make: Callable[[], object]) -> PieceEngine | Executor:
     if "multiprocessing" in sys.modules:
-        prepare_spawning()
+        engine.prepare_spawning()
     try:
         created = make()
     except (Exception, SystemExit) as error:  # the user's code
@@ -290,7 +278,7 @@ class HaltFolder:
         with self._lock, suppress(FileNotFoundError):  # The engine was closed.
             file.touch()
             self._files.append(file)
-            if len(self._files) > HALTED_MAX:
+            if len(self._files) > engine.HALTED_MAX:
                 self._files.popleft().unlink(missing_ok=True)
 
     def halt_all(self) -> None:
@@ -309,14 +297,12 @@ class HaltFolder:
 def perform_watched(folder: str, piece: Piece) -> Answer:
     """`perform`, halted by a file in `folder` if that exists on this machine."""
     if not os.path.isdir(folder):  # noqa: PTH112  # any text may come here
-        return perform(piece)
+        return engine.perform(piece)
     over = threading.Event()
-    watcher = threading.Thread(
-        target=_poll_halt_folder, args=(folder, piece.job, over), name="nonsuch-halts", daemon=True
-    )
-    start_if_allowed(watcher)
+    watch = functools.partial(_poll_halt_folder, folder, piece.job, over)
+    start_if_allowed(threading.Thread(target=watch, name="nonsuch-halts", daemon=True))
     try:
-        return perform(piece)
+        return engine.perform(piece)
     finally:
         over.set()
 
@@ -327,4 +313,4 @@ def _poll_halt_folder(folder: str, job: str, over: threading.Event) -> None:
     while is_open.exists() and not halted.exists():
         if over.wait(POLL_SECONDS):
             return
-    halt_here(job)
+    engine.halt_here(job)

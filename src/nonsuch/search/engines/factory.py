@@ -71,21 +71,20 @@ def open_piece_engine(
 
 
 def _open_by_name(name: str, threads: int | None, *, insecure: bool) -> Engine:
-    is_address = name.startswith(_ADDRESSES)
     if name == THREADS:
         return ThreadEngine(threads)
     if name == PROCESSES:
         return ProcessEngine(threads)
-    if name == DASK or is_address:
-        if is_address:
-            _check_no_threads(name, threads)
-        return _open_dask(name if is_address else None, threads, insecure=insecure)
+    if name == DASK:
+        return _open_dask(None, threads, insecure=insecure)
     if ":" not in name:
         raise LocalError(
             f"there is no engine {name[:80]!r}; choose from {THREADS}, {PROCESSES}, {DASK},"
             f" {GPU}, dask://HOST:PORT, tls://HOST:PORT, MODULE:CALLABLE"
         )
-    _check_no_threads(name, threads)
+    _refuse_threads(name, threads)
+    if name.startswith(_ADDRESSES):
+        return _open_dask(name, None, insecure=insecure)
     return open_custom_engine(name)
 
 
@@ -99,7 +98,7 @@ def chosen_gpus(engine: str | None, threads: int | None, device: str | None) -> 
     Raises `LocalError` if there is no such GPU, and for options that do not fit.
     """
     if engine == GPU:
-        _check_no_threads(GPU, threads)
+        _refuse_threads(GPU, threads)
     elif device is None:
         return gpus_of() if engine is None and threads is None else None
     elif engine is not None:
@@ -115,7 +114,7 @@ def check_insecure(name: str | None, *, insecure: bool) -> None:
         raise LocalError("--insecure is only for --engine dask://HOST:PORT")
 
 
-def _check_no_threads(name: str, threads: int | None) -> None:
+def _refuse_threads(name: str, threads: int | None) -> None:
     if threads is not None:
         raise LocalError(f"--engine {name} has its own workers: leave out --threads")
 

@@ -27,12 +27,8 @@ from nonsuch.search.progress import Progress
 from nonsuch.search.scanner_choice import threads_or_default
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.segments import warn_of_slow_way
+from nonsuch.subprocesses import refused_threads
 from nonsuch.subprocesses.executor import WorkerPool, settle
-from nonsuch.subprocesses.refused_threads import (
-    ThreadsRefused,
-    refusals_explained,
-    start_if_allowed,
-)
 from nonsuch.subprocesses.worker import CallReply, Worker, send_note
 from nonsuch.work.goals import Goal
 from nonsuch.work.puzzle import Puzzle
@@ -65,7 +61,7 @@ class ThreadEngine:
         else:
             self.threads = threads_or_default(threads)
         # Not a daemon: an interpreter that exits under a running compiler would crash.
-        start_if_allowed(threading.Thread(target=load_kernel, name="nonsuch-load"))
+        refused_threads.start_if_allowed(threading.Thread(target=load_kernel, name="nonsuch-load"))
 
     def slots(self) -> int:
         """One per thread, and one for GPUs that search alone."""
@@ -120,9 +116,9 @@ class ThreadSearches:
         self._waiting[search.outcome] = functools.partial(search.run, make)
         search.outcome.add_done_callback(functools.partial(self._on_search_done, search.halt))
         try:
-            with refusals_explained():
+            with refused_threads.refusals_explained():
                 self._pool.submit(self._run_next_search)
-        except ThreadsRefused:
+        except refused_threads.ThreadsRefused:
             if not self._has_thread:
                 search.outcome.cancel()
                 raise
@@ -193,7 +189,7 @@ class ProcessEngine(WorkerPool):
             with self._lock:
                 self._jobs.pop(worker, None)
 
-    def _on_note(self, note: object) -> None:
+    def _on_worker_note(self, note: object) -> None:
         warn_of_slow_way(str(note))
 
 

@@ -172,7 +172,7 @@ class ResilientExecutor(Executor):
             self._fail_all(LocalError(f"lost {self._name} {self._losses} times in a row: {reason}"))
             return
         try:
-            executor = self._make_with_retries()
+            executor = self._reopen_with_retries()
         except Exception as failure:  # noqa: BLE001  # set in the futures of all calls
             self._fail_all(LocalError(f"cannot open {self._name} again: {failure}"))
             return
@@ -180,7 +180,7 @@ class ResilientExecutor(Executor):
             _log.warning("%s is back after %.1f s", self._name, monotonic() - began)
             self._resubmit_calls(executor)
 
-    def _make_with_retries(self) -> Executor | None:
+    def _reopen_with_retries(self) -> Executor | None:
         """A new executor, however long that takes; None after `shutdown`."""
         wait_seconds = WAIT_SECONDS_MIN
         absent: tuple[type[BaseException], ...] = (OSError, *self._lost)

@@ -209,12 +209,12 @@ def _candidates_function(algorithm: Algorithm, vector_bits: int) -> list[str]:
             code.write_lanes(code.set(f"sub i64 {index}, {begin}"))
             code.hash_lanes()
             nonce = code.set(f"add i64 %first, {code.set(f'sub i64 {index}, {skipped}')}")
-            _emit_found_stores(code, nonce, code.set(f"sub i64 {end}, {index}"), total, row_index)
+            _emit_store_hits(code, nonce, code.set(f"sub i64 {end}, {index}"), total, row_index)
     arguments = "ptr %plan, ptr %table, i64 %first, i64 %count, i32 %limit, ptr %found, i64 %room"
     return code.function(f"i64 @candidates({arguments})", f"i64 {code.load('i64', total)}")
 
 
-def _emit_found_stores(code: PlanCode, first: str, count: str, total: str, outer: str) -> None:
+def _emit_store_hits(code: PlanCode, first: str, count: str, total: str, outer: str) -> None:
     """Those among the first `count` lanes. Leaves the `outer` loop if there is no more room."""
     flags = code.low_bits(_emit_leading_word(code), code.splat("i32", "%limit", code.lanes))
     flags = code.set(f"zext i{code.lanes} {flags} to i64")

@@ -114,7 +114,7 @@ def compile_functions(
         function = prototype(engine.get_function_address(name))
         # The engine owns the code and must live as long as this does.
         function.engine = engine  # type: ignore[attr-defined]
-        functions[name] = cast("F", _with_observers(cast("_Function", function)))
+        functions[name] = cast("F", _notifying_observers(cast("_Function", function)))
     return functions
 
 
@@ -132,7 +132,7 @@ class _Function(Protocol):
     def __call__(self, *arguments: object) -> object: ...
 
 
-def _with_observers(function: _Function) -> _Function:
+def _notifying_observers(function: _Function) -> _Function:
     @functools.wraps(function, updated=())
     def call(*arguments: object) -> object:
         if not _observers:

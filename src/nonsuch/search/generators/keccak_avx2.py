@@ -23,8 +23,8 @@ from dataclasses import replace
 from nonsuch.search.generators.graph import Graph, Kind, Operand, Word, is_varying
 from nonsuch.search.generators.hashes import keccak
 from nonsuch.search.generators.hashes.algorithm import WordBlock
-from nonsuch.search.generators.ir import Value, vector_of
 from nonsuch.search.generators.lanes import LaneScan
+from nonsuch.search.generators.llvm_text import Value, vector_of
 from nonsuch.search.generators.scan_loop import scan_module
 from nonsuch.search.generators.trace import Layout
 from nonsuch.search.generators.vector_ir import Names, vector_attributes, vector_declarations
@@ -180,15 +180,15 @@ class _SlicedScan(LaneScan):
     # From one word in each lane to slices, and back.
 
     def _store_sliced(self, lanes: str, at: str) -> None:
-        word = self.set(f"bitcast {self.vector} {self._exchange_bits(lanes)} to {_WORD}")
+        word = self.set(f"bitcast {self.vector} {self._interleave_bits(lanes)} to {_WORD}")
         self.store(_WORD, self.shuffle(_WORD, word, "poison", _INTERLEAVED), at, _SLICE_SIZE)
 
     def _load_unsliced(self, at: str) -> str:
         order = [*map(_INTERLEAVED.index, range(len(_INTERLEAVED)))]
         word = self.shuffle(_WORD, self.load(_WORD, at, _SLICE_SIZE), "poison", order)
-        return self._exchange_bits(self.set(f"bitcast {_WORD} {word} to {self.vector}"))
+        return self._interleave_bits(self.set(f"bitcast {_WORD} {word} to {self.vector}"))
 
-    def _exchange_bits(self, lanes: str) -> str:
+    def _interleave_bits(self, lanes: str) -> str:
         """The `_EXCHANGES`, which undo themselves: each lane swaps half its bits with another."""
         for lane_bit, distance in _EXCHANGES:
             lower = sum(1 << bit for bit in range(_BITS) if not bit & distance)

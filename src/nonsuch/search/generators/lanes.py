@@ -104,7 +104,7 @@ class LaneScan(Vectors):
             kind, operation, operands = self._graph.nodes[index]
             self.lines = self.uniform if kind is Kind.UNIFORM else self.varying
             if index in self._tabled:
-                self._written[index] = self._load_derived(self._tabled.index(index))
+                self._written[index] = self._load_from_table(self._tabled.index(index))
             elif operands:
                 self._written[index] = self.node(self._graph, index, self.name)
             else:
@@ -138,7 +138,7 @@ class LaneScan(Vectors):
         word = self.set(f"zext i32 {word} to i64") if self.bits > WORD_BITS else word
         return [self.splat(self.word, word, self.lanes)] * self.ways
 
-    def _load_derived(self, column: int) -> Names:
+    def _load_from_table(self, column: int) -> Names:
         width, names = DERIVED_GROUP * len(self._tabled), []
         for lane in self._first_lanes:
             group, member = (

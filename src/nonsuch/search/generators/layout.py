@@ -314,20 +314,20 @@ class Field:
     def layout(self) -> Layout:
         """The key under which code for this field is compiled."""
         lane_bytes = self._digit_offsets(range(self.radix.lane_digits))
-        words = {offset // WORD_SIZE - self._first_word for offset in lane_bytes}
+        words = {offset // WORD_SIZE - self._nonce_block_word for offset in lane_bytes}
         puzzle, end = self.puzzle, padded_end(self.algorithm, self.puzzle, bytes(self.width))
         last_word = puzzle.rank_order == "little"
         return Layout(
             algorithm=self.algorithm,
             has_parts=self.algorithm.is_linear,
             has_long_parts=self.algorithm.is_linear and self.radix.row > LONG_ROW_NONCES,
-            blocks=(len(end.blocks) - self._first_byte) // self.algorithm.block_size,
+            blocks=(len(end.blocks) - self._nonce_block_start) // self.algorithm.block_size,
             vary=tuple(sorted(words)),
             double=puzzle.hash in DOUBLE,
             last_word=last_word,
             last_offset=last_word and (puzzle.backwards or offset_of(puzzle) != 0),
             backwards=puzzle.backwards,
-            zero_words=self.algorithm.zero_words(end.length - end.before - self._first_byte),
+            zero_words=self.algorithm.zero_words(end.length - end.before - self._nonce_block_start),
         )
 
     @functools.cached_property
@@ -338,7 +338,7 @@ class Field:
     @functools.cached_property
     def lane_table(self) -> tuple[Words, ...]:
         """For each word of `layout.vary`, what each lane of a row adds to it. Shared, read-only."""
-        return self._lane_tables_by(sub)
+        return self._lane_delta_tables(sub)
 
     def kernel_tables(self, *, ternary: bool) -> tuple[Words, ...]:
         """For a processor's code: the tables of the rows, of derived words, and of the lanes.
@@ -348,10 +348,10 @@ class Field:
         """
         if not self.layout.reads_table(ternary=ternary):
             return self.row_table, _NO_WORDS, *self.lane_table
-        lanes = self._lane_tables_by(xor)
+        lanes = self._lane_delta_tables(xor)
         return self.row_table, derived_table(self.layout, tuple(map(bytes, lanes))), *lanes
 
-    def _lane_tables_by(self, minus: Difference) -> tuple[Words, ...]:
+    def _lane_delta_tables(self, minus: Difference) -> tuple[Words, ...]:
         return _lane_table(self.radix, self._relative_offsets(range(self.radix.lane_digits)), minus)
 
     @functools.cached_property
@@ -363,12 +363,12 @@ class Field:
     @property
     def row_word(self) -> int:
         """The first message word that rows change."""
-        return min(self._digit_offsets(self._row_digits)) // WORD_SIZE - self._first_word
+        return min(self._digit_offsets(self._row_digits)) // WORD_SIZE - self._nonce_block_word
 
     @property
     def digit_bytes(self) -> tuple[int, ...]:
         """The bytes (`Algorithm.byte_offset`) that lanes and rows change, lowest digit first."""
-        start = self._first_byte
+        start = self._nonce_block_start
         return tuple(offset - start for offset in self._digit_offsets(range(self._row_digits.stop)))
 
     def chunk_state(
@@ -379,8 +379,8 @@ class Field:
         `after_prefix` is the state after the prefix's whole blocks. The message ends before its
         `tail_blocks`. All words are `split`.
         """
-        algorithm, (before, blocks, length) = self.algorithm, self._padded_end(start)
-        body, tail = self._first_byte, len(blocks) - tail_blocks * algorithm.block_size
+        algorithm, (before, blocks, length) = self.algorithm, self._padded_last_blocks(start)
+        body, tail = self._nonce_block_start, len(blocks) - tail_blocks * algorithm.block_size
         state = midstate(algorithm, blocks[:body], after_prefix, before)
         words = algorithm.split(algorithm.words_of(blocks[body:tail]))
         return algorithm.split(state), (*words, min(length, before + tail))
@@ -390,7 +390,7 @@ class Field:
 
         None if more than one digit has changed, or the midstate. The message must have no tail.
         """
-        characters, offset = self._chunk_digit
+        characters, offset = self._lowest_chunk_digit
         digit = (start - self.zero) // self.chunk % len(characters)
         if not digit or offset < 0:
             return None
@@ -398,34 +398,34 @@ class Field:
         return word, characters[digit] - characters[digit - 1] << 8 * (WORD_SIZE - 1 - byte)
 
     @functools.cached_property
-    def _chunk_digit(self) -> tuple[bytes, int]:
+    def _lowest_chunk_digit(self) -> tuple[bytes, int]:
         """The characters and the byte of the lowest digit in which two chunks differ."""
         digit_index = len(self.radix.classes)
         (offset,) = self._digit_offsets(range(digit_index, digit_index + 1))
-        return self.digits.classes[digit_index], offset - self._first_byte
+        return self.digits.classes[digit_index], offset - self._nonce_block_start
 
     def chunk_tail(self, start: int, tail_blocks: int) -> Tail:
         """The table for the blocks that `chunk_state` leaves out: one or more."""
-        before, blocks, length = self._padded_end(start)
+        before, blocks, length = self._padded_last_blocks(start)
         tail = len(blocks) - tail_blocks * self.algorithm.block_size
         return tail_of(self.algorithm, before + tail, blocks[tail:], length)
 
-    def _padded_end(self, nonce: int) -> PaddedEnd:
+    def _padded_last_blocks(self, nonce: int) -> PaddedEnd:
         digits = self.digits.written(nonce - self.zero, self.width)
         return padded_end(self.algorithm, self.puzzle, digits)
 
     # Offsets are counted from the end of the prefix's whole blocks, however long it is. There are
-    # blocks that only the high digits of a chunk reach, and from `_first_byte` on the blocks that
-    # the kernel hashes.
+    # blocks that only the high digits of a chunk reach, and from `_nonce_block_start` on the
+    # blocks that the kernel hashes.
 
     @functools.cached_property
-    def _first_byte(self) -> int:
+    def _nonce_block_start(self) -> int:
         first = min(self._digit_offsets(range(self._row_digits.stop)))
         return first - first % self.algorithm.block_size
 
     @property
-    def _first_word(self) -> int:
-        return self._first_byte // WORD_SIZE
+    def _nonce_block_word(self) -> int:
+        return self._nonce_block_start // WORD_SIZE
 
     @property
     def _row_digits(self) -> range:

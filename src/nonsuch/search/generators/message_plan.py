@@ -20,7 +20,7 @@ from nonsuch.search.generators import layout
 from nonsuch.search.generators.graph import Kind, Word
 from nonsuch.search.generators.hashes import DOUBLE
 from nonsuch.search.generators.hashes.algorithm import Algorithm, State
-from nonsuch.search.generators.ir import Code, Value
+from nonsuch.search.generators.llvm_text import Code, Value
 from nonsuch.search.generators.trace import digits_exchanged
 from nonsuch.search.generators.vector_ir import Names, Vectors
 from nonsuch.work.nonce import ENCODINGS_KEPT_MAX, WIDTH_MAX, text_count
@@ -90,12 +90,12 @@ class Plans:
         index = bisect_right(digits.stops, nonce)
         zero = digits.stops[index - 1] if index and digits.restarts else 0
         width = digits.width + index
-        numbers, gap, padding = _parts_for_width(self._algorithm, self._length, width, zero)
+        numbers, gap, padding = _plan_for_width(self._algorithm, self._length, width, zero)
         return b"".join((numbers, self._head, gap, self._suffix, padding)), digits.stops[index]
 
 
 @functools.lru_cache(LENGTHS_KEPT_MAX)
-def _parts_for_width(algorithm: Algorithm, length: int, width: int, zero: int) -> tuple[bytes, ...]:
+def _plan_for_width(algorithm: Algorithm, length: int, width: int, zero: int) -> tuple[bytes, ...]:
     """The numbers, the room for a nonce, and the padding, if the other text has this length."""
     padding = algorithm.pad(length + width)
     padded = length + width + len(padding)
@@ -151,13 +151,13 @@ class PlanCode(Vectors):
         size = self.set(f"sub i64 {self.field('padded')}, {self.field('before')}")
         self._blocks = self.set(f"udiv i64 {size}, {algorithm.block_size}")
         with self.repeat(self._own_blocks) as block:
-            self._broadcast_block(self._lane_block_at(block), block)
+            self._broadcast_block(self._block_address(block), block)
 
     def field(self, name: str) -> str:
         """The value of a field of the plan or of the table."""
-        return self.load("i64", self._field_at(name), 1)
+        return self.load("i64", self._field_ptr(name), 1)
 
-    def _field_at(self, name: str) -> str:
+    def _field_ptr(self, name: str) -> str:
         record, names = ("%plan", _FIELDS) if name in _FIELDS else ("%table", _TABLE_FIELDS)
         return self.element("i64", record, names.index(name))
 
@@ -191,13 +191,13 @@ class PlanCode(Vectors):
         """What is written inside runs for each position, with the number's character there."""
         rest = [number]
         with self.repeat(self.field("digits"), "i64", rest) as position:
-            base = self._base_at(position)
+            base = self._digit_radix(position)
             quotient = self.set(f"udiv i64 {rest[0]}, {base}")
             whole = self.set(f"mul i64 {quotient}, {base}")
             yield position, self._load_class_byte(position, self.set(f"sub i64 {rest[0]}, {whole}"))
             rest[0] = quotient
 
-    def _base_at(self, position: str) -> Value:
+    def _digit_radix(self, position: str) -> Value:
         if self._base != ANY_BASE:
             return self._base
         highest = self.set(f"zext i8 {self._load_class_byte(position, _CLASS_SIZE)} to i64")
@@ -239,7 +239,7 @@ class PlanCode(Vectors):
             is_shared = self.set(f"icmp uge i64 {block}, {self._own_blocks}")
             with self.when(is_shared):
                 self._broadcast_block(self._block, block)
-            own = self._lane_block_at(block)
+            own = self._block_address(block)
             words = self.set(f"select i1 {is_shared}, ptr {self._block}, ptr {own}")
             end = self.set(f"add i64 {self.field('before')}, {block_end(self, algorithm, block)}")
             length = self.field("length")
@@ -260,13 +260,13 @@ class PlanCode(Vectors):
 
     def read(self, source: str, index: int) -> Names:
         """The input of a graph: a word of the `state`, or a field of the plan."""
-        return [self.state(index)] if source == "state" else self.spread(self._field_at(source))
+        return [self.state(index)] if source == "state" else self.spread(self._field_ptr(source))
 
     def _call_compress(self, words: str, hashed: Value, is_last: Value) -> None:
         arguments = f"ptr {self._state}, ptr {words}, i32 {hashed}, i32 {is_last}"
         self.lines.append(f"call void @compress({arguments})")
 
-    def _lane_block_at(self, block: str) -> str:
+    def _block_address(self, block: str) -> str:
         return self.cell(self.vector, self._message, self.algorithm.block_words, block, 0)
 
     def _broadcast_block(self, vectors: str, block: str) -> None:

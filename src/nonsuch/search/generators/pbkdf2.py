@@ -10,7 +10,7 @@ from __future__ import annotations
 from nonsuch.search.generators.graph import WORD_SIZE
 from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS
 from nonsuch.search.generators.hashes.sha256 import SHA256
-from nonsuch.search.generators.ir import Value
+from nonsuch.search.generators.llvm_text import Value
 from nonsuch.search.generators.romix import Lanes
 from nonsuch.search.generators.vector_ir import block_function, vector_declarations
 from nonsuch.work.puzzle import BLOCK_SIZE, DIGEST_SIZE
@@ -34,9 +34,9 @@ def pbkdf2_functions(lanes: int) -> list[str]:
         *vector_declarations(lanes),
         "declare i32 @llvm.bswap.i32(i32)",
         *block_function("compress", SHA256, lanes),
-        *_flush_function(lanes),
-        *_update_function(lanes),
-        *_finish_function(lanes),
+        *_hash_block_ir(lanes),
+        *_sha_update_ir(lanes),
+        *_sha_finish_ir(lanes),
         *code.function(
             "void @pbkdf2(ptr %passwords, i64 %password_size, ptr %salts, i64 %salt_size,"
             " ptr %keys, i64 %digests, i64 %count)"
@@ -84,7 +84,7 @@ class _HasherCode(Lanes):
         self.lines.append(f"call void @finish(ptr {hasher}, i64 {hashed})")
 
 
-def _flush_function(lanes: int) -> list[str]:
+def _hash_block_ir(lanes: int) -> list[str]:
     code = _HasherCode(lanes)
     block = code.block("%hasher")
     code.lines.append(f"call void @compress(ptr %hasher, ptr {block}, i32 0, i32 0)")
@@ -92,7 +92,7 @@ def _flush_function(lanes: int) -> list[str]:
     return code.function("internal void @flush(ptr %hasher)")
 
 
-def _update_function(lanes: int) -> list[str]:
+def _sha_update_ir(lanes: int) -> list[str]:
     code = _HasherCode(lanes)
     with code.loop("%size") as index:
         offset = code.number("urem", code.number("add", "%hashed", index), BLOCK_SIZE)
@@ -103,7 +103,7 @@ def _update_function(lanes: int) -> list[str]:
     return code.function(f"internal void @update({arguments})")
 
 
-def _finish_function(lanes: int) -> list[str]:
+def _sha_finish_ir(lanes: int) -> list[str]:
     """FIPS 180-4, section 5.1.1."""
     code = _HasherCode(lanes)
     one_bit, block = code.local("i8"), code.block("%hasher")

@@ -22,7 +22,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from nonsuch.search.generators.graph import WORD_SIZE
-from nonsuch.search.generators.ir import Value
+from nonsuch.search.generators.llvm_text import Value
 from nonsuch.search.generators.vector_ir import Vectors
 
 GROUPS_MAX = 2
@@ -165,12 +165,12 @@ class _Salsa(Lanes):
     def output(self, word: int) -> str:
         """One word after the rounds."""
         before = self._input_pairs.get(word) or self.read(self._input, word)
-        return self.words("add", self._word_of(word), before)
+        return self.words("add", self._load_word(word), before)
 
     def _emit_round(self, quarters: Sequence[Sequence[int]], spilled: Sequence[int]) -> None:
         for step, bits in enumerate(_ROTATIONS):
             for quarter in quarters:
-                total = self.words("add", *map(self._word_of, (quarter[step], quarter[step - 1])))
+                total = self.words("add", *map(self._load_word, (quarter[step], quarter[step - 1])))
                 word = quarter[step - 3]
                 self._registers[word] = self._xor_rotated(word, total, bits)
                 if word in spilled:
@@ -181,15 +181,15 @@ class _Salsa(Lanes):
     def _xor_rotated(self, word: int, total: str, bits: int) -> str:
         if self._style.can_rotate:
             high, low = self.words("shl", total, bits), self.words("lshr", total, 32 - bits)
-            return self.words("xor", self._word_of(word), self.words("or", high, low))
+            return self.words("xor", self._load_word(word), self.words("or", high, low))
         # LLVM would begin several steps at once, and spill up to 20 more vectors in two rounds.
         in_order = partial(self.in_register, self.vector)
         total = in_order(total)
-        half = in_order(self.words("xor", self._word_of(word), self.words("shl", total, bits)))
+        half = in_order(self.words("xor", self._load_word(word), self.words("shl", total, bits)))
         low = self.words("lshr", in_order(total), 32 - bits)
         return in_order(self.words("xor", half, low))
 
-    def _word_of(self, word: int) -> str:
+    def _load_word(self, word: int) -> str:
         if self._style.has_pairs and word not in self._registers:
             pair, swapped = self._registers.pop(word ^ _PARTNER), [n ^ 1 for n in range(self.lanes)]
             self._registers[word] = self.shuffle(self.vector, pair, "poison", swapped)
@@ -228,7 +228,7 @@ class _RoMix(_Salsa):
         groups = self.number("add", last_group, 1)
         self._assign_lanes(blocks, last)
         with self.repeat(groups) as group:
-            self._copy_originals(group, back=False)
+            self._copy_caller_blocks(group, back=False)
             with self.repeat("%n") as step:
                 self._break_if_halted(step)
                 self._fill_table_step(group, step)
@@ -238,7 +238,7 @@ class _RoMix(_Salsa):
             with self.repeat(groups) as group:
                 self._read_table_step(group, self.number("sub", last_group, group), step)
         with self.repeat(groups) as group:
-            self._copy_originals(group, back=True)
+            self._copy_caller_blocks(group, back=True)
 
     def _assign_lanes(self, blocks: str, last: str) -> None:
         """Give each lane a block and a table, as `memory_size` counts them."""
@@ -246,7 +246,7 @@ class _RoMix(_Salsa):
         with self.repeat(GROUPS_MAX * self._lanes) as lane:
             own = self.least(lane, last)
             block = self.at(blocks, own, self._block_size)
-            table = self.at(self._block_at(GROUPS_MAX, 0), own, size)
+            table = self.at(self._block_ptr(GROUPS_MAX, 0), own, size)
             self.store("ptr", block, self.element("ptr", self._originals, lane))
             self.store("ptr", table, self.element("ptr", self._tables, lane))
 
@@ -255,19 +255,19 @@ class _RoMix(_Salsa):
 
     def _fill_table_step(self, group: str, step: str) -> None:
         tables = self._load_addresses(self._tables, group)
-        block = self._block_at(group, step)
+        block = self._block_ptr(group, step)
         self._store_entries(block, tables, self.number("mul", step, self._parts))
         ahead = self.number("mul", self.number("add", step, 1), self._parts)
-        self._block_mix(group, step, self._group_at(self._tables, group), ahead)
+        self._block_mix(group, step, self._group_ptr(self._tables, group), ahead)
 
     def _read_table_step(self, group: str, other: str, step: str) -> None:
-        self._xor_entries(self._block_at(group, step), self._load_addresses(self._entries, group))
-        self._block_mix(group, step, self._group_at(self._entries, other), 0)
+        self._xor_entries(self._block_ptr(group, step), self._load_addresses(self._entries, group))
+        self._block_mix(group, step, self._group_ptr(self._entries, other), 0)
         self._choose_entries(group, self.number("add", step, 1))
 
     def _choose_entries(self, group: str, step: Value) -> None:
         """Integerify: the first word of the last part is the number of the entry."""
-        last = self._part_at(self._block_at(group, step), self._last_part)
+        last = self._part_ptr(self._block_ptr(group, step), self._last_part)
         words = self.read(last, self._order.index(0))
         numbers = self.words("and", words, self.in_all_lanes(self.number("sub", "%n", 1)))
         # 32 bits are enough, because no table is larger than `hashes.MEMORY_MAX`.
@@ -276,22 +276,22 @@ class _RoMix(_Salsa):
             self.vector, offsets, "poison", range(self.lanes)[:: self._lane_words]
         )
         kind, narrow = f"<{self._lanes} x ptr>", f"<{self._lanes} x i32>"
-        tables = self.load(kind, self._group_at(self._tables, group))
+        tables = self.load(kind, self._group_ptr(self._tables, group))
         entries = self.set(f"getelementptr i8, {kind} {tables}, {narrow} {offsets}")
-        self.store(kind, entries, self._group_at(self._entries, group))
+        self.store(kind, entries, self._group_ptr(self._entries, group))
 
     def _block_mix(self, group: str, step: str, fetched: str, ahead: Value) -> None:
         """Section 4. Meanwhile, fetch the block `ahead` parts behind each address of `fetched`."""
-        old, new = (self._block_at(group, step), self._block_at(group, self.number("add", step, 1)))
-        last = self._part_at(old, self._last_part)
+        old, new = self._block_ptr(group, step), self._block_ptr(group, self.number("add", step, 1))
+        last = self._part_ptr(old, self._last_part)
         latest = [self.read(last, slot) for slot in range(len(self._order))]
         # One Salsa20 for all parts: two would not fit a shared cache of decoded instructions.
         with self.repeat(self._parts, self.vector, latest) as index:
-            inputs, part = self._part_at(old, index), self.number("add", index, ahead)
+            inputs, part = self._part_ptr(old, index), self.number("add", index, ahead)
             for slot, word in enumerate(self._order):
                 self.set_input(word, self.words("xor", latest[slot], self.read(inputs, slot)))
             self.rounds(lambda double_round: self._prefetch_entries(fetched, double_round, part))
-            outputs = inputs if self._is_one else self._part_at(new, self._next_part_index(index))
+            outputs = inputs if self._is_one else self._part_ptr(new, self._next_part_index(index))
             for slot, word in enumerate(self._order):
                 latest[slot] = self.output(word)
                 self.write_at(outputs, slot, latest[slot])
@@ -310,12 +310,12 @@ class _RoMix(_Salsa):
 
     # Between a group's block and the bytes of each lane.
 
-    def _copy_originals(self, group: str, *, back: bool) -> None:
+    def _copy_caller_blocks(self, group: str, *, back: bool) -> None:
         """Word by word, because the caller's words have another order than those of a table."""
-        block, blocks = (self._block_at(group, 0), self._group_at(self._originals, group))
+        block, blocks = (self._block_ptr(group, 0), self._group_ptr(self._originals, group))
         with self.repeat(self._parts) as index, self.repeat(self._lanes) as lane:
             theirs = self.at(self.load("ptr", self.element("ptr", blocks, lane)), index, PART_SIZE)
-            ours = self.at(self._part_at(block, index), lane, WORD_SIZE * self._lane_words)
+            ours = self.at(self._part_ptr(block, index), lane, WORD_SIZE * self._lane_words)
             for slot, first in enumerate(self._order):
                 for half, word in enumerate((first, first ^ _PARTNER)[: self._lane_words]):
                     outside = self.element("i32", theirs, word)
@@ -326,7 +326,7 @@ class _RoMix(_Salsa):
     def _xor_entries(self, block: str, addresses: Sequence[str]) -> None:
         four, size = f"<{4 * self._lane_words} x i32>", WORD_SIZE * self._lane_words
         with self.repeat(self._parts) as index:
-            part = self._part_at(block, index)
+            part = self._part_ptr(block, index)
             sources = [self.at(address, index, PART_SIZE) for address in addresses]
             for first in range(0, len(self._order), 4):
                 rows = [self.load(four, self.at(source, first, size), 16) for source in sources]
@@ -339,14 +339,14 @@ class _RoMix(_Salsa):
     def _store_entries(self, block: str, addresses: Sequence[str], ahead: Value) -> None:
         eight, size = f"<{8 * self._lane_words} x i32>", WORD_SIZE * self._lane_words
         with self.repeat(self._parts) as index:
-            part, offset = self._part_at(block, index), self.number("add", index, ahead)
+            part, offset = self._part_ptr(block, index), self.number("add", index, ahead)
             for first in range(0, len(self._order), 8):
                 words = [self.read(part, first + word) for word in range(8)]
-                for lane, row in self._lane_rows(words):
+                for lane, row in self._rows_by_lane(words):
                     at = self.at(self.at(addresses[lane], offset, PART_SIZE), first, size)
                     self.store(f"volatile {eight}", row, at, 16)
 
-    def _lane_rows(self, words: Sequence[str]) -> Iterator[tuple[int, str]]:
+    def _rows_by_lane(self, words: Sequence[str]) -> Iterator[tuple[int, str]]:
         """Each lane, and what it has of eight vectors."""
         squares = zip(self._transpose_4x4(words[:4]), self._transpose_4x4(words[4:]), strict=True)
         for lane, (left, right) in enumerate(squares):
@@ -379,18 +379,18 @@ class _RoMix(_Salsa):
 
     # Addresses.
 
-    def _block_at(self, group: Value, step: Value) -> str:
+    def _block_ptr(self, group: Value, step: Value) -> str:
         """A group's block before this step. A step that reorders its parts needs two buffers."""
         side = 0 if self._is_one else self.number("and", step, 1)
         slot = self.number("add", self.number("mul", group, 2), side)
-        return self._part_at("%memory", self.number("mul", slot, self._parts))
+        return self._part_ptr("%memory", self.number("mul", slot, self._parts))
 
-    def _part_at(self, block: str, index: Value) -> str:
+    def _part_ptr(self, block: str, index: Value) -> str:
         return self.at(block, index, PART_SIZE * self._lanes)
 
-    def _group_at(self, array: str, group: str) -> str:
+    def _group_ptr(self, array: str, group: str) -> str:
         return self.element(f"[{self._lanes} x ptr]", array, group)
 
     def _load_addresses(self, array: str, group: str) -> list[str]:
-        first = self._group_at(array, group)
+        first = self._group_ptr(array, group)
         return [self.load("ptr", self.element("ptr", first, lane)) for lane in range(self._lanes)]

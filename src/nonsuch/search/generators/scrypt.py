@@ -176,10 +176,10 @@ class ScryptCode:
                 raise KernelUnavailable(f"the system gives no memory: {error}") from error
             digests = self.digests(function, _PROBED, memory, self.tables_max, Halt())
             is_right = digests == b"".join(map(function.digest, _PROBED))
-            if not (is_right and self._finds_lowest(Puzzle(hash=function.name), memory)):
+            if not (is_right and self._passes_scan_test(Puzzle(hash=function.name), memory)):
                 raise KernelUnavailable("the generated code does not hash as hashlib does")
 
-    def _finds_lowest(self, puzzle: Puzzle, memory: Pages) -> bool:
+    def _passes_scan_test(self, puzzle: Puzzle, memory: Pages) -> bool:
         """Whether a scan stops at the batch with the lowest hash."""
         digits, tables = Decimal().digits, 4
         words = [word_of(puzzle, digest) for digest in puzzle.digests(_PROBED_NONCES)]

@@ -217,15 +217,15 @@ class _Stream:
         self._result = area.take(_XMM_SIZE)
 
     def load(self, state: Address) -> list[str]:
-        return [f"vmovdqa {xmm}, {half}" for xmm, half in self._halves_at(state)]
+        return [f"vmovdqa {xmm}, {half}" for xmm, half in self._state_addrs(state)]
 
     def add(self, state: Address) -> list[str]:
-        return [f"vpaddd {xmm}, {xmm}, {half}" for xmm, half in self._halves_at(state)]
+        return [f"vpaddd {xmm}, {xmm}, {half}" for xmm, half in self._state_addrs(state)]
 
     def store(self, state: Address, distance: int = _XMM_SIZE) -> list[str]:
-        return [f"vmovdqa {half}, {xmm}" for xmm, half in self._halves_at(state, distance)]
+        return [f"vmovdqa {half}, {xmm}" for xmm, half in self._state_addrs(state, distance)]
 
-    def _halves_at(self, state: Address, distance: int = _XMM_SIZE) -> list[tuple[str, Address]]:
+    def _state_addrs(self, state: Address, distance: int = _XMM_SIZE) -> list[tuple[str, Address]]:
         return [(self._abef, state), (self._cdgh, state.plus(distance))]
 
     def two_rounds(self, pair: Address) -> _Turn:
@@ -262,14 +262,14 @@ class _Pass:
         message, digest = (LaneCode(sums.graph, self.table.repeated, is_avx512) for _ in range(2))
         for word, register in zip(layout.vary, _LOWS, strict=False):
             message.inputs[f"low {word}"] = Address(register, 0)
-        self._blocks = [self._store_pairs(message, block, self.message) for block in sums.blocks]
+        self._blocks = [self._store_w_plus_k(message, block, self.message) for block in sums.blocks]
         if layout.double:
             self._digests = self.digest.new.take(LANES * _STATE_SIZE)
             self._transpose_digests(digest)
-            self._second = self._store_pairs(digest, sums.second, self.digest)
+            self._second = self._store_w_plus_k(digest, sums.second, self.digest)
         self._message_sums = message.lines(registers, self.fixed)
         self._digest_sums = digest.lines(registers, self.fixed)
-        self._turns = [*_with_pair_loads(self._all_turns())]
+        self._turns = [*_turns_to_asm(self._schedule_hashes())]
 
     def assembly(self) -> tuple[list[str], list[str]]:
         """What all versions share, and what runs for each."""
@@ -279,7 +279,7 @@ class _Pass:
 
     # The vector units.
 
-    def _store_pairs(
+    def _store_w_plus_k(
         self, code: LaneCode, sums: Sequence[Operand], buffer: _Buffer
     ) -> list[list[Address]]:
         """Compute and store the sums. Returns the address of each pair of them, for each lane."""
@@ -313,9 +313,9 @@ class _Pass:
 
     # The SHA unit.
 
-    def _all_turns(self) -> Iterator[_Turn]:
+    def _schedule_hashes(self) -> Iterator[_Turn]:
         """All hashes of a pass, in groups of about equal size that have one stream for each."""
-        kinds = [self._first_turns, *([self._second_turns] if self._layout.double else [])]
+        kinds = [self._first_hash_asm, *([self._second_hash_asm] if self._layout.double else [])]
         hashes = [*itertools.product(kinds, range(LANES))]
         groups = -(-len(hashes) // len(self._streams))
         for start, stop in itertools.pairwise(len(hashes) * n // groups for n in range(groups + 1)):
@@ -324,7 +324,7 @@ class _Pass:
             for turns in itertools.zip_longest(*streams):
                 yield from filter(None, turns)
 
-    def _first_turns(self, stream: _Stream, lane: int) -> Iterator[_Turn]:
+    def _first_hash_asm(self, stream: _Stream, lane: int) -> Iterator[_Turn]:
         start, midstate = Address("rsi", 0), Address("rsi", _STATE_SIZE)
         yield _Turn(stream.load(start))
         for number, block in enumerate(self._blocks):
@@ -335,15 +335,15 @@ class _Pass:
         if self._layout.double:
             yield _Turn(stream.add(midstate) + stream.store(self._digest_at(lane), 4 * VECTOR_SIZE))
         else:
-            yield self._keep_lowest_turn(stream, midstate)
+            yield self._track_lowest_word(stream, midstate)
 
-    def _second_turns(self, stream: _Stream, lane: int) -> Iterator[_Turn]:
+    def _second_hash_asm(self, stream: _Stream, lane: int) -> Iterator[_Turn]:
         initial = self.table.adjacent(*_in_register_order(INITIAL_STATE))
         yield _Turn(stream.load(initial))
         yield from (stream.two_rounds(pairs[lane]) for pairs in self._second)
-        yield self._keep_lowest_turn(stream, initial)
+        yield self._track_lowest_word(stream, initial)
 
-    def _keep_lowest_turn(self, stream: _Stream, midstate: Address) -> _Turn:
+    def _track_lowest_word(self, stream: _Stream, midstate: Address) -> _Turn:
         """Keep the lowest leading word in `eax`."""
         lines = stream.digest_word(midstate, is_last=self._layout.last_word)
         if self._layout.last_word:
@@ -360,7 +360,7 @@ def _in_register_order(state: Sequence[Operand]) -> list[Operand]:
     return [state[index] for index in _ARRANGED]
 
 
-def _with_pair_loads(turns: Iterator[_Turn]) -> Iterator[list[str]]:
+def _turns_to_asm(turns: Iterator[_Turn]) -> Iterator[list[str]]:
     """The lines of each turn. One load of a uniform pair serves all streams."""
     loaded = None
     for lines, pair in turns:

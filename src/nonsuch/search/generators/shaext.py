@@ -30,7 +30,7 @@ from typing import ClassVar, NamedTuple
 from nonsuch.search.generators.graph import WORD_SIZE
 from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS
 from nonsuch.search.generators.hashes.sha256 import INITIAL_STATE, ROUND_CONSTANTS, SHA256
-from nonsuch.search.generators.ir import Code, vector_of
+from nonsuch.search.generators.llvm_text import Code, vector_of
 from nonsuch.search.generators.scan_loop import job_address, scan_module
 from nonsuch.search.generators.trace import LOW_DIGITS, SECOND_HASH_PADDING, Layout
 

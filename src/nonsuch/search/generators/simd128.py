@@ -107,16 +107,16 @@ def simd128_module(layout: Layout) -> bytes:
         _encode_section(_FUNCTIONS, [b"\0"]),
         _encode_section(_MEMORIES, [_ONE_PAGE]),
         _encode_section(_EXPORTS, exports),
-        _encode_section(_CODE, [_with_length(_ScanWriter(layout, graph, output).body())]),
+        _encode_section(_CODE, [_prefix_length(_ScanWriter(layout, graph, output).body())]),
     ]
     return _HEADER + b"".join(sections)
 
 
 def _encode_section(number: int, entries: Sequence[bytes]) -> bytes:
-    return bytes([number]) + _with_length(_encode_list(entries))
+    return bytes([number]) + _prefix_length(_encode_list(entries))
 
 
-def _with_length(content: bytes) -> bytes:
+def _prefix_length(content: bytes) -> bytes:
     return _encode_leb128(len(content)) + content
 
 
@@ -125,7 +125,7 @@ def _encode_list(entries: Sequence[bytes]) -> bytes:
 
 
 def _encode_name(text: str) -> bytes:
-    return _with_length(text.encode())
+    return _prefix_length(text.encode())
 
 
 class _ScanWriter:
@@ -153,7 +153,7 @@ class _ScanWriter:
         limit = self._new_local()
         self._append_code(_GET, _LIMIT, _SPREAD, _SET, limit)
         self._emit_nodes(self._uniform)
-        self._set_constants()
+        self._hoist_constants()
         self._append_code(_BLOCK, _LOOP, _GET, _LANE, _GET, _STOP, _AT_LEAST, _LEAVE_IF)
         self._emit_nodes(self._varying)
         self._emit_limit_test(limit)
@@ -162,7 +162,7 @@ class _ScanWriter:
         vectors = _encode_leb128(self._locals_count - _SCALARS) + _V128
         return _encode_list([b"\1" + _I32, vectors]) + self._code
 
-    def _set_constants(self) -> None:
+    def _hoist_constants(self) -> None:
         """Put the constants of the loop into locals: it takes a twelfth less time then."""
         operands = (operand for index in self._varying for operand in self._nodes[index].operands)
         for constant in dict.fromkeys(operand for operand in operands if isinstance(operand, int)):

@@ -103,7 +103,7 @@ class Layout:
         for number in range(blocks):
             block = self._input_block(graph, number, blocks)
             if tabled and self.has_parts:
-                block = block._replace(parts=self._block_parts(graph, number))
+                block = block._replace(parts=self._row_and_lane_words(graph, number))
             if zeros and (count := self.zero_words):
                 block = block._replace(words=[*block.words[:-count], *[graph.word(0)] * count])
             state = algorithm.compress(state, block)
@@ -122,7 +122,7 @@ class Layout:
         assert isinstance(output, Reference), "a digest that no nonce changes"
         return graph, output
 
-    def _block_parts(self, graph: Graph, number: int) -> tuple[list[Word], list[Word]]:
+    def _row_and_lane_words(self, graph: Graph, number: int) -> tuple[list[Word], list[Word]]:
         """The words of a block that a row has, and what its lanes add."""
         count = self.algorithm.block_size // WORD_SIZE
         lows = {index: graph.input(Kind.VARYING, f"low {index}") for index in self.vary}
@@ -131,7 +131,7 @@ class Layout:
 
     def _input_block(self, graph: Graph, number: int, blocks: int) -> WordBlock:
         size = self.algorithm.block_size
-        pairs = zip(*self._block_parts(graph, number), strict=True)
+        pairs = zip(*self._row_and_lane_words(graph, number), strict=True)
         parts = [(row + lane).settled() for row, lane in pairs]
         if graph.bits > WORD_BITS:  # A lane subtracts by a carry out of 32 bits.
             parts = [part & WORD_MASK if part.varying else part for part in parts]

@@ -114,26 +114,24 @@ class LaneCode:
         total = self._emit_shift("vpsrld", word, shift)
         if self._is_avx512:
             rotated = [self._emit_shift("vprord", word, count) for count in counts]
-            return self._append(f"vpternlogd {{0}}, {{1}}, {{2}}, {_XOR_OF_THREE}", total, *rotated)
+            return self._emit(f"vpternlogd {{0}}, {{1}}, {{2}}, {_XOR_OF_THREE}", total, *rotated)
         for count in counts:
             total = self.binary("vpxor", total, self._emit_shift("vpsrld", word, count))
             total = self.binary("vpxor", total, self._emit_shift("vpslld", word, WORD_BITS - count))
         return total
 
     def _emit_shift(self, name: str, word: Vector, count: int) -> Vector:
-        return self._append(f"{name} {{result}}, {{0}}, {count}", word)
+        return self._emit(f"{name} {{result}}, {{0}}, {count}", word)
 
     def binary(self, name: str, left: Vector, right: Vector) -> Vector:
         """An instruction with two operands."""
-        return self._append(
-            f"{name} {{result}}, {{0}}, {{1}}", left, right, last_may_be_memory=True
-        )
+        return self._emit(f"{name} {{result}}, {{0}}, {{1}}", left, right, last_may_be_memory=True)
 
     def store(self, address: Address, vector: Vector) -> None:
         """Write a vector to memory."""
-        self._append(f"{self._move} {address}, {{0}}", vector)
+        self._emit(f"{self._move} {address}, {{0}}", vector)
 
-    def _append(self, text: str, *operands: Vector, last_may_be_memory: bool = False) -> int:
+    def _emit(self, text: str, *operands: Vector, last_may_be_memory: bool = False) -> int:
         self._instructions.append(_Instruction(text, operands, last_may_be_memory))
         return len(self._instructions) - 1
 

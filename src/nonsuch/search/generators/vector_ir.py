@@ -23,7 +23,7 @@ from nonsuch.search.generators.graph import (
     rotation_of,
 )
 from nonsuch.search.generators.hashes.algorithm import Algorithm
-from nonsuch.search.generators.ir import Code, vector_of
+from nonsuch.search.generators.llvm_text import Code, vector_of
 from nonsuch.search.generators.trace import trace_block
 
 Names = list[str]

@@ -80,7 +80,7 @@ class GpuProcess(Worker):
         """For each pipe that a thread uses: the time of its call, and how long it may take."""
         self._unused: deque[int] = deque()
         self._output = b""
-        self._watcher = threading.Thread(target=self._watch_calls, name="nonsuch-gpu", daemon=True)
+        self._watcher = threading.Thread(target=self._run_watchdog, name="nonsuch-gpu", daemon=True)
         try:
             with refusals_explained():
                 self._watcher.start()
@@ -107,7 +107,7 @@ class GpuProcess(Worker):
             if pipe in self._pending_pipes and self._wait_for_reply(pipe, halt) is None:
                 return None
             self._pending_pipes.add(pipe)
-            self.send(partial(_call_driver, call, self._pop_unused_numbers()), pipe)
+            self.send(partial(_call_driver, call, self._pop_freed_objects()), pipe)
             reply = self._wait_for_reply(pipe, halt)
             return None if reply is None else cast(T, reply.value())
         except LocalError as reason:
@@ -135,14 +135,14 @@ class GpuProcess(Worker):
         """With the next call, free what the worker has under this number."""
         self._unused.append(number)
 
-    def _pop_unused_numbers(self) -> list[int]:
+    def _pop_freed_objects(self) -> list[int]:
         numbers: list[int] = []
         with contextlib.suppress(IndexError):  # Another thread may take them too.
             while self._unused:
                 numbers.append(self._unused.popleft())
         return numbers
 
-    def _watch_calls(self) -> None:
+    def _run_watchdog(self) -> None:
         """Read what drivers write, and end the process if a call takes too long."""
         assert self.process.stdout is not None
         with self.process.stdout as stream:
@@ -191,8 +191,7 @@ class ProcessGpu:
     def program(self, source: str) -> Program:
         """Compile a shader."""
         program = Program(self._process)
-        compile_it = partial(_compile_shader, program.number, source)
-        self._process.ask(compile_it, COMPILE_SECONDS_MAX)
+        self._process.ask(partial(_compile_shader, program.number, source), COMPILE_SECONDS_MAX)
         return program
 
     def end(self) -> None:

@@ -117,10 +117,9 @@ class Dispatch:
         device, usage = gpu.device, wgpu.BufferUsage
         self._device = device
         self._program = program
-        self._job = device.create_buffer(size=job_bytes, usage=usage.STORAGE | usage.COPY_DST)
-        self._found = device.create_buffer(
-            size=found_bytes, usage=usage.STORAGE | usage.COPY_SRC | usage.COPY_DST
-        )
+        writable = usage.STORAGE | usage.COPY_DST
+        self._job = device.create_buffer(size=job_bytes, usage=writable)
+        self._found = device.create_buffer(size=found_bytes, usage=writable | usage.COPY_SRC)
         constant = (device.create_buffer_with_data(data=t, usage=usage.STORAGE) for t in tables)
         entries = [
             {"binding": binding, "resource": {"buffer": buffer}}

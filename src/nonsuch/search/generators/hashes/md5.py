@@ -25,7 +25,7 @@ _FUNCTIONS: Sequence[Callable[[Word, Word, Word], Word]] = (
 )
 
 
-def _round_sums(words: Sequence[Word]) -> list[Word]:
+def _words_plus_k(words: Sequence[Word]) -> list[Word]:
     indices = ((t, 5 * t + 1, 3 * t + 5, 7 * t)[t // 16] % 16 for t in range(64))
     return [words[index] + constant for index, constant in zip(indices, _CONSTANTS, strict=True)]
 
@@ -39,8 +39,8 @@ def _rounds(state: Sequence[Word], sums: Sequence[Word]) -> list[Word]:
 
 
 def _compress(state: Sequence[Word], block: WordBlock) -> list[Word]:
-    return _rounds(state, _round_sums(block.words))
+    return _rounds(state, _words_plus_k(block.words))
 
 
-_HALVES = Halves(_round_sums, _rounds)
+_HALVES = Halves(_words_plus_k, _rounds)
 MD5 = Algorithm("md5", 16, "little", _INITIAL_STATE, _compress, length_padding, halves=_HALVES)

@@ -45,7 +45,7 @@ _COUNTS = (
 """The rotation of a step, by its round and by the word that it reads."""
 
 
-def _run_line_rounds(
+def _run_one_line(
     state: Sequence[Word],
     words: Sequence[Word],
     positions: Sequence[int],
@@ -64,8 +64,8 @@ def _run_line_rounds(
 
 def _compress(state: Sequence[Word], block: WordBlock) -> list[Word]:
     """One line after the other: side by side, two vectors would not fit into AVX2's registers."""
-    left = _run_line_rounds(state, block.words, range(BLOCK_WORDS), _FUNCTIONS, _LEFT_CONSTANTS)
-    right = _run_line_rounds(state, block.words, _PI, _FUNCTIONS[::-1], _RIGHT_CONSTANTS)
+    left = _run_one_line(state, block.words, range(BLOCK_WORDS), _FUNCTIONS, _LEFT_CONSTANTS)
+    right = _run_one_line(state, block.words, _PI, _FUNCTIONS[::-1], _RIGHT_CONSTANTS)
     return [state[(i + 1) % 5] + left[(i + 2) % 5] + right[(i + 3) % 5] for i in range(5)]
 
 

@@ -28,7 +28,7 @@ def _expand_message(words: Sequence[Word]) -> Iterator[Word]:
         yield w[t]
 
 
-def _round_sums(*parts: Sequence[Word]) -> Iterator[Word]:
+def _schedule_plus_k(*parts: Sequence[Word]) -> Iterator[Word]:
     for t, words in enumerate(zip(*map(_expand_message, parts), strict=True)):
         yield parity(*words) + _CONSTANTS[t // 20]
 
@@ -42,10 +42,10 @@ def _rounds(state: Sequence[Word], sums: Iterable[Word]) -> list[Word]:
 
 
 def _compress(state: Sequence[Word], block: WordBlock) -> list[Word]:
-    return _rounds(state, _round_sums(*block.parts or [block.words]))
+    return _rounds(state, _schedule_plus_k(*block.parts or [block.words]))
 
 
-_HALVES = Halves(_round_sums, _rounds)
+_HALVES = Halves(_schedule_plus_k, _rounds)
 SHA1 = Algorithm(
     "sha1", 20, "big", _INITIAL_STATE, _compress, length_padding, halves=_HALVES, is_linear=True
 )

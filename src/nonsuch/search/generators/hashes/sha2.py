@@ -40,7 +40,7 @@ SQUARE_ROOTS = tuple(isqrt(prime << 128) % 2**64 for prime in _PRIMES[:16])
 Counts = tuple[int, int, int]
 
 
-def _with_lookahead(words: Iterator[Word]) -> Iterator[Word]:
+def _trace_one_ahead(words: Iterator[Word]) -> Iterator[Word]:
     """The same words, but each comes only after the next one has been traced."""
     waiting = [*islice(words, 1)]
     for word in words:
@@ -64,9 +64,9 @@ class Sha2:
         constants = self.constants[:count]
         # Not settled: in the first rounds, the state may have more uniform terms for the sum.
         yield from (word + constant for word, constant in zip(message, constants, strict=False))
-        yield from self._expanded_sums([*message], constants[BLOCK_WORDS:])
+        yield from self._schedule_plus_k([*message], constants[BLOCK_WORDS:])
 
-    def _expanded_sums(self, w: list[Word], constants: Iterable[Word | int]) -> Iterator[Word]:
+    def _schedule_plus_k(self, w: list[Word], constants: Iterable[Word | int]) -> Iterator[Word]:
         """Extends the schedule `w`. The versions of a header share these settled sums."""
         for constant in constants:
             low = w[-15].right(*self.small_sigma0[:2], shift=self.small_sigma0[2])
@@ -80,7 +80,7 @@ class Sha2:
         a_words, e_words = [*state[3::-1]], [*state[:3:-1]]
         # Ternary logic overwrites an operand. If the next round has already added g and c, then
         # choice and majority may overwrite them, which saves two copies of a register.
-        ahead = _with_lookahead if state[0].graph.ternary else iter
+        ahead = _trace_one_ahead if state[0].graph.ternary else iter
 
         def first_halves() -> Iterator[Word]:
             # The uniform part goes in with the first varying term: h is ready before the rest.
@@ -122,5 +122,5 @@ class Sha2:
     def _later_rounds(self, words: Sequence[Word], constants: Sequence[Word | int]) -> list[Word]:
         """`words` are the working words, and then the latest 16 of the schedule."""
         w = [*words[_STATE_WORDS:]]
-        working = self.rounds(words[:_STATE_WORDS], self._expanded_sums(w, constants))
+        working = self.rounds(words[:_STATE_WORDS], self._schedule_plus_k(w, constants))
         return [*working, *w[-BLOCK_WORDS:]]
