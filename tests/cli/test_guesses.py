@@ -10,7 +10,7 @@ from itertools import count
 import pytest
 
 import nonsuch
-from nonsuch.networks.pool.web.actions import _template_hint
+from nonsuch.networks.pool.web.actions import _no_template_hint
 from nonsuch.search import arguments
 
 ANNA = "block {nonce} of Anna"
@@ -106,8 +106,8 @@ def test_python_and_the_dashboard_name_the_template_too(monkeypatch) -> None:
         monkeypatch.setattr(arguments, "_warn", warnings.append)
         assert nonsuch.solve(subject, zeros=1).puzzle == nonsuch.Puzzle(ANNA)
         assert "template=" in warnings[0]
-    assert "--template" in _template_hint(ANNA)
-    assert _template_hint("block of Anna") == ""
+    assert "--template" in _no_template_hint(ANNA)
+    assert _no_template_hint("block of Anna") == ""
 
 
 def test_the_nonce_of_a_mask_is_shown_and_verified_as_its_characters(run) -> None:

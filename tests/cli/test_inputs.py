@@ -267,7 +267,7 @@ def test_a_message_is_the_same_however_its_file_was_saved(
 def test_an_argument_is_utf_8_whatever_the_locale_takes_it_for(monkeypatch):
     """Python has decoded "€" as Latin-1 before any code of ours runs."""
     monkeypatch.setattr("os.fsencode", lambda text: text.encode("latin-1"))
-    assert parameter_types._decode_argument("\xe2\x82\xac") == "€"
+    assert parameter_types._argument_as_utf_8("\xe2\x82\xac") == "€"
 
 
 @pytest.mark.parametrize(

@@ -252,9 +252,9 @@ def test_a_log_that_begins_anew_while_it_is_copied_is_copied_again(
     old, expected, monkeypatch, changes
 ):
     heads = iter(range(2 * changes))
-    beginning = sqlite_format._read_log_header
+    beginning = sqlite_format._wal_header_if_any
     monkeypatch.setattr(
-        sqlite_format, "_read_log_header", lambda log: next(heads, None) or beginning(log)
+        sqlite_format, "_wal_header_if_any", lambda log: next(heads, None) or beginning(log)
     )
     if changes == sqlite_format.TRIES:
         with pytest.raises(LocalError, match="changes faster than it can be copied: stop its node"):

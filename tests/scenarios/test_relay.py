@@ -216,10 +216,10 @@ def first_failure(first: int = 0) -> Exception:
 class Hasty(Relay):
     """Of what its pool has gathered, it drops what came last."""
 
-    def _run_core(self, core: Miner | Pool, event: Event) -> list[Effect]:
+    def _handle_in_core(self, core: Miner | Pool, event: Event) -> list[Effect]:
         if isinstance(event, Searched) and core is self._miner:
             event = Searched(event.task, event.stop, event.nonces[:-1])
-        return super()._run_core(core, event)
+        return super()._handle_in_core(core, event)
 
 
 class Deaf(Relay):

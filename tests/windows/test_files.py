@@ -20,7 +20,7 @@ from nonsuch.live.journal import Journal, JournalInUse
 from nonsuch.live.journal import file as journalfile
 from nonsuch.live.journal.backups import back_up, mend, restore
 from nonsuch.networks.bitcoin.bitcoind.block_store import BlockStore
-from nonsuch.networks.contest.cli.check import check
+from nonsuch.networks.contest.cli.check_marks import check
 from nonsuch.networks.contest.cli.marks_files import MarksFiles
 from nonsuch.networks.contest.cli.marks_tables import CHAIN, SCORES
 from nonsuch.networks.contest.student_matching import Person
