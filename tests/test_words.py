@@ -10,6 +10,7 @@ VAGUE = re.compile(r"^each$|(^|_)(places?|tells?|told)(_|$)")
 RELEASED = {
     "checking/marking/archives.py": {"tell"},  # a method of Python's files
     "cli/access.py": {"place"},
+    "cli/commands/journal.py": {"place"},
     "core.py": {"tell_lost", "told"},
     "fleets/base.py": {"tell"},
     "networks/bitcoin/stratum2/link.py": {"told"},

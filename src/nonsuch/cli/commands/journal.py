@@ -43,24 +43,24 @@ def back_up_journal(
 
 def restore_journal(
     copy: Annotated[Path, argument("COPY", "Copy that `backup` made; it is not changed")],
-    target: Journal,
+    place: Journal,
 ) -> int:
     """Stop the node first. The journal that is replaced is kept under another name.
 
     Example: nonsuch journal restore pool.backup ~/.local/state/nonsuch/pool-7270.journal
     """
-    _print_outcome(f"{target}: restored from {copy}", *restore(copy, target))
+    _print_outcome(f"{place}: restored from {copy}", *restore(copy, place))
     return 0
 
 
-def mend_journal(target: Journal) -> int:
+def mend_journal(place: Journal) -> int:
     """Stop the node first. The records before the damage stay, those after it are lost.
 
     The damaged journal is kept under another name.
 
     Example: nonsuch journal mend ~/.local/state/nonsuch/pool-7270.journal
     """
-    _print_outcome(f"{target}: repaired up to the damage", *mend(target))
+    _print_outcome(f"{place}: repaired up to the damage", *mend(place))
     return 0
 
 

@@ -161,7 +161,7 @@ class WorkerReturned(reporting.Fact, frozen=True):
     seconds: float
 
 
-class _BlockFact(reporting.Fact, frozen=True):
+class _Block(reporting.Fact, frozen=True):
     """A block that a worker of this pool has found."""
 
     block: str
@@ -169,7 +169,7 @@ class _BlockFact(reporting.Fact, frozen=True):
     worker: str
 
 
-class BlockFound(_BlockFact, frozen=True):
+class BlockFound(_Block, frozen=True):
     """The block is on disk and on its way to the node.
 
     If several addresses share it, `parts` has the satoshis of each.
@@ -185,11 +185,11 @@ class BlockFound(_BlockFact, frozen=True):
         return {"reward": format_reward(self.reward), "parts": parts}
 
 
-class BlockWon(_BlockFact, frozen=True):
+class BlockWon(_Block, frozen=True):
     """The block is in the best chain."""
 
 
-class BlockLost(_BlockFact, frozen=True):
+class BlockLost(_Block, frozen=True):
     """Another block came first, or a longer branch has replaced this one.
 
     The node has not refused it, but need not check all of a block outside its best chain.
@@ -198,19 +198,19 @@ class BlockLost(_BlockFact, frozen=True):
     why: str
 
 
-class BlockRefused(_BlockFact, frozen=True):
+class BlockRefused(_Block, frozen=True):
     """The node says that the block is invalid. The journal keeps it."""
 
     why: str
 
 
-class BlockUnsent(_BlockFact, frozen=True):
+class BlockUnsent(_Block, frozen=True):
     """The node cannot be reached. The pool sends the block again as soon as it can."""
 
     why: str
 
 
-class BlockMatured(_BlockFact, frozen=True):
+class BlockMatured(_Block, frozen=True):
     """The block has 100 confirmations, so its reward can be spent."""
 
     sentence = reporting.Sentence(" can spend the reward of block {height}.", "good")
