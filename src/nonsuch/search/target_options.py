@@ -98,7 +98,7 @@ class TargetOptions(NamedTuple):
             bits = self.bits
             return Target.from_bits(_parse_bits(bits, wording) if isinstance(bits, str) else bits)
         if self.difficulty is not None:
-            _warn_of_difficulty(self.difficulty, subject, wording)
+            _warn_if_zeros_meant(self.difficulty, subject, wording)
             return Target.from_difficulty(self.difficulty)
         if isinstance(self.target, str):
             return parse_target(self.target, 2 * subject.puzzle.function.size, wording)
@@ -148,7 +148,7 @@ def _no_goal_hint(wording: Wording, *, has_count: bool) -> str:
     )
 
 
-def _warn_of_difficulty(difficulty: float, subject: Subject, wording: Wording) -> None:
+def _warn_if_zeros_meant(difficulty: float, subject: Subject, wording: Wording) -> None:
     is_text = subject.preset.name in ("plain", "template") and subject.message
     if is_text and difficulty in range(2, USUAL_ZEROS_MAX + 1):
         number = round(difficulty)

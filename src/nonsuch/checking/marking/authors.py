@@ -77,7 +77,7 @@ class AuthorFinder:
         self._is_other_worksheet = self._system is System.MOODLE and not any(
             submission.label.number in self._by_number for submission in submissions
         )
-        self._groups = Matcher(groups_of(listed), lambda group: _group_spellings(group[0]))
+        self._groups = Matcher(groups_of(listed), lambda group: _spellings_of_name(group[0]))
         by_word = defaultdict[str, set[ListRow]](set)
         for student in listed.students:
             for word in _words_in(student.identity.name):
@@ -276,7 +276,7 @@ def _without_middle_names(student: ListRow) -> Iterator[str]:
         yield from _spellings(first + last) | _spellings(last + first)
 
 
-def _group_spellings(name: str) -> list[str]:
+def _spellings_of_name(name: str) -> list[str]:
     key = plain(name)
     return [key, f"group{key}", f"team{key}"]
 

@@ -138,7 +138,7 @@ class ThirdPartyMiners:
         self.propagation.schedule(GREETED_SECONDS, self._send_tip_to_silent)
         # A stranger's block may come from any peer that has sent nothing.
         stranger = self._stranger_built if len(miners) == 1 else b""
-        shared_height = {peer: self._shared_height(peer.last_built or stranger) for peer in ready}
+        shared_height = {peer: self._fork_height(peer.last_built or stranger) for peer in ready}
         reminder_count = self._blocks_due_for_resend(entry)
         old = [*branch(entry.parent, max(reminder_count, self._count_unconfirmed(entry)))][::-1]
         for ancestor in old:
@@ -171,9 +171,9 @@ class ThirdPartyMiners:
         most = UNCONFIRMED_BLOCKS if self._unconfirmed_budget.spend(self._core.now) else 0
         if self._withheld_from:
             most = min(entry.height - self._withheld_from + REMINDED_BLOCKS, PACED_MAX - 2)
-        return min(entry.height - 1 - self._shared_height(self._confirmed), most)
+        return min(entry.height - 1 - self._fork_height(self._confirmed), most)
 
-    def _shared_height(self, block_id: bytes) -> int:
+    def _fork_height(self, block_id: bytes) -> int:
         """The height up to which a miner with this block has our chain; -1 if that is unknown."""
         entry = self._tree.entry(block_id)
         fork = None if entry is None else self._tree.fork(entry)

@@ -140,7 +140,7 @@ class ClientSessions:
             self._accept_held(client)
 
     def _accept_held(self, client: _Client) -> None:
-        self._accept_or_refuse(client, self._held.pop(client))
+        self._accept_or_refuse_text(client, self._held.pop(client))
 
     def _await_more_data(self, client: _Client, seconds: float) -> None:
         """Wait for more data, but only until the client's time is over."""
@@ -170,13 +170,13 @@ class ClientSessions:
             self._send_refusal(client, str(error))
             return
         if self._races.history.joined or len(self._held) >= HELD_MAX:
-            self._accept_or_refuse(client, text)
+            self._accept_or_refuse_text(client, text)
         else:
             client.done = True
             self._held[client] = text
             self._node.at(self._node.now + HELD_SECONDS, partial(self._accept_held, client), client)
 
-    def _accept_or_refuse(self, client: _Client, text: str) -> None:
+    def _accept_or_refuse_text(self, client: _Client, text: str) -> None:
         waiting, most = self._races.waiting.total(), self._node.settings.open_max
         if not self._races.history.joined:
             # A race for what arrives now might be in the ledger before the node has read it.

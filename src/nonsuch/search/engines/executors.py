@@ -93,7 +93,7 @@ class ExecutorEngine:
         executor = self._resilient.executor
         kill = process_killer(executor)
         shutdown = functools.partial(self._resilient.shutdown, cancel_futures=True)
-        if not _run_with_timeout(CLOSE_SECONDS, shutdown):
+        if not _finishes_within(CLOSE_SECONDS, shutdown):
             killed = kill()
             if executor is not None:
                 executor.shutdown(wait=False, cancel_futures=True)
@@ -153,7 +153,7 @@ def borrow_executor(source: object) -> ExecutorEngine:
     return ExecutorEngine(name, _BorrowedExecutor(source), make, slots)
 
 
-def _run_with_timeout(seconds: float, work: Callable[[], None]) -> bool:
+def _finishes_within(seconds: float, work: Callable[[], None]) -> bool:
     """Call `work` in its own thread, and return whether it ended within this time."""
     thread = threading.Thread(target=work, name="nonsuch-close", daemon=True)
     if not start_if_allowed(thread):

@@ -1,4 +1,4 @@
-"""Audits that the policy has ordered: who does each one, when, and on which piece of the shard.
+"""Ordered audits: which auditor does each one, when, and on which piece of the shard.
 
 An audit searches a shard, or a piece of one, again under the same limit. `audit_policy.py` decides
 which shards are audited and what the outcome means.
