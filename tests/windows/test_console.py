@@ -90,7 +90,7 @@ def test_typed_lines_have_all_letters_and_their_reader_lets_the_program_end(end:
 
 def test_a_reader_that_waits_for_a_pipe_holds_up_neither_other_calls_nor_the_end() -> None:
     code = """import os, threading
-pieces = pieces_of(0)
+pieces = input_chunks(0)
 print(next(pieces))
 threading.Thread(target=next, args=(pieces,), daemon=True).start()
 print(os.read(0, 1))"""
