@@ -30,10 +30,10 @@ def test_a_diagram_is_current_and_shows_messages_of_the_protocol(name):
 
 def test_each_guarantee_names_a_test_that_exists():
     table = PAGE.partition("## What is guaranteed")[2].partition("\n## ")[0]
-    tests = re.findall(r"\[`(\w+)`\]\((\S+\.py)\) \|$", table, re.MULTILINE)
+    tests = re.findall(r"\[([\w ]+)\]\((\S+\.py)\) \|$", table, re.MULTILINE)
     assert len(tests) == table.count("\n| ") - 1 > 0
     for name, path in tests:
-        assert f"def test_{name}(" in (DOCS / path).read_text(encoding="utf-8")
+        assert f"def test_{name.replace(' ', '_')}(" in (DOCS / path).read_text(encoding="utf-8")
 
 
 def test_the_numbers_are_those_of_the_pool():
