@@ -232,6 +232,25 @@ def test_an_ordinary_experiment_runs_in_workers_though_a_library_has_changed(
     assert process["value"] != os.getpid()
 
 
+@pytest.mark.parametrize(
+    "use",
+    [
+        "numpy.random.default_rng(seed).integers(1, 2)",
+        "numpy.arange(5, dtype='int16').clip(1, 3)[0]",
+        "numpy.fft.fft([1, 0])[0].real",
+    ],
+)
+def test_what_numpy_has_cached_in_the_parent_is_no_change(module_of, caplog, use):
+    numpy = pytest.importorskip("numpy")
+    eval(use, {"numpy": numpy, "seed": 0})
+    numpy.arange(5, dtype="uint16").clip(1, 3)
+    # The workers watch NumPy from their start, and import its submodules in a run.
+    rare = module_of("rare", "import numpy\n" + RARE.format(reading=f"float({use})")).Rare
+    value, process = study.run(rare, precision=99, processes=2)
+    assert (value["value"], caplog.text) == (0.1, "")
+    assert process["value"] != os.getpid()
+
+
 LEAD = 0.25
 
 

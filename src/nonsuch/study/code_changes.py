@@ -40,6 +40,9 @@ _UNCOMPARED = (
 )
 """Modules that hold the state of a process, or that only inspect code or hand out the runs."""
 
+_NUMPY_CACHES = ("_max_vals", "_min_vals", "ARRAY_FUNCTIONS")
+"""NumPy fills these tables as it is used, but their names do not say that they are caches."""
+
 _REPL_NAMES = ("_", "display", "exit", "get_ipython", "help", "input", "open", "print", "quit")
 """The built-in names that a notebook or a console may set."""
 
@@ -148,8 +151,10 @@ def _is_member_compared(module: str, name: str, value: object, *, is_own: bool) 
         return False
     if issubclass(type(value), ModuleType):
         return sys.modules.get(f"{module}.{name}") is not value
-    is_private = name.startswith("_") and module.partition(".")[0] in sys.stdlib_module_names
-    return is_own or type(value) in PLAIN or not (is_private or "cache" in name.lower())
+    package = module.partition(".")[0]
+    is_private = name.startswith("_") and package in sys.stdlib_module_names
+    is_cache = "cache" in name.lower() or (package == "numpy" and name in _NUMPY_CACHES)
+    return is_own or type(value) in PLAIN or not (is_private or is_cache)
 
 
 def _hash_value(value: object, parts_max: int = LIBRARY_PARTS_MAX) -> bytes:
