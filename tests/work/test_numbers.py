@@ -74,6 +74,20 @@ def tree(n):
     return waiting, [each.id for each in found], int(blocks.tip.chainwork), blocks.locator(n(2))
 
 
+def adopted_branch(n):
+    blocks = BlockTree(b"0", lambda _block, _parent: None)
+
+    def connect(height):
+        names = {"id": b"%d" % height, "parent": b"%d" % (height - 1)}
+        blocks.connect(SimpleNamespace(**names, work=n(100), size=n(100)), source=1, now=0)
+
+    connect(1), connect(3), connect(4), connect(5)
+    awaiting = blocks.orphans.awaiting(b"2")
+    blocks.adopt(b"2")
+    connect(2)
+    return int(awaiting.work), int(blocks.tip.chainwork)  # Work that is a float stays one.
+
+
 def stores(n):
     pool, index, budget = Mempool(n(9), 1e3), CandidateIndex(), Budget(n(1), 1_000)
     pool.add("a", "A", n(127))
@@ -149,6 +163,7 @@ CALLS = {
     "submit": job,
     "retarget": retargets,
     "BlockTree": tree,
+    "BlockTree.adopt": adopted_branch,
     "stores": stores,
     "World": simulated,
     "study.play": played,

@@ -18,7 +18,7 @@ from typing import Generic, NamedTuple, TypeVar
 
 import msgspec
 
-from nonsuch.basics.plain_numbers import whole_number
+from nonsuch.basics.plain_numbers import plain_number, whole_number
 from nonsuch.chain.block import Block
 
 __all__ = ["ORPHAN_LIMITS", "Awaiting", "Orphan", "OrphanLimits", "OrphanPool"]
@@ -146,7 +146,7 @@ class OrphanPool(Generic[B]):
             for block_id in self._by_parent.get(ancestor, ()):
                 orphan = self._orphans[block_id]
                 since = min(since, orphan.since)
-                waiting.append((block_id, blocks + 1, work + orphan.block.work))
+                waiting.append((block_id, blocks + 1, work + plain_number(orphan.block.work)))
         return Awaiting(since, most[1], most[0]) if most[0] else None
 
     def _evict_over_limits(self, sender: _SourceOrphans) -> None:

@@ -433,7 +433,8 @@ class BlockTree(Generic[B]):
             for descendant in _walk_subtree(top):
                 assert descendant.parent is not None
                 descendant.height = descendant.parent.height + 1
-                descendant.chainwork = descendant.parent.chainwork + descendant.block.work
+                work = plain_number(descendant.block.work)
+                descendant.chainwork = descendant.parent.chainwork + work
         best = max(self._leaves, key=lambda leaf: (leaf.chainwork, leaf is tip, -leaf.order))
         before, self._best = self._best, [*branch(best)][::-1]
         self.lowest, self.tip = self._best[0].height, best
