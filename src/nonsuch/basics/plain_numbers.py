@@ -13,7 +13,6 @@ import numbers
 import operator
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from types import FunctionType
 from typing import ParamSpec, SupportsIndex, TypeVar, cast
 
 from nonsuch.errors import LocalError, shown
@@ -93,11 +92,3 @@ def takes_numbers(function: Callable[P, T]) -> Callable[P, T]:
         return function(*positional, **by_name)  # type: ignore[arg-type]  # They keep their types.
 
     return call
-
-
-def functions_take_numbers(namespace: dict[str, object]) -> None:
-    """Apply `takes_numbers` to all public functions of a module: pass `globals()` at its end."""
-    for name, value in namespace.items():
-        is_own = isinstance(value, FunctionType) and value.__module__ == namespace["__name__"]
-        if is_own and not name.startswith("_"):
-            namespace[name] = takes_numbers(cast("FunctionType", value))

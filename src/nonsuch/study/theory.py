@@ -11,7 +11,7 @@ from collections.abc import Callable
 from functools import lru_cache
 from itertools import accumulate, count, takewhile
 
-from nonsuch.basics.plain_numbers import functions_take_numbers, takes_numbers
+from nonsuch.basics.plain_numbers import takes_numbers
 from nonsuch.study.optimal_strategy import best_policy, lead_lengths
 
 NEGLIGIBLE = 1e-30
@@ -20,6 +20,7 @@ NEGLIGIBLE = 1e-30
 # Stale blocks.
 
 
+@takes_numbers
 def stale(miners: float, delay: float) -> float:
     """The part of all blocks that is not in the chain, for equal miners that are all linked.
 
@@ -32,6 +33,7 @@ def stale(miners: float, delay: float) -> float:
     return (1 - share) * (delay / (1 + delay) - share * (1 - 2 * share) * delay**3 / 6 / damping)
 
 
+@takes_numbers
 def lost(share: float, squares: float, delay: float) -> float:
     """The part of a miner's own blocks that is stale.
 
@@ -42,6 +44,7 @@ def lost(share: float, squares: float, delay: float) -> float:
     return delay * ((1 - share) ** 2 + squares - share**2)
 
 
+@takes_numbers
 def paid(share: float, squares: float, delay: float) -> float:
     """A miner's part of the chain, divided by its share, with the conditions of `lost`."""
     return (1 - lost(share, squares, delay)) / (1 - delay * (1 - squares))
@@ -50,6 +53,7 @@ def paid(share: float, squares: float, delay: float) -> float:
 # Selfish mining.
 
 
+@takes_numbers
 def selfish(share: float, gamma: float) -> float:
     """A selfish miner's part of the chain (Eyal and Sirer 2014, equation 8).
 
@@ -61,6 +65,7 @@ def selfish(share: float, gamma: float) -> float:
     return gain / (1 - share * (1 + (2 - share) * share))
 
 
+@takes_numbers
 def selfish_growth(share: float) -> float:
     """Blocks that the chain gains for each block found, if one miner is selfish.
 
@@ -70,11 +75,13 @@ def selfish_growth(share: float) -> float:
     return (1 - share * (1 + (2 - share) * share)) / (1 - 4 * share**2 + 2 * share**3)
 
 
+@takes_numbers
 def selfish_threshold(gamma: float) -> float:
     """The share above which selfish mining pays (Eyal and Sirer 2014, equation 9)."""
     return (1 - gamma) / (3 - 2 * gamma)
 
 
+@takes_numbers
 def reorganisations(share: float, gamma: float, depth: int, miners: float) -> float:
     """Reorganisations of `depth` blocks or more for each block found, if one miner is selfish.
 
@@ -105,6 +112,7 @@ def optimal(share: float, gamma: float) -> float:
 # Double spends.
 
 
+@takes_numbers
 def double_spend(share: float, confirmations: int) -> float:
     """The chance that a payment is replaced after `confirmations` blocks (Rosenfeld 2014).
 
@@ -122,6 +130,7 @@ def double_spend(share: float, confirmations: int) -> float:
     return max(0.0, 1 - total)
 
 
+@takes_numbers
 def double_spend_within(share: float, confirmations: int, horizon: int) -> float:
     """The same chance if the attacker gives up when the honest branch has `horizon` blocks.
 
@@ -149,6 +158,7 @@ def _chance_to_catch_up(share: float, gap: int, blocks: int) -> float:
     return total
 
 
+@takes_numbers
 def nakamoto(share: float, confirmations: int) -> float:
     """The approximation of this chance in Bitcoin's paper (Nakamoto 2008, section 11).
 
@@ -162,6 +172,7 @@ def nakamoto(share: float, confirmations: int) -> float:
     return max(0.0, 1 - math.fsum(fails))
 
 
+@takes_numbers
 def confirmations_for(chance: Callable[[float, int], float], share: float, risk: float) -> int:
     """The least number of confirmations at which `chance` is below `risk`; `share` is below 0.5."""
     return next(blocks for blocks in count(1) if chance(share, blocks) < risk)
@@ -170,6 +181,7 @@ def confirmations_for(chance: Callable[[float, int], float], share: float, risk:
 # Counts of blocks.
 
 
+@takes_numbers
 def poisson(mean: float) -> list[float]:
     """The chances of 0, 1, 2, … blocks in a time in which `mean` are expected.
 
@@ -182,6 +194,7 @@ def poisson(mean: float) -> list[float]:
     return [math.exp(blocks * log - mean - math.lgamma(blocks + 1)) for blocks in range(end)]
 
 
+@takes_numbers
 def both_find(one: float, other: float) -> float:
     """The expected smaller one of two counts of blocks, where `one` and `other` are expected.
 
@@ -190,6 +203,7 @@ def both_find(one: float, other: float) -> float:
     return math.fsum(a * b for a, b in zip(_poisson_tail(one), _poisson_tail(other), strict=False))
 
 
+@takes_numbers
 def chance_longer(one: float, other: float) -> float:
     """The chance that the first part finds more blocks than the other."""
     return math.fsum(a * b for a, b in zip(_poisson_tail(one), poisson(other), strict=False))
@@ -203,6 +217,7 @@ def _poisson_tail(mean: float) -> list[float]:
 # Propagation.
 
 
+@takes_numbers
 def spread(nodes: int, reached: int) -> float:
     """How long a block needs to `reached` other nodes, in mean delays of a link.
 
@@ -212,6 +227,7 @@ def spread(nodes: int, reached: int) -> float:
     return math.fsum(1 / (have * (nodes - have)) for have in range(1, reached + 1))
 
 
+@takes_numbers
 def spread_mean(nodes: int) -> float:
     """The mean time of a block to another node, with the same conditions: H(n - 1) / (n - 1)."""
     return math.fsum(1 / have for have in range(1, nodes)) / (nodes - 1)
@@ -220,6 +236,7 @@ def spread_mean(nodes: int) -> float:
 # Difficulty.
 
 
+@takes_numbers
 def retarget_mean(period: int = 2016) -> float:
     """The long-run mean interval of Bitcoin's rule, in intended intervals.
 
@@ -229,6 +246,7 @@ def retarget_mean(period: int = 2016) -> float:
     return period / (period - 2)
 
 
+@takes_numbers
 def bitcoin_ahead(step: float, periods: int, period: int = 2016) -> float:
     """Blocks ahead of the schedule if the hash rate is multiplied by `step` as a period begins.
 
@@ -241,6 +259,3 @@ def bitcoin_ahead(step: float, periods: int, period: int = 2016) -> float:
         ahead += period * (1 - pace)
         pace = settled if 1 / 4 < pace < 4 else pace * (4 if pace < 1 else 1 / 4)
     return ahead
-
-
-functions_take_numbers(globals())
