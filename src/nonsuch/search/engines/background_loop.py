@@ -48,11 +48,11 @@ class BackgroundLoop:
 
     def run(self, work: Coroutine[object, object, T], seconds: float) -> T:
         """Run a coroutine and wait for it. Raises `TimeoutError` if it takes longer."""
-        future = self.start(work)
         try:
-            return result_of(future, seconds)
-        finally:
-            future.cancel()
+            return result_of(self.start(work), seconds)
+        finally:  # Not by its future: Ctrl-C may come before `start` has returned that.
+            with contextlib.suppress(RuntimeError):  # The loop is closed.
+                self.call(_cancel_task_of, work)
 
     def attempt(self, work: Coroutine[object, object, object], seconds: float) -> None:
         """Like `run`, but ignore a peer that is gone or silent."""
@@ -76,6 +76,12 @@ class BackgroundLoop:
         with contextlib.suppress(RuntimeError):
             self._loop.call_soon_threadsafe(self._closed.set)
         self._thread.join()
+
+
+def _cancel_task_of(work: Coroutine[object, object, object]) -> None:
+    for task in asyncio.all_tasks():
+        if task.get_coro() is work:
+            task.cancel()
 
 
 def run_beside(
