@@ -5,6 +5,7 @@ import random
 import pytest
 
 from nonsuch import Decimal, First, Halt, Hex, Lowest, Puzzle, Raw, Shares, Target
+from nonsuch.search import backends
 from nonsuch.search.backends import available_backends, first_kernel
 from nonsuch.search.code_loader import general_code
 from nonsuch.search.generators import layout
@@ -80,6 +81,8 @@ def test_a_kernel_is_exact_at_every_edge(name):
 @pytest.mark.parametrize("name", ["sha256", "sha256d", "blake2b"])
 def test_one_kernel_serves_all_long_suffixes_in_parts_of_a_row(name, monkeypatch):
     monkeypatch.setattr(layout, "SCAN_BLOCKS_MAX", 3_000)
+    # Another process may finish a calibration meanwhile, and that would change the back end.
+    monkeypatch.setattr(backends._Trial, "cached", lambda _trial: None)
     general_code.load(algorithm_named(name))
     kernels, nonces = set(), range(10**8 + 1_801, 10**8 + 2_103)
     for length in (1_200, 1_266, 70_001):
