@@ -9,6 +9,7 @@ from nonsuch import Target
 from nonsuch.checking import Role, histories, step
 from nonsuch.checking.runner import CheckOrder, check
 from nonsuch.networks.coordinator.check import agent_histories, coordinator, coordinator_histories
+from nonsuch.networks.coordinator.check.agent import _MockCoordinator
 from nonsuch.networks.coordinator.check.coordinator import CoordinatorRole
 from nonsuch.networks.coordinator.check.coordinator_histories import (
     Departure,
@@ -119,6 +120,21 @@ async def test_histories_find_what_the_plain_rounds_of_a_coordinator_do_not(monk
     monkeypatch.setattr(coordinator, "PROMPT_SECONDS", -1)
     commands = {each: python("coordinator.py", each, "{port}", "0.5") for each in HISTORIES}
     assert_named(await all_checked("coordinator", commands, 5, patience=0.2), HISTORIES)
+
+
+async def test_an_agent_that_still_answers_earlier_headers_is_not_idle():
+    """Each answer takes 0.4 s, and all take three times as long as the check waits for one."""
+    offer = agent_histories.Offer(0, (agent_histories.HeaderKind.NEW,) * 8)
+
+    class Backlog(Role):
+        arguments = ("{port}",)
+
+        @step("")
+        async def plays(self, trial):
+            await (await _MockCoordinator.of(trial, EASY)).get_answer(offer, "No answer.")
+
+    command = python("agent.py", "slow", "{port}")
+    assert_named({0: await check(CheckOrder("agent", Backlog, command, patience=0.2))}, {0: None})
 
 
 async def test_a_winner_that_then_lies_may_be_disconnected():

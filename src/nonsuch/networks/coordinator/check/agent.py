@@ -92,8 +92,8 @@ class _MockCoordinator:
                 if not link.is_closed:
                     link.send(piece, message)
         hashes = self._target.work * (WORK_FACTOR_MAX + 2 * len(headers))
-        trial, inboxes = self._trial, self._inboxes
-        answer = await expect_whole(trial, inboxes, self._poll_answer, missing, hashes=hashes)
+        while (answer := self._answer) is None:
+            await self._wait_for_next_answer(missing, hashes)
         if changed := _changed_fields(answer, headers[-1]):
             raise Wrong(
                 f"Your answer differs from the header in these fields: {', '.join(changed)}."
@@ -103,6 +103,15 @@ class _MockCoordinator:
             )
         self._unanswered, self._answer = b"", None
         return answer
+
+    async def _wait_for_next_answer(self, missing: str, hashes: int) -> None:
+        """An agent that answers an earlier header for the first time is not idle."""
+        answered = set(self.answers.values())
+
+        def has_come() -> bool:
+            return bool(self._poll_answer() or set(self.answers.values()) - answered)
+
+        await expect_whole(self._trial, self._inboxes, has_come, missing, hashes=hashes)
 
     def _poll_answer(self) -> Header | None:
         """An answer to the newest header, or to none. Answers to earlier ones are no mistake."""
