@@ -124,6 +124,7 @@ __all__ = [
 ]
 
 _LAZY_NAMES = {
+    "nonsuch.basics": ("basics",),
     "nonsuch.fleets.notebook": ("Simulation",),
     "nonsuch.live.async_search": ("first_async", "search_async"),
     "nonsuch.networks.pool.fleets.local_pool": ("LocalPool",),
@@ -136,6 +137,7 @@ _LAZY_NAMES = {
     "nonsuch.search.searcher": ("search",),
     "nonsuch.search.shortcuts": ("first", "proofs", "stamp"),
     "nonsuch.solving": ("solve", "solve_async"),
+    "nonsuch.work": ("work",),
     "nonsuch.work.goals": ("First", "Goal", "Lowest", "Shares"),
     "nonsuch.work.nonce": (
         "Alphabet",
@@ -168,7 +170,7 @@ if not TYPE_CHECKING:  # A type checker would accept every name.
         if name not in _MODULE_OF:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
         module = import_module(_MODULE_OF[name])
-        value: object = module if name == "presets" else getattr(module, name)
+        value: object = module if module.__name__.endswith(f".{name}") else getattr(module, name)
         globals()[name] = value
         return value
 
