@@ -21,6 +21,7 @@ from nonsuch.networks.coordinator.header import (
 )
 from nonsuch.networks.coordinator.scenarios.cheats import solve_header
 from nonsuch.networks.coordinator.settings import AgentSettings
+from nonsuch.networks.coordinator.statistics import AgentStatistics
 from nonsuch.node import (
     Advanced,
     Cancel,
@@ -111,6 +112,8 @@ def test_a_target_of_zero_is_never_searched_and_told_once() -> None:
     effects = bench.hear(zero)
     assert effects[0] == Cancel(search.task)
     assert [type(fact) for fact in told(effects)] == [facts.HeaderRefused]
+    assert told(effects)[0].reason.startswith("a target must lie between")
+    assert told(AgentBench().hear(zero)) == told(effects), "also as the first header"
     assert not bench.hear(zero)
     search_of(bench.hear(header(seconds=1)))
     assert len(told(bench.hear(zero))) == 1
@@ -129,6 +132,7 @@ def test_when_all_nonces_were_tried_the_header_is_dated_a_second_later() -> None
         search = search_of(effects)
         assert search.puzzle == one.with_timestamp(int(UNIX) + seconds).puzzle
         assert search.nonces == range(7, NONCE_COUNT)
+        assert search.goal == First(EASY)
     # Further than that it does not go, until the coordinator's clock has moved on.
     bench.now += 1.5
     effects = bench.exhaust(search_of(effects))
@@ -149,7 +153,8 @@ def test_what_it_finds_after_that_has_the_later_date() -> None:
 
 def test_the_end_of_time_is_waited_for() -> None:
     bench = AgentBench()
-    effects = bench.exhaust(search_of(bench.hear(header().with_timestamp(TIMESTAMP_MAX))))
+    effects = bench.exhaust(search_of(bench.hear(header().with_timestamp(TIMESTAMP_MAX - 1))))
+    effects = bench.exhaust(search_of(effects))
     assert effects == [Emit(facts.Exhausted(rolled=False))]
 
 
@@ -175,6 +180,18 @@ def test_an_agent_dials_until_a_coordinator_answers_and_reports_it_once() -> Non
     assert told(bench.happens(Connected(1, "coordinator:3000"))) == [
         facts.CoordinatorReached("coordinator:3000", 13)
     ]
+
+
+def test_the_wait_is_short_again_only_after_a_coordinator_has_sent_a_valid_header():
+    bench = AgentBench(settings=AgentSettings(retry_seconds_min=10, retry_seconds_max=40))
+    zero = Header(bytes(108))
+    for message, longest in [(Half(), 10), (Half(), 20), (zero, 40), (zero, 40), (header(), 10)]:
+        bench.hear(message)
+        bench.waits(40)
+        bench.happens(Disconnected(1, "it hung up"))
+        assert longest / 2 < bench.core.deadline() - bench.now <= longest
+        bench.ticks()
+        bench.happens(Connected(1, "coordinator:3000"))
 
 
 def test_without_a_coordinator_nothing_is_searched() -> None:
@@ -231,6 +248,20 @@ def test_it_knows_its_hash_rate_whatever_becomes_of_its_searches() -> None:
     assert (statistics.coordinator, statistics.searching) == ("coordinator:3000", False)
 
 
+def test_hashes_count_from_the_headers_nonce_and_only_for_the_present_search():
+    bench = AgentBench()
+    assert bench.core.statistics() == AgentStatistics("coordinator:3000", False, 0, 0, 0, 0, 0)
+    old = search_of(bench.hear(header(nonce=NONCE_COUNT - 300)))
+    bench.now += 2
+    new = search_of(bench.exhaust(old))
+    assert bench.core.statistics().rate == 150
+    for task, hashes in [(new.task, 50), (new.task, 100), (old.task, 299)]:
+        bench.now += 1
+        bench.happens(Advanced(task, hashes))
+    assert not bench.hear(Half())
+    assert bench.core.statistics() == AgentStatistics("coordinator:3000", True, 1, 0, 1, 400, 100)
+
+
 # The two together, and with other people's.
 
 
@@ -241,6 +272,7 @@ def test_it_is_what_a_coordinator_serves() -> None:
         (answer,) = sent(effects).values()
         coordinator.answer(1, answer)
         assert coordinator.core.ledger.height == height
+    assert agent.core.statistics().answers == 20
 
 
 def test_a_stock_coordinators_headers_are_solved_as_they_are() -> None:

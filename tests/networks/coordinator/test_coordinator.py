@@ -5,13 +5,15 @@ from __future__ import annotations
 import random
 from hashlib import sha256
 from itertools import count, pairwise
+from statistics import median_high
 
 import msgspec
 import pytest
 
+from nonsuch.chain.validation import TimestampTooOld
 from nonsuch.errors import LocalError
 from nonsuch.networks.coordinator import facts
-from nonsuch.networks.coordinator.coordinator import AGENTS_DESCRIBED_MAX
+from nonsuch.networks.coordinator.coordinator import AGENTS_DESCRIBED_MAX, Coordinator
 from nonsuch.networks.coordinator.header import (
     HEADER_BYTES,
     ROOT,
@@ -21,6 +23,7 @@ from nonsuch.networks.coordinator.header import (
     Header,
     HeaderBlock,
 )
+from nonsuch.networks.coordinator.ledger import HeaderLedger
 from nonsuch.networks.coordinator.scenarios.cheats import solve_header
 from nonsuch.networks.coordinator.scenarios.coordinator import check_chain
 from nonsuch.networks.coordinator.settings import (
@@ -29,8 +32,21 @@ from nonsuch.networks.coordinator.settings import (
     CoordinatorSettings,
     RetargetName,
 )
+from nonsuch.networks.coordinator.statistics import CoordinatorStatistics, SessionStatistics
+from nonsuch.networks.coordinator.template import merkle_root
 from nonsuch.networks.coordinator.wire import HeaderWire
-from nonsuch.node import LOCAL, Clock, Close, Disconnected, Emit, Persist, Received, Send, Tick
+from nonsuch.node import (
+    LOCAL,
+    Clock,
+    Close,
+    Disconnected,
+    Emit,
+    Persist,
+    Received,
+    Send,
+    Started,
+    Tick,
+)
 from nonsuch.work.target import Target
 from tests.networks.bench import told
 from tests.networks.coordinator.bench import (
@@ -57,6 +73,7 @@ def test_an_agent_is_sent_a_header_at_once() -> None:
     header = sent(bench.join(1))[1]
     assert (header.version, header.parent, header.timestamp) == (VERSION, ROOT, UNIX)
     assert header.target == EASY
+    assert bench.facts == [facts.AgentJoined("agent-1:1", 1)]
 
 
 def test_each_agent_begins_at_another_nonce() -> None:
@@ -83,6 +100,31 @@ def test_a_new_agent_takes_the_place_of_one_that_left() -> None:
     ]
     bench.now = 5.0
     assert sent(bench.join(4))[4] == left.with_timestamp(int(UNIX) + 5), "later, so not the same"
+
+
+def test_new_agents_get_the_lowest_free_strides():
+    bench = CoordinatorBench(agents=4)
+    for number in (3, 1, 2):
+        bench.happens(Disconnected(number, "it hung up"))
+    nonces = [sent(bench.join(number))[number].nonce for number in range(5, 9)]
+    assert nonces == [index * 2**21 for index in (0, 1, 2, 4)]
+
+
+def test_a_root_has_the_height_and_an_extranonce_whose_upper_half_is_random():
+    bench = CoordinatorBench(seed=7)
+    extranonce = random.Random(7).getrandbits(32) * 2**32
+    for height in range(3):
+        assert bench.headers[1].root == merkle_root("coordinator", height, extranonce)
+        bench.solve(1)
+
+
+@pytest.mark.parametrize(("rounds", "times"), [(False, [15, 30]), (True, [19, 34])])
+def test_only_the_first_agent_of_the_first_round_moves_the_next_headers(rounds, times):
+    bench = CoordinatorBench(0, settings=CoordinatorSettings(target=EASY, rounds=rounds))
+    for number in (1, 2):
+        bench.waits(4)
+        bench.join(number)
+    assert [sent(bench.ticks())[1].timestamp - UNIX for _ in times] == times
 
 
 def test_where_there_is_no_room_one_is_told_to_go_and_people_are_told_once() -> None:
@@ -196,6 +238,7 @@ def test_a_clock_that_is_set_back_stops_nothing() -> None:
         ("version", {"version": 5}),
         ("version", {"version": -4}),
         ("target", {"target": Target.from_work(7)}),
+        ("target", {"target": Target.from_work(9)}),
         ("root", {"root": b"\x22" * 32}),
         ("old", {"timestamp": int(UNIX) - 1}),
         ("new", {"timestamp": int(UNIX) + 121}),
@@ -338,6 +381,33 @@ def test_a_header_that_begins_and_does_not_end_costs_its_sender() -> None:
     assert not closed(bench.waits(100.0))
 
 
+def test_only_a_complete_header_or_the_end_of_the_connection_stops_the_time_limit():
+    bench = CoordinatorBench(agents=3)
+    for _ in range(2):
+        for number in (1, 2, 3):
+            bench.happens(Received(number, Half()))
+        bench.waits(4)
+    bench.happens(Disconnected(2, "it hung up"))
+    bench.solve(3)
+    reason = "a header was not complete within 10 s"
+    assert told(bench.waits(2)) == [
+        facts.AnswerRefused("agent-1:1", "half", reason),
+        facts.AgentDropped("agent-1:1", reason),
+    ]
+
+
+def test_an_agent_that_has_answered_every_header_may_send_a_new_block_but_no_old_one():
+    bench = CoordinatorBench()
+    answer = solve_header(bench.headers[1])
+    for _ in range(3):
+        bench.answer(1, answer)
+    assert bench.facts[-1] == facts.AnswerRefused("agent-1:1", "unasked", "3 answers to 2 headers")
+    assert told(bench.solve(1), facts.BlockAccepted)
+    statistics = bench.core.statistics(0.5)
+    assert statistics.stale == 1
+    assert statistics.agents_described[0].rate_estimate == 2 * EASY.work, "a replay is no work"
+
+
 def test_messages_from_unknown_peers_are_ignored() -> None:
     bench = CoordinatorBench()
     assert not bench.answer(7, solve_header(bench.headers[1]))
@@ -363,6 +433,8 @@ def test_after_a_restart_the_chain_goes_on_where_it_was(retarget: RetargetName) 
     again = CoordinatorBench(agents=0, records=bench.disk.read(), settings=settings, seed=1)
     assert (again.core.ledger.tip, again.core.ledger.target) == (ledger.tip, ledger.target)
     assert again.core.ledger.height == 39
+    assert again.core.ledger.earliest == ledger.earliest
+    assert again.effects == [Emit(facts.Restored(40, 39, ledger.tip.hex()))]
     again.now = bench.now
     header = sent(again.join(1))[1]
     assert header.parent == ledger.tip
@@ -395,8 +467,29 @@ def test_what_is_on_disk_is_checked_like_what_strangers_send() -> None:
         CoordinatorBench(records=good, settings=CoordinatorSettings(target=Target.from_work(1)))
     with pytest.raises(LocalError, match=r"record 0 .*the version is 4, and must be 5"):
         CoordinatorBench(records=good, settings=CoordinatorSettings(target=EASY, version=5))
-    with pytest.raises(LocalError, match=r"record 0 .*str is not a header"):
+    with pytest.raises(LocalError) as raised:
         CoordinatorBench(records=["header"])
+    assert str(raised.value) == (
+        "record 0 of the journal is invalid: str is not a header; if the chain was made with"
+        " another target or retargeting, use those settings, or start a new journal"
+    )
+
+
+def extend(ledger, timestamp):
+    header = Header.of(VERSION, ledger.tip, ROOT, timestamp, ledger.target, 0)
+    ledger.append(HeaderBlock(solve_header(header)))
+
+
+def test_a_block_may_be_as_old_as_the_median_of_the_last_eleven():
+    ledger, timestamps = HeaderLedger(CoordinatorSettings(target=EASY)), []
+    for timestamp in (0, 10, 90, 20, 80, 30, 70, 40, 60, 50, 100, 110, 120, 130, 70):
+        extend(ledger, timestamp)
+        timestamps.append(timestamp)
+        median = median_high(timestamps[-11:])
+        if median:
+            with pytest.raises(TimestampTooOld, match=f"{median - 1} is before {median},"):
+                extend(ledger, median - 1)
+        assert ledger.earliest == median
 
 
 # Targets change.
@@ -419,6 +512,46 @@ def test_aserti_makes_blocks_harder_when_they_come_too_fast() -> None:
     bench.waits(16.0)
     bench.solve(1)
     assert bench.core.ledger.target.work == EASY.work, "the easiest that there may be"
+
+
+@pytest.mark.parametrize(
+    ("retarget", "timestamps", "bits"),
+    [
+        ("aserti", (100, 100, 100, 120, 160, 160), [253, 252, 251, 251, 252, 251]),
+        ("bitcoin", (100, 110, 130, 140, 150, 200), [253, 253, 252, 252, 252, 252]),
+    ],
+)
+def test_the_target_follows_the_spacing_from_the_first_block_on(retarget, timestamps, bits):
+    rule = {
+        "retarget": retarget,
+        "spacing_seconds": 20,
+        "half_life_seconds": 20,
+        "period_blocks": 3,
+    }
+    ledger = HeaderLedger(CoordinatorSettings(target=Target(2**253), **rule))
+    for timestamp, exponent in zip(timestamps, bits, strict=True):
+        extend(ledger, timestamp)
+        assert ledger.target == Target(2**exponent)
+
+
+def test_an_answer_is_judged_and_credited_by_the_target_of_its_own_height():
+    rule = {"retarget": "aserti", "spacing_seconds": 1, "half_life_seconds": 1}
+    bench = CoordinatorBench(settings=CoordinatorSettings(target=EASY, **rule))
+    headers = []
+    for _ in range(4):
+        headers.append(bench.headers[2])
+        bench.solve(1)
+        assert bench.core.ledger.target_after(ROOT) == headers[0].target
+    for height, header in enumerate(headers):
+        late = solve_header(header)
+        while bench.core.ledger.target.admits(HeaderBlock(late).rank):
+            late = solve_header(late, late.nonce + 1)
+        assert told(bench.answer(2, late)) == [
+            facts.AnswerStale("agent-2:1", height, late.data.hex())
+        ]
+    statistics, work = bench.core.statistics(1), sum(header.target.work for header in headers)
+    assert [agent.rate_estimate for agent in statistics.agents_described] == [work, work]
+    assert (statistics.work, statistics.block_work) == (work, bench.headers[1].target.work)
 
 
 def test_bitcoins_rule_looks_back_once_a_period() -> None:
@@ -463,6 +596,41 @@ def test_so_does_the_first_round_of_one_that_was_started_again() -> None:
     bench.join(1)
     bench.waits(2.0)
     assert rounds_seconds(bench, 1) == 2.0
+
+
+def test_a_new_coordinator_counts_from_its_start():
+    core = Coordinator(CoordinatorSettings(target=EASY, name="ours"), random.Random(0))
+    assert not core.handle(Started(), 100)
+    assert core.unix == 100
+    assert core.statistics(107) == CoordinatorStatistics("ours", 7, -1, "", 0, 8, *[0] * 7, ())
+
+
+def test_statistics_count_each_kind_of_answer():
+    bench = CoordinatorBench(agents=0)
+    bench.waits(2)
+    for number in (1, 2, 3):
+        bench.join(number)
+    bench.answer(3, WORTHLESS)
+    for _ in range(4):
+        late = solve_header(bench.headers[2])
+        bench.solve(1)
+        bench.answer(2, late)
+    bench.solve(2)
+    for _ in range(2):
+        bench.answer(2, bench.forge(2, timestamp=int(UNIX) + 999))
+    counts = {"agents": 2, "headers": 13, "answers": 12, "accepted": 5, "stale": 4, "errors": 3}
+    agents = (
+        SessionStatistics(
+            "agent-1:1", 8, answers=4, accepted=4, stale=0, errors=0, rate_estimate=4
+        ),
+        SessionStatistics(
+            "agent-2:1", 8, answers=7, accepted=1, stale=4, errors=2, rate_estimate=5
+        ),
+    )
+    tip = bench.headers[1].parent.hex()
+    assert bench.core.statistics(10) == CoordinatorStatistics(
+        "coordinator", 10, 4, tip, 40, 8, **counts, dropped=1, agents_described=agents
+    )
 
 
 def test_statistics_describe_the_first_hundred_agents() -> None:

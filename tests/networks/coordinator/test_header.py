@@ -109,6 +109,8 @@ def test_a_header_has_108_bytes_on_disk_too(size: int) -> None:
     [
         (2**31, ROOT, ROOT, 0, STOCK_TARGET, 0),
         (4, ROOT[1:], ROOT, 0, STOCK_TARGET, 0),
+        (4, ROOT + b"0", ROOT, 0, STOCK_TARGET, 0),
+        (4, ROOT, ROOT[1:], 0, STOCK_TARGET, 0),
         (4, ROOT, ROOT + b"0", 0, STOCK_TARGET, 0),
         (4, ROOT, ROOT, TIMESTAMP_MAX + 1, STOCK_TARGET, 0),
         (4, ROOT, ROOT, -1, STOCK_TARGET, 0),
@@ -118,8 +120,16 @@ def test_a_header_has_108_bytes_on_disk_too(size: int) -> None:
 def test_what_does_not_fit_a_header_is_refused(
     fields: tuple[int, bytes, bytes, int, Target, int],
 ) -> None:
-    with pytest.raises(LocalError):
+    with pytest.raises(LocalError, match=r"must have 32 bytes each|does not fit its field"):
         Header.of(*fields)
+
+
+def test_people_see_each_field_of_a_header():
+    header = Header.of(-4, b"\x11" * 32, b"\x22" * 32, 2**32 - 1, STOCK_TARGET, 2**31)
+    assert str(header) == (
+        f"version -4, previous {'11' * 32}, root 22222222…, time 4294967295,"
+        " target 0001ffffffff…, nonce 2147483648"
+    )
 
 
 def test_a_target_of_zero_is_none() -> None:

@@ -4,10 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from nonsuch.networks.gossip.messages import ROOT, Announcement, GossipBlock
+from nonsuch.networks.gossip.messages import ROOT, Announcement, GossipBlock, Payload
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.settings import GossipSettings
-from nonsuch.node import Connected, Effect, Persist, Received, Search, Searched, Send, Started
+from nonsuch.node import (
+    LOCAL,
+    Connected,
+    Effect,
+    Persist,
+    Received,
+    Search,
+    Searched,
+    Send,
+    Started,
+)
 from nonsuch.work.presets import gossip
 from nonsuch.work.target import Target
 from tests.networks.bench import Bench
@@ -37,15 +47,45 @@ def chain(count: int, parent: bytes = ROOT, name: bytes = b"block") -> list[Goss
     return blocks
 
 
+def stored(blocks):
+    return [block.announcement for block in blocks]
+
+
 class Hand(Bench[Miner]):
     """A miner whose searches end when a test says so."""
 
     def __init__(self, peers: int = 2, records: Iterable[object] = (), **settings: object) -> None:
         chosen: dict[str, object] = {"target": EASY, "mines": False, "uniform": True, **settings}
         super().__init__(Miner(GossipSettings(**chosen)))  # type: ignore[arg-type]
+        self._unread: dict[int, list[tuple[float, Announcement]]] = {}
         self.happens(Started(tuple(records)))
         for number in range(1, peers + 1):
             self.happens(Connected(number, f"host-{number}:5000", "gossip"))
+
+    def deliver(self, peer, message):
+        self._unread.setdefault(peer, []).append((self.now, message))
+
+    def timeline(self, peer=1):
+        """The heights of the blocks that a peer was sent since the last call, by their times."""
+        heights = {}
+        for now, announcement in self._unread.pop(peer, ()):
+            entry = self.core.tree.entry(GossipBlock.of(announcement, EASY.work).id)
+            heights.setdefault(round(now, 6), []).append(entry.height)
+        return heights
+
+    def heights(self, peer=1):
+        """The same without the times."""
+        return [height for heights in self.timeline(peer).values() for height in heights]
+
+    def hear_all(self, blocks, peer=1):
+        return [effect for block in blocks for effect in self.hear(block, peer)]
+
+    def submit(self, data):
+        return self.happens(Received(LOCAL, Payload(data)))
+
+    def mine_on(self, block_id):
+        for effect in self.core.mine_on(block_id, self.now):
+            self.carry_out(effect)
 
     def hear(self, block: GossipBlock, peer: int = 1) -> list[Effect]:
         return self.happens(Received(peer, block.announcement))

@@ -11,7 +11,7 @@ from nonsuch.networks.gossip.messages import GossipBlock, Payload
 from nonsuch.networks.gossip.missed_blocks import ADOPTED_SECONDS
 from nonsuch.node import LOCAL, STRANGER, Received
 from tests.networks.bench import told
-from tests.networks.gossip.hand import Hand, chain, converse, kept
+from tests.networks.gossip.hand import Hand, chain, converse, kept, mined, stored
 
 WHOLE = chain(30)
 
@@ -139,3 +139,90 @@ def test_a_branch_is_accepted_even_if_it_grows_faster_than_its_blocks_can_wait()
     hand, blocks = miner(), chain(130)
     hear_slowly(hand, blocks[1:], 0.25)
     assert hand.stands_on(blocks[-1])
+
+
+def adopted_at(hand):
+    """When the miner adopts a branch if no more blocks come; None if not within 70 s."""
+    for _ in range(70):
+        if told(hand.waits(1), facts.BeginningMissing):
+            return hand.now
+    return None
+
+
+@pytest.mark.parametrize(
+    ("known", "count", "when"), [(0, 3, None), (0, 4, 50), (1, 7, None), (1, 8, 50)]
+)
+def test_a_branch_needs_30_seconds_and_four_blocks_or_eight_to_replace_a_chain(known, count, when):
+    hand = miner(uniform=True, echo_seconds=1000)
+    hand.hear_all(WHOLE[:known])
+    hand.waits(20)
+    hand.hear_all(WHOLE[10 : 10 + count])
+    hand.waits(0.5)
+    hand.hear_all([mined(b"stray", bytes([number]) * 32) for number in (1, 2)])
+    hand.waits(0.5)
+    assert adopted_at(hand) == when
+
+
+@pytest.mark.parametrize(
+    ("count", "pace", "quiet"), [(1, 5, 30), (3, 2, 30), (2, 4, 48), (4, 5, 60)]
+)
+def test_our_chain_must_be_quiet_for_30_seconds_and_twelve_block_intervals(count, pace, quiet):
+    hand = miner(echo_seconds=1000)
+    hand.hear_all(WHOLE[10:18])
+    for block in WHOLE[:count]:
+        hand.waits(pace)
+        hand.hear(block)
+    assert adopted_at(hand) == count * pace + quiet
+
+
+@pytest.mark.parametrize("earlier", [0, 3])
+@pytest.mark.parametrize(("own", "when"), [(7, 31), (8, None)])
+def test_a_branch_must_have_grown_more_than_our_chain_in_the_same_time(earlier, own, when):
+    hand = miner(records=stored(WHOLE[:2]), uniform=True, echo_seconds=1000)
+    for _ in range(earlier):
+        hand.mine()
+    hand.waits(1)
+    hand.hear_all(WHOLE[10:18])
+    hand.waits(1)
+    for _ in range(own):
+        hand.mine()
+    assert adopted_at(hand) == when
+
+
+@pytest.mark.parametrize(("own", "when"), [(10, 31), (11, None)])
+def test_the_work_of_the_others_on_both_chains_must_exceed_ours(own, when):
+    hand = miner(uniform=True, echo_seconds=1000)
+    hand.hear_all(WHOLE[:3])
+    for _ in range(own):
+        hand.mine()
+    hand.waits(1)
+    hand.hear_all(WHOLE[10:18])
+    assert adopted_at(hand) == when
+
+
+def test_after_an_adoption_it_asks_for_the_beginning_which_may_have_its_payload():
+    hand = miner(records=stored(WHOLE[:1]), uniform=True, echo_seconds=1000)
+    hand.submit(b"a payload")
+    hand.mine()
+    lost, *rest = chain(9, hand.tip.id)
+    hand.hear_all(rest)
+    hand.waits(40)
+    assert hand.timeline()[40] == [1, 0]
+    assert hand.core.statistics().payloads == 1
+    hand.hear(lost)
+    assert hand.core.statistics().payloads == 0
+
+
+@pytest.mark.parametrize(
+    ("confirmations", "is_whole", "waiting"), [(5, False, 2), (6, False, 1), (6, True, 2)]
+)
+def test_six_confirmations_keep_a_payload_only_in_an_adoption(confirmations, is_whole, waiting):
+    hand = miner(records=stored(WHOLE[:1]), uniform=True, echo_seconds=1000)
+    for count in (confirmations, 0):
+        hand.submit(b"a payload")
+        hand.mine()
+        hand.hear_all(chain(count, hand.tip.id))
+    hand.hear_all(WHOLE[1 if is_whole else 2 : 10])
+    hand.waits(ADOPTED_SECONDS)
+    assert hand.stands_on(WHOLE[9])
+    assert hand.core.statistics().payloads == waiting

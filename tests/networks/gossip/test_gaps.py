@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from nonsuch.networks.gossip import facts
+from nonsuch.networks.gossip import facts, missed_blocks
 from nonsuch.networks.gossip.messages import GossipBlock
 from nonsuch.networks.gossip.missed_blocks import HELPED_SECONDS, LEAD_BLOCKS, LISTENING_SECONDS
 from nonsuch.networks.gossip.third_party import GREETED_SECONDS
 from nonsuch.node import STRANGER
-from tests.networks.gossip.hand import Hand, chain, mined, sent
+from tests.networks.gossip.hand import EASY, Hand, chain, mined, sent, stored
 from tests.networks.gossip.test_adoption import WHOLE, hear_slowly, miner
 from tests.networks.gossip.test_gossip_published import to
 
@@ -57,7 +57,8 @@ def test_a_fast_miner_that_returns_continues_on_the_branch_of_the_others() -> No
     assert hand.is_idle()
     hear_slowly(hand, WHOLE[17:])
     assert hand.stands_on(WHOLE[-1])
-    assert len(hand.told(facts.MiningPaused)) == 1
+    reason = "other miners build on a block that this one has missed"
+    assert hand.told(facts.MiningPaused) == [facts.MiningPaused(reason)]
     assert not sent(hand.effects)
     hand.mine()
     hand.waits(1)
@@ -128,3 +129,144 @@ def test_an_attacker_with_few_blocks_cannot_make_running_miners_pause(
         help_from_peer_2(hand)
     hear_slowly(hand, forged(8), 0.1)
     assert not hand.is_idle()
+
+
+def restarted(**settings):
+    """A miner with five blocks in its store, after the pause of its start."""
+    hand = miner(records=stored(WHOLE[:5]), echo_seconds=1000, **settings)
+    hand.waits(LISTENING_SECONDS)
+    return hand
+
+
+def receivers(hand):
+    """The peers that get its next block."""
+    effects = hand.mine() + hand.waits(0.5)
+    return {peer for peer, announcement in sent(effects) if announcement.data == hand.tip.data}
+
+
+def test_blocks_in_the_first_five_seconds_do_not_show_where_the_others_are():
+    """They may come from a node of our kind that was away too."""
+    hand = miner(records=stored(WHOLE[:5]))
+    hand.waits(4.5)
+    hand.hear(WHOLE[5], peer=1)
+    hand.hear(WHOLE[5], peer=2)
+    assert hand.is_idle()
+    hand.waits(0.5)
+    assert receivers(hand) == set()
+    hand.hear(mined(b"theirs", hand.tip.id))
+    assert receivers(hand) == {1, 2}
+    assert not hand.told(facts.MiningPaused)
+
+
+def test_after_a_restart_a_block_of_our_kind_does_not_end_the_withholding():
+    hand = restarted()
+    help_from_peer_2(hand)
+    hand.hear(mined(b"another genesis"), peer=2)
+    assert receivers(hand) == {2}
+
+
+@pytest.mark.parametrize(("orphans", "peers"), [(0, {1, 2}), (1, set())])
+def test_a_miner_that_sees_the_genesis_first_has_missed_nothing(orphans, peers):
+    hand = miner(genesis_hash=WHOLE[0].id)
+    hand.hear_all([*forged(orphans), WHOLE[0]])
+    hand.waits(LISTENING_SECONDS)
+    assert receivers(hand) == peers
+
+
+@pytest.mark.parametrize(("block_seconds", "silence"), [(1, 60), (16, 192), (64, 600)])
+def test_it_withholds_for_twelve_blocks_of_a_slow_miner_but_one_to_ten_minutes(
+    monkeypatch, block_seconds, silence
+):
+    monkeypatch.setattr(missed_blocks, "SLOW_HASH_RATE", EASY.work / block_seconds)
+    hand = restarted()
+    hand.mine()
+    hand.waits(silence)
+    assert min(hand.timeline()) == silence
+
+
+@pytest.mark.parametrize(
+    ("blocks", "sender", "calls", "peers"),
+    [(2, 1, False, {2}), (3, 1, False, set()), (2, 1, True, set()), (2, STRANGER, False, set())],
+)
+def test_during_a_gap_only_a_peer_that_may_be_of_our_kind_gets_blocks(blocks, sender, calls, peers):
+    hand = miner(calls=calls)
+    hand.hear_all(WHOLE[:blocks], peer=2)
+    hand.hear(WHOLE[10], sender)
+    assert receivers(hand) == peers
+
+
+def test_a_peer_that_has_repeated_a_block_needs_three_new_ones_again_to_be_left_out():
+    hand = miner(echo_seconds=1000)
+    hand.hear_all(WHOLE[:3], peer=2)
+    hand.waits(1)
+    hand.hear(WHOLE[2], peer=2)
+    hand.waits(60)
+    hand.hear_all(WHOLE[3:5], peer=2)
+    hand.hear(WHOLE[10])
+    assert receivers(hand) == {2}
+
+
+@pytest.mark.parametrize(
+    ("heard", "peers"),
+    [
+        pytest.param([(1, 4), (2, 0)], {2}, id="an echo leaves it open"),
+        pytest.param([(1, 4), (2, 1)], {2}, id="one of several missing blocks leaves it open"),
+        pytest.param([(1, 2), (2, 1)], {1, 2}, id="the only missing block closes it"),
+        pytest.param([(1, 4), (2, 1), (1, 1)], {1, 2}, id="their block on our chain closes it"),
+        pytest.param([(2, 4)], {1, 2}, id="an orphan from our kind opens none"),
+        pytest.param([(2, 4), (1, 5)], {1, 2}, id="nor does its child"),
+        pytest.param([(STRANGER, 0), (STRANGER, 4)], {2}, id="any stranger opens one"),
+    ],
+)
+def test_a_gap_between_a_third_party_miner_and_a_node_of_our_kind(heard, peers):
+    hand = miner(calls=True)
+    hand.hear(WHOLE[0])
+    hand.waits(1)
+    for peer, height in [(2, 0), *heard]:
+        hand.hear(WHOLE[height], peer)
+    assert receivers(hand) == peers
+
+
+@pytest.mark.parametrize(
+    ("own", "is_helped", "orphans"), [(0, False, 5), (LEAD_BLOCKS + 7, False, 7), (7, True, 8)]
+)
+def test_a_running_miner_pauses_at_six_blocks_of_a_gap_once_its_lead_is_small(
+    own, is_helped, orphans
+):
+    hand = miner()
+    hand.hear(WHOLE[0])
+    for _ in range(own):
+        hand.mine()
+    if is_helped:
+        help_from_peer_2(hand)
+    for block in forged(orphans):
+        assert not hand.is_idle()
+        hand.hear(block)
+    assert hand.is_idle()
+
+
+def test_a_block_of_our_kind_ends_a_pause_until_the_next_orphan_and_after_a_minute_for_good():
+    hand, pauses = restarted(), []
+    for block in forged(4):
+        hand.hear(block)
+        pauses.append(hand.is_idle())
+        hand.hear_all([hand.tip, mined(b"help", hand.tip.id)], peer=2)
+        assert not hand.is_idle()
+        hand.waits(30)
+    assert pauses == [True, True, True, False]
+
+
+def test_orphans_that_form_no_branch_pause_a_miner_for_ten_minutes_at_most():
+    hand = restarted()
+    for number in range(1, 13):
+        hand.hear(mined(b"orphan", bytes([number]) * 32))
+        assert hand.is_idle()
+        hand.now += 50
+        hand.ticks()
+    assert not hand.is_idle()
+
+
+def test_a_node_that_could_not_mine_anyway_reports_no_pause():
+    for hand in (restarted(mines=False), miner()):
+        hand.hear(WHOLE[10])
+        assert not hand.told(facts.MiningPaused)

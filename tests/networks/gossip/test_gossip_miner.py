@@ -8,9 +8,10 @@ from collections.abc import Iterable
 import pytest
 
 from nonsuch.chain.tree import SIBLINGS_MAX
+from nonsuch.chain.validation import InsufficientWork
 from nonsuch.errors import LocalError
 from nonsuch.networks.gossip import facts, miner, tcp_fallback
-from nonsuch.networks.gossip.messages import GossipBlock, Payload
+from nonsuch.networks.gossip.messages import ROOT, GossipBlock, Payload
 from nonsuch.networks.gossip.propagation import (
     ANSWER_BURST,
     ANSWER_RATE,
@@ -18,13 +19,27 @@ from nonsuch.networks.gossip.propagation import (
     STRANGER_BURST,
     STRANGER_RATE,
 )
-from nonsuch.networks.gossip.statistics import NeighbourStatistics
+from nonsuch.networks.gossip.statistics import GossipStatistics, NeighbourStatistics
 from nonsuch.networks.gossip.wire import GossipWire
-from nonsuch.node import LOCAL, STRANGER, Cancel, Effect, Erred, Received, Searched, Stopping
+from nonsuch.node import (
+    LOCAL,
+    STRANGER,
+    Cancel,
+    Effect,
+    Emit,
+    Erred,
+    Persist,
+    Received,
+    Search,
+    Searched,
+    Send,
+    Stopping,
+)
+from nonsuch.work.goals import First
 from nonsuch.work.presets import gossip
 from nonsuch.work.target import Target
 from tests.networks.bench import told
-from tests.networks.gossip.hand import EASY, Hand, chain, converse, kept, lazy, mined, sent
+from tests.networks.gossip.hand import EASY, Hand, chain, converse, kept, lazy, mined, sent, stored
 
 # Blocks that come.
 
@@ -40,6 +55,59 @@ def test_a_new_block_is_kept_and_sent_once_to_each_other_peer() -> None:
     again = hand.hear(first, peer=3)
     assert not sent(again)
     assert not kept(again), "it is the tip: there is nothing to add"
+
+
+def test_neither_the_peers_nor_the_next_search_wait_for_the_disk():
+    hand = Hand(mines=True)
+    genesis, first = chain(2)
+    hand.hear(genesis)
+    effects = hand.hear(first)
+    assert [type(effect) for effect in effects] == [Send, Emit, Cancel, Search, Persist]
+    assert effects[-1] == Persist("chain", first.announcement)
+    assert [type(effect) for effect in hand.mine()] == [Emit, Send, Send, Search, Persist]
+    beside = hand.hear(mined(b"beside", first.id))
+    assert [type(effect) for effect in beside] == [Send, Emit, Persist], "the search goes on"
+
+
+def test_each_block_is_reported_once_with_its_sender():
+    hand = Hand(mines=True, name="ours", first_nonce=300)
+    genesis = mined(b"caf\xc3\xa9 \xff")
+    own, beside = mined(b"ours 00000001", genesis.id, 300), mined(b"beside", genesis.id)
+    name = genesis.id.hex()
+    hand.hear(genesis, peer=2)
+    hand.mine()
+    hand.hear(beside, peer=LOCAL)
+    assert hand.facts == [
+        facts.GenesisSeen(name),
+        facts.BlockAccepted(name, ROOT.hex(), 0, "café \ufffd", "host-2:5000", True, genesis.nonce),
+        facts.BlockMined(own.id.hex(), name, 1, "ours 00000001", int.from_bytes(own.p_o_w)),
+        facts.BlockAccepted(beside.id.hex(), name, 1, "beside", "strangers", False, beside.nonce),
+    ]
+    assert (hand.core.is_own(own), hand.core.is_own(beside)) == (True, False)
+
+
+def test_statistics_count_what_has_happened_since_the_start():
+    hand = Hand(peers=7, mines=True, genesis=True)
+    assert hand.core.statistics() == GossipStatistics(-1, "", 0, 0, 0, 0, 0, 0, 0, peers=7)
+    for _ in range(3):
+        hand.mine()
+    best = chain(5, name=b"best")
+    hand.hear_all([*chain(4), *best, best[0], mined(b"orphan", b"?" * 32), *[lazy(b"")] * 5])
+    for _ in range(6):
+        hand.submit(b"tea")
+    counts = {"mined": 3, "reorgs": 2, "received": 16, "invalid": 5, "payloads": 6, "peers": 7}
+    assert hand.core.statistics() == GossipStatistics(4, best[4].id.hex(), 12, 1, **counts)
+
+
+def test_an_orphan_waits_for_an_hour():
+    hand = Hand(peers=0)
+    hand.waits(100)
+    hand.hear(chain(2)[1])
+    hand.now += 3599
+    hand.ticks()
+    assert hand.core.statistics().orphans == 1
+    hand.waits(1)
+    assert (hand.core.statistics().orphans, hand.core.deadline()) == (0, None)
 
 
 def test_blocks_in_any_order_make_the_chain() -> None:
@@ -86,7 +154,10 @@ def test_the_report_of_a_block_without_work_names_the_mistake() -> None:
     blocks = (GossipBlock(b"tea", bytes(32), nonce.to_bytes(8, "big"), 1) for nonce in range(2**20))
     block = next(each for each in blocks if each.id.endswith(bytes(2)))
     (fact,) = told(hand.hear(block), facts.PeerMisbehaves)
-    assert fact.reason.endswith("; it meets the target only if the hash is read little-endian")
+    assert fact.reason == (
+        f"the hash {block.id.hex()} is above the target {Target(2**240)}"
+        "; it meets the target only if the hash is read little-endian"
+    )
     (fact,) = told(hand.hear(lazy(b"no work"), peer=2), facts.PeerMisbehaves)
     assert "only if" not in fact.reason
 
@@ -96,10 +167,11 @@ def test_garbage_is_counted_and_told_now_and_then() -> None:
     assert told(hand.happens(Erred(1, 1000, "no block")), facts.PeerMisbehaves)
     assert not hand.happens(Erred(1, 1000, "no block"))
     assert told(hand.happens(Erred(STRANGER, 1000, "no block")), facts.PeerMisbehaves)
-    hand.waits(11)
+    hand.waits(9.5)
+    assert not hand.happens(Erred(1, 1000, "no block"))
+    hand.waits(0.5)
     (fact,) = told(hand.happens(Erred(1, 1000, "no block")), facts.PeerMisbehaves)
-    assert isinstance(fact, facts.PeerMisbehaves)
-    assert fact.offences == 3
+    assert fact == facts.PeerMisbehaves("host-1:5000", "no block", 4)
 
 
 # Genesis.
@@ -125,6 +197,7 @@ def test_of_two_geneses_the_one_with_more_work_upon_it_is_the_chain() -> None:
     for block in other[1:]:
         hand.hear(block)
     assert hand.stands_on(other[-1])
+    assert hand.told(facts.Reorganised) == [facts.Reorganised(2, 3, -1, other[2].id.hex(), 2)]
 
 
 def test_a_pinned_genesis_is_the_only_one() -> None:
@@ -137,6 +210,17 @@ def test_a_pinned_genesis_is_the_only_one() -> None:
     for block in bad:
         hand.hear(block)
     assert hand.stands_on(good[0])
+
+
+def test_each_block_of_a_foreign_genesis_counts_against_its_own_sender():
+    good, bad = chain(2, name=b"good"), chain(2, name=b"bad")
+    hand = Hand(genesis_hash=good[0].id)
+    hand.hear(bad[1], peer=2)
+    reason = f"the first block is {bad[0].id.hex()}, but must be {good[0].id.hex()}"
+    assert hand.hear(bad[0], peer=1) == [
+        Emit(facts.PeerMisbehaves(f"host-{peer}:5000", reason, 1)) for peer in (1, 2)
+    ]
+    assert kept(hand.hear_all(good)) == stored(good)
 
 
 def test_one_makes_the_genesis_and_the_others_wait() -> None:
@@ -162,8 +246,12 @@ def test_a_genesis_hash_and_the_number_of_peers_are_checked(
 
 def test_a_pin_that_the_own_genesis_does_not_meet_is_an_error() -> None:
     hand = Hand(mines=True, genesis=True, genesis_hash=bytes(32))
-    with pytest.raises(LocalError, match="not the pinned one"):
+    with pytest.raises(LocalError) as raised:
         hand.mine()
+    assert str(raised.value) == (
+        f"this miner's genesis {mined(b'genesis').id.hex()} is not the pinned one:"
+        " unset genesis or genesis_hash"
+    )
 
 
 # What was lost comes again.
@@ -347,6 +435,7 @@ def test_miners_with_equal_names_need_not_try_the_same_nonces() -> None:
         hand.hear(genesis)
         assert hand.search is not None
         assert hand.search.nonces[0] == first
+        assert (hand.search.nonces.stop, hand.search.goal) == (2**64, First(EASY))
         hand.mine()
         assert hand.tip is not None
         assert int.from_bytes(hand.tip.p_o_w, "big") >= first
@@ -366,6 +455,77 @@ def test_its_own_block_wins_a_tie() -> None:
     assert hand.stands_on(own)
     hand.hear(mined(b"a rival", genesis.id))
     assert hand.stands_on(own)
+
+
+def test_on_a_chosen_parent_its_block_wins_a_later_tie_but_loses_against_more_work():
+    blocks = chain(3)
+    hand = Hand(records=stored(blocks), mines=True, name="ours")
+    hand.mine_on(blocks[0].id)
+    hand.mine()
+    assert hand.stands_on(blocks[2])
+    assert hand.search.puzzle == gossip(b"ours 00000002", blocks[0].id)
+    hand.mine_on(blocks[1].id)
+    hand.mine()
+    assert (hand.tip.data, hand.tip.parent) == (b"ours 00000002", blocks[1].id)
+    for unknown in (b"?" * 32, None):
+        hand.mine_on(unknown)
+        assert hand.search.puzzle == gossip(b"ours 00000003", hand.tip.id)
+
+
+def test_a_search_that_ends_without_a_valid_nonce_makes_no_block():
+    hand = Hand(mines=True, genesis=True)
+    assert hand.core.searches
+    assert not hand.happens(Searched(1, 2**64, ()))
+    assert not hand.core.searches
+    assert not hand.happens(Searched(1, 99, (mined(b"genesis").nonce,))), "it has ended"
+    hand = Hand(mines=True, genesis=True)
+    with pytest.raises(InsufficientWork):
+        hand.happens(Searched(1, 99, (lazy(b"genesis").nonce,)))
+    assert hand.tip is None
+
+
+def test_a_long_name_is_cut_to_the_size_of_a_block():
+    hand = Hand(records=stored(chain(1)), mines=True, name="x" * 5000)
+    assert hand.search.puzzle == gossip(b"x" * 4096, hand.tip.id)
+
+
+def test_a_payload_waits_for_the_genesis_and_for_earlier_payloads_and_takes_no_number():
+    hand = Hand(mines=True, genesis=True, genesis_data=b"first", name="ours")
+    for data in (b"one", b"two"):
+        assert not hand.submit(data), "the search goes on"
+        hand.mine()
+    hand.mine()
+    hand.mine()
+    texts = [fact.data for fact in hand.told(facts.BlockMined)]
+    assert texts == ["first", "one", "two", "ours 00000002"]
+
+
+def test_payloads_wait_again_only_while_their_blocks_are_not_in_the_chain():
+    common = chain(2)
+    hand = Hand(records=stored(common), mines=True, name="ours")
+    hand.mine()
+    for data in (b"one", b"two"):
+        hand.submit(data)
+        hand.mine()
+    ours = hand.tip
+    hand.hear_all(chain(5, common[0].id, b"rival"))
+    assert hand.core.statistics().payloads == 2, "neither a numbered block nor that of another"
+    assert hand.search.puzzle == gossip(b"one", hand.tip.id)
+    hand.hear_all(chain(2, ours.id))
+    assert hand.search.puzzle == gossip(b"ours 00000002", hand.tip.id)
+
+
+def test_the_bytes_of_waiting_payloads_are_limited_also_after_they_return(monkeypatch):
+    monkeypatch.setattr(miner, "PAYLOAD_BYTES_MAX", 5)
+    hand = Hand(records=stored(chain(1)), mines=True)
+    refusal = [facts.PayloadRefused("3 of 5 bytes are taken; there is no room for 4")]
+    hand.submit(b"tea")
+    assert told(hand.submit(b"milk")) == refusal
+    hand.mine()
+    hand.hear_all(chain(3))
+    assert told(hand.submit(b"milk")) == refusal
+    hand.mine()
+    assert len(hand.submit(b"coffee")) == 1, "a refusal does not disturb the search"
 
 
 def test_payloads_are_mined_in_their_order_and_come_back_from_a_lost_branch() -> None:
@@ -394,8 +554,11 @@ def test_payloads_come_from_its_own_user_and_fit() -> None:
     hand.happens(Received(1, Payload(b"from a peer, if a wire had such a word")))
     assert hand.search is None
     effects = hand.happens(Received(LOCAL, Payload(bytes(4097))))
-    assert told(effects, facts.PayloadRefused)
+    reason = "the payload has 4097 bytes, but a block has room for 4096"
+    assert told(effects) == [facts.PayloadRefused(reason)]
     assert hand.search is None
+    hand.submit(bytes(4096))
+    assert hand.search.puzzle == gossip(bytes(4096), hand.tip.id)
 
 
 def test_payloads_are_refused_when_too_many_wait(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -423,6 +586,8 @@ def test_it_can_mine_at_a_given_pace() -> None:
     hand.mine()
     assert hand.search is None
     hand.waits(4.9)
+    hand.hear(mined(b"of another", hand.tip.id))
+    hand.submit(b"urgent")
     assert hand.search is None
     hand.waits(0.2)
     assert hand.search is not None
@@ -440,6 +605,7 @@ def test_it_knows_what_the_others_sent_and_which_are_silent() -> None:
         NeighbourStatistics("host-3:5000", False, "", None),
     ]
     assert hand.core.neighbours(hand.now) == known
+    assert [hand.core.neighbours(now)[1].heard for now in (4.9, 5)] == [True, False]
     assert [each.heard for each in hand.core.neighbours(hand.now + 6)] == [True, False, False]
     assert not any(each.heard for each in hand.core.neighbours(hand.now + 60))
 
@@ -450,6 +616,7 @@ def test_it_stops_its_search_when_it_is_stopped() -> None:
     assert hand.search is not None
     assert hand.happens(Stopping()) == [Cancel(1)]
     assert hand.search is None
+    assert not hand.hear(chain(2)[1])
 
 
 # Its store.
@@ -464,6 +631,7 @@ def test_from_its_store_it_goes_on_where_it_was() -> None:
     again = Hand(records=kept(hand.effects), mines=True)
     assert again.stands_on(common[-1])
     assert len(again.core.tree) == 13
+    assert not kept(again.effects)
     (fact,) = told(again.effects, facts.Restored)
     assert fact == facts.Restored(13, 9, common[-1].id.hex())
     assert again.search is not None
@@ -473,7 +641,9 @@ def test_from_its_store_it_goes_on_where_it_was() -> None:
 def test_a_store_is_checked_like_a_stranger() -> None:
     with pytest.raises(LocalError, match="block 1 of the store"):
         Hand(records=[chain(1)[0].announcement, lazy(b"no work").announcement])
-    with pytest.raises(LocalError, match="block 0 of the store"):
+    with pytest.raises(
+        LocalError, match="block 0 of the store does not belong to this network: the first"
+    ):
         Hand(records=[chain(1)[0].announcement], genesis_hash=bytes(32))
 
 

@@ -8,7 +8,7 @@ from nonsuch.networks.gossip.propagation import REPEATED_SECONDS
 from nonsuch.networks.gossip.third_party import REMINDED_BLOCKS
 from nonsuch.networks.gossip.wire import GossipLines
 from nonsuch.node import STRANGER, Connected, Dial, Received, Send, Stopping
-from tests.networks.gossip.hand import Hand, chain, mined, sent
+from tests.networks.gossip.hand import Hand, chain, mined, sent, stored
 
 
 def to(hand: Hand, peer: int) -> list[bytes]:
@@ -148,3 +148,110 @@ def test_a_peer_that_can_be_called_runs_this_program_and_gets_everything() -> No
     hand.hear(first, peer=STRANGER)
     assert first.data in to(hand, 2)
     assert not to(hand, 1)
+
+
+@pytest.mark.parametrize("sender", [1, STRANGER])
+def test_a_miner_on_a_shorter_branch_gets_our_chain_with_pauses_between_the_blocks(sender):
+    hand, blocks = Hand(uniform=False), chain(5)
+    hand.hear_all(blocks)
+    hand.waits(1)
+    hand.hear(blocks[4], peer=2)
+    hand.hear(mined(b"late", blocks[0].id), sender)
+    hand.waits(0.5)
+    assert hand.timeline() == {1: [1], 1.003: [2], 1.006: [3], 1.014: [4]}
+    assert hand.timeline(2) == {1: [1, 1, 2, 3, 4] if sender == STRANGER else [1]}
+
+
+def test_a_miner_whose_block_is_in_our_chain_or_has_equal_work_gets_no_answer():
+    hand, blocks = Hand(uniform=False), chain(3)
+    equal = mined(b"equal", blocks[1].id)
+    hand.hear_all([*blocks, equal], peer=2)
+    hand.hear_all([blocks[1], equal])
+    assert not sent(hand.effects)
+
+
+@pytest.mark.parametrize("is_forwarded", [False, True])
+@pytest.mark.parametrize(("tip_from", "answer"), [(2, []), (3, [1, 2]), (100, [1, 2])])
+def test_the_node_of_our_kind_whose_datagram_brought_the_tip_answers_instead(
+    tip_from, answer, is_forwarded
+):
+    blocks = chain(3)
+    hand, late = Hand(3, stored(blocks[:2]), uniform=False), mined(b"late", blocks[0].id)
+    hand.happens(Connected(100, "10.0.0.9:4000", GossipLines.name))
+    hand.hear(blocks[1], peer=2)
+    hand.hear(blocks[2], tip_from)
+    if is_forwarded:
+        hand.hear(late, peer=2)
+    hand.hear(late)
+    hand.waits(0.5)
+    assert hand.heights() == answer
+
+
+def test_after_a_restart_it_answers_and_a_stop_sends_the_rest_of_the_answer():
+    blocks = chain(5)
+    hand = Hand(records=stored(blocks), uniform=False)
+    hand.hear(mined(b"late", blocks[0].id))
+    hand.happens(Stopping())
+    assert hand.timeline() == {0: [1, 2, 3, 4]}
+
+
+def test_three_unconfirmed_blocks_go_before_each_of_ours_and_more_before_every_fourth():
+    hand = Hand(uniform=False, mines=True)
+    hand.hear(chain(1)[0])
+    reminded = {4: 4, 8: 8, 12: 4, 16: 16, 20: 4, 24: 8}
+    for height in range(1, 25):
+        hand.mine()
+        hand.waits(1)
+        first = height - reminded.get(height, 3)
+        lacking = [*range(max(1, first), height + 1)]
+        assert hand.heights(1) == lacking
+        if height in reminded:
+            lacking.insert(1 if first else 0, 0)
+        assert hand.heights(2) == lacking, "a silent peer may lack the genesis too"
+
+
+def test_in_a_burst_only_ten_blocks_have_unconfirmed_ones_before_them():
+    hand = Hand(peers=1, uniform=False, mines=True)
+    hand.hear(chain(1)[0])
+    for _ in range(11):
+        hand.mine()
+    hand.waits(1)
+    assert hand.heights()[-5:] == [7, 8, 9, 10, 11]
+    assert to(hand, 1).count(b"miner 00000010") == 1
+
+
+@pytest.mark.parametrize(("peers", "heights"), [(1, [4]), (2, [0, 1, 2, 3, 4])])
+def test_a_strangers_block_shows_what_a_peer_has_only_if_there_is_no_other_peer(peers, heights):
+    hand = Hand(peers, uniform=False, mines=True)
+    hand.hear_all(chain(4), peer=STRANGER)
+    hand.mine()
+    hand.waits(1)
+    assert hand.heights() == heights
+
+
+def test_a_block_from_a_node_of_our_kind_confirms_nothing_for_third_party_miners():
+    hand, blocks = Hand(uniform=False, mines=True), chain(3)
+    hand.hear(blocks[0])
+    hand.waits(1)
+    hand.hear_all(blocks, peer=2)
+    hand.mine()
+    hand.waits(1)
+    assert hand.heights() == [1, 2, 3]
+
+
+def test_a_silent_peer_gets_the_tip_each_minute_once_no_miner_was_heard_for_ten():
+    hand = Hand(uniform=False, mines=True, echo_seconds=2e9)
+    hand.hear(chain(1)[0])
+    hand.waits(670)
+    hand.mine()
+    hand.waits(60)
+    assert hand.timeline(1) == {670: [1]}
+    assert hand.timeline(2) == {600: [0], 660: [0], 670: [1], 730: [1]}
+
+
+def test_a_later_peer_does_not_delay_the_tip_for_a_silent_one():
+    hand = Hand(peers=1, records=stored(chain(1)), uniform=False)
+    hand.waits(30)
+    hand.happens(Connected(2, "host-2:5000", "gossip"))
+    hand.waits(30)
+    assert hand.timeline(1) == hand.timeline(2) == {60: [0]}

@@ -65,6 +65,7 @@ def test_every_block_comes_back_as_it_was_sent(announcement: Announcement) -> No
     assert datagram == json.dumps(json.loads(datagram)).encode(), "keys and separators"
     assert len(datagram) <= 5670
     assert GossipBlock.of(announcement, 1).datagram_bytes == len(datagram)
+    assert GossipBlock.of(announcement, 1).size == len(announcement.data) + 40
     assert decode_record(encode_record(announcement)) == announcement
 
 
@@ -144,6 +145,40 @@ def test_white_space_other_orders_and_further_keys_do_not_matter() -> None:
 def test_what_is_no_block_is_refused_and_nothing_else_happens(datagram: bytes) -> None:
     with pytest.raises(RemoteProtocolError):
         GossipWire().feed(datagram)
+
+
+@pytest.mark.parametrize(
+    ("changes", "reason"),
+    [
+        ({"data": 5}, "the datagram is not a block: .+"),
+        ({"data": "A!AAA"}, "the data is not base64: .+"),
+        ({"data": "A" * 5464}, "the data has 4098 bytes, over 4096"),
+        ({"data": "A" * 5465}, "the data has more than 4096 bytes"),
+        ({"previous": None}, "the block does not name its parent"),
+        ({"previous": "00" * 33}, "a parent has 33 bytes, but must have 32"),
+        ({"previous": "", "previous_hash": "00" * 32}, "a parent has 0 bytes, but must have 32"),
+        ({"previous": "00 " * 32}, "a parent is not a hexadecimal number of 64 digits"),
+        ({"p_o_w": None}, "the block has no p_o_w"),
+        ({"p_o_w": ""}, "a p_o_w has 0 bytes, but must have 8"),
+        ({"p_o_w": "00" * 9}, "a p_o_w has 9 bytes, but must have 8"),
+    ],
+)
+def test_a_refusal_says_what_is_wrong(changes, reason):
+    for wire in (GossipWire(), GossipLines()):
+        with pytest.raises(RemoteProtocolError, match=f"^{reason}$"):
+            wire.feed(form(**changes) + b"\n")
+
+
+def test_a_valid_block_may_take_8192_bytes_and_no_more():
+    assert GossipWire().feed(form().ljust(8192)) == GossipWire().feed(form())
+    with pytest.raises(RemoteProtocolError, match="the datagram is too long: 8193 bytes"):
+        GossipWire().feed(form().ljust(8193))
+
+
+def test_in_the_first_steps_of_the_homework_a_block_has_no_work():
+    wire, block = GossipWire("previous", needs_work=False), Announcement(b"", ROOT, b"")
+    assert json.loads(wire.encode(block)) == {"data": "", "previous": ROOT.hex()}
+    assert wire.feed(wire.encode(block)) == [block]
 
 
 @given(st.binary(max_size=200) | st.text(max_size=100).map(str.encode))
