@@ -12,8 +12,6 @@ import time
 from collections import Counter
 from collections.abc import Callable, Sequence
 from importlib.util import find_spec
-from itertools import pairwise
-from pathlib import Path
 
 from nonsuch.live.journal import Journal
 from nonsuch.networks.bitcoin.bitcoind.block_store import POOL_JOURNAL, BlockStore
@@ -31,9 +29,6 @@ from tests.processes.test_race import NAMES, RECEIVED, Race
 from tests.processes.test_relay import SHARDS
 from tests.torture import power
 from tests.torture.report import Report
-
-STORES = ("--journal", "--store", "--data")
-"""Options whose files can lose what was not synced."""
 
 KILLS = 6
 """Kills in each round of a part."""
@@ -138,11 +133,12 @@ def _kill(running: dict[str, Process], rng: random.Random, report: Report) -> st
     name = rng.choice([*running])
     running[name].kill()
     report.count["kills"] += 1
-    for option, place in pairwise(running[name].arguments):
-        # Only on Linux do the nodes run through `power.py`, which notes what they have synced.
-        if option in STORES and rng.random() < 0.5 and sys.platform == "linux":
-            power.lose_power(Path(place))
-            report.count["power cuts"] += 1
+    store = power.store_of(running[name].arguments)
+    # Only on Linux do the nodes run through `power.py`, which notes what they have synced.
+    if store and rng.random() < 0.5 and sys.platform == "linux":
+        # The number of files varies, and must not change the later disturbances of a seed.
+        power.StoreDisk(store).lose_power(random.Random(rng.random()))
+        report.count["power cuts"] += 1
     return name
 
 
