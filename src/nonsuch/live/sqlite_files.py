@@ -30,7 +30,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
-from nonsuch.system.files import open_file, remove, replace, sync
+from nonsuch.system.files import open_file, remove, replace, sync, sync_folder
 from nonsuch.system.locks import lock_bytes
 from nonsuch.system.permissions import copy_ownership, create_private
 
@@ -282,6 +282,8 @@ def put_aside(database: Path, *endings: str, stays: bool = False) -> Path | None
     aside = free_name(database)
     move = _link_or_copy if stays else _rename_if_exists
     moved = [ending for ending in endings or _ENDINGS if move(database, aside, ending)]
+    if moved and stays:
+        sync_folder(database.parent)
     return _path_with_suffix(aside, moved[0]) if moved else None
 
 

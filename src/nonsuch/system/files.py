@@ -205,6 +205,14 @@ def sync_folder(folder: Path) -> None:
                 raise
 
 
+def ensure_folder(folder: Path) -> None:
+    """Make a folder and its missing parents, and return once the drive has stored their names."""
+    missing = [path for path in (folder, *folder.parents) if not path.exists()]
+    folder.mkdir(parents=True, exist_ok=True)
+    for path in missing:
+        sync_folder(path.parent)
+
+
 def replace(source: Path, target: Path, seconds: float | None = None) -> None:
     """Rename a file or a folder. A file that had the new name is gone in the same step."""
     if sys.platform == "win32":

@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 from typing import BinaryIO
 
-from nonsuch.system.files import open_file
+from nonsuch.system.files import open_file, sync_folder
 
 if sys.platform == "win32":
     from ctypes.wintypes import BOOL, LPCWSTR, LPVOID
@@ -60,6 +60,7 @@ def ensure_private_folder(folder: Path) -> None:
     except OSError:
         if not folder.is_dir():  # Another process may have made it meanwhile.
             raise
+    sync_folder(folder.parent)  # Or else a power cut may take the folder with its synced files.
 
 
 def copy_rights(source: Path, target: Path) -> None:

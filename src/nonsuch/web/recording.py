@@ -36,7 +36,7 @@ import msgspec
 from nonsuch import registry
 from nonsuch.errors import LocalError, as_local_error
 from nonsuch.system.durable_files import discard
-from nonsuch.system.files import sync
+from nonsuch.system.files import sync, sync_folder
 from nonsuch.system.permissions import create_private, ensure_private_folder
 from nonsuch.text.encodings import declared_encoding
 from nonsuch.web.observations import FACT_CHARACTERS_MAX, Observation
@@ -176,6 +176,7 @@ class Recorder:
         with contextlib.suppress(OSError):  # The error was reported before.
             self._write_gzip_member([])
             sync(self._file.fileno())
+            sync_folder(self.path.parent)
         with contextlib.suppress(OSError):
             self._file.close()
 

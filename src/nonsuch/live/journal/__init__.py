@@ -25,7 +25,7 @@ from nonsuch.live.journal.file import JournalChanged, JournalFile, fault_text, r
 from nonsuch.live.journal.lines import Damaged, JournalEntry, Reader, Unreadable
 from nonsuch.live.sqlite_files import free_name, put_aside, wal_path
 from nonsuch.node import Persist
-from nonsuch.system.files import remove, replace, sync_folder
+from nonsuch.system.files import remove, replace, sync, sync_folder
 from nonsuch.system.locks import NO_LOCKS, claimed, open_locked
 from nonsuch.system.permissions import ensure_private_folder
 from nonsuch.system.quoting import quote
@@ -188,7 +188,9 @@ class Journal:
                 self._warn_of_empty_journal("ended in its first line")
             file.truncate(0)
             write_new(file, owner, ())
-            sync_folder(self._real_path.parent)
+        else:
+            sync(file.fileno())  # A node may have been killed before this sync, or the next one.
+        sync_folder(self._real_path.parent)
         recorded = Reader(file).owner
         self._validate_node_kind(recorded, owner)
         return recorded

@@ -292,6 +292,7 @@ class JournalFile:
         with os.fdopen(handle, "wb", buffering=0) as file:
             try:
                 write_new(file, self._owner, entries_of(lines))
+                sync_folder(Path(name).parent)
             except OSError:
                 Path(name).unlink()
                 raise

@@ -18,7 +18,7 @@ from nonsuch.errors import LocalError, as_local_error
 from nonsuch.live.journal import Journal, JournalDamaged
 from nonsuch.live.journal.lines import has_header
 from nonsuch.node import Persist
-from nonsuch.system.files import read_at, sync, write_at
+from nonsuch.system.files import ensure_folder, read_at, sync, write_at
 from nonsuch.system.locks import try_lock_file
 
 POOL_JOURNAL = "pool.journal"
@@ -62,7 +62,7 @@ class BlockStore:
         self._journal: Journal | None = None
         self._count = 0
         with as_local_error(f"cannot keep a chain in {folder}"):
-            folder.mkdir(parents=True, exist_ok=True)
+            ensure_folder(folder)
             lock = try_lock_file(folder / LOCK)
         if lock is None:
             raise LocalError(f"another node uses the chain in {folder}: stop it, or name another")
