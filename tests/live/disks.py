@@ -1,4 +1,4 @@
-"""Private files, and a disk that gets full.
+"""Private files, a disk that gets full, and the texts of errors about files.
 
 The disk is as POSIX describes it: `write` takes what fits, and the next one fails.
 """
@@ -6,8 +6,10 @@ The disk is as POSIX describes it: `write` takes what fits, and the next one fai
 import errno
 import io
 import os
+import re
 import sys
 
+from nonsuch.system.quoting import quote
 from tests.windows.model_files import access_list
 
 IS_ROOT = sys.platform != "win32" and os.geteuid() == 0
@@ -66,3 +68,21 @@ def create_with_room(room):
         return io.BufferedWriter(FullDisk(path.open("xb", buffering=0), room))
 
     return create
+
+
+def exactly(text):
+    """A pattern for this whole message."""
+    return f"^{re.escape(text)}$"
+
+
+def restore_advice(journal):
+    return f"restore a copy (nonsuch journal restore COPY {quote(str(journal))})"
+
+
+def mend_advice(journal):
+    mend = f"nonsuch journal mend {quote(str(journal))}"
+    return f"{restore_advice(journal)}, or keep the commits before the damage ({mend})"
+
+
+def move_advice(journal):
+    return f"{restore_advice(journal)}, or move it away to start with an empty one"

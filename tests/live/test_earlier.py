@@ -19,6 +19,7 @@ from nonsuch.live.journal.backups import back_up, mend, restore
 from nonsuch.live.sqlite_files import wal_path
 from nonsuch.networks.pool.records import Life, decode_record, encode_record
 from nonsuch.node import Persist
+from tests.live.disks import exactly, mend_advice
 
 DATA = Path(__file__).parent.parent / "data" / "journals"
 
@@ -67,7 +68,10 @@ def expected(old, tmp_path):
 def test_it_is_converted_once_and_the_old_one_stays(old, expected, caplog):
     assert contents(old) == expected
     kept = old.with_name(f"{old.name}.old-1")
-    assert f"earlier releases can open the copy {kept.name}" in caplog.text
+    assert caplog.messages == [
+        f"the journal {old} was converted to this release's format; earlier releases can open the"
+        f" copy {kept.name} beside it"
+    ]
     assert old.read_text(encoding="utf-8").startswith('nonsuch journal 3 "pool" ')
     assert "base64" not in old.read_text(encoding="utf-8")
     assert sorted(old.parent.iterdir()) == [old, kept]
@@ -110,9 +114,22 @@ def test_a_node_that_does_not_understand_it_leaves_it(old):
         raise ValueError("not mine")
 
     before = {each: each.read_bytes() for each in old.parent.iterdir()}
-    with pytest.raises(LocalError, match="not mine, or it is not the journal of a"):
+    with pytest.raises(
+        LocalError, match="in record 1: not mine, or it is not the journal of a pool;"
+    ):
         Journal(old, encode_record, refuse, "pool")
     assert {each: each.read_bytes() for each in old.parent.iterdir()} == before
+
+
+@pytest.mark.parametrize("old", ["pool-2.journal"], indirect=True)
+def test_it_stays_the_journal_of_its_kind_of_node(old):
+    before = old.read_bytes()
+    with pytest.raises(LocalError, match="is the journal of a pool, and this node is a peer"):
+        opened(old, "peer")
+    assert old.read_bytes() == before
+    journal = opened(old, "")
+    journal.close()
+    assert journal.owner == "pool"
 
 
 def changed_at(place):
@@ -152,7 +169,8 @@ def test_a_damaged_log_is_refused_and_can_be_mended(old, expected, harm):
     log = bytearray(wal_path(old).read_bytes())
     harm(log)
     wal_path(old).write_bytes(log)
-    with pytest.raises(JournalDamaged, match=r"log beside it has changed.*journal mend"):
+    why = f"cannot use the journal {old}: the log beside it has changed, and later commits are lost"
+    with pytest.raises(JournalDamaged, match=exactly(f"{why}; {mend_advice(old)}")):
         opened(old)
     mended, aside = mend(old)
     assert wal_path(aside).read_bytes() == log

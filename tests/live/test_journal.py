@@ -1,10 +1,14 @@
 """The journal keeps what it said it kept, in order, through anything short of a broken disk."""
 
+import errno
+import io
+import os
 import re
 import sqlite3
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from pathlib import Path
 from zlib import crc32
 
@@ -14,10 +18,12 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from nonsuch.errors import LocalError
-from nonsuch.live.journal import Journal
-from nonsuch.live.journal.lines import FORMAT, header_line
+from nonsuch.live.journal import Journal, JournalWithoutLocks
+from nonsuch.live.journal import file as journalfile
+from nonsuch.live.journal.lines import FORMAT, JournalEntry, header_line
 from nonsuch.node import Persist
-from tests.live.disks import IS_ROOT, FullDisk
+from nonsuch.system.locks import NO_LOCKS
+from tests.live.disks import IS_ROOT, FullDisk, exactly, move_advice, on_sync
 
 
 def decode(body: bytes) -> object:
@@ -52,8 +58,10 @@ def journal(path: Path) -> Iterator[Journal]:
 # Order.
 
 
-def test_a_new_journal_is_empty(journal: Journal) -> None:
+def test_a_new_journal_is_empty(journal: Journal, caplog) -> None:
+    assert journal.was_cut is False
     assert journal.read() == ()
+    assert (journal.was_cut, journal.owner, caplog.get_records("setup")) == (False, "", [])
 
 
 def test_records_come_back_in_the_order_they_were_persisted(journal: Journal, path: Path) -> None:
@@ -160,6 +168,8 @@ def test_a_closed_journal_says_that_it_cannot_write(path: Path) -> None:
     journal.close()
     with pytest.raises(LocalError, match="cannot write the journal"):
         journal.commit([Persist("a", 1)])
+    with pytest.raises(LocalError, match=r"cannot read the journal .*closed file"):
+        journal.read()
     journal.close()
 
 
@@ -210,8 +220,7 @@ def test_what_was_committed_is_there_after_a_kill(path: Path, commits: int) -> N
 
 
 def test_a_second_opener_is_refused(journal: Journal, path: Path) -> None:
-    with pytest.raises(LocalError, match="another process uses it"):
-        opened(path)
+    assert refused(path) == "another process uses it; stop that one, or name another file"
     journal.commit([Persist("a", 1)])
     assert journal.read() == (1,)
 
@@ -240,8 +249,10 @@ def test_after_a_close_the_next_may_open(path: Path) -> None:
 def refused(path: Path) -> str:
     with pytest.raises(LocalError) as refusal:
         opened(path)
-    assert str(path) in str(refusal.value)
-    return str(refusal.value)
+    assert not isinstance(refusal.value, JournalWithoutLocks)
+    beginning, _, why = str(refusal.value).partition(f" {path}: ")
+    assert beginning == "cannot use the journal"
+    return why
 
 
 def test_a_database_of_another_program_is_refused_and_left_alone(path: Path) -> None:
@@ -259,7 +270,7 @@ def test_a_database_of_another_program_is_refused_and_left_alone(path: Path) -> 
 def test_a_journal_of_a_later_version_is_refused(path: Path) -> None:
     text = f'nonsuch journal {FORMAT + 1} "pool" '.encode()
     path.write_bytes(b"%s%08x\nand more\n" % (text, crc32(text)))
-    assert "a newer nonsuch made it" in refused(path)
+    assert refused(path) == "a newer nonsuch made it: update this one"
 
 
 def test_a_journal_is_text_that_people_can_read(path: Path) -> None:
@@ -280,7 +291,7 @@ def test_a_journal_is_text_that_people_can_read(path: Path) -> None:
 def test_a_file_of_garbage_is_refused_and_left_alone(path: Path, size: int) -> None:
     garbage = (b"this is no journal " * 300)[:size]
     path.write_bytes(garbage)
-    assert "it is not a journal; restore a copy" in refused(path)
+    assert refused(path) == f"it is not a journal; {move_advice(path)}"
     assert path.read_bytes() == garbage
 
 
@@ -297,7 +308,76 @@ def test_a_journal_whose_making_was_cut_short_opens(path: Path) -> None:
 
 
 def test_a_folder_is_no_journal(tmp_path: Path) -> None:
-    assert refused(tmp_path).endswith("it is a folder")
+    assert refused(tmp_path) == "it is a folder"
+
+
+@pytest.mark.posix
+def test_a_pipe_is_no_journal(path):
+    os.mkfifo(path)
+    assert refused(path) == "it is not a regular file"
+
+
+def test_a_journal_whose_first_line_has_changed_is_refused(path):
+    path.write_bytes(header_line("pool")[0].replace(b"pool", b"peer"))
+    assert refused(path) == f"line 1 has changed; {move_advice(path)}"
+
+
+def failing(*details):
+    def fail(*_arguments):
+        raise OSError(*details)
+
+    return fail
+
+
+@pytest.mark.posix
+def test_a_drive_without_locks_is_refused(path, monkeypatch):
+    monkeypatch.setattr("fcntl.flock", failing(errno.ENOLCK, "No locks available"))
+    with pytest.raises(JournalWithoutLocks, match=re.escape(f"{path}: {NO_LOCKS}")):
+        opened(path)
+
+
+@pytest.mark.parametrize(
+    ("details", "why"),
+    [
+        ((errno.EDQUOT, "Quota exceeded"), "the disk is full"),
+        ((errno.EIO, "I/O error"), "I/O error"),
+        ((errno.EIO, "I/O error", "drive"), "drive: I/O error"),
+        (("no number",), "no number"),
+    ],
+)
+def test_a_commit_whose_sync_fails_leaves_nothing(journal, path, monkeypatch, details, why):
+    journal.commit([Persist("a", 1)])
+    before = path.read_bytes()
+    with monkeypatch.context() as patched:
+        on_sync(patched, failing(*details))
+        with pytest.raises(LocalError, match=exactly(f"cannot write the journal {path}: {why}")):
+            journal.commit([Persist("a", 2)])
+    assert path.read_bytes() == before
+    journal.commit([Persist("a", 3)])
+    assert journal.read() == (1, 3)
+
+
+def test_a_system_that_takes_a_few_bytes_at_once_gets_all_entries(path, monkeypatch):
+    class Slow(io.FileIO):
+        def write(self, data):
+            return super().write(data[:7])
+
+    monkeypatch.setattr(journalfile, "ENTRIES_AT_ONCE", 2)
+    entries = [JournalEntry(b'"a"', msgspec.msgpack.encode(number)) for number in range(5)]
+    with Slow(path, "w") as file:
+        journalfile.write_new(file, "", entries)
+    assert contents(path) == [0, 1, 2, 3, 4]
+    assert bytes(line[8] for line in path.read_bytes().splitlines()[1:]) == b",.,.."
+
+
+@pytest.mark.parametrize("edit", [b"", b"\n"])
+def test_a_commit_does_not_read_the_journal_again(path, monkeypatch, edit):
+    path.write_bytes(header_line("")[0] + edit)
+    with closing(opened(path)) as journal:
+        journal.commit([Persist("a", 1)])
+        monkeypatch.delattr(journalfile, "Reader")
+        journal.commit([Persist("a", 2)])
+        journal.check()
 
 
 def test_a_write_that_fails_in_the_middle_leaves_no_torn_line(path: Path) -> None:
@@ -338,6 +418,21 @@ def test_a_damaged_record_is_refused_with_its_place(
     damage(path)
     with pytest.raises(LocalError, match=f"{path.name} is damaged in line 5: .*move it away"):
         contents(path)
+
+
+@pytest.mark.parametrize(
+    ("owner", "doubt"), [("", ""), ("pool", ", or it is not the journal of a pool")]
+)
+def test_the_line_of_an_invalid_record_is_counted_as_in_an_editor(path, owner, doubt):
+    with closing(Journal(path, str.encode, int, owner)) as journal:
+        journal.commit([Persist("a", "1"), Persist("a", "2", replaces=True)])
+        journal.commit([Persist("a", "3"), Persist("a", "x"), Persist("a", "5")])
+    path.write_bytes(path.read_bytes().replace(b"\t2\n", b"\t2\n\n\n"))
+    with closing(Journal(path, str.encode, int)) as journal, pytest.raises(LocalError) as refusal:
+        journal.read()
+    why = f"the journal {path} is damaged in line 7: invalid literal for int() with base 10: b'x'"
+    assert refusal.value.why == why + doubt
+    assert str(refusal.value) == f"{why}{doubt}; {move_advice(path)}"
 
 
 # Where it stands.

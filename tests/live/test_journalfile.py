@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import tempfile
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -18,7 +19,8 @@ from nonsuch.live.journal import file as journalfile
 from nonsuch.live.journal.backups import back_up, mend
 from nonsuch.live.journal.file import JournalChanged
 from nonsuch.node import Persist
-from tests.live.disks import on_sync
+from nonsuch.system.locks import open_locked
+from tests.live.disks import exactly, on_sync
 
 
 def opened(path):
@@ -99,9 +101,58 @@ def test_the_node_says_what_it_has_done(journal, path, tmp_path, caplog):
     shell("mv backup data/journal", tmp_path)
     journal.check()
     journal.check()
-    deleted, replaced = caplog.messages
-    assert f"the journal {path} was moved, deleted or emptied while this node ran" in deleted
-    assert "has renamed the other file to journal.old-1" in replaced
+    assert caplog.messages == [
+        f"the journal {path} was {what} while this node ran. The node has written all its records"
+        f" there again{more}. To move or restore a journal, first stop its node"
+        for what, more in [
+            ("moved, deleted or emptied", ""),
+            ("replaced", ", and has renamed the other file to journal.old-1"),
+        ]
+    ]
+
+
+@pytest.mark.posix
+def test_a_database_at_the_path_is_renamed_with_its_log(journal, path):
+    path.unlink()
+    path.write_text("database")
+    path.with_name("journal-wal").write_text("log")
+    journal.check()
+    others = {file.name: file.read_text() for file in path.parent.iterdir() if file != path}
+    assert others == {"journal.old-1": "database", "journal.old-1-wal": "log"}
+
+
+@pytest.mark.posix
+def test_a_node_waits_for_a_program_that_locks_the_path_for_a_moment(journal, path, monkeypatch):
+    path.unlink()
+    pauses = []
+    with open_locked(path) as other:
+        clock = SimpleNamespace(sleep=lambda seconds: pauses.append(seconds) or other.close())
+        monkeypatch.setattr(journalfile, "time", clock)
+        journal.close()
+    assert (contents(path), pauses) == ("ä b c", [journalfile.RESTORE_PAUSE_SECONDS])
+
+
+@pytest.mark.posix
+def test_a_node_goes_on_if_writing_its_journal_again_takes_long(journal, path, monkeypatch):
+    monkeypatch.setattr(journalfile, "RESTORE_SECONDS", 0.0)
+    path.unlink()
+    journal.close()
+    assert contents(path) == "ä b c"
+
+
+@pytest.mark.parametrize("step", ["check", "close"])
+@pytest.mark.posix
+def test_a_drive_that_fails_during_a_check_is_reported(journal, path, monkeypatch, step):
+    def fail(_file):
+        raise OSError(errno.EIO, "I/O error")
+
+    path.unlink()
+    with monkeypatch.context() as patched:
+        patched.setattr(journalfile, "Reader", fail)
+        with pytest.raises(
+            LocalError, match=exactly(f"cannot write the journal {path}: I/O error")
+        ):
+            getattr(journal, step)()
 
 
 @pytest.mark.posix
@@ -155,7 +206,7 @@ def test_a_file_that_is_replaced_during_a_commit_gets_that_commit(journal, path,
 
 @pytest.mark.posix
 def test_a_file_that_comes_while_the_journal_is_shortened_stays(
-    path, tmp_path, at_sync, monkeypatch
+    path, tmp_path, at_sync, monkeypatch, caplog
 ):
     monkeypatch.setattr(journalfile, "REWRITE_BYTES_MIN", 100)
     with contextlib.closing(opened(path)) as journal:
@@ -163,18 +214,26 @@ def test_a_file_that_comes_while_the_journal_is_shortened_stays(
         journal.commit([Persist("subject", f"{n}", replaces=True) for n in range(20)])
     assert contents(path) == "19"
     assert path.with_name("journal.old-1").read_text() == "notes\n"
+    assert f"cannot rewrite the journal {path}: another program is changing it" in caplog.messages
 
 
 # The node must stop.
 
 
-def saved_by(journal):
+def saved_by(journal, why):
     """What is in the copy that a node names when it stops."""
     with pytest.raises(JournalChanged, match="has changed while this node ran") as stop:
         commit(journal, "never acknowledged")
     with pytest.raises(JournalChanged, match=re.escape(str(stop.value))):
         journal.close()
-    return contents(Path(re.search("All its records are in (.*): restore", str(stop.value))[1]))
+    folder = journal.path.parent if journal.path.parent.is_dir() else Path(tempfile.gettempdir())
+    (copy,) = folder.glob("journal.saved-*")
+    assert str(stop.value) == (
+        f"the journal {journal.path} has changed while this node ran: it was moved, deleted or"
+        f" replaced, and cannot be written there again ({why}). All its records are in {copy}:"
+        " restore that copy"
+    )
+    return contents(copy)
 
 
 @pytest.mark.posix
@@ -183,7 +242,7 @@ def test_a_node_whose_path_a_second_one_has_taken_saves_its_records(journal, pat
     path.unlink()
     with contextlib.closing(opened(path)) as second:
         commit(second, "x")
-        assert saved_by(journal) == "ä b c"
+        assert saved_by(journal, "another process uses that path now") == "ä b c"
         commit(second, "y")
     assert contents(path) == "x y"
 
@@ -200,7 +259,11 @@ def test_a_node_whose_path_a_second_one_has_taken_saves_its_records(journal, pat
 def test_a_node_that_cannot_use_its_path_saves_its_records(journal, tmp_path, monkeypatch, command):
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     shell(command, tmp_path)
-    assert saved_by(journal) == "ä b c"
+    folder = journal.path.parent
+    why = (
+        "there is no regular file at that path" if folder.is_dir() else f"{folder}: Not a directory"
+    )
+    assert saved_by(journal, why) == "ä b c"
 
 
 @pytest.mark.posix
@@ -212,6 +275,7 @@ def test_a_node_without_room_for_a_copy_says_so(journal, path, monkeypatch):
     path.unlink()
     with pytest.raises(JournalChanged, match=r"\(the disk is full\)\. No copy can be written"):
         journal.check()
+    assert not [*path.parent.glob("journal.saved-*")]
 
 
 @pytest.mark.posix
@@ -221,8 +285,10 @@ def test_a_tool_that_replaces_the_journal_again_and_again_does_not_fill_the_disk
     monkeypatch.setattr(journalfile, "PUT_ASIDE_MAX", 3)
     for _ in range(4):
         journal.check()
+        journal.path.unlink()  # This leaves no file to rename, so it does not count.
+        journal.check()
         shell("cp backup new && mv new data/journal", tmp_path)
-    assert saved_by(journal) == "ä b c"
+    assert saved_by(journal, "that has happened more than 3 times") == "ä b c"
     assert len([*tmp_path.glob("data/journal.old-*")]) == 3
 
 
@@ -239,8 +305,13 @@ def test_a_tool_that_replaces_the_journal_again_and_again_does_not_fill_the_disk
 def test_a_node_stops_if_a_program_writes_into_its_file(journal, path, tmp_path, command):
     shell(command, tmp_path)
     theirs = path.read_bytes()
+    text = (
+        f"the journal {path} has changed while this node ran: another program has written into it,"
+        " so records may be missing. Start the node again to continue from what the file has now,"
+        " or first restore a copy"
+    )
     for step in (lambda: commit(journal, "d"), journal.check, journal.close):
-        with pytest.raises(JournalChanged, match="another program has written into it"):
+        with pytest.raises(JournalChanged, match=exactly(text)):
             step()
     assert path.read_bytes() == theirs
 
@@ -261,6 +332,17 @@ def test_a_commit_that_cp_meets_is_not_acknowledged(
     with pytest.raises(JournalChanged):
         commit(journal, "d")
     assert contents(Path(shutil.copy(path, tmp_path / "left"))) == "ä"
+
+
+@pytest.mark.posix
+def test_a_commit_that_meets_an_appending_program_is_not_acknowledged(journal, path, monkeypatch):
+    def meet(*arguments, real=journalfile.commit_lines):
+        path.write_bytes(path.read_bytes() + b"notes\n" * 20)
+        return real(*arguments)
+
+    monkeypatch.setattr(journalfile, "commit_lines", meet)
+    with pytest.raises(JournalChanged):
+        commit(journal, "d")
 
 
 @pytest.mark.parametrize(

@@ -15,8 +15,11 @@ import sys
 import tempfile
 import threading
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, nullcontext
+from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
+from zlib import crc32
 
 import pytest
 from hypothesis import HealthCheck, given, settings
@@ -29,8 +32,8 @@ from nonsuch.networks.race.ledgers.json_file import JsonLedger
 from nonsuch.networks.race.ledgers.ledger_file import LedgerDamaged, LedgerFile
 from nonsuch.networks.race.ledgers.sqlite_file import SqliteLedger
 from nonsuch.system.files import retry_while_in_use
-from nonsuch.system.locks import try_lock
-from tests.live.disks import IS_ROOT
+from nonsuch.system.locks import NO_LOCKS, holder_lookup_tool, try_lock
+from tests.live.disks import IS_ROOT, exactly, is_private, no_room, on_sync
 
 KINDS: dict[str, Callable[[Path], LedgerFile]] = {"json": JsonLedger, "sqlite": SqliteLedger}
 
@@ -96,6 +99,17 @@ def dumped(entries: list[Entry]) -> bytes:
     return text.getvalue().encode()
 
 
+def damaged(path, why):
+    advice = "restore a copy, repair it or move it away (nothing was changed)"
+    return pytest.raises(
+        LedgerDamaged, match=exactly(f"the ledger {path} is damaged: {why}; {advice}")
+    )
+
+
+def unusable(path, why):
+    return pytest.raises(LocalError, match=exactly(f"cannot use the ledger {path}: {why}"))
+
+
 # One process.
 
 
@@ -126,7 +140,10 @@ def test_a_ledger_that_was_emptied_is_told(path: Path, caplog: pytest.LogCapture
     assert not caplog.text
     path.write_bytes(b"")
     assert ledger.read() == []
-    assert f"{path} is an empty file, so the next entry is its first" in caplog.text
+    assert caplog.messages == [
+        f"the ledger {path} is an empty file, so the next entry is its first. If it had entries,"
+        " stop the nodes and restore a copy"
+    ]
 
 
 def test_entries_come_back_in_their_order(opened: Opener, path: Path) -> None:
@@ -191,8 +208,11 @@ def test_what_json_cannot_say_is_refused_and_the_ledger_goes_on(
     opened: Opener, path: Path, entry: Entry
 ) -> None:
     ledger = opened(path)
+    why = (
+        "Out of range float|Object of type|in the object that|nested too deeply$|Exceeds the limit"
+    )
     with ledger.locked() as entries:
-        with pytest.raises(LocalError, match="this cannot be an entry of a ledger"):
+        with pytest.raises(LocalError, match=f"^this cannot be an entry of a ledger: ({why})"):
             entries.append(entry)
         entries.append({"good": True})
     assert ledger.read() == [{"good": True}]
@@ -288,7 +308,8 @@ def test_a_ledger_that_is_moved_during_an_append_stays_as_it_was(
             path.rename(old)
             entries.append({"number": 1})
 
-    with pytest.raises(LocalError, match="nothing was written"):
+    why = "was moved or changed by a program that does not lock it; nothing was written"
+    with pytest.raises(LocalError, match=exactly(f"the ledger {path} {why}")):
         move()
     assert opened(old).read() == [{"number": 0}]
     append(ledger, {"number": 2})
@@ -331,16 +352,76 @@ def test_a_process_that_waits_too_long_for_a_lock_is_told_how_to_find_its_holder
     monkeypatch.setattr(ledger_file, "LOCK_SECONDS", 0.05)
     ours, theirs = opened(path), opened(path)
     append(theirs, {"number": 0})
+    lock, beside = path, ""
+    if opened.kind == "json":
+        lock, beside = path.with_name(".ledger.lock"), ", which holds .ledger.lock beside it"
+    text = (
+        f"the ledger {path} has been locked for 0.05 s by another process{beside}; end that process"
+        f" ({holder_lookup_tool(lock)} finds it)"
+    )
     with ours.locked() as entries:
-        with pytest.raises(
-            LocalError,
-            match=r"has been locked for 0\.05 s by another process.*(fuser|Resource Monitor)",
-        ):
+        with pytest.raises(LocalError, match=exactly(text)):
             append(theirs, {"number": 1})
         assert theirs.read() == [{"number": 0}], "to read is to wait for nobody"
         entries.append({"number": 2})
     append(theirs, {"number": 3})
     assert [each["number"] for each in ours.read()] == [0, 2, 3]
+
+
+def test_on_a_drive_without_locks_no_process_is_blamed(database, path, monkeypatch):
+    """There SQLite says that the file is locked."""
+    monkeypatch.setattr(ledger_file, "has_locks", lambda file: file != path)
+    with database(path).locked():
+        monkeypatch.setattr(ledger_file, "LOCK_SECONDS", 0.0)
+        with unusable(path, NO_LOCKS):
+            append(database(path), {})
+
+
+def test_a_database_that_another_program_is_writing_counts_as_changed(database, path):
+    append(ledger := database(path), {})
+    with closing(sqlite3.connect(path, isolation_level=None)) as other:
+        other.execute("BEGIN EXCLUSIVE")
+        assert ledger.changed()
+    assert not ledger.changed()
+    ledger.close()
+    assert ledger.changed()
+    assert ledger.read() == [{}]
+
+
+def test_only_the_entries_of_others_are_parsed_and_only_once(opened, path):
+    ours, theirs = opened(path), opened(path)
+    append(ours, {"number": 0}, {"ballast": "x" * 9_000})
+    first = ours.read()[0]
+    append(theirs, {"number": 2})
+    ours.read().clear()
+    append(ours, {"number": 3})
+    assert ours.read()[0] is first
+    assert ours.read()[2:] == [{"number": 2}, {"number": 3}]
+
+
+def test_a_posted_claim_counts_for_ten_seconds_on_any_clock(tmp_path, monkeypatch):
+    ledger = JsonLedger(tmp_path / "ledger[1]")
+    monkeypatch.setattr(ledger_file, "time", SimpleNamespace(time=lambda: 10**9))
+    claims = {age: ledger.post(b"%d" % age) for age in (-11, -10, 0, 10, 11)}
+    for age, claim in claims.items():
+        assert re.fullmatch(r"\.ledger\[1\]\.claim-[0-9a-f]{16}", claim.name)
+        assert is_private(claim)
+        os.utime(claim, (10**9 - age, 10**9 - age))
+    assert not [*JsonLedger(tmp_path / "ledger").posted()]
+    assert sorted(map(int, ledger.posted())) == [-10, 0, 10]
+    assert [age for age, claim in claims.items() if claim.exists()] == [-10, 0, 10]
+
+
+def test_a_foreign_or_unreadable_claim_hides_no_other(path, monkeypatch):
+    ledger = JsonLedger(path)
+    for _ in range(3):
+        ledger.post(b"claim")
+    answers = iter([lambda _: False, no_room, lambda _: True])
+    monkeypatch.setattr(ledger_file, "is_ours", lambda claim: next(answers)(claim))
+    monkeypatch.setattr(ledger_file, "POSTED_SECONDS_MAX", 1_000)
+    monkeypatch.setattr(ledger_file, "create_private", no_room)
+    assert not ledger.post(b"on a full disk").exists()
+    assert [*ledger.posted()] == [b"claim"]
 
 
 def test_waiting_for_a_lock_can_be_interrupted(
@@ -682,6 +763,147 @@ def test_a_ledger_that_stays_empty_begins_anew(opened, path, monkeypatch, caplog
     assert caplog.text.count("is an empty file, so the next entry is its first") == 1
 
 
+@pytest.mark.usefixtures("movable")
+def test_only_a_ledger_that_had_entries_is_waited_for_and_for_two_seconds(
+    opened, path, monkeypatch
+):
+    def append_at(seconds):
+        monkeypatch.setattr(ledger_file, "monotonic", lambda: seconds)
+        append(ledger, {"at": seconds})
+
+    path.touch()
+    ledger = opened(path)
+    ledger.interrupt()  # So each wait is an error.
+    append_at(0)
+    path.write_bytes(b"")
+    for seconds in (10, 11.9):
+        with pytest.raises(LocalError, match="waiting for it was interrupted"):
+            append_at(seconds)
+    append_at(12)
+    assert ledger.read() == [{"at": 12}]
+    path.unlink()
+    assert ledger.changed()
+    path.touch()
+    append_at(0)
+
+
+def test_a_copy_that_comes_while_a_ledger_is_parsed_is_read_too(path, monkeypatch):
+    def meet(text):
+        monkeypatch.undo()
+        path.write_bytes(b"[{}, {}]")
+        return json_file.parse_entries(text)
+
+    path.write_bytes(b"[{}]")
+    monkeypatch.setattr(json_file, "parse_entries", meet)
+    with JsonLedger(path).locked() as entries:
+        assert len(entries) == 2
+
+
+def test_a_copy_that_comes_while_the_new_file_is_synced_is_not_overwritten(path, monkeypatch):
+    on_sync(monkeypatch, lambda _: path.write_bytes(b"[{}]"))
+    with pytest.raises(LocalError, match="nothing was written"):
+        append(JsonLedger(path), {"ours": 1})
+    assert path.read_bytes() == b"[{}]"
+
+
+def test_a_full_disk_leaves_the_ledger_as_it_was_and_no_draft(path, monkeypatch):
+    append(ledger := JsonLedger(path), {"number": 0})
+    on_sync(monkeypatch, no_room)
+    with unusable(path, "no space left on device"):
+        append(ledger, {"number": 1})
+    assert ledger.read() == [{"number": 0}]
+    assert {file.name for file in path.parent.iterdir()} == {"ledger", ".ledger.lock"}
+
+
+@pytest.mark.parametrize("is_usual", [True, False], ids=["on FAT", "elsewhere"])
+def test_a_new_file_number_after_the_rename_is_usual_only_on_fat(path, monkeypatch, is_usual):
+    def renumber(folder):
+        Path(shutil.copy2(path, folder / "copy")).replace(path)
+
+    monkeypatch.setattr(json_file.files, "RENAMING_KEEPS_NUMBER", not is_usual)
+    monkeypatch.setattr(json_file, "sync_folder", renumber)
+    with nullcontext() if is_usual else pytest.raises(LocalError, match="does not count yet"):
+        append(JsonLedger(path), {})
+    monkeypatch.setattr(json_file, "sync_folder", lambda _: path.unlink())
+    with pytest.raises(LocalError, match="does not count yet"):
+        append(JsonLedger(path), {})
+
+
+def after_statement(monkeypatch, beginning, act):
+    """Have another program act once, after SQLite has run such a statement."""
+    acts = [act]
+
+    class Watched(sqlite3.Connection):
+        def execute(self, statement, *values):
+            cursor = super().execute(statement, *values)
+            if acts and statement.upper().startswith(beginning):
+                acts.pop()()
+            return cursor
+
+    monkeypatch.setattr(sqlite3, "connect", partial(sqlite3.connect, factory=Watched))
+
+
+def execute(path, statement):
+    with closing(sqlite3.connect(path, isolation_level=None)) as database:
+        return database.execute(statement).fetchall()
+
+
+AFTER_COMMIT = {
+    "deleted": Path.unlink,
+    "replaced": lambda path: Path(shutil.copy(path, f"{path}.new")).replace(path),
+    "emptied": lambda path: path.write_bytes(b""),
+    "longer": lambda path: path.write_bytes(path.read_bytes() + bytes(4096)),
+    "no first entry": lambda path: execute(path, "DELETE FROM entries WHERE rowid = 1"),
+    "no last entry": lambda path: execute(path, "DELETE FROM entries WHERE rowid = 2"),
+    "another first entry": lambda path: execute(
+        path, "REPLACE INTO entries VALUES (1, '{}', NULL)"
+    ),
+}
+
+
+@pytest.mark.parametrize("change", AFTER_COMMIT.values(), ids=AFTER_COMMIT)
+@pytest.mark.posix
+def test_entries_do_not_count_if_the_database_changes_right_after_their_commit(
+    database, path, monkeypatch, change
+):
+    after_statement(monkeypatch, "COMMIT", lambda: change(path))
+    ledger = database(path)
+    with pytest.raises(LocalError, match="does not count yet"):
+        append(ledger, {"number": 1}, {"ballast": "x" * 9_000})
+    assert ledger.changed()
+
+
+@pytest.mark.posix
+def test_a_database_that_is_moved_just_before_the_commit_gets_no_entry(database, path, monkeypatch):
+    append(database(path), {"number": 0})
+    after_statement(monkeypatch, "INSERT", lambda: path.rename(path.with_name("old")))
+    with pytest.raises(LocalError, match="nothing was written"):
+        append(database(path), {"number": 1})
+    assert database(path.with_name("old")).read() == [{"number": 0}]
+
+
+@pytest.mark.parametrize(("length", "is_compared"), [(4096, True), (4097, False)])
+def test_the_last_eight_kilobytes_of_known_entries_are_compared(
+    database, path, length, is_compared
+):
+    """Comparing all would make each append as slow as the ledger is long."""
+    ledger = database(path)
+    append(ledger, {"a": 1}, *({"a": "x" * (size - len('{"a": ""}'))} for size in (4096, length)))
+    execute(path, "REPLACE INTO entries VALUES (1, '{}', NULL)")
+    assert ledger.read()[0] == ({} if is_compared else {"a": 1})
+
+
+@pytest.mark.posix
+def test_another_database_with_the_same_last_entries_is_read_whole(database, path):
+    ledger, other = database(path), database(path.with_name("other"))
+    append(ledger, {"a": 1}, {"ballast": "x" * 9_000})
+    append(other, {"a": 2}, {"ballast": "x" * 9_000})
+    other.path.replace(path)
+    assert ledger.read()[0] == {"a": 2}
+    path.write_bytes(b"")
+    assert ledger.read() == []
+
+
 def test_a_copy_that_comes_while_the_ledger_is_locked_stays_whole(opened, path):
     copy, ledger = path.with_name("copy"), opened(path)
     theirs = filled(opened(copy), "theirs", 50)
@@ -701,9 +923,14 @@ def test_a_copy_that_comes_while_the_ledger_is_locked_stays_whole(opened, path):
 def test_a_copy_that_comes_while_a_folder_is_synced_is_not_overwritten(path, monkeypatch):
     copy, ledger = path.with_name("copy"), JsonLedger(path)
     theirs = filled(JsonLedger(copy), "theirs", 5)
+    text = (
+        f"another program has moved or changed the ledger {path} while an entry was written, so"
+        " that entry does not count yet. To restore a copy while nodes run, put it beside the"
+        " ledger and rename it with `mv` or `move`"
+    )
     with monkeypatch.context() as patched:
         patched.setattr(json_file, "sync_folder", lambda _: shutil.copyfile(copy, path))
-        with pytest.raises(LocalError, match="does not count yet"):
+        with pytest.raises(LocalError, match=exactly(text)):
             append(ledger, {"last": False})
     append(ledger, {"last": True})
     assert ledger.read() == [*theirs, {"last": True}]
@@ -748,7 +975,11 @@ def test_a_link_that_an_editor_has_replaced_by_a_file_stops_the_ledger(opened, p
     append(ledger, {"number": 0})
     link.unlink()
     shutil.copyfile(path, link)
-    with pytest.raises(LocalError, match=f"{link} no longer leads to the ledger"):
+    text = (
+        f"{link} no longer leads to the ledger {path}, and nothing was written; make the link"
+        " again, or start the nodes again"
+    )
+    with pytest.raises(LocalError, match=exactly(text)):
         append(ledger, {"number": 1})
 
 
@@ -851,11 +1082,32 @@ def test_the_mode_of_the_file_is_kept(path: Path, mode: int) -> None:
     assert stat.S_IMODE(path.stat().st_mode) == mode
 
 
+def test_a_new_ledger_has_the_usual_mode(path):
+    append(JsonLedger(path), {})
+    path.with_name("usual").touch()
+    assert path.stat().st_mode == path.with_name("usual").stat().st_mode
+
+
+def test_a_database_has_the_released_format(database, path, caplog):
+    append(database(path), {"a": 1})
+    checksum = crc32(b'nonsuch ledger 1 entry 1 {"a": 1}')
+    assert execute(path, "SELECT sequence, body, checksum FROM entries") == [
+        (1, b'{"a": 1}', checksum)
+    ]
+    assert execute(path, "PRAGMA user_version") == [(1,)]
+    assert execute(path, "PRAGMA application_id") == [(int.from_bytes(b"nonl"),)]
+    assert not caplog.text
+
+
 # What is no ledger.
 
 
 GARBAGE: dict[bytes, str] = {
     b"\n": "line 2, column 1: expected the beginning of an array",
+    b"X{}]": "line 1, column 1: expected the beginning of an array",
+    b"[X]": "line 1, column 2: expected an object",
+    b"[{}X{}]": "line 1, column 4: expected a comma or the end of the array",
+    b'[{"a": -1e400}]': "-1e400 is too large a number",
     b"{}": "line 1, column 1: expected the beginning of an array",
     b"\xef\xbb\xbf[}": "line 1, column 2: expected an object",
     b"[\n    1\n]": "line 2, column 5: expected an object",
@@ -867,7 +1119,9 @@ GARBAGE: dict[bytes, str] = {
     b'[{"a": 1}]\0': "line 1, column 11: unexpected text after the end of the array",
     b'[{"a": 1},\n {"b": }]': "line 2, column 8: Expecting value",
     b'[{"a": "\n"}]': "line 1, column 9: Invalid control character at",
-    b'[\n {"a": 1, "a": 1}]': "line 2, column 2: in the object that begins here, a key",
+    b'[\n {"a": 1, "a": 1}]': (
+        "line 2, column 2: in the object that begins here, a key occurs twice in this object;"
+    ),
     b'[{"a": NaN}]': "line 1, column 2: in the object that begins here, NaN is not a number",
     b'[{"a": [-Infinity]}]': "-Infinity is not a number",
     b'[{"a": 1e400}]': "1e400 is too large a number",
@@ -925,11 +1179,11 @@ def test_a_ledger_that_an_editor_saved_is_read_and_goes_on_as_utf_8(
 def test_damage_behind_what_is_known_is_found_in_its_place(path: Path) -> None:
     ledger = JsonLedger(path)
     append(ledger, {"number": 0})
-    damaged = path.read_bytes().removesuffix(b"\n]") + b',\n    {"number": }\n]'
-    path.write_bytes(damaged)
+    broken = path.read_bytes().removesuffix(b"\n]") + b',\n    {"number": }\n]'
+    path.write_bytes(broken)
     with pytest.raises(LedgerDamaged, match="line 5, column 16: Expecting value"):
         append(ledger, {"number": 2})
-    assert path.read_bytes() == damaged
+    assert path.read_bytes() == broken
 
 
 @patient
@@ -945,6 +1199,54 @@ def test_a_ledger_with_bytes_changed_is_read_or_refused(
         assert JsonLedger(path).read() == (json.loads(noisy) if noisy else [])
     except LedgerDamaged:
         assert path.read_bytes() == noisy
+
+
+@pytest.mark.parametrize(("least", "length"), [(10, 0), (1, 70), (1, 76)])
+def test_a_file_with_too_many_objects_for_its_length_is_refused(path, monkeypatch, least, length):
+    monkeypatch.setattr(json_file, "CONTAINERS_MAX", least)
+    path.write_text(json.dumps([{}] * 9).ljust(length))
+    assert len(JsonLedger(path).read()) == 9
+    path.write_text(json.dumps([{}] * 10).ljust(length))
+    with damaged(path, "it has more than 10 lists and objects"):
+        JsonLedger(path).read()
+
+
+def script(text):
+    def run(path):
+        with closing(sqlite3.connect(path)) as database:
+            database.executescript(f"PRAGMA synchronous=OFF; {text}")
+
+    return run
+
+
+def patched_at(offset, data):
+    def patch(path):
+        with path.open("r+b") as file:
+            file.seek(offset)
+            file.write(data)
+
+    return patch
+
+
+@pytest.mark.parametrize(
+    ("damage", "why"),
+    [
+        (script("DROP TABLE entries"), "its first page has changed"),
+        (script("DROP TABLE entries; PRAGMA application_id=7"), "it is not a ledger of nonsuch"),
+        (
+            script("DROP TABLE entries; CREATE VIEW Entries AS SELECT 1"),
+            "it is not a ledger of nonsuch",
+        ),
+        (script("PRAGMA user_version=2"), "a newer nonsuch made it: update this one"),
+        (patched_at(36, b"\0\0\0\5"), "its pages contradict each other"),  # Free pages.
+        (patched_at(8192, bytes(4096)), "its length is not the one in its first page"),
+    ],
+)
+def test_a_database_with_a_wrong_structure_gets_no_entry(database, path, damage, why):
+    append(database(path), {})
+    damage(path)
+    with damaged(path, why):
+        append(database(path), {})
 
 
 def foreign(path: Path) -> None:
@@ -1029,9 +1331,7 @@ def test_no_changed_byte_of_a_database_gives_another_ledger(path: Path) -> None:
         noisy.close()
     assert refused > 100
     path.write_bytes(data.replace(b"(sequence", b"\x87sequence"))
-    with pytest.raises(
-        LedgerDamaged, match=re.escape(f"{path} is damaged: a name in its first page")
-    ):
+    with damaged(path, "a name in its first page has changed"):
         SqliteLedger(path).read()
 
 
@@ -1090,9 +1390,12 @@ def test_a_ledger_that_is_too_long_is_not_read(
     opened: Opener, path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     append(opened(path), {"ballast": "x" * 20_000})
-    monkeypatch.setattr(LedgerFile, "bytes_max", 2**12)
-    with pytest.raises(LocalError, match="full"):
-        opened(path).read()
+    monkeypatch.setattr(LedgerFile, "bytes_max", path.stat().st_size)
+    assert len(opened(path).read()) == 1
+    for limit in (path.stat().st_size - 1, 2**12):
+        monkeypatch.setattr(LedgerFile, "bytes_max", limit)
+        with pytest.raises(LocalError, match=f"is full: its limit is {limit:,} bytes"):
+            opened(path).read()
 
 
 def logged(path: Path) -> None:
@@ -1133,7 +1436,7 @@ def test_a_ledger_whose_log_has_changed_is_refused(database: Opener, path: Path)
     log.write_bytes(bytes(512) + data[512:])
     ledger = database(path)
     for attempt in (ledger.read, lambda: append(ledger, {"number": 1})):
-        with pytest.raises(LedgerDamaged, match="the log beside it has changed"):
+        with damaged(path, "the log beside it has changed"):
             attempt()
     log.write_bytes(data)
     assert ledger.read() == [{"number": 0}]
@@ -1158,6 +1461,8 @@ def test_a_ledger_whose_log_another_program_uses_is_not_written(
 
 
 NOBODY = 65_534
+
+REFUSED_BY_SYSTEM = "cannot use the ledger .*: (permission denied|no such file|unable to open data)"
 
 
 @contextmanager
@@ -1190,7 +1495,7 @@ def test_a_process_that_may_not_write_may_read(opened: Opener) -> None:
         folder.chmod(0o755)
         assert opened(path).read() == [{"number": 0}]
         path.chmod(0)
-        with powerless(), pytest.raises(LocalError, match="cannot use the ledger"):
+        with powerless(), pytest.raises(LocalError, match=REFUSED_BY_SYSTEM):
             opened(path).read()
 
 
@@ -1199,7 +1504,7 @@ def test_a_file_without_permission_to_write_is_not_replaced(
 ) -> None:
     """The folder alone would allow that."""
     append(JsonLedger(path), {"number": 0})
-    monkeypatch.setattr(os, "access", lambda *_: False)
+    monkeypatch.setattr(os, "access", lambda *asked: asked != (path, os.W_OK))
     with pytest.raises(LocalError, match="no permission to write it"):
         append(JsonLedger(path), {"number": 1})
     assert JsonLedger(path).read() == [{"number": 0}]
@@ -1234,7 +1539,7 @@ def test_a_folder_or_a_pipe_is_no_ledger(opened: Opener, tmp_path: Path) -> None
         with pytest.raises(LocalError, match="it is not a regular file"):
             append(ledger, {})
     circle.symlink_to(circle)
-    with pytest.raises(LocalError):
+    with pytest.raises(LocalError, match=r"circle: (symlink loop|too many levels)"):
         opened(circle)
 
 
@@ -1244,7 +1549,9 @@ def test_a_folder_that_is_gone_is_told(opened: Opener, tmp_path: Path) -> None:
     folder.mkdir()
     ledger = opened(folder / "ledger")
     folder.rmdir()
-    with pytest.raises(LocalError, match="cannot use the ledger"):
+    with unusable(folder / "ledger", f"the folder {folder} does not exist"):
+        opened(folder / "ledger")
+    with pytest.raises(LocalError, match=REFUSED_BY_SYSTEM):
         append(ledger, {})
     folder.touch()
     with pytest.raises(LocalError, match=r"cannot use the ledger .*: not a directory"):
