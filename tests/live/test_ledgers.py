@@ -1186,6 +1186,15 @@ def test_damage_behind_what_is_known_is_found_in_its_place(path: Path) -> None:
     assert path.read_bytes() == broken
 
 
+def test_a_comma_behind_the_last_known_entry_is_damage(path):
+    path.write_bytes(b"[{}]")
+    append(ledger := JsonLedger(path))
+    path.write_bytes(b"[{},]")
+    with damaged(path, "line 1, column 5: expected an object"):
+        append(ledger, {})
+    assert path.read_bytes() == b"[{},]"
+
+
 @patient
 @given(st.binary(max_size=30), st.integers(0, 60), st.integers(0, 10))
 def test_a_ledger_with_bytes_changed_is_read_or_refused(

@@ -129,7 +129,8 @@ class JsonLedger(LedgerFile):
             rest = data[len(head) :].lstrip(BLANKS)
             if rest.startswith(b","):
                 with contextlib.suppress(ValueError):  # Parsing the whole file finds the offset.
-                    return self._entries + parse_entries(f"[{rest[1:].decode()}")
+                    if added := parse_entries(f"[{rest[1:].decode()}"):
+                        return self._entries + added
         return []
 
     def _replace_file(self, data: bytes) -> None:
