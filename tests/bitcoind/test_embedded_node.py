@@ -9,9 +9,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-pytest.importorskip(
-    "pbk", reason="py-bitcoinkernel has no wheel for this Python", exc_type=ImportError
-)
+pytest.importorskip("pbk", reason="the extra `bitcoin` is not installed", exc_type=ImportError)
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin.bitcoind import regtest

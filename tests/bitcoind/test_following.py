@@ -7,9 +7,7 @@ from pathlib import Path
 
 import pytest
 
-pytest.importorskip(
-    "pbk", reason="py-bitcoinkernel has no wheel for this Python", exc_type=ImportError
-)
+pytest.importorskip("pbk", reason="the extra `bitcoin` is not installed", exc_type=ImportError)
 
 from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
 from nonsuch.networks.bitcoin.bitcoind.follower import follow

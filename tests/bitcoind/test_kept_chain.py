@@ -15,9 +15,7 @@ import pytest
 
 from tests.controls import python_path
 
-pytest.importorskip(
-    "pbk", reason="py-bitcoinkernel has no wheel for this Python", exc_type=ImportError
-)
+pytest.importorskip("pbk", reason="the extra `bitcoin` is not installed", exc_type=ImportError)
 
 import pbk
 

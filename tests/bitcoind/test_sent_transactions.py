@@ -12,9 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-pytest.importorskip(
-    "pbk", reason="py-bitcoinkernel has no wheel for this Python", exc_type=ImportError
-)
+pytest.importorskip("pbk", reason="the extra `bitcoin` is not installed", exc_type=ImportError)
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin.address import output_script

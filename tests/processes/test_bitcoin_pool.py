@@ -23,9 +23,7 @@ from tests.processes.conftest import EVENT_SECONDS, Network, Process
 from tests.processes.devices import SocketDevice
 from tests.processes.test_dashboards import Browser
 
-pytest.importorskip(
-    "pbk", reason="py-bitcoinkernel has no wheel for this Python", exc_type=ImportError
-)
+pytest.importorskip("pbk", reason="the extra `bitcoin` is not installed", exc_type=ImportError)
 
 
 def start_node(network: Network) -> tuple[int, str]:

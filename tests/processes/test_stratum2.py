@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+pytest.importorskip("pbk", reason="the extra `bitcoin` is not installed", exc_type=ImportError)
+
 from tests.processes.conftest import Network, Process
 from tests.processes.test_bitcoin import start
 

@@ -14,7 +14,7 @@ from nonsuch.work.presets import bitcoin
 from tests.networks.bitcoin.answers import ANYONE, Transaction, subsidy, template
 
 pbk = pytest.importorskip(
-    "pbk", reason="py-bitcoinkernel has no wheel for this Python", exc_type=ImportError
+    "pbk", reason="the extra `bitcoin` is not installed", exc_type=ImportError
 )
 
 MATURITY = 100
