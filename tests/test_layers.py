@@ -192,10 +192,11 @@ MODULES = sorted(PACKAGE.rglob("*.py"))
 MODULE_NAMES = {module_name(path) for path in MODULES}
 
 
-@pytest.mark.parametrize("path", MODULES, ids=module_name)
-def test_every_arrow_of_the_package_points_down(path: Path) -> None:
-    source = path.read_text(encoding="utf-8")
-    found = violations(module_name(path), source, is_package=path.name == "__init__.py")
+def test_every_arrow_of_the_package_points_down() -> None:
+    found = []
+    for path in MODULES:
+        source = path.read_text(encoding="utf-8")
+        found += violations(module_name(path), source, is_package=path.name == "__init__.py")
     assert not found, "\n".join(found)
 
 
