@@ -3,11 +3,12 @@
 
     python3 dev.py run ARGS...     run `nonsuch ARGS...`
     python3 dev.py test            run the quick tests: no browser, cluster or network
-    python3 dev.py test --all      run all tests; --rest: those that the last quick run did not pass
+    python3 dev.py test --ci       run the tests of .ci/run; --all: all tests; --rest leaves out
+                                   those of the last quick run
     python3 dev.py test ARGS...    ARGS go to pytest; a path, -k or -m chooses among all tests, and
                                    with --fast among the quick ones
     python3 dev.py test --macos ARGS...
-                                   on Linux: the same under a model of macOS
+                                   on Linux: tests with system calls, under a model of macOS
     python3 dev.py test --without-llvmlite ARGS...
                                    the tests marked `without_llvmlite`, without llvmlite and uvloop
     python3 dev.py test --lowest-versions ARGS...
@@ -23,12 +24,13 @@
                                    on Linux: try the program with a Windows Python under Wine; ARGS
                                    go to pytest
     python3 dev.py check [--fix]   run ruff, mypy (also as for Windows), deno for the JavaScript,
-                                   and actionlint if it is installed; --fix corrects what they can
+                                   and actionlint if it is installed; --fix corrects what they can;
+                                   --isolated installs them in .venv-check, and not in .venv
     python3 dev.py bench ARGS...   measure the search kernel on this machine
     python3 dev.py bench pool      measure the pool; likewise bitcoin, chain, check, clients,
                                    coordinator, engines, flood, forms, functions, gossip, gpu,
-                                   hashes, journal, peer, play, scale, slow_paths, small, start,
-                                   stratum2, study, tabs, variants and web
+                                   hashes, journal, mutation, peer, play, scale, slow_paths, small,
+                                   start, stratum2, study, tabs, variants and web
     python3 dev.py files [FOLDER]  list the source files, and what each is for
     python3 dev.py docs            build the website in docs/_build; warnings are errors
     python3 dev.py reference [--check]
@@ -48,14 +50,14 @@
 Each command first makes the environment that it needs, if that is missing:
 
 1. An environment is a folder beside this file. When it is complete it gets a stamp, which says for
-   which Python and which dependencies it was made. If the stamp fits, there is nothing to do. That
-   is the usual case, and takes 0.05 s.
+   which Python and which dependencies it was made, and which packages it has. If the stamp fits,
+   there is nothing to do. That is the usual case, and takes 0.05 s.
 2. Otherwise take a lock, so that two commands do not make the environment at the same time, and
    delete the stamp, so that an interrupted set-up is noticed.
 3. If only a group of dependencies is missing, add it. If only the checkout has another place, write
-   its path anew. In every other case (no stamp, another Python, other dependencies) start with an
-   empty folder, so that nothing old can remain. The old folder waits beside it as `.venv-old`, and
-   comes back if the new one cannot be made.
+   its path anew. In every other case (no stamp, another Python, other dependencies, a package that
+   another tool has removed or replaced) start with an empty folder, so that nothing old can remain.
+   The old folder waits beside it as `.venv-old`, and comes back if the new one cannot be made.
 4. Make the environment with `uv` if it is installed, or else with venv and pip. Some systems, such
    as Debian, have Python without pip's installer; then use the system's pip, or virtualenv.
    Install the tested versions that constraints.txt lists; without that file, the newest.
@@ -110,7 +112,7 @@ ROOT = Path(__file__).resolve().parent
 
 WINDOWS = sys.platform == "win32"
 
-RECIPE = "2"
+RECIPE = "3"
 """Raise this when environments made by an older version of this file must be made again."""
 
 BENCHMARKS = (
@@ -127,6 +129,7 @@ BENCHMARKS = (
     "gpu",
     "hashes",
     "journal",
+    "mutation",
     "peer",
     "play",
     "pool",
@@ -145,6 +148,9 @@ BENCHMARKS = (
 CHECKOUT = "checkout's path"
 """This entry of a stamp says for which place the environment was made."""
 
+PACKAGES = "packages"
+"""This entry lists the installed packages, with their versions."""
+
 ROOT_CHARACTERS_MAX = 90
 """Length of a path that fits into the first line of a script: Linux reads 127 characters of it."""
 
@@ -153,10 +159,6 @@ TAIL_LINES = 15
 
 LINE_CHARACTERS_MAX = 200
 """Length of these lines: pip may list all versions of a package in one line."""
-
-TEST_PROCESSES_MAX = 8
-"""Starting a test process costs about a second of processor time; more processes save little
-time."""
 
 LOCK_POLL_SECONDS = 0.1
 
@@ -256,10 +258,11 @@ EXTRAS = ("argon2", "bitcoin", "dask", "fast", "gpu", "keccak", "plots", "stratu
 
 USER = Environment(ROOT / ".venv")
 REGTEST = Environment(ROOT / ".venv", ("bitcoin",))
-QUICK = Environment(ROOT / ".venv", ("argon2", "bitcoin", "fast", "gpu", "keccak"), ("test",))
+QUICK = Environment(ROOT / ".venv", groups=("test",))
 DEVELOPER = Environment(ROOT / ".venv", EXTRAS, ("dev", "test"))
 COVERAGE = Environment(ROOT / ".venv", EXTRAS, ("dev", "test", "coverage"))
-MUTANTS = Environment(ROOT / ".venv", EXTRAS, ("dev", "test", "mutants"))
+MUTANTS = Environment(ROOT / ".venv", EXTRAS, ("dev", "test", "coverage", "mutants"))
+CHECK = DEVELOPER._replace(folder=ROOT / ".venv-check")
 LOWEST = Environment(
     ROOT / ".venv-lowest", EXTRAS, ("test",), lowest=True, constraints=".ci/constraints-lowest.txt"
 )
@@ -271,7 +274,7 @@ TEST_ENVIRONMENTS = {
     "--coverage": COVERAGE,
 }
 
-TEST_OPTIONS = (*TEST_ENVIRONMENTS, "--all", "--fast", "--macos")
+TEST_OPTIONS = (*TEST_ENVIRONMENTS, "--fast", "--macos")
 """Options of `test` that do not go to pytest."""
 
 HIDDEN = ("llvmlite", "uvloop")
@@ -308,7 +311,18 @@ def read_project() -> Project:
     builders = [*tables["build-system"]["requires"], "editables"]  # hatchling asks for it later.
     pythons = re.findall(r"Python :: (3\.\d+)", " ".join(tables["project"].get("classifiers", [])))
     groups = tables.get("dependency-groups", {})
+    extras = {name: expand_extras(lines, extras) for name, lines in extras.items()}
+    groups = {name: expand_extras(lines, extras) for name, lines in groups.items()}
     return Project(dependencies, extras, groups, builders, pythons, fingerprint(metadata))
+
+
+def expand_extras(lines: list[str], extras: dict[str, list[str]]) -> list[str]:
+    """Replace `nonsuch[a,b]` by the packages of these extras: no index has this checkout."""
+    expanded = [line for line in lines if not line.startswith("nonsuch[")]
+    for names in re.findall(r"(?m)^nonsuch\[(.+)\]$", "\n".join(lines)):
+        for name in names.split(","):
+            expanded += expand_extras(extras[name.strip()], extras)
+    return expanded
 
 
 def requirements(environment: Environment) -> dict[str, list[str]]:
@@ -385,8 +399,24 @@ def is_ready(environment: Environment) -> bool:
     """True if the environment is complete."""
     # After an upgrade of Python the link to it may still exist, but not the file behind it.
     programs = (environment.python, environment.program("nonsuch"))
-    found = read_stamp(environment)
-    return wanted_stamp(environment).items() <= found.items() and all(p.exists() for p in programs)
+    fits = wanted_stamp(environment).items() <= read_stamp(environment).items()
+    return fits and all(p.exists() for p in programs) and not lost_packages(environment)
+
+
+def installed_packages(environment: Environment) -> list[str]:
+    """Their names and versions, such as `rich-13.8.0`."""
+    return sorted(path.stem for path in environment.packages.glob("*.dist-info"))
+
+
+def lost_packages(environment: Environment) -> list[str]:
+    """The packages of the stamp that another tool, such as `uv sync`, has removed or replaced."""
+    stamped = read_stamp(environment).get(PACKAGES, "").split()
+    return sorted(set(stamped).difference(installed_packages(environment)))
+
+
+def new_stamp(environment: Environment) -> dict[str, str]:
+    """The stamp after an installation."""
+    return {**wanted_stamp(environment), PACKAGES: " ".join(installed_packages(environment))}
 
 
 def why_begin_again(environment: Environment) -> str:
@@ -401,6 +431,9 @@ def why_begin_again(environment: Environment) -> str:
             return f"its {name} changed"
     if not environment.program("nonsuch").exists():
         return "its nonsuch is gone"
+    lost = lost_packages(environment)
+    if lost:
+        return f"another tool has removed or replaced {lost[0]}"
     return "" if can_install(environment) else "it has no pip to add packages with"
 
 
@@ -437,7 +470,7 @@ def make(environment: Environment) -> None:
         with old_one_kept(environment):
             create(environment)
             install(environment)
-            write_stamp(environment, wanted_stamp(environment))
+            write_stamp(environment, new_stamp(environment))
     elif not is_ready(environment):
         before = read_stamp(environment)
         environment.stamp.unlink()
@@ -446,7 +479,7 @@ def make(environment: Environment) -> None:
         except SetupError:  # The installers take back what they have begun.
             write_stamp(environment, before)
             raise
-        write_stamp(environment, {**before, **wanted_stamp(environment)})
+        write_stamp(environment, {**before, **new_stamp(environment)})
     say(f"ready after {time.monotonic() - started_at:.0f} s")
 
 
@@ -795,15 +828,15 @@ def test(arguments: list[str]) -> int:
     if "--macos" in ours and sys.platform != "linux":
         say("--macos needs Linux; on a Mac, run `python3 dev.py test`")
         return CANNOT_SET_UP
-    is_quick = wants_quick_tests(arguments)
+    selection = "--quick" if wants_quick_tests(arguments) else "--all"
+    if "--macos" in ours and selection == "--quick":
+        selection = "--system-calls"
     chosen = (TEST_ENVIRONMENTS[each] for each in ours if each in TEST_ENVIRONMENTS)
-    environment = next(chosen, QUICK if is_quick else DEVELOPER)
+    environment = next(chosen, QUICK if selection == "--quick" else DEVELOPER)
     python = enter(environment)
     os.chdir(ROOT)
-    options = ["-p", "tests.selection", "-p", "tests.failures", *processes(arguments)]
-    if is_quick:
-        options += ["--quick", "-rfE"]
-    variant = "".join(each for each in ours if each not in ("--all", "--fast"))
+    options = [selection, *(["-rfE"] if selection == "--quick" else [])]  # A later `--ci` wins.
+    variant = "".join(each for each in ours if each != "--fast")
     if variant:  # `--rest` must still run a test that has passed only in a variant.
         options += ["-o", f"cache_dir=.pytest_cache/{variant.lstrip('-')}"]
     if environment.lowest or not tested_versions(environment):
@@ -821,7 +854,7 @@ def test(arguments: list[str]) -> int:
 
 def wants_quick_tests(arguments: list[str]) -> bool:
     """True unless the arguments choose tests themselves."""
-    choosing = (*TEST_ENVIRONMENTS, "--all", "--rest", "-k", "-m", "--lf", "--last-failed")
+    choosing = (*TEST_ENVIRONMENTS, "--all", "--ci", "--rest", "-k", "-m", "--lf", "--last-failed")
     for before, word in itertools.pairwise(["", *arguments]):
         is_test = (ROOT / word.partition("::")[0]).is_relative_to(ROOT / "tests")
         if word.startswith(choosing) or (is_test and before not in ("--ignore", "--deselect")):
@@ -884,29 +917,13 @@ def measure_coverage(command: list[str]) -> int:
     return code
 
 
-def processes(arguments: list[str]) -> list[str]:
-    """Pytest's options for several processes, unless the arguments choose otherwise."""
-    # A debugger and unbuffered output need the terminal, and so a single process.
-    own_choice = ("-n", "--numprocesses", "--dist", "--pdb", "--trace", "-s", "--capture=no")
-    if "no:xdist" in arguments or any(each.startswith(own_choice) for each in arguments):
-        return []
-    usable = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
-    given = os.environ.get("SLURM_CPUS_PER_TASK", "")  # As in nonsuch/system/resource_limits.py.
-    usable = min(usable or 1, int(given)) if given.isdecimal() else usable
-    # One more than there are processors, since many tests wait.
-    count = min((usable or 1) + 1, TEST_PROCESSES_MAX)
-    # Tests of one file share fixtures, so they run in one process. Keep the order of files from
-    # tests/conftest.py: a long file at the end would delay the result.
-    return ["-n", str(count), "--dist", "loadfile", "--no-loadscope-reorder"]
-
-
 def check(arguments: list[str]) -> int:
     """Run all checks, even if the first one fails, to show all errors at once."""
-    ensure(DEVELOPER)
-    fix = arguments == ["--fix"]
-    if arguments and not fix:
-        say("check takes no arguments except --fix")
+    if not {"--fix", "--isolated"}.issuperset(arguments):
+        say("check takes no arguments except --fix and --isolated")
         return CANNOT_SET_UP
+    fix, environment = "--fix" in arguments, CHECK if "--isolated" in arguments else DEVELOPER
+    ensure(environment)
     commands = [
         ["ruff", "check", *(["--fix"] if fix else [])],
         ["ruff", "format", *([] if fix else ["--check"])],
@@ -915,11 +932,11 @@ def check(arguments: list[str]) -> int:
         ["deno", "check", "--quiet", "src/nonsuch", "examples/**/view.js"],
         ["deno", "lint", "--quiet", *(["--fix"] if fix else [])],
     ]
-    os.environ.setdefault("DENO_DIR", str(DEVELOPER.folder / "deno"))  # its cache
-    if not DEVELOPER.program("deno").exists():
+    os.environ.setdefault("DENO_DIR", str(environment.folder / "deno"))  # its cache
+    if not environment.program("deno").exists():
         say(f"the JavaScript is not checked, because deno has no wheel for {this_system()}")
         commands = [each for each in commands if each[0] != "deno"]
-    codes = [show([str(DEVELOPER.python), "-P", "-m", each[0]], each) for each in commands]
+    codes = [show([str(environment.python), "-P", "-m", each[0]], each) for each in commands]
     actionlint = shutil.which("actionlint")  # Its makers publish no package for pip.
     if actionlint:
         workflows = sorted(str(each.relative_to(ROOT)) for each in ROOT.glob(".github/workflows/*"))
@@ -937,7 +954,8 @@ def show(program: list[str], command: list[str]) -> int:
 
 def bench(arguments: list[str]) -> int:
     """Run a benchmark: the kernel's, or the one that the first argument names."""
-    python = enter(MUTANTS if any("--mutants" in each for each in arguments) else DEVELOPER)
+    mutates = any(word.startswith(("--mutants", "mutation")) for word in arguments)
+    python = enter(MUTANTS if mutates else DEVELOPER)
     subprocess.call([python, str(ROOT / "bench" / "machine.py")])
     name = arguments.pop(0) if arguments[:1] and arguments[0] in BENCHMARKS else "kernel"
     return become([python, str(ROOT / "bench" / f"{name}.py"), *arguments])
@@ -1054,7 +1072,7 @@ def constraints(arguments: list[str]) -> int:
         except StepFailed as failure:
             raise SetupError(f"could not choose the versions.\n\n{failure}") from failure
         say(f"wrote {environment.constraints}")
-    say("run .ci/run before you commit them")
+    say("run .ci/run --full before you commit them")
     return 0
 
 

@@ -1,5 +1,6 @@
 """What all tests share: a cache of their own, so that none reads or writes the user's."""
 
+import contextlib
 import gc
 import os
 import signal
@@ -10,6 +11,8 @@ from pathlib import Path
 
 import hypothesis
 import pytest
+
+from tests.code_cache import code_kept
 
 # The tests start the program in several ways, and expect the same hints.
 os.environ["NONSUCH_PROGRAM"] = "nonsuch"
@@ -82,7 +85,9 @@ def pytest_collection_finish() -> None:
 
 
 @pytest.fixture(scope="session", autouse=True)
-def _own_cache(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+def _own_cache(
+    tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config
+) -> Iterator[None]:
     """One cache for the whole run: all its processes compile a layout once.
 
     Commands also keep their person's text in a folder of the run.
@@ -93,7 +98,11 @@ def _own_cache(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
     patch.setenv("NONSUCH_CACHE", str(shared / "nonsuch-cache"))
     for name in ("XDG_STATE_HOME", "WIN_PD_OVERRIDE_LOCAL_APPDATA"):  # platformdirs reads them.
         patch.setenv(name, str(shared / "state"))
-    yield
+    with contextlib.ExitStack() as stack:
+        if hasattr(pytestconfig, "cache"):
+            kept = pytestconfig.rootpath / ".pytest_cache" / "d" / f"compiled-{sys.platform}"
+            stack.enter_context(code_kept(shared / "nonsuch-cache", kept))
+        yield
     patch.undo()
 
 

@@ -1,115 +1,140 @@
-"""A plug-in of pytest that divides the tests: `--quick` for `dev.py test`, and `--rest`.
+"""A plug-in of pytest that chooses the tests of a tier (`tiers.py`), and the number of processes.
 
-A test is quick unless `SLOW` has its folder or file, or it has the mark `slow`. The mark `quick`
-makes an exception to both.
+Without a choice, the quick tests run. A path, `-k`, `-m` or `--lf` chooses among all tests.
 
-The rest has no list of its own. It is every test that the last quick run did not pass. So it also
-has the tests that the quick run skipped for a missing package, and no test falls between the two.
+`--rest` has no list of its own. It leaves out the tests that the last quick run has run. So it has
+those that were skipped for a missing package, and no test falls between the two runs.
 """
 
 from __future__ import annotations
 
+import os
 import sys
-import textwrap
 from collections import Counter
+from collections.abc import Collection
 from pathlib import Path
 
 import pytest
 
-SLOW = {
-    "browsers and notebooks": ("browser", "notebooks", "web/test_tab.py"),
-    "the website and the manual": ("test_manual.py", "test_pasting.py", "test_site.py"),
-    "installations and services": ("lab", "test_dev.py", "test_release.py"),
-    "other systems": ("macos", "search/test_emulated.py", "windows"),
-    "clusters and GPU drivers": ("search/engines", "search/test_gpu_process.py"),
-    "Bitcoin nodes": ("bitcoind", "realnode"),
-    "most runs with real processes": (
-        "checking",
-        "cli/test_info_bench.py",
-        "cli/test_start.py",
-        "live/test_children.py",
-        "processes",
-    ),
-    "long simulations and studies": (
-        "cli/test_study.py",
-        "cli/test_studyoutput.py",
-        "cli/test_studypapers.py",
-        "cli/test_summaries.py",
-        "fleets",
-        "scenarios",
-        "study",
-        "web/test_picture_bounds.py",
-        "web/test_replay.py",
-    ),
-}
-"""Folders and files in tests/, under the words with which a quick run lists them."""
+from tests import tiers
 
-PASSED = "nonsuch/passed"
-"""The key in pytest's cache for the tests that the last quick run has passed."""
+QUICK, CI, FULL = range(3)
+
+TIER_OF = {
+    entry: tier
+    for tier, entries in ((QUICK, ("", *tiers.QUICK)), (CI, tiers.CI), (FULL, tiers.FULL))
+    for entry in entries
+}
+
+HAVE_RUN = "nonsuch/quick"
+"""The key in pytest's cache for the tests that have passed or failed in the last quick run."""
 
 REASONS_SHOWN = 3
 
+PROCESSES_MAX = 8
+"""Each process collects all tests, so more of them save little time."""
+
+
+def tier_of(test: str, marks: Collection[str]) -> int:
+    if "quick" in marks:
+        return QUICK
+    marked = FULL if "full" in marks else CI if "slow" in marks else QUICK
+    return max(marked, TIER_OF[tiers.longest_entry(test, TIER_OF)])
+
+
+def makes_system_calls(test: str, marks: Collection[str]) -> bool:
+    is_short = "slow" not in marks and tier_of(test, marks) < FULL
+    return "quick" in marks or (is_short and bool(tiers.longest_entry(test, tiers.SYSTEM_CALLS)))
+
+
+SELECTIONS = {
+    "quick": lambda test, marks: tier_of(test, marks) == QUICK,
+    "ci": lambda test, marks: tier_of(test, marks) <= CI,
+    "all": lambda _test, _marks: True,
+    "system-calls": makes_system_calls,
+}
+
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--quick", action="store_true", help="only the quick tests")
-    parser.addoption("--rest", action="store_true", help="tests that --quick has not passed")
+    add = parser.getgroup("nonsuch", "the tiers of tests/tiers.py").addoption
+    for name, text in (
+        ("quick", "only the quick tests (the default)"),
+        ("ci", "the tests of .ci/run"),
+        ("all", "all tests"),
+        ("system-calls", "the tests for the model of macOS"),
+    ):
+        add(f"--{name}", action="store_const", const=name, dest="selection", help=text)
+    add("--rest", action="store_true", help="without the tests of the last quick run")
+
+
+def pytest_load_initial_conftests(early_config: pytest.Config, args: list[str]) -> None:
+    """Use several processes, unless the arguments choose otherwise."""
+    given = early_config.known_args_namespace
+    if getattr(given, "numprocesses", 0) is not None:  # Without xdist, there is no such option.
+        return
+    needs_terminal = given.usepdb or given.trace or given.capture == "no"
+    files = {word.partition("::")[0] for word in given.file_or_dir}
+    if not (needs_terminal or (len(files) == 1 and files.pop().endswith(".py"))):
+        # Tests of one file share fixtures, so they run in one process. Keep the order of files from
+        # conftest.py: a long file at the end would delay the result.
+        args[:0] = ["-n", str(_process_count()), "--dist", "loadfile", "--no-loadscope-reorder"]
+
+
+def _process_count() -> int:
+    """One more than there are processors, since many tests wait."""
+    usable = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
+    given = os.environ.get("SLURM_CPUS_PER_TASK", "")  # As in nonsuch/system/resource_limits.py.
+    usable = min(usable or 1, int(given)) if given.isdecimal() else usable
+    return min((usable or 1) + 1, PROCESSES_MAX)
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    if config.option.quick:
-        config.pluginmanager.register(Quick(config))
-    elif config.option.rest:
-        config.pluginmanager.register(Rest())
+    option = config.option
+    choices = option.file_or_dir, option.keyword, option.markexpr, config.getoption("lf", False)
+    option.selection = option.selection or ("all" if option.rest or any(choices) else "quick")
 
 
-class Quick:
-    """Chooses the quick tests, records which have passed, and says what it has left out."""
-
-    def __init__(self, config: pytest.Config) -> None:
-        self._slow = {config.rootpath / "tests" / each for row in SLOW.values() for each in row}
-
-    def pytest_report_header(self) -> str:
-        return "collecting the quick tests; the first time this takes about half a minute"
-
-    def pytest_ignore_collect(self, collection_path: Path) -> bool | None:
-        """Do not import a file without quick tests: it may need packages that are not installed."""
-        path = collection_path
-        if not self._is_listed(path):
-            return None
-        files = path.rglob("test_*.py") if path.is_dir() else [path]
-        return None if any(b"pytest.mark.quick" in each.read_bytes() for each in files) else True
-
-    def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
-        items[:] = filter(self._is_quick, items)
-
-    def _is_quick(self, item: pytest.Item) -> bool:
-        marks = {mark.name for mark in item.iter_markers()}
-        return "quick" in marks or not ("slow" in marks or self._is_listed(item.path))
-
-    def _is_listed(self, path: Path) -> bool:
-        return not self._slow.isdisjoint((path, *path.parents))
-
-    def pytest_terminal_summary(self, terminalreporter, config: pytest.Config) -> None:
-        reports, say = terminalreporter.stats, terminalreporter.write_line
-        if hasattr(config, "cache") and not hasattr(config, "workerinput"):
-            config.cache.set(PASSED, [each.nodeid for each in reports.get("passed", ())])
-        terminalreporter.section("these were the quick tests")
-        if skipped := reports.get("skipped"):
-            reasons = Counter(each.longrepr[2].removeprefix("Skipped: ") for each in skipped)
-            say(f"Skipped on this machine: {len(skipped)} (-rs lists them), most often because")
-            for reason, count in reasons.most_common(REASONS_SHOWN):
-                say(f"  {reason} ({count})")
-        say(textwrap.fill(f"Left out: {'; '.join(SLOW)}; other slow tests.", 80))
-        command = f"{'py' if sys.platform == 'win32' else 'python3'} dev.py test"
-        say(f"To run these too:   {command} --rest")
-        say(f"To run everything:  {command} --all")
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Import no file without chosen tests: that takes time, and may need other packages."""
+    if not collection_path.is_relative_to(config.rootpath):
+        return None
+    files = collection_path.rglob("test_*.py") if collection_path.is_dir() else [collection_path]
+    return None if any(_may_have_chosen_tests(file, config) for file in files) else True
 
 
-class Rest:
-    """Chooses all other tests."""
+def _may_have_chosen_tests(file: Path, config: pytest.Config) -> bool:
+    name = file.relative_to(config.rootpath).as_posix()
+    entries = (f"tests/{entry}" for entry in (*TIER_OF, *tiers.SYSTEM_CALLS))
+    tests = [name, *(entry for entry in entries if entry.startswith(f"{name}::"))]
+    is_chosen = SELECTIONS[config.option.selection]
+    return any(is_chosen(test, ()) for test in tests) or b"pytest.mark.quick" in file.read_bytes()
 
-    def pytest_collection_modifyitems(
-        self, config: pytest.Config, items: list[pytest.Item]
-    ) -> None:
-        passed = set(config.cache.get(PASSED, ()))
-        items[:] = [item for item in items if item.nodeid not in passed]
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    is_chosen = SELECTIONS[config.option.selection]
+    have_run = set(config.cache.get(HAVE_RUN, ())) if config.option.rest else ()
+    items[:] = [
+        item
+        for item in items
+        if is_chosen(item.nodeid, {mark.name for mark in item.iter_markers()})
+        and item.nodeid not in have_run
+    ]
+
+
+def pytest_terminal_summary(terminalreporter, config: pytest.Config) -> None:
+    """After a quick run: record its tests, and say how to run the others."""
+    if config.option.selection != "quick" or hasattr(config, "workerinput"):
+        return
+    reports, say = terminalreporter.stats, terminalreporter.write_line
+    if hasattr(config, "cache"):
+        ended = (reports.get(outcome, ()) for outcome in ("passed", "failed", "error"))
+        config.cache.set(HAVE_RUN, [report.nodeid for row in ended for report in row])
+    terminalreporter.section("these were the quick tests")
+    if skipped := reports.get("skipped"):
+        reasons = Counter(report.longrepr[2].removeprefix("Skipped: ") for report in skipped)
+        say(f"Skipped on this machine: {len(skipped)} (-rs lists them), most often because")
+        for reason, count in reasons.most_common(REASONS_SHOWN):
+            say(f"  {reason} ({count})")
+    command = f"{'py' if sys.platform == 'win32' else 'python3'} dev.py test"
+    say(f"With the slow tests of .ci/run:  {command} --ci")
+    say(f"All tests (see tests/tiers.py):  {command} --all")

@@ -23,9 +23,10 @@ NOT_DECLARED = {
 
 
 def declared():
-    """The names of the dependencies, with those of all extras."""
+    """The names of the dependencies, with those of all extras for users."""
     text = (PACKAGE.parents[1] / "pyproject.toml").read_text(encoding="utf-8")
     project = tomllib.loads(text)["project"]
+    del project["optional-dependencies"]["test"]
     lists = [project["dependencies"], *project["optional-dependencies"].values()]
     return {re.match(r"[\w.-]+", line)[0].lower() for lines in lists for line in lines}
 

@@ -476,6 +476,30 @@ def test_the_tested_versions_are_installed_unless_python_is_newer(installer: Che
     assert installed() == 2
 
 
+@pytest.mark.parametrize("change", ["sync", "pip install needed==1"])
+def test_an_environment_that_another_tool_has_changed_is_made_again(fresh, change):
+    fresh.add_uv()
+    settings = 'optional-dependencies = { dask = ["nonsuch[more]"], more = ["needed"] }'
+    depend_on(
+        fresh, settings, *(f"{name}-py3-none-any" for name in ("needed-1", "needed-2", "own-1"))
+    )
+    assert fresh.dev("setup")[0] == 0
+
+    def uv(line):
+        command = [shutil.which("uv"), *line.split()]
+        subprocess.run(command, cwd=fresh.folder, env=fresh.variables, check=True)
+
+    uv("pip install own")
+    assert fresh.dev("setup") == (0, "", ""), "one more package does no harm"
+    uv(change)
+    code, _, errors = fresh.dev("setup")
+    assert code == 0
+    assert "making .venv again, for another tool has removed or replaced needed-2" in errors
+    story = "import needed; assert needed.version == 2"
+    subprocess.run([fresh.folder / PYTHON, "-c", story], check=True)
+    assert fresh.dev("setup") == (0, "", "")
+
+
 @pytest.mark.parametrize("name", ["COVERAGE", "RELEASE", "LOWEST"])
 def test_each_requirement_has_a_tested_version_and_no_address(name: str) -> None:
     dev = runpy.run_path(str(DEV))

@@ -14,9 +14,7 @@ from tests.ports import free_port, taken
 from tests.processes.conftest import Network, Process
 from tests.processes.test_dashboards import Browser, Tables
 
-pytest.importorskip(
-    "pbk", reason="py-bitcoinkernel has no wheel for this Python", exc_type=ImportError
-)
+pytest.importorskip("pbk", reason="the extra `bitcoin` is not installed", exc_type=ImportError)
 
 ADDRESS = "bcrt1qw508d6qejxtdg4y5r3zarvary0c5xw7kygt080"
 
@@ -48,7 +46,6 @@ def test_one_command_finds_blocks_until_another_miner_does(network: Network) -> 
     assert again.has_seen("restored")
 
 
-@pytest.mark.quick
 def test_the_miner_starts_again_after_its_end(network: Network) -> None:
     pool = start(network, "--headless")
     pool.wait_for("miner joined", worker="built-in")

@@ -81,7 +81,6 @@ def lesson(network: Network, tmp_path: Path):
         yield start
 
 
-@pytest.mark.quick
 def test_a_killed_contest_has_lost_no_point_that_a_student_has_seen(lesson, tmp_path):
     folder = tmp_path / "week3"
     seen = []

@@ -36,7 +36,7 @@ def main(arguments: list[str]) -> int:
     chosen = [] if "--long" in arguments else ["-m", "not long"]
     given = [each for each in arguments if each != "--long"]
     folder = [] if any(each.startswith("tests") for each in given) else [str(HERE)]
-    return pytest.main(["--durations=3", *chosen, *folder, *given])
+    return pytest.main(["-n", "0", "--durations=3", *chosen, *folder, *given])
 
 
 if __name__ == "__main__":

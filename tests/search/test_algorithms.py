@@ -125,6 +125,7 @@ def test_a_table_of_derived_words_is_exact_for_every_lane(key):
 
 
 @pytest.mark.parametrize("name", OTHERS)
+@pytest.mark.slow
 def test_every_back_end_is_exact_up_to_the_last_nonce(name):
     general_code.load(algorithm_named(name))
     puzzle = Puzzle(b"Your transaction", hash=name)

@@ -90,9 +90,7 @@ def leading_word(puzzle: Puzzle, nonce: int) -> int:
 @pytest.mark.parametrize(
     ("prefix_bytes", "suffix", "nonce", "width", "kind", "order"),
     [
-        pytest.param(
-            len(PUZZLE.prefix), b"", Decimal(), 8, "sha256", "big", marks=pytest.mark.quick
-        ),
+        (len(PUZZLE.prefix), b"", Decimal(), 8, "sha256", "big"),
         (76, b"", Raw(4, "little"), 4, "sha256d", "little"),
         (58, b"; and what follows", Decimal(), 7, "sha256", "big"),  # Two blocks have digits.
         (21, bytes(range(200)), Hex(8), 8, "sha256", "big"),  # More blocks than a browser hashes.

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from nonsuch.study import Point, Ratio, Run, Theory
 from nonsuch.study.loading import built_in
 from nonsuch.study.parameter_values import Given, points_of
@@ -11,7 +9,6 @@ from nonsuch.study.table import Result, entries_of
 from nonsuch.study.verify import CHECKS, Agreement, is_wrong
 
 
-@pytest.mark.quick
 def test_both_engines_play_the_same_history(monkeypatch):
     monkeypatch.setattr("nonsuch.study.verify.BLOCKS", 150)
     agreement, point = Agreement(), Point(strategy="selfish")

@@ -57,7 +57,8 @@ def reserved_pool_port() -> contextlib.AbstractContextManager:
 def run_tests(python: wine.Python, arguments: list[str], *, is_short: bool) -> int:
     """Run both parts, even if the first one fails."""
     named = [each for each in arguments if each.startswith("tests")]
-    options = ["-m", "not long"] * is_short + [each for each in arguments if each not in named]
+    options = ["-n", "0", *["-m", "not long"] * is_short]
+    options += [each for each in arguments if each not in named]
     mixed = [each for each in named if each.startswith(MIXED)] if named else [MIXED]
     others = [each for each in named if each not in mixed]
     if not named:
@@ -76,7 +77,7 @@ def run_tests(python: wine.Python, arguments: list[str], *, is_short: bool) -> i
 def main() -> int:
     """Get Wine and Python ready, and run the tests."""
     parser = argparse.ArgumentParser("dev.py windows", allow_abbrev=False)
-    parser.add_argument("--short", action="store_true", help="the part that CI runs")
+    parser.add_argument("--short", action="store_true", help="the part that `.ci/run --full` runs")
     parser.add_argument("--python", default="3.11", type=_version, help="its version, such as 3.13")
     chosen, arguments = parser.parse_known_args()
     if lacking := wine.lacking():

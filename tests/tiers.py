@@ -1,0 +1,173 @@
+"""Which tests run when. `selection.py` applies these lists.
+
+    quick   `pytest`, `python3 dev.py test`
+    ci      `.ci/run`, with the quick tests
+    full    `.ci/run --full`, with all others
+
+An entry is a folder, a file or a test in tests/. The longest entry that fits a test gives its tier,
+and a test without an entry is quick. Marks make exceptions: `slow` moves a quick test to ci, and
+`quick` and `full` move any test to that tier.
+"""
+
+QUICK = (
+    # Of the drivers and commands: the journal, the ledgers, and the client.
+    "cli/test_journal.py",
+    "cli/test_ledgers.py",
+    "cli/test_requests.py",
+    "cli/test_series.py",
+    "live/test_backups.py",
+    "live/test_commits.py",
+    "live/test_damage.py",
+    "live/test_earlier.py",
+    "live/test_files.py",
+    "live/test_journal.py",
+    "live/test_journalfile.py",
+    "live/test_ledgers.py",
+    "live/test_power_cuts.py",
+)
+
+CI = (
+    # The five networks: real processes and sockets, many seeds, and third-party protocols.
+    "faces",
+    "fleets",
+    "live",
+    "measured",
+    "networks/peer/test_pickle_dialect.py",
+    "networks/peer/test_text_dialect.py",
+    "networks/pool/test_gob.py",
+    "processes",
+    "scenarios",
+    "sim",
+    "web",
+    # The search: other processors, engines and GPUs.
+    "search/engines",
+    "search/test_emulated.py",
+    "search/test_gpus.py",
+    "search/test_measure.py",
+    "search/test_sharehash.py",
+    "search/test_webassembly.py",
+    "work/test_numbers.py",
+    # Commands, and the pages that show them.
+    "cli",
+    "machines",
+    "test_manual.py",
+    "test_program.py",
+    "test_readme.py",
+    "test_words.py",
+    # A few tests each of browsers, `check`, Dask, Bitcoin, contests and studies.
+    "browser/test_pool.py",
+    "browser/test_race.py",
+    "checking/test_command.py",
+    "checking/test_reports.py",
+    "search/engines/test_dask.py::test_a_cluster_of_this_machine_finds_the_lowest_hash",
+    "networks/bitcoin",
+    "processes/test_bitcoin.py",
+    "networks/contest",
+    "processes/test_contest.py",
+    "study/test_theory.py",
+    "study/test_verify.py",
+)
+
+FULL = (
+    # Browsers, notebooks and the website.
+    "browser",
+    "notebooks",
+    "test_pasting.py",
+    "test_site.py",
+    "web/test_picture_bounds.py",
+    "web/test_replay.py",
+    "web/test_tab.py",
+    # Classes.
+    "checking",
+    "processes/test_contest_page.py",
+    "processes/test_contest_programs.py",
+    "processes/test_homework.py",
+    "scenarios/test_contest.py",
+    # Clusters and GPU drivers.
+    "processes/test_dask.py",
+    "processes/test_mpi.py",
+    "search/engines/test_dask.py",
+    "search/engines/test_dask_cluster.py",
+    "search/engines/test_dask_versions.py",
+    "search/test_gpu_process.py",
+    # Bitcoin.
+    "bitcoind",
+    "processes/test_bitcoin_counterparts.py",
+    "processes/test_bitcoin_miner.py",
+    "processes/test_bitcoin_pool.py",
+    "processes/test_stratum2.py",
+    "realnode",
+    "scenarios/test_bitcoin.py",
+    # Studies.
+    "cli/test_study.py",
+    "cli/test_studyoutput.py",
+    "cli/test_studypapers.py",
+    "study",
+    # Installations, and the models of other systems and machines.
+    "lab",
+    "machines/test_commands.py",
+    "machines/test_open_files.py",
+    "machines/test_pause.py",
+    "macos",
+    "test_dev.py",
+    "test_release.py",
+    "windows",
+)
+
+SYSTEM_CALLS = (
+    "cli",
+    "faces",
+    "live",
+    "machines",
+    "processes/test_bitcoin.py::test_the_miner_starts_again_after_its_end",
+    "processes/test_contest.py::test_a_killed_contest_has_lost_no_point_that_a_student_has_seen",
+    "search/test_backends.py",
+    "search/test_compiler.py",
+    "search/test_functions.py",
+    "search/test_gpus.py",
+    "search/test_machine.py",
+    "search/test_scrypt.py",
+    "search/test_searcher.py",
+    "test_addresses.py",
+    "test_docstrings.py",
+    "test_program.py",
+    "test_readme.py",
+    "test_solving.py",
+    "test_texts.py",
+    "test_waiting.py",
+    "web",
+)
+"""Tests with sockets, processes or files, for `dev.py test --macos`. It leaves out those that are
+marked `slow` or belong to the tier full, and adds those that are marked `quick`."""
+
+REAL_TIME = (
+    "browser",
+    "checking",
+    "cli/test_dashboards.py",
+    "cli/test_info_bench.py",
+    "cli/test_joining.py",
+    "cli/test_ledgers.py",
+    "cli/test_solve.py",
+    "cli/test_start.py",
+    "faces/test_com402.py",
+    "fleets/test_processes.py",
+    "live",
+    "machines/test_pause_timers.py",
+    "processes",
+    "search",
+    "test_solving.py",
+    "test_waiting.py",
+    "web/test_contest_mining.py",
+    "web/test_mining.py",
+    "web/test_server.py",
+)
+"""Tests with real clocks, threads or processes, which plain `.ci/run` may repeat after a failure.
+List no test in virtual time: a busy machine cannot be the cause of its failure."""
+
+
+def longest_entry(test: str, entries) -> str:
+    """The one that fits a test's id, such as `tests/work/test_a.py::test_b[1]`; or else ""."""
+    name = test.removeprefix("tests/").partition("[")[0]
+    while name and name not in entries:
+        name = name.rpartition("::" if "::" in name else "/")[0]
+    return name
