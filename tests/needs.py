@@ -1,4 +1,4 @@
-"""What some tests need of the machine: a browser, `nc`, `hashcash`, systemd's programs, a GPU.
+"""What some tests need of the machine: a browser, emulators, `nc`, `hashcash`, systemd, a GPU.
 
 Where it is missing, these tests are skipped. `.ci/run` lists what must be there in the variable
 `NONSUCH_TESTS_NEED`: then they fail.

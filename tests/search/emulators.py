@@ -1,8 +1,7 @@
-"""Processors that are not here: arm64 by qemu, and AVX-512 by Bochs.
+"""Processors that may not be here: arm64 by qemu; AVX-512 and SHA instructions by Bochs.
 
 A `Machine` links generated modules into one small program, with its data at a fixed address. Tests
-are skipped if tools are missing (Debian: qemu-user, gcc-aarch64-linux-gnu; bochs, bochs-term,
-bochsbios, nasm, gcc).
+are skipped if tools are missing; `.ci/run` lists their Debian packages.
 """
 
 import contextlib
@@ -12,15 +11,17 @@ import shutil
 import subprocess
 from pathlib import Path
 
-import pytest
-
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.generators import jit
+from tests.needs import lacks
 from tests.search.crossing import cross_compile
 
 SOURCES = Path(__file__).with_name("emulated")
 BIOS = Path("/usr/share/bochs/BIOS-bochs-latest")
 TERMINAL = list(Path("/usr/lib").glob("*/bochs/plugins/libbx_term_gui.so"))
+
+X86 = "x86_64-linux-gnu-"
+"""Debian has the tools for x86-64 with this prefix, also on arm64."""
 
 MEMORY = 0x4000000
 SECTOR = 512
@@ -29,19 +30,23 @@ HEADS = 16
 EMULATION_SECONDS = 110
 
 
-def needs(*tools: str) -> pytest.MarkDecorator:
+def require(*tools: str) -> None:
     missing = [tool for tool in tools if shutil.which(tool) is None]
+    if "bochs" in tools and not (BIOS.exists() and TERMINAL):
+        missing.append("the BIOS or the terminal of Bochs")
     try:
         jit.compiler_version()
     except KernelUnavailable as reason:
         missing.append(str(reason))
-    return pytest.mark.skipif(bool(missing), reason=f"missing: {', '.join(missing)}")
+    if missing:
+        lacks("emulators", f"missing: {', '.join(missing)}")
 
 
 class Machine:
     """Put data and modules into it, add calls, and run it once. The word at `MEMORY` is 0."""
 
     def __init__(self, folder):
+        require(*self.tools)
         self.folder = folder
         self._memory = bytearray(64)
         self._objects = []
@@ -58,7 +63,7 @@ class Machine:
         """Compile a module. Returns the names that its functions have in the program."""
         number, names = len(self._objects), {}
         for name, arguments in re.findall(
-            r"^define (?!internal).*@(\w+)\((.*)\)", module, re.MULTILINE
+            r"^define (?!internal).*@(\w+)\(([^)]*)\)", module, re.MULTILINE
         ):
             names[name] = f"{name}_{number}"
             module = module.replace(f"@{name}(", f"@{names[name]}(")
@@ -93,7 +98,7 @@ class Arm64(Machine):
     triple = "aarch64-unknown-linux-gnu"
     processor = jit.Processor("cortex-a72", "+neon,+sha2")
     groups = "sha", "neon"
-    needed = needs("qemu-aarch64", "aarch64-linux-gnu-gcc")
+    tools = "qemu-aarch64", "aarch64-linux-gnu-gcc"
 
     def _printed(self):
         program, memory = self.folder / "program", self.folder / "memory"
@@ -103,24 +108,41 @@ class Arm64(Machine):
         return call("qemu-aarch64", "-cpu", "max", program, memory)
 
 
-class Avx512(Machine):
+class Bochs(Machine):
+    """`model` is Bochs's name of the processor. It refuses instructions that this one lacks."""
+
     architecture = "x86_64"
     triple = "x86_64-unknown-linux-gnu"
-    processor = jit.Processor("skylake-avx512", "")
-    groups = ("avx512",)
-    needed = needs("bochs", "nasm", "gcc", "ld", "objcopy")
+    tools = "bochs", "nasm", f"{X86}gcc", f"{X86}ld", f"{X86}objcopy"
 
     def _printed(self):
-        if not (BIOS.exists() and TERMINAL):
-            pytest.skip("Bochs without BIOS or terminal")
         folder = self.folder
-        make_disk(folder, link_bare(folder, self._objects), bytes(self._memory))
+        make_disk(folder, self.model, link_bare(folder, self._objects), bytes(self._memory))
         # Debian's Bochs begins in its debugger, which "c" lets go.
         (folder / "debugger").write_text("c\n")
         return on_a_terminal(["bochs", "-q", "-f", folder / "bochsrc", "-rc", folder / "debugger"])
 
 
-MACHINES = [pytest.param(each, marks=each.needed) for each in (Arm64, Avx512)]
+class Skylake(Bochs):
+    model = "corei7_skylake_x"
+    processor = jit.Processor("skylake-avx512", "")
+    groups = ("avx512",)
+
+
+class IceLake(Bochs):
+    model = "corei7_icelake_u"
+    processor = jit.Processor("icelake-client", "")
+    groups = "sha", "avx512"
+
+
+class Ryzen(Bochs):
+    model = "ryzen"
+    processor = jit.Processor("znver1", "")
+    groups = "sha", "avx2", "sse2"
+
+
+MACHINES = Arm64, IceLake, Ryzen
+"""Together they have all groups of features."""
 
 
 def call(*command: str | Path) -> str:
@@ -151,18 +173,19 @@ def link_bare(folder: Path, objects: list[str]) -> bytes:
     """Driver and kernels as one flat piece of code that begins with `start`."""
     flags = ["-O1", "-ffreestanding", "-fno-pic", "-mno-red-zone", "-fno-stack-protector"]
     driver, linked, flat = folder / "driver.o", folder / "linked", folder / "flat"
-    call("gcc", *flags, "-DBARE_METAL", f"-I{folder}", "-c", SOURCES / "driver.c", "-o", driver)
+    flags += ["-DBARE_METAL", f"-I{folder}"]
+    call(f"{X86}gcc", *flags, "-c", SOURCES / "driver.c", "-o", driver)
     (folder / "script").write_text(
         "SECTIONS { . = 0x2000000;\n"
         ".all : { *(.start) *(.text*) . = ALIGN(64); *(.rodata*) *(.data*) *(.bss*) }\n"
         "/DISCARD/ : { *(.eh_frame) *(.comment) *(.note*) } }"
     )
-    call("ld", "-T", folder / "script", "-nostdlib", "-o", linked, driver, *objects)
-    call("objcopy", "-O", "binary", linked, flat)
+    call(f"{X86}ld", "-T", folder / "script", "-nostdlib", "-o", linked, driver, *objects)
+    call(f"{X86}objcopy", "-O", "binary", linked, flat)
     return flat.read_bytes()
 
 
-def make_disk(folder: Path, code: bytes, memory: bytes) -> None:
+def make_disk(folder: Path, model: str, code: bytes, memory: bytes) -> None:
     """A disk of boot sector, code and memory, and the description of the machine that boots it."""
     code, memory = (part + bytes(-len(part) % SECTOR) for part in (code, memory))
     boot = folder / "boot"
@@ -173,7 +196,7 @@ def make_disk(folder: Path, code: bytes, memory: bytes) -> None:
     content += bytes(-len(content) % cylinder)
     (folder / "disk").write_bytes(content)
     (folder / "bochsrc").write_text(
-        "cpu: model=corei7_skylake_x, count=1, ips=200000000\n"
+        f"cpu: model={model}, count=1, ips=200000000, reset_on_triple_fault=0\n"
         "megs: 256\n"
         f"romimage: file={BIOS}\n"
         f"vgaromimage: file={BIOS.with_name('VGABIOS-lgpl-latest')}\n"

@@ -1,11 +1,15 @@
-"""Generated code for processors that are not here, against hashlib (see `emulators.py`)."""
+"""Generated code for processors that are not here, against hashlib (see `emulators.py`).
+
+Each generator has a few cases that `.ci/run` runs. The others are marked `full`.
+"""
 
 from __future__ import annotations
 
 import functools
+import itertools
 import struct
 from array import array
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import pytest
@@ -13,9 +17,12 @@ import pytest
 from nonsuch import Alphabet, Hex, Puzzle, Raw, presets
 from nonsuch.search.backends import BACKENDS, Backend
 from nonsuch.search.code_loader import after_prefix
+from nonsuch.search.generators import jit
 from nonsuch.search.generators.generic_kernel import general_module, wide_module
+from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.layout import Field, offset_of, word_of
 from nonsuch.search.generators.message_plan import Plans, packed
+from nonsuch.search.generators.rehash_kernel import ExtremesCode
 from nonsuch.search.generators.scan_loop import FUNCTION_NAME, ScanJob
 from nonsuch.search.generators.scrypt import (
     BatchRun,
@@ -24,10 +31,13 @@ from nonsuch.search.generators.scrypt import (
     style_for,
     tables_size,
 )
+from nonsuch.search.share_hash import share_module
 from tests.search.edges import NAMES, algorithm_named, edges, present
-from tests.search.emulators import MACHINES, MEMORY, Arm64, Avx512, Machine
+from tests.search.emulators import MACHINES, MEMORY, Arm64, IceLake, Machine, Ryzen, Skylake
 from tests.search.test_algorithms import word_at
 from tests.search.test_scrypt import EDGES, messages_of
+from tests.search.test_sharehash import hashed, shares
+from tests.search.test_versions import ROLLED
 
 LIMIT = 2**26
 NONCES = 4_000
@@ -58,6 +68,10 @@ CASES = [
 ]
 
 
+def is_low(puzzle: Puzzle, nonce: int) -> bool:
+    return word_of(puzzle, puzzle.digest(nonce)) <= LIMIT
+
+
 @dataclass
 class Trial:
     """One kernel and the stretch of nonces it is given."""
@@ -66,6 +80,7 @@ class Trial:
     backend: Backend
     start: int
     count: int
+    versions: tuple[Puzzle, ...]
 
     @property
     def chunk(self) -> int:
@@ -79,8 +94,22 @@ class Trial:
         return {nonce for nonce in self.nonces if self.is_candidate(nonce)}
 
     def is_candidate(self, nonce: int) -> bool:
-        puzzle = self.field.puzzle
-        return word_of(puzzle, puzzle.digest(nonce)) <= LIMIT
+        return any(is_low(version, nonce) for version in self.versions)
+
+    def for_every_lane(self) -> Trial:
+        """With enough nonces that each lane of each version has the only candidate of a batch.
+
+        A kernel names whole batches, so another candidate would hide that it leaves a lane out.
+        """
+        size, row, seen = self.backend.batch, self.field.radix.row, set()
+        lanes = [*itertools.product(self.versions, range(size))]
+        for row_start in range(self.chunk, self.chunk + self.field.chunk, row):
+            for first in range(row_start, row_start + row - size + 1, size):
+                low = [(version, lane) for version, lane in lanes if is_low(version, first + lane)]
+                seen.update(low if len(low) == 1 else ())
+                if len(seen) == len(lanes):
+                    return replace(self, start=self.chunk, count=first + size - self.chunk)
+        raise AssertionError("the chunk is too short")
 
     def found(self, row: int, lane: int) -> set[int]:
         """The candidates of the batch at this row and lane."""
@@ -96,11 +125,11 @@ class Trial:
             tail = field.chunk_tail(self.chunk, job.tail_blocks)
             assert tail.fill()
             job.tail = machine.put(bytes(tail.words))
-        before = after_prefix(field.algorithm, field.puzzle.prefix)
-        state, message = field.chunk_state(self.chunk, before, job.tail_blocks)
+        midstates = (after_prefix(field.algorithm, version.prefix) for version in self.versions)
+        laid_out = [field.chunk_state(self.chunk, state, job.tail_blocks) for state in midstates]
         job.offset = offset_of(field.puzzle)
         job.row_word = field.row_word
-        job.lay_out(state, message)
+        job.lay_out([word for state, _ in laid_out for word in state], laid_out[0][1])
         tables = field.kernel_tables(ternary=self.backend.is_ternary)
         job.rows, job.derived, *lanes = (machine.put(bytes(table)) for table in tables)
         job.low[: len(lanes)] = lanes
@@ -111,18 +140,27 @@ class Trial:
         return machine.put(bytes(job))
 
 
-def check_kernels(machine: Machine, cases: list[Case], count: int = NONCES) -> None:
-    """Each kernel comes to its end, and names every batch with a candidate."""
-    trials = [
-        Trial(Field(puzzle, width), backend, start, count)
+def backends_of(machine) -> list[Backend]:
+    backends = BACKENDS[machine.architecture]
+    return [backend for backend in backends if backend.groups.issubset(machine.groups)]
+
+
+def trials_of(backends: list[Backend], cases: list[Case], count: int = NONCES) -> list[Trial]:
+    return [
+        Trial(field, backend, start, count, puzzle.versions)
         for puzzle, width, start in cases
-        for backend in BACKENDS[machine.architecture]
-        if backend.groups.issubset(machine.groups) and backend.fits(Field(puzzle, width).layout)
+        for field in [Field(puzzle.versions[0], width)]
+        for backend in backends
+        if backend.fits(field.layout) and (backend.shares_words or len(puzzle.versions) == 1)
     ]
+
+
+def check_kernels(machine: Machine, trials: list[Trial]) -> None:
+    """Each kernel comes to its end, and names every batch with a candidate."""
+    assert trials
     for trial in trials:
-        scan = machine.link(trial.backend.module(trial.field.layout, machine.architecture))[
-            FUNCTION_NAME
-        ]
+        layout = replace(trial.field.layout, versions=len(trial.versions))
+        scan = machine.link(trial.backend.module(layout, machine.architecture))[FUNCTION_NAME]
         job = trial.place(machine)
         row, lane = job + ScanJob.row.offset, job + ScanJob.lane.offset
         machine.statements += [
@@ -137,38 +175,74 @@ def check_kernels(machine: Machine, cases: list[Case], count: int = NONCES) -> N
         assert found == trial.expected(), (trial.backend.name, trial.field.layout)
 
 
-@Arm64.needed
-@pytest.mark.parametrize("case", CASES)
-def test_arm64_kernels_find_what_hashlib_finds(tmp_path: Path, case: Case) -> None:
-    """One case at a time: compiling all takes 50 s, too long for one test on a busy machine."""
-    check_kernels(Arm64(tmp_path), [case])
+USUAL = {
+    "text": (presets.plain(b"Your transaction data"), 9, 10**8),
+    "header": (presets.bitcoin(bytes(range(80))), 4, 0),
+    "md5": (Puzzle(bytes(21), hash="md5"), 9, 10**8),
+    "sha3": (Puzzle(bytes(21), hash="sha3-256"), 9, 10**8),
+}
 
 
-@Avx512.needed
-@pytest.mark.parametrize("case", CASES)
-def test_avx512_kernels_find_what_hashlib_finds(tmp_path: Path, case: Case) -> None:
-    check_kernels(Avx512(tmp_path), [case])
+def test_the_machines_and_the_usual_puzzles_reach_every_back_end():
+    reached = {architecture: set() for architecture in BACKENDS}
+    for kind in MACHINES:
+        trials = trials_of(backends_of(kind), [*USUAL.values()])
+        reached[kind.architecture].update(trial.backend for trial in trials)
+    assert reached == {architecture: set(row) for architecture, row in BACKENDS.items()}
 
 
 @pytest.mark.parametrize("kind", MACHINES)
+@pytest.mark.parametrize("name", USUAL)
+def test_every_lane_of_every_back_end_finds_what_hashlib_finds(tmp_path, kind, name):
+    trials = trials_of(backends_of(kind), [USUAL[name]])
+    check_kernels(kind(tmp_path), [trial.for_every_lane() for trial in trials])
+
+
+@pytest.mark.parametrize("kind", MACHINES)
+def test_every_version_of_a_header_is_searched(tmp_path, kind):
+    first, *_ = trials_of(backends_of(kind), [(ROLLED, 4, 0)])
+    check_kernels(kind(tmp_path), [first.for_every_lane()])
+
+
+def with_sha(kind) -> list[Backend]:
+    """Its assembly loop, and the usual one of the others with SHA instructions."""
+    return [backend for backend in backends_of(kind) if backend.streams or backend.name == "sha-3"]
+
+
+@pytest.mark.parametrize("kind", MACHINES)
+def test_sha_instructions_are_exact_at_every_edge(tmp_path, kind):
+    check_kernels(kind(tmp_path), trials_of(with_sha(kind), [*edges("sha256").values()]))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("kind", [IceLake, Ryzen])
+def test_sha_instructions_find_what_hashlib_finds(tmp_path, kind):
+    check_kernels(kind(tmp_path), trials_of(with_sha(kind), CASES))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("kind", [Arm64, Skylake])
+@pytest.mark.parametrize("case", CASES)
+def test_kernels_find_what_hashlib_finds(tmp_path: Path, kind, case: Case) -> None:
+    """One case at a time: compiling all takes 50 s, too long for one test on a busy machine."""
+    check_kernels(kind(tmp_path), trials_of(backends_of(kind), [case]))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("kind", [Arm64, Skylake])
 @pytest.mark.parametrize("name", NAMES)
 def test_a_kernel_is_exact_at_every_edge(tmp_path, kind, name):
-    check_kernels(kind(tmp_path), [*edges(name).values()], 480)
+    check_kernels(kind(tmp_path), trials_of(backends_of(kind), [*edges(name).values()], 480))
 
 
-@pytest.mark.parametrize("kind", MACHINES)
-def test_the_general_code_is_exact_at_every_edge(tmp_path, kind):
-    check_general_code(kind(tmp_path), is_wide=False)
-
-
-@Avx512.needed
-def test_the_general_code_with_long_vectors_is_exact_at_every_edge(tmp_path):
-    check_general_code(Avx512(tmp_path), is_wide=True)
-
-
-def check_general_code(machine, *, is_wide):
+@pytest.mark.parametrize(("kind", "is_wide"), [(Arm64, False), (Skylake, False), (Skylake, True)])
+@pytest.mark.parametrize(
+    "functions", [["sha256"], pytest.param(NAMES, marks=pytest.mark.full)], ids=["sha256", "all"]
+)
+def test_the_general_code_is_exact_at_every_edge(tmp_path, kind, is_wide, functions):
+    machine = kind(tmp_path)
     expected, put_once = [], functools.cache(machine.put)  # The emulator reads its disk slowly.
-    for name in NAMES:
+    for name in functions:
         algorithm = algorithm_named(name)
         names, form = machine.link(general_module(algorithm)), algorithm.word_form
         module = machine.link(wide_module(algorithm)) if is_wide else names
@@ -236,3 +310,36 @@ def test_a_scan_with_scrypt_stops_at_the_batch_of_the_lowest_hash(tmp_path, kind
     done = words.index(min(words)) // tables
     assert done > 0
     assert machine.run() == [struct.pack("<Q", done)]
+
+
+@pytest.mark.parametrize(
+    ("kind", "has_sha"), [(Arm64, True), (Arm64, False), (Ryzen, True), (Skylake, False)]
+)
+def test_every_share_of_bitcoin_gets_the_hash_that_hashlib_gives(tmp_path, kind, has_sha):
+    machine = kind(tmp_path)
+    if kind is Arm64 and not has_sha:
+        machine.processor = jit.Processor("cortex-a72", "+neon,-sha2")
+    function = machine.link(share_module(kind.architecture, has_sha=has_sha))["hash_share"]
+    for header, coinbase, branches in shares():
+        padded = coinbase + SHA256.pad(len(coinbase))
+        digest, *messages = map(machine.put, (bytes(32), header + SHA256.pad(80), padded))
+        tree = machine.put(b"".join(branches)), len(branches)
+        machine.call(function, digest, *messages, len(padded) // 64, *tree)
+        machine.show(digest, 32)
+    assert machine.run() == [hashed(*share) for share in shares()]
+
+
+@pytest.mark.parametrize("kind", [Arm64, IceLake])
+def test_a_pool_finds_the_lowest_and_the_highest_of_some_shares(tmp_path, kind):
+    machine, code, expected = kind(tmp_path), ExtremesCode(), []
+    names = machine.link(code._module_ir())
+    for puzzle, _, start in USUAL["text"], USUAL["header"]:
+        nonces, prepared = range(start, start + 999, 31), code.prepared(puzzle, start)
+        inputs = *prepared.arguments[:2], prepared.lowest.obj, array("Q", nonces)
+        plan, table, ranks, numbers = (machine.put(bytes(data)) for data in inputs)
+        index = machine.call(names[prepared.function], plan, table, ranks, numbers, len(nonces))
+        real = [puzzle.prove(nonce).rank for nonce in nonces]
+        for address, size in (index, 8), (ranks + 64, 32), (ranks + 96, 32):
+            machine.show(address, size)
+        expected += real.index(min(real)), min(real), max(real)
+    assert [int.from_bytes(shown, "little") for shown in machine.run()] == expected

@@ -3,20 +3,15 @@
 from __future__ import annotations
 
 import random
-import subprocess
 
 import pytest
 
 from nonsuch.networks.bitcoin.merkle import merkle_root
 from nonsuch.networks.bitcoin.stratum import BRANCHES_MAX
 from nonsuch.search import backends
-from nonsuch.search.generators import jit
-from nonsuch.search.generators.hashes.sha256 import SHA256
-from nonsuch.search.share_hash import ShareHasher, generated_hash, share_module
+from nonsuch.search.share_hash import ShareHasher, generated_hash
 from nonsuch.work.puzzle import sha256d
 from tests.search.conftest import LEVELS
-from tests.search.crossing import cross_compile
-from tests.search.emulators import SOURCES, call, needs
 
 GENESIS_HEADER = bytes.fromhex("01000000" + "00" * 64 + "29ab5f49ffff001d1dac2b7c")
 GENESIS_COINBASE = bytes.fromhex(
@@ -63,21 +58,3 @@ def test_every_share_gets_the_hash_that_hashlib_gives(hasher):
 @pytest.mark.without_llvmlite
 def test_hashlib_is_left_only_if_no_code_can_be_generated(level):
     assert (generated_hash() is None) == (level == backends.NO_FEATURES)
-
-
-@needs("qemu-aarch64", "aarch64-linux-gnu-gcc")
-@pytest.mark.parametrize("has_sha", [True, False])
-def test_the_code_for_arm64_gives_the_same_hashes(tmp_path, has_sha):
-    processor = jit.Processor("cortex-a72", "+neon,+sha2" if has_sha else "+neon,-sha2")
-    module = share_module("aarch64", has_sha=has_sha)
-    code, program = tmp_path / "code.o", tmp_path / "program"
-    code.write_bytes(cross_compile(module, "aarch64-unknown-linux-gnu", processor))
-    call("aarch64-linux-gnu-gcc", "-static", SOURCES / "shares.c", code, "-o", program)
-    data = b""
-    for header, coinbase, branches in shares():
-        padded = coinbase + SHA256.pad(len(coinbase))
-        data += bytes([len(padded) // 64, len(branches)]) + header + SHA256.pad(80) + padded
-        data += b"".join(branches)
-    command = ["qemu-aarch64", "-cpu", "max", program]
-    digests = subprocess.run(command, input=data, capture_output=True, check=True).stdout
-    assert digests == b"".join(hashed(*share) for share in shares())

@@ -65,9 +65,12 @@ long_mode:
     mov ds, ax
     mov es, ax
     mov ss, ax
+    mov eax, 0xD                ; which registers the processor has
+    xor ecx, ecx
+    cpuid
     xor ecx, ecx
     xor edx, edx
-    mov eax, ALL_VECTORS
+    and eax, ALL_VECTORS
     xsetbv
     mov rsp, STACK
     mov r8d, 1                  ; the next sector
