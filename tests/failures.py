@@ -3,6 +3,9 @@
 A rare failure may not come again, and the terminal does not keep its message. The file also has
 what the processes of the test have written, if `watch` has got them. A run without a failure writes
 and deletes nothing.
+
+For `.ci/run`, the file that `NONSUCH_TESTS_FAILED` names gets a line for each failure: `real-time`
+if the test may be repeated and otherwise `final`, the log, and the test.
 """
 
 from __future__ import annotations
@@ -14,9 +17,12 @@ import shlex
 import time
 from collections import deque
 from collections.abc import Generator
+from pathlib import Path
 from typing import Protocol
 
 import pytest
+
+from tests import tiers
 
 FOLDER = "test-logs"
 
@@ -79,6 +85,8 @@ class Log:
         name = f"failed-{time.strftime('%Y-%m-%d-%H%M%S')}-{os.getpid()}.log"
         self._path = config.rootpath / FOLDER / name
         self._last_line = ""
+        # Some tests run pytest themselves, and expect failures there.
+        self._list = os.environ.pop("NONSUCH_TESTS_FAILED", None)
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if report.failed:
@@ -86,11 +94,21 @@ class Log:
             processes = (f"--- Process {each}" for each in getattr(report, "process_logs", ()))
             title = f"=== {report.nodeid} ({report.when})"
             self._write(title, report.longreprtext, *sections, *processes)
+            self._add_to_list(report)
 
     pytest_collectreport = pytest_runtest_logreport
 
     def pytest_internalerror(self, excrepr: object) -> None:
         self._write("=== An error in pytest", str(excrepr))
+
+    def _add_to_list(self, report: pytest.TestReport) -> None:
+        if not self._list:
+            return
+        has_run = report.when in ("setup", "call", "teardown")  # No failed import, and no crash.
+        is_real_time = has_run and tiers.longest_entry(report.nodeid, tiers.REAL_TIME)
+        kind = "real-time" if is_real_time else "final"
+        with Path(self._list).open("a", encoding="utf-8") as file:
+            file.write(f"{kind} {FOLDER}/{self._path.name} {report.nodeid}\n")
 
     def _write(self, *parts: str) -> None:
         try:

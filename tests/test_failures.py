@@ -54,6 +54,25 @@ def test_the_log_has_the_failure_and_its_processes_and_outlives_a_good_run(tmp_p
     assert log.read_text(encoding="utf-8") == text
 
 
+def test_only_a_test_that_has_run_in_real_time_is_listed_for_a_repeat(tmp_path, monkeypatch):
+    files = {
+        "processes/test_a.py": "def test_fails(): assert False\ndef test_passes(): pass",
+        "processes/test_b.py": "import no_such_module",
+        "scenarios/test_c.py": "def test_fails(): assert False",
+    }
+    for name, text in files.items():
+        (tmp_path / "tests" / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / "tests" / name).write_text(text, encoding="utf-8")
+    monkeypatch.setenv("NONSUCH_TESTS_FAILED", str(listed := tmp_path / "failed"))
+    run(tmp_path, "-n", "1")
+    (log,) = (tmp_path / failures.FOLDER).iterdir()
+    assert sorted(listed.read_text(encoding="utf-8").splitlines()) == [
+        f"final test-logs/{log.name} tests/processes/test_b.py",
+        f"final test-logs/{log.name} tests/scenarios/test_c.py::test_fails",
+        f"real-time test-logs/{log.name} tests/processes/test_a.py::test_fails",
+    ]
+
+
 def test_a_file_that_cannot_be_imported_is_logged_and_the_oldest_log_goes(tmp_path: Path) -> None:
     (folder := tmp_path / failures.FOLDER).mkdir()
     old = [folder / f"failed-{year}.log" for year in range(1900, 1900 + failures.LOGS_MAX)]

@@ -4,8 +4,14 @@ on:
   pull_request:
   push:
     branches: [main]
+  schedule: # with --full
+    - cron: "17 2 * * 1"
   workflow_call: # release.yml and newest.yml
     inputs:
+      full:
+        description: All tests and steps (.ci/run --full)
+        type: boolean
+        default: false
       newest:
         description: The newest versions of all packages, in place of the tested ones
         type: boolean
@@ -17,8 +23,10 @@ permissions:
 jobs:
   checks:
     runs-on: ubuntu-latest
-    timeout-minutes: 30
-    # .ci/run installs a browser and a software GPU with apt, for which it needs Debian and root.
+    timeout-minutes: 90
+    env:
+      FULL: ${{ (inputs.full || github.event_name == 'schedule') && '--full' || '' }}
+    # .ci/run installs a browser, a software GPU and emulators with apt: it needs Debian and root.
     container:
       image: python:3.11-bookworm
       # Tests kill nodes and look for processes that remain: process 1 must collect the orphans.
@@ -29,4 +37,17 @@ jobs:
           persist-credentials: false
       - if: ${{ inputs.newest }}
         run: python3 dev.py constraints && git -c safe.directory='*' diff
-      - run: .ci/run
+      - name: micromamba, which gets the Python for Wine
+        if: ${{ env.FULL }}
+        uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - run: .ci/run ${FULL:+"$FULL"}
+      - name: The logs of failed and flaky tests
+        if: ${{ !cancelled() }}
+        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: test-logs
+          path: test-logs/
+          if-no-files-found: ignore

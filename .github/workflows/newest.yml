@@ -14,4 +14,5 @@ jobs:
   checks:
     uses: ./.github/workflows/checks.yml
     with:
+      full: true
       newest: true

@@ -10,6 +10,8 @@ permissions:
 jobs:
   checks:
     uses: ./.github/workflows/checks.yml
+    with:
+      full: true
 
   package:
     runs-on: ubuntu-latest

@@ -1,4 +1,4 @@
-"""`.ci/run` on other systems. Its steps are stand-ins, but those that refuse a system are real.
+"""`.ci/run` with failures, and on other systems. Its steps are stand-ins, except for refusals.
 
 `NONSUCH_TESTS_BASH` names another shell for it, such as a bash 3.2.
 """
@@ -30,7 +30,7 @@ ON_A_MAC = f"""
 """
 
 
-def ci_run(folder: Path, system: str, machine: str, steps: str, *, is_root_in_ci: bool = False):
+def ci_run(folder, system, machine, steps, *, is_root_in_ci=False, options=("--full",)):
     """`steps` are cases of a shell for the arguments of Python. All other steps pass."""
     programs = {
         "python3": f'case "$*" in {steps}\n esac',
@@ -45,14 +45,77 @@ def ci_run(folder: Path, system: str, machine: str, steps: str, *, is_root_in_ci
     variables = {"PATH": f"{folder}:{os.defpath}", "TMPDIR": str(folder)}
     variables |= {"CI": "true"} if is_root_in_ci else {}
     return subprocess.run(
-        [BASH, SCRIPT], env=variables, capture_output=True, text=True, check=False
+        [BASH, SCRIPT, *options], env=variables, capture_output=True, text=True, check=False
     )
+
+
+def steps_with(result: str, done) -> list[str]:
+    """The arguments of dev.py in the lines of the summary that have this result."""
+    summary = done.stdout.partition("\n== all steps\n")[2]
+    return re.findall(rf"(?m)^== +\d+ s  {result}: python3 dev.py (.+)", summary)
 
 
 def not_run(done) -> list[str]:
-    return re.findall(
-        r"^== not run on this machine: python3 dev.py (\w+)", done.stdout, re.MULTILINE
-    )
+    return [line.split()[0] for line in steps_with("not run on this machine", done)]
+
+
+@pytest.mark.parametrize("options", [(), ("--full",)])
+def test_the_checks_come_first_and_a_failed_step_hides_no_other(tmp_path, options):
+    good = ci_run(tmp_path, "Linux", "x86_64", "", options=options)
+    bad = ci_run(tmp_path, "Linux", "x86_64", "dev.py*) exit 3 ;;", options=options)
+    assert (good.returncode, bad.returncode) == (0, 3)
+    assert steps_with("ok", good)[:2] == ["check --isolated", "test"]
+    assert sorted(steps_with("FAILED with status 3", bad)) == sorted(steps_with("ok", good))
+
+
+@pytest.mark.parametrize("options", [(), ("--full",)])
+def test_nothing_runs_beside_wine_and_the_tests_of_check(tmp_path, options):
+    steps = """*package) sleep 0.3; touch "$TMPDIR/ended" ;;
+        *"--rest tests/checking" | *windows*) test -e "$TMPDIR/ended" ;;"""
+    done = ci_run(tmp_path, "Linux", "x86_64", steps, options=options)
+    assert done.returncode == 0
+    assert "--rest tests/checking" in done.stdout
+
+
+def failing(kinds: str, status: int = 1) -> str:
+    """The case for a quick run in which tests of these kinds fail."""
+    lines = (f"'{kind} a.log t.py::t[{n} *]'" for n, kind in enumerate(kinds.split()))
+    listing = f'printf "%s\\n" {" ".join(lines)} >"$NONSUCH_TESTS_FAILED"'
+    return f'"dev.py test") {listing}; exit {status} ;;'
+
+
+def test_three_tests_in_real_time_are_repeated_once_and_named_as_flaky(tmp_path):
+    done = ci_run(tmp_path, "Linux", "x86_64", failing("real-time " * 3), options=())
+    assert done.returncode == 0
+    tests = [f"t.py::t[{number} *]" for number in range(3)]
+    assert steps_with("ok", done)[-3:] == [f"test -n 0 {test}" for test in tests]
+    assert done.stdout.splitlines()[-7:-1] == [
+        line for test in tests for line in (f"== FLAKY, find its cause: {test}", "   log: a.log")
+    ]
+
+
+@pytest.mark.parametrize(
+    ("steps", "options", "repeats"),
+    [
+        pytest.param(failing("real-time " * 4), (), 0, id="too many"),
+        pytest.param(failing("real-time final"), (), 0, id="virtual time"),
+        pytest.param(failing("real-time"), ("--full",), 0, id="full"),
+        pytest.param(failing("real-time", 2), (), 0, id="pytest has stopped early"),
+        pytest.param(failing("real-time") + "*package) exit 1 ;;", (), 0, id="another step"),
+        pytest.param(failing("real-time") + "*t.py::t*) exit 1 ;;", (), 1, id="fails again"),
+    ],
+)
+def test_other_failures_fail_the_run(tmp_path, steps, options, repeats):
+    done = ci_run(tmp_path, "Linux", "x86_64", steps, options=options)
+    assert done.returncode != 0
+    assert done.stdout.count("== python3 dev.py test -n 0 t.py") == repeats
+    assert "FLAKY" not in done.stdout
+
+
+def test_an_unknown_argument_runs_nothing(tmp_path):
+    done = ci_run(tmp_path, "Linux", "x86_64", "", options=("--ful",))
+    assert (done.returncode, done.stdout) == (2, "")
+    assert "unknown arguments: --ful; give none, or --full" in done.stderr
 
 
 def test_it_passes_on_a_mac_and_names_the_steps_that_have_not_run(tmp_path: Path) -> None:
