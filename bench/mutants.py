@@ -46,22 +46,23 @@ class Lost(Exception):
     """Ends a check at its first wrong step."""
 
 
+def replacements(node: libcst.CSTNode) -> Iterator[libcst.CSTNode]:
+    """What mutmut's operators make of a node; for a statement also `pass`."""
+    for kind, _, operator in mutation_operators:
+        if isinstance(node, kind):
+            yield from operator(node)
+    is_docstring = matchers.matches(node, matchers.Expr(matchers.SimpleString()))
+    if isinstance(node, libcst.BaseSmallStatement) and not is_docstring:
+        yield libcst.Pass()
+
+
 def _changed(module: libcst.Module) -> Iterator[tuple[str, libcst.Module]]:
     for top in module.body:
         place = top.name.value if isinstance(top, libcst.FunctionDef | libcst.ClassDef) else "top"
         if module.code_for_node(top).lstrip().startswith(("import ", "from ")):
             continue
         for node in matchers.findall(top, matchers.MatchIfTrue(lambda _: True)):
-            others = [
-                other
-                for kind, _, operator in mutation_operators
-                if isinstance(node, kind)
-                for other in operator(node)
-            ]
-            if isinstance(node, libcst.BaseSmallStatement):
-                is_docstring = matchers.matches(node, matchers.Expr(matchers.SimpleString()))
-                others += [] if is_docstring else [libcst.Pass()]
-            for other in others:
+            for other in replacements(node):
                 changed = top.deep_replace(node, other)
                 body = [changed if each is top else each for each in module.body]
                 yield place, module.with_changes(body=body)
