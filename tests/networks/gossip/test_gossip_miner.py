@@ -666,3 +666,17 @@ def test_more_siblings_than_a_parent_can_have_may_come_before_it() -> None:
     for number in range(SIBLINGS_MAX + 2):
         hand.hear(mined(b"sibling %d" % number, genesis.id), peer=1 + number % 2)
     assert len(kept(hand.hear(genesis))) == len(hand.core.tree) == 1 + SIBLINGS_MAX
+
+
+@pytest.mark.parametrize("length", [1, 2])
+def test_an_evicted_branch_that_becomes_the_chain_is_stored_once_and_restored(length):
+    hand, (genesis,) = Hand(), chain(1)
+    hand.hear(genesis)
+    for number in range(SIBLINGS_MAX + 1):
+        hand.hear_all(chain(length, genesis.id, b"branch %d" % number))
+    *evicted, child = chain(length + 1, genesis.id, b"branch 1")
+    assert not hand.hear(evicted[0]), "it is neither new nor an orphan"
+    assert kept(hand.hear_all([child, *reversed(evicted)])) == [child.announcement]
+    for node in (hand, Hand(records=kept(hand.effects))):
+        assert node.stands_on(child)
+        assert node.core.tree.height == length + 1

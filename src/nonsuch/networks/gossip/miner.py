@@ -308,15 +308,13 @@ class Miner(BaseCore):
 
     def on_started(self, event: node.Started) -> None:
         """Build the tree from the store, with the same checks as for received blocks."""
+        stored: dict[bytes, GossipBlock] = {}
         for number, record in enumerate(event.records):
             assert isinstance(record, Announcement)
             block = GossipBlock.of(record, self._work)
             try:
                 check_work(block.rank, self._settings.target)
-                self._gaps.readopt_branch(block)
-                for change in self.tree.connect(block):
-                    if isinstance(change, Invalid):
-                        raise change.error
+                self._restore_block(block, stored)
             except InvalidBlock as error:
                 reason = f"block {number} of the store does not belong to this network: {error}"
                 raise LocalError(reason) from None
@@ -324,6 +322,18 @@ class Miner(BaseCore):
             self.emit(facts.Restored(len(self.tree), tip.height, tip.block.id.hex()))
         self._gaps.start()
         self._mine_on_tip()
+
+    def _restore_block(self, block: GossipBlock, stored: dict[bytes, GossipBlock]) -> None:
+        """Evicted ancestors go first: they were not stored again when they came back."""
+        blocks = [block]
+        while (parent := blocks[-1].parent) not in self.tree and parent in stored:
+            blocks.append(stored[parent])
+        self._gaps.readopt_branch(blocks[-1])
+        for missing in reversed(blocks):
+            for change in self.tree.connect(missing, wanted=True):
+                if isinstance(change, Invalid):
+                    raise change.error
+        stored[block.id] = block
 
     def on_connected(self, event: node.Connected) -> None:
         """A peer is there."""
