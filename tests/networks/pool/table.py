@@ -20,6 +20,7 @@ from nonsuch.networks.pool.messages import (
 )
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
+from nonsuch.networks.pool.records import Replay
 from nonsuch.networks.pool.relay import RelayPool
 from nonsuch.networks.pool.scenarios.cheats import PoolCheat
 from nonsuch.networks.pool.settings import PoolSettings
@@ -29,6 +30,7 @@ from nonsuch.node import (
     Connected,
     Disconnected,
     Effect,
+    Event,
     Persist,
     Received,
     Search,
@@ -39,6 +41,7 @@ from nonsuch.node import (
 from nonsuch.work.goals import Lowest, Shares
 from nonsuch.work.presets import liteminer, plain
 from nonsuch.work.puzzle import Puzzle
+from nonsuch.work.ranges import RangeSet
 from nonsuch.work.shares import Rehash, hashed_extremes, limit_of_bits
 from nonsuch.work.target import Target
 from tests.networks.bench import Bench
@@ -56,6 +59,9 @@ HARDLY = PoolSettings(audit_fraction=1e-12, blind_audit_fraction=1e-12, shard_no
 
 LIFE = 1 << 40
 """The lease numbers of a first life begin behind this one."""
+
+REPLAYED_MAX = 24
+"""Records up to which the journal is replayed after each event. More would take too long."""
 
 
 # By plain hashing, and none of what is on trial.
@@ -136,7 +142,32 @@ class Table(Bench[Pool]):
         self.seats: dict[int, Seat] = {}
         self.persisted: list[Persist] = []
         self.puzzles: dict[str, Puzzle] = {}
+        self.has_whole_journal = not records
         self.happens(Started(tuple(records)))
+
+    def happens(self, event: Event) -> list[Effect]:
+        effects = super().happens(event)
+        if self.has_whole_journal and len(self.disk.records) <= REPLAYED_MAX:
+            self.check_journal()
+        return effects
+
+    def check_journal(self) -> None:
+        """A restart would give the present state, without the shards whose audits are open."""
+        replay, clients = Replay(self.disk.read()), self.pool.clients
+        assert replay.open.keys() == clients.open.keys()
+        assert (replay.closed, replay.gone) == (clients.answers.kept, clients.answers.gone)
+        for name, saved in replay.open.items():
+            job, believed = clients.open[name], RangeSet(clients.open[name].book.done)
+            saved.done.remove(job.book.stop, job.opened.last + 1)
+            assert all(believed.covers(part.start, part.stop) for part in saved.done)
+            for audit in self.pool.desk:
+                if audit.job is job:
+                    believed.remove(audit.entry.start, audit.entry.stop)
+            for part in believed:
+                assert saved.done.covers(part.start, part.stop)
+                assert saved.nonces.keys() >= set(job.so_far_in(part.start, part.stop))
+            assert job.paused == bool(saved.scheduled and saved.scheduled.paused)
+            assert job.priority == (saved.scheduled or saved.opened).priority
 
     def carry_out(self, effect: Effect) -> None:
         super().carry_out(effect)

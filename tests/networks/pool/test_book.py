@@ -389,6 +389,7 @@ def test_only_what_was_done_is_done_again() -> None:
     assert book.redo(0, 100) == 20
     assert book.redo(0, 100) == 0
     assert done(book) == []
+    assert book.redo(50, 60) == 0
     assert (book.free, book.returned) == (30, 2)
     assert leased(book, 50, 50, 50, first=4) == [range(10), range(20, 30), range(30, 40)]
 
@@ -500,3 +501,21 @@ def test_a_shard_says_what_it_is() -> None:
     shard = LeaseBook(0, 10).lease(7, 4)
     assert shard is not None
     assert (shard.start, shard.stop, shard.leases, shard.count) == (0, 4, [7], 4)
+
+
+def test_the_invariants_notice_a_damaged_book() -> None:
+    """All other tests of the pool rely on them."""
+    for damage, complaint in [
+        (lambda book: book.done.add(25, 26), "a nonce is in two places"),
+        (lambda book: book.open.pop(1), "a nonce is nowhere"),
+        (lambda book: book.done.add(0, 1), "a nonce from outside the job"),
+        (lambda book: setattr(book, "free", 1), "free is miscounted"),
+        (lambda book: book.open[1].leases.clear(), ".* is open without a lease"),
+        (lambda book: book.open.update({2: book.open[1]}), "lease 2 does not know its shard"),
+        (lambda book: book.done.add(10, 11), ".* was not copied"),
+    ]:
+        book = LeaseBook(10, 30)
+        leased(book, 10)
+        damage(book)
+        with pytest.raises(AssertionError, match=f"^{complaint}$"):
+            book.check_invariants()

@@ -36,13 +36,16 @@ from nonsuch.node import (
     Event,
     Finish,
     Received,
+    Search,
     Send,
     Started,
     Stopping,
     Tick,
 )
 from nonsuch.work.presets import plain
+from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target
+from tests.networks.pool.table import hits, searched, submit
 
 HELLO = Hello("client", name="c")
 PUZZLE = plain(b"message ")
@@ -250,6 +253,31 @@ def test_an_answer_that_meets_the_target_or_says_that_none_does(nonce: int | Non
     desk = connected(FIRST_WISH)
     desk.hears(Answer("job", nonce, 990, 2.0))
     assert desk.client.answer == Answer("job", nonce, 990, 2.0)
+
+
+@pytest.mark.parametrize("function", ["sha256", "scrypt:n=2"])
+def test_each_of_several_proofs_must_meet_the_target(function: str) -> None:
+    puzzle, target = Puzzle(b"message ", hash=function), Target.from_work(16)
+    for false in (None, 0, 1, 2):
+        proofs = hits(puzzle, target, 0, 199)[:3]
+        nonces = [nonce + (index == false) for index, nonce in enumerate(proofs)]
+        desk = connected(submit(199, puzzle=puzzle, target=target, count=3))
+        answer = Answer("job", nonces[0], 100, 2.0, tuple(nonces[1:]))
+        effects = desk.hears(answer)
+        while isinstance(effects[0], Search):
+            assert desk.hears(Answer("job", None, 100, 2.0)) == [], "the first answer counts"
+            effects = desk.happens(searched(effects[0]))
+        if false is None:
+            assert desk.client.answer == answer
+        else:
+            assert (desk.client.answer, desk.client.cause) == (None, "wrong")
+            assert desk.client.failure.endswith(f"nonce {nonces[false]} does not meet the target")
+
+
+def test_an_answer_with_more_proofs_than_the_job_wants() -> None:
+    desk = connected(FIRST_WISH)
+    desk.hears(Answer("job", FIRST, 990, 2.0, (FIRST + 1,)))
+    assert "its 2 nonces are too many" in desk.client.failure
 
 
 def test_a_pool_says_that_nothing_is_the_lowest() -> None:

@@ -57,3 +57,21 @@ def test_a_miner_declines_a_job_once_and_searches_nothing_of_it() -> None:
     assert list(miner.declined) == ["job"]
     miner.handle(Received(1, Retire("job")), 0.0)
     assert not miner.declined
+
+
+def test_a_client_hears_the_latest_cause_that_it_can_mend() -> None:
+    table = Table()
+    client = table.client()
+    client.says(submit(LAST))
+    for cause, words in [("code", "browsers"), ("limits", "--hash"), ("code", "--hash")]:
+        table.miner().says(Decline("job", cause))
+        assert words in table.statistics.jobs_described[0].why
+
+
+def test_a_decline_counts_against_the_limit_on_messages_unless_it_ends_a_lease() -> None:
+    table = Table(THOROUGH)
+    client, miner = table.client(), table.pool.roster.miners[table.miner().number]
+    for job in ("leased", "waits"):
+        client.says(submit(LAST, job=job))
+    for job, ends in [("unknown", False), ("waits", False), ("leased", True), ("leased", False)]:
+        assert table.pool.take_decline(miner, Decline(job)) == ends

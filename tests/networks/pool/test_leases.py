@@ -2,8 +2,20 @@
 
 from __future__ import annotations
 
+import pytest
+
 from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.messages import Beat, Capacity, Lease, Revoke, Withdraw
+from nonsuch.networks.pool.messages import (
+    WORDS_MAX,
+    Beat,
+    Capacity,
+    Express,
+    Hello,
+    Lease,
+    Revoke,
+    Schedule,
+    Withdraw,
+)
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Emit, Send
 from nonsuch.work.presets import liteminer
@@ -11,6 +23,7 @@ from nonsuch.work.shares import share_limit
 from tests.networks.pool.table import (
     FORM,
     HARDLY,
+    LIFE,
     PUZZLE,
     Table,
     blind_table,
@@ -195,3 +208,162 @@ def test_a_blind_miner_comes_to_the_end_of_a_revoked_lease_first() -> None:
     assert blind.lease.lease > held.lease
     table.finish(blind)
     assert client.answers == [lowest(puzzle, 0, 400)]
+
+
+# Pauses, limits of time, and late results.
+
+SMALL = PoolSettings(audit_fraction=0, blind_audit_fraction=0, shard_nonces=100, watched=True)
+
+
+def beats_until(table, seconds, *miners) -> None:
+    while table.now < seconds:
+        table.passes(table.now + 1)
+        for miner in miners:
+            miner.beats()
+
+
+def test_a_pause_takes_back_only_the_leases_that_have_not_begun() -> None:
+    table = Table(SMALL)
+    client, miner = table.client(), table.miner("lab")
+    client.says(submit(10_000))
+    miner.works()
+    client.says(Schedule("job", priority=1))
+    assert (miner.ranges, miner.of(Revoke)) == ([(100, 200), (200, 300)], [])
+    client.says(Schedule("job", paused=True))
+    assert table.told(facts.ShardReleased) == [facts.ShardReleased("lab", "job", 200, 300)]
+    miner.works()
+    assert miner.ranges == []
+    client.says(Schedule("job", paused=False))
+    assert miner.ranges == [(200, 300), (300, 400)]
+
+
+@pytest.mark.parametrize(("rate", "seconds"), [(1000.0, 23), (25.0, 43)])
+def test_a_lease_is_overdue_after_ten_times_its_time_and_the_grace(rate, seconds) -> None:
+    """Its time is at least a shard time. The pool looks at this miner every two seconds."""
+    table = Table(SMALL, begin=100.0)
+    client, blind = table.client(), table.miner("blind", rate=rate, wire="liteminer")
+    client.says(submit(100, puzzle=liteminer(b"blind")))
+    beats_until(table, 100 + seconds + 2, blind)
+    assert blind.closed == f"no result for {seconds + 2} s"
+    assert lost(table) == [("blind", "overdue", 0, 100)]
+
+
+def test_an_overdue_miner_loses_all_leases_and_gets_one_until_its_next_result() -> None:
+    table = Table(SMALL)
+    client, miner = table.client(), table.miner("lab")
+    client.says(submit(10_000))
+    table.now += 1
+    miner.works()
+    beats_until(table, 27, miner)
+    assert lost(table) == [("lab", "overdue", 100, 200), ("lab", "overdue", 200, 300)]
+    assert miner.ranges == [(100, 200)]
+    assert table.statistics.rate == pytest.approx(50 / 25, rel=0.1)
+    miner.works()
+    assert len(miner.leases) == 2
+
+
+def test_a_miner_on_a_slow_line_may_be_silent_for_two_more_round_trips() -> None:
+    table = Table()
+    miner = table.pool.roster.miners[table.miner().number]
+    miner.speed.delay_seconds = 1.5
+    assert table.pool.patience_seconds(miner) == 6.0
+
+
+@pytest.mark.parametrize("is_frozen", [False, True])
+def test_each_lease_that_was_taken_back_allows_one_late_result(is_frozen) -> None:
+    """Further ones count against the limit on messages."""
+    table = Table(SMALL)
+    client, seat = table.client(), table.miner()
+    seat.says(Capacity(3))
+    client.says(submit(300))
+    miner, number = table.pool.roster.miners[seat.number], max(seat.leases)
+    table.passes(3.0 * is_frozen)
+    client.says(Withdraw("job"))
+    assert [table.pool.ignore_late(miner, number) for _ in range(5)] == [True] * 3 + [False] * 2
+    assert table.statistics.late_results == 5
+
+
+def test_a_busy_miner_takes_one_express_lease_of_a_short_job_after_the_other() -> None:
+    table = Table(SMALL)
+    client, miner = table.client(), table.connects()
+    miner.says(Hello("miner", takes_express=True))
+    client.says(submit(10**9, job="long"))
+    miner.works()
+    client.says(submit(200))
+    for start in (0, 100):
+        lease = miner.heard[-1]
+        assert (type(lease), lease.job, lease.start, lease.count) == (Express, "job", start, 100)
+        miner.works(lease)
+    assert client.answers == [lowest(PUZZLE, 0, 200)]
+
+
+def test_results_that_are_due_do_not_count_against_the_limit_on_messages() -> None:
+    table = Table(SMALL)
+    client, miner = table.client(), table.miner()
+    client.says(submit(200))
+    assert table.pool.sessions[miner.number].budget.spend(table.now, WORDS_MAX)
+    miner.works()
+    late = miner.result()
+    client.says(Withdraw("job"))
+    for errors in (0, 1):
+        miner.says(late)
+        assert table.statistics.errors == errors
+
+
+def test_each_copy_is_a_lease_of_its_own_until_the_first_result() -> None:
+    table = Table(SMALL)
+    client, miners = table.client(), [table.connects() for _ in range(3)]
+    client.says(submit(10**9, job="long"))
+    for miner in miners:
+        miner.says(Hello("miner", takes_express=True))
+    client.says(submit(100))
+    table.passes(1.0)
+    copies = [lease for miner in miners for lease in miner.of(Express)]
+    assert sorted(lease.lease for lease in copies) == [LIFE + 4, LIFE + 5, LIFE + 6]
+    assert table.statistics.copies == 2
+    miners[2].works(copies[2])
+    assert [len(miner.of(Revoke)) for miner in miners] == [1, 1, 0]
+
+
+def test_a_new_shard_and_a_result_are_progress_and_a_shard_that_changes_hands_is_not() -> None:
+    table = Table(SMALL)
+    table.client().says(submit(200))
+    job, table.now = table.pool.jobs["job"], 0.1
+    stays, leaves = table.miner(), table.miner()
+    table.now = 0.2
+    leaves.leaves()
+    assert (table.miner().ranges, job.progressed_at) == ([(100, 200)], 0.1)
+    stays.works()
+    assert job.progressed_at == 0.2
+
+
+def test_a_blind_miner_gets_no_work_for_a_beat_while_it_finishes_a_revoked_lease() -> None:
+    _, client, blind, puzzle = blind_table(SMALL)
+    for _ in range(2):
+        late = blind.result()
+        client.says(Withdraw("job"))
+        client.says(submit(3000, puzzle=puzzle))
+        blind.beats()
+        assert blind.leases == {}
+        blind.says(late)
+        assert blind.ranges == [(0, 100)]
+
+
+def test_a_lease_is_an_answer_to_a_beat() -> None:
+    table = Table(SMALL)
+    miner = table.connects()
+    miner.says(Hello("miner", wants_answers=True))
+    table.client().says(submit(100))
+    assert miner.beats() == []
+
+
+def test_a_user_pays_for_the_expected_time_of_a_lease_and_then_for_its_true_time() -> None:
+    table = Table(SMALL)
+    table.client().says(submit(100))
+    table.client().says(submit(10_000, job="of another user"))
+    miner = table.miner(rate=200.0)
+    usage = table.pool.roster.miners[miner.number].account.usage("host-1")
+    assert usage.seconds == 0.5
+    table.now += 1.25
+    miner.works()
+    assert usage.seconds == 1.25

@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 import hashlib
+import math
 
 import pytest
 
 from nonsuch.networks.pool.facts import Cheated
-from nonsuch.networks.pool.messages import Result, Revoke
+from nonsuch.networks.pool.messages import Result, Revoke, target_bytes
+from nonsuch.networks.pool.records import JobOpened
+from nonsuch.networks.pool.server.job import Job
+from nonsuch.networks.pool.server.result_validation import Scan, quota_for, validate_result
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.work.presets import liteminer
 from nonsuch.work.puzzle import Puzzle
-from nonsuch.work.shares import limit_of_bits
+from nonsuch.work.shares import FalseEvidence, hashed_extremes, limit_of_bits
 from nonsuch.work.target import Target
 from tests.networks.pool.table import (
+    FORM,
     HARDLY,
     LIFE,
     PUZZLE,
@@ -249,3 +254,86 @@ def test_an_inclusive_miner_reports_the_end_of_each_range_where_that_is_lowest()
     table.finish(blind)
     assert client.answers == [lowest(puzzle, 0, 5000)]
     assert cheats(table) == []
+
+
+# Validation alone, of a lease from nonce 100 to before 300.
+
+QUOTA = quota_for(200)
+SHARES = tuple(hits(PUZZLE, QUOTA.limit, 100, 299))
+
+
+def validated(stop, nonces, *, target=None, quota=QUOTA, rehash=hashed_extremes):
+    job = Job(JobOpened("job", FORM, 0, 999, target and target_bytes(target)), 0.0)
+    return validate_result(job, quota, 100, 300, Result(1, stop, tuple(nonces)), rehash)
+
+
+def test_a_quota_has_32_shares_unless_its_job_needs_more_or_fewer() -> None:
+    quota_for.cache_clear()
+    for arguments, work in [
+        ((), 8),
+        ((Target.from_work(4),), 4),
+        ((Target.from_work(16),), 8),
+        ((None, 1024), 32),
+        ((None, 64), 8),
+    ]:
+        limit, bits, expected = quota_for(256, *arguments)
+        assert (bits, expected) == (limit.bits, pytest.approx(256 / work))
+        assert limit.value == pytest.approx(2**256 / work)
+
+
+def test_a_result_counts_up_to_the_end_of_its_lease_and_is_doubtful_below_nine_shares() -> None:
+    best = PUZZLE.prove(lowest(PUZZLE, 100, 299)).merit
+    assert validated(999, SHARES) == Scan(300, SHARES, best, None, QUOTA.expected, doubtful=False)
+    assert [validated(300, SHARES[:count]).doubtful for count in (8, 9)] == [True, False]
+
+
+def test_a_result_ends_with_its_proof_which_need_not_be_a_share() -> None:
+    proof = PUZZLE.prove(lowest(PUZZLE, 100, 299))
+    stop, target = proof.nonce + 1, Target(proof.rank)
+    for quota in (QUOTA, quota_for(1), quota_for(10**9)):
+        shares = tuple(hits(PUZZLE, quota.limit, 100, proof.nonce))
+        scan = validated(stop, shares or [proof.nonce], target=target, quota=quota)
+        expected = pytest.approx((stop - 100) * quota.limit.value / 2**256)
+        assert scan == Scan(stop, shares, proof.merit, proof.nonce, expected, doubtful=False)
+        assert scan.named == (shares or (proof.nonce,))
+    assert validated(stop, [proof.nonce], target=target, quota=quota_for(33)).doubtful
+    with pytest.raises(FalseEvidence, match="which are not of"):
+        validated(stop, [proof.nonce] * 2, target=target)
+
+
+def test_a_false_result_is_refused_with_its_reason() -> None:
+    easy, early = {"target": Target.from_work(1)}, "the result ends at {}, not at 300, and names no"
+    all_shares = "199 shares for 200 nonces, although this target makes every nonce a share"
+    for stop, nonces, options, reason in [
+        (100, [99], easy, f"{early.format(100)} proof"),
+        (102, [100], easy, f"{early.format(102)} proof"),
+        (299, [], easy, f"{early.format(299)} proof"),
+        (299, [298], {"target": Target(1)}, f"{early.format(299)} proof"),
+        (300, [99], {}, "shares from 99 to 99, which are not of [100, 300)"),
+        (301, [300], {}, "shares from 300 to 300, which are not of [100, 300)"),
+        (300, range(100, 299), {"quota": quota_for(1)}, all_shares),
+        (300, [], {"quota": None}, "0 lowest nonces; there can only be one"),
+        (300, [99], {"quota": None}, "nonce 99 is outside [100, 300]"),
+    ]:
+        with pytest.raises(FalseEvidence) as raised:
+            validated(stop, nonces, **options)
+        assert str(raised.value) == reason
+
+
+def test_a_fault_of_the_pools_fast_hashing_accuses_no_miner() -> None:
+    scan = validated(300, SHARES, target=Target(1), rehash=lambda *_: ((0, SHARES[-1]), 0))
+    assert scan.best == PUZZLE.prove(SHARES[-1]).merit
+
+
+def test_a_lowest_nonce_is_doubtful_if_its_odds_are_below_one_in_a_million() -> None:
+    for proof in map(PUZZLE.prove, SHARES):
+        doubtful = math.exp(-200 * proof.rank / 2**256) < 1e-6
+        scan = validated(300, [proof.nonce], quota=None)
+        assert scan == Scan(300, (), proof.merit, doubtful=doubtful)
+
+
+def test_a_piece_of_a_result_has_its_own_shares_and_the_doubt_of_the_whole() -> None:
+    scan = Scan(31, (5, 10, 20), (7, 30), 30, doubtful=True)
+    assert scan.named == (5, 10, 20, 30)
+    assert scan.within(range(10, 20)) == Scan(20, (10,), (7, 30), None, doubtful=True)
+    assert scan.within(range(20, 40)) == Scan(31, (20,), (7, 30), 30, doubtful=True)
