@@ -111,7 +111,7 @@ def test_new_agents_get_the_lowest_free_strides():
 
 
 def test_a_root_has_the_height_and_an_extranonce_whose_upper_half_is_random():
-    bench = CoordinatorBench(seed=7)
+    bench = CoordinatorBench(1, settings=CoordinatorSettings(target=EASY, agents_max=1), seed=7)
     extranonce = random.Random(7).getrandbits(32) * 2**32
     for height in range(3):
         assert bench.headers[1].root == merkle_root("coordinator", height, extranonce)
@@ -122,7 +122,7 @@ def test_a_root_has_the_height_and_an_extranonce_whose_upper_half_is_random():
 def test_only_the_first_agent_of_the_first_round_moves_the_next_headers(rounds, times):
     bench = CoordinatorBench(0, settings=CoordinatorSettings(target=EASY, rounds=rounds))
     for number in (1, 2):
-        bench.waits(4)
+        assert not bench.waits(4)
         bench.join(number)
     assert [sent(bench.ticks())[1].timestamp - UNIX for _ in times] == times
 

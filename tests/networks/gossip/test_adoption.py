@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from nonsuch.cli.node_dashboard import ChainView
-from nonsuch.networks.gossip import facts
+from nonsuch.networks.gossip import facts, missed_blocks
 from nonsuch.networks.gossip.cli.blocktree import draw_tree
 from nonsuch.networks.gossip.messages import GossipBlock, Payload
 from nonsuch.networks.gossip.missed_blocks import ADOPTED_SECONDS
@@ -226,3 +226,30 @@ def test_six_confirmations_keep_a_payload_only_in_an_adoption(confirmations, is_
     hand.waits(ADOPTED_SECONDS)
     assert hand.stands_on(WHOLE[9])
     assert hand.core.statistics().payloads == waiting
+
+
+@pytest.mark.parametrize("known", [0, 1])
+def test_one_branch_is_adopted_at_a_time_and_does_not_count_as_growth(known):
+    hand = miner(records=stored(WHOLE[:known]), uniform=True, echo_seconds=1000)
+    hand.hear_all(WHOLE[known:1] + WHOLE[2:10] + WHOLE[12:20])
+    assert [adopted_at(hand), adopted_at(hand)] == [30, 60]
+
+
+@pytest.mark.parametrize(("own", "when"), [(7, 31), (8, None)])
+def test_a_beginning_that_comes_does_not_count_as_growth(own, when):
+    hand = miner(records=stored([WHOLE[0], WHOLE[10]]), uniform=True, echo_seconds=1000)
+    hand.hear_all(WHOLE[20:28] + WHOLE[1:5])
+    hand.waits(1)
+    hand.hear_all(WHOLE[5:10])
+    for _ in range(own):
+        hand.mine()
+    assert adopted_at(hand) == when
+
+
+def test_only_the_latest_blocks_of_others_show_their_pace(monkeypatch):
+    monkeypatch.setattr(missed_blocks, "JOINED_BLOCKS", 2)
+    hand = miner(echo_seconds=1000)
+    for block, seconds in zip(WHOLE[:4], (20, 5, 3, 0), strict=True):
+        hear_slowly(hand, [block], seconds)
+    hand.hear_all(WHOLE[10:18])
+    assert adopted_at(hand) == 28 + 12 * 4

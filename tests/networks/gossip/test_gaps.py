@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from nonsuch.networks.gossip import facts, missed_blocks
+from nonsuch.networks.gossip import facts, missed_blocks, third_party
 from nonsuch.networks.gossip.messages import GossipBlock
 from nonsuch.networks.gossip.missed_blocks import HELPED_SECONDS, LEAD_BLOCKS, LISTENING_SECONDS
 from nonsuch.networks.gossip.third_party import GREETED_SECONDS
@@ -270,3 +270,55 @@ def test_a_node_that_could_not_mine_anyway_reports_no_pause():
     for hand in (restarted(mines=False), miner()):
         hand.hear(WHOLE[10])
         assert not hand.told(facts.MiningPaused)
+
+
+def test_the_gap_of_a_restart_ends_when_a_node_of_our_kind_sends_the_missing_block():
+    hand = restarted()
+    hand.hear(WHOLE[6])
+    hand.hear_all(WHOLE[4:6], peer=2)
+    assert receivers(hand) == {1, 2}
+
+
+def test_withheld_blocks_that_have_lost_cause_no_message_later():
+    hand = restarted()
+    hand.mine()
+    hand.hear_all(WHOLE[5:7])
+    hand.waits(GREETED_SECONDS)
+    assert not sent(hand.effects)
+
+
+def test_withheld_blocks_are_sent_once_with_64_older_ones():
+    hand = miner(peers=1, records=stored(chain(70)))
+    hand.waits(LISTENING_SECONDS)
+    hand.mine()
+    hand.mine()
+    hand.waits(GREETED_SECONDS)
+    assert hand.heights() == [6, 0, *range(7, 72)]
+    hand.mine()
+    hand.waits(1)
+    assert hand.heights() == [69, 70, 71, 72]
+
+
+def test_if_too_many_blocks_were_withheld_the_oldest_are_left_out(monkeypatch):
+    monkeypatch.setattr(third_party, "PACED_MAX", 80)
+    hand = returned()
+    hand.waits(GREETED_SECONDS)
+    assert hand.heights() == [26, 0, *range(27, 105)]
+
+
+def test_blocks_that_were_withheld_from_one_peer_follow_a_minute_after_its_last_orphan():
+    hand = miner()
+    hand.hear(WHOLE[0])
+    hand.waits(10)
+    hand.hear(WHOLE[5])
+    assert receivers(hand) == {2}
+    hand.waits(GREETED_SECONDS)
+    assert hand.timeline() == {70: [1]}
+
+
+def test_it_goes_on_withholding_if_the_adopted_branch_has_another_gap():
+    hand = miner(peers=1)
+    hand.hear_all([WHOLE[0], *WHOLE[2:10], WHOLE[11]])
+    hand.waits(30)
+    assert hand.stands_on(WHOLE[9])
+    assert not any(receivers(hand) for _ in range(5))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from nonsuch.networks.gossip import third_party
 from nonsuch.networks.gossip.propagation import REPEATED_SECONDS
 from nonsuch.networks.gossip.third_party import REMINDED_BLOCKS
 from nonsuch.networks.gossip.wire import GossipLines
@@ -255,3 +256,11 @@ def test_a_later_peer_does_not_delay_the_tip_for_a_silent_one():
     hand.happens(Connected(2, "host-2:5000", "gossip"))
     hand.waits(30)
     assert hand.timeline(1) == hand.timeline(2) == {60: [0]}
+
+
+def test_if_too_many_blocks_wait_for_their_time_the_oldest_are_left_out(monkeypatch):
+    monkeypatch.setattr(third_party, "PACED_MAX", 2)
+    hand = Hand(records=stored(chain(5)), uniform=False)
+    hand.hear(mined(b"another genesis"))
+    hand.waits(1)
+    assert hand.heights() == [3, 4]

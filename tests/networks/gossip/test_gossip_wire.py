@@ -6,6 +6,7 @@ import base64
 import json
 import subprocess
 import sys
+from hashlib import sha256
 from itertools import islice
 from pathlib import Path
 
@@ -24,6 +25,7 @@ from nonsuch.networks.gossip.messages import (
     encode_record,
 )
 from nonsuch.networks.gossip.wire import DATAGRAM_BYTES_MAX, GossipLines, GossipWire
+from nonsuch.work.miner_mistakes import mistake_in_hash
 from nonsuch.work.target import Target
 
 REPOSITORY = Path(__file__).parents[3]
@@ -167,6 +169,18 @@ def test_a_refusal_says_what_is_wrong(changes, reason):
     for wire in (GossipWire(), GossipLines()):
         with pytest.raises(RemoteProtocolError, match=f"^{reason}$"):
             wire.feed(form(**changes) + b"\n")
+
+
+def test_a_program_that_sends_hex_digits_for_base64_is_recognised_by_its_hash():
+    (announcement,) = GossipWire().feed(form(data="cafe", previous="11" * 32, p_o_w="22" * 8))
+    block = GossipBlock.of(announcement, 1)
+    theirs = sha256(b"\xca\xfe" + block.parent + block.p_o_w).digest()
+    mistake = mistake_in_hash(block.attempt, lambda digest: digest == theirs)
+    assert str(mistake) == "if the field data is read as hex digits. The task sends base64."
+    attempt = GossipBlock(b"tea", block.parent, block.p_o_w, 1).attempt
+    assert attempt.puzzle.preimage(attempt.nonce) == b"tea" + block.parent + block.p_o_w
+    assert [*attempt.fields, attempt.nonce_name] == ["the data", "the parent's hash", "p_o_w"]
+    assert not attempt.others
 
 
 def test_a_valid_block_may_take_8192_bytes_and_no_more():
