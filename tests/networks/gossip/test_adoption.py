@@ -228,11 +228,11 @@ def test_six_confirmations_keep_a_payload_only_in_an_adoption(confirmations, is_
     assert hand.core.statistics().payloads == waiting
 
 
-@pytest.mark.parametrize("known", [0, 1])
-def test_one_branch_is_adopted_at_a_time_and_does_not_count_as_growth(known):
+@pytest.mark.parametrize(("known", "quiet"), [(0, 12 * 30 / 8), (1, 30)])
+def test_one_branch_is_adopted_at_a_time_and_does_not_count_as_growth(known, quiet):
     hand = miner(records=stored(WHOLE[:known]), uniform=True, echo_seconds=1000)
     hand.hear_all(WHOLE[known:1] + WHOLE[2:10] + WHOLE[12:20])
-    assert [adopted_at(hand), adopted_at(hand)] == [30, 60]
+    assert [adopted_at(hand), adopted_at(hand)] == [30, 30 + quiet]
 
 
 @pytest.mark.parametrize(("own", "when"), [(7, 31), (8, None)])
