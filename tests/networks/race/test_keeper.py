@@ -10,7 +10,7 @@ import pytest
 
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.race import facts, messages, races
-from nonsuch.networks.race.ledger import Entry
+from nonsuch.networks.race.ledger import Entry, key_of
 from nonsuch.networks.race.ledger_link import KEEPER, WELCOME_SECONDS
 from nonsuch.networks.race.ledger_requests import Overfull
 from nonsuch.networks.race.ledger_server import DIAGNOSED_BYTES_MAX, Keeper, KeeperStatistics
@@ -18,8 +18,19 @@ from nonsuch.networks.race.messages import ACCEPTED, RACES_MAX, TRANSACTION_BYTE
 from nonsuch.networks.race.node import ANSWER_SECONDS
 from nonsuch.networks.race.settings import KeeperSettings
 from nonsuch.networks.race.wire import KeeperWire
-from nonsuch.node import LOCAL, Connected, Disconnected, Erred, Finish, Received, Stopping
-from tests.networks.race.track import Machine, Track, node
+from nonsuch.node import (
+    LOCAL,
+    Backoff,
+    Connected,
+    Disconnected,
+    Erred,
+    Finish,
+    Received,
+    Send,
+    Stopping,
+)
+from nonsuch.protocols.tls_probe import Plaintext, Probe
+from tests.networks.race.track import QUESTIONS_MAX, Machine, Track, node
 
 T = "Your transaction data"
 TIME = "2025-02-13 19:16:07.045130"
@@ -65,7 +76,7 @@ class Away:
     def settle(self) -> None:
         """Until nothing is on its way."""
         ends = [(machine, number) for number, machine in self.numbers.items()]
-        while True:
+        for _ in range(QUESTIONS_MAX):
             self.track.settle()
             out, self.keeper.sent = self.keeper.sent, []
             for number, message in out:
@@ -79,6 +90,7 @@ class Away:
                     self.keeper.happens(Received(number, _carried(message, False)))
             if not out and not any(sent for _, sent in back):
                 return
+        pytest.fail("a node asks without end")
 
 
 def _carried(message: object, dialled: bool) -> object:
@@ -103,6 +115,7 @@ def test_three_nodes_and_a_keeper_have_one_winner() -> None:
     for machine in machines:
         assert machine.is_fed(T) == ACCEPTED
         away.settle()
+    assert _statistics(away).races == 3
     machines[1].finds()
     away.settle()
     assert away.track.winners() == [("Node2", T)]
@@ -112,8 +125,9 @@ def test_three_nodes_and_a_keeper_have_one_winner() -> None:
     assert away.keeper.told(facts.EntryWritten) == [facts.EntryWritten("Node2", 1)]
     (kept,) = away.keeper.told(facts.EntryKept)
     assert (kept.entry.node, kept.entry.transaction_data) == ("Node2", T)
-    assert _statistics(away).races == 0
-    assert _statistics(away).nodes == 3
+    assert _statistics(away) == KeeperStatistics(
+        "keeper", nodes=3, races=0, written=1, errors=0, dropped=0
+    )
 
 
 @pytest.mark.parametrize("restarted", [False, True])
@@ -210,6 +224,73 @@ def test_a_node_whose_timer_is_late_hangs_up_on_a_silent_keeper_too() -> None:
     assert first.closed[link] == "no answer"
 
 
+def test_the_oldest_open_question_limits_the_wait_for_a_keeper():
+    away = Away()
+    first = away.node("Node1")
+    first.waits(100)
+    away.track.serves = False
+    link = away.connect(first)
+    first.waits(ANSWER_SECONDS - 1)
+    first.calls()
+    assert link not in first.closed
+    first.waits(1)
+    assert (first.closed[link], first.statistics.reached) == ("no answer", False)
+    away.cut(link)
+    away.track.serves = True
+    link = away.connect(first)
+    first.is_fed(T)
+    first.finds()
+    away.settle()
+    first.waits(10 * ANSWER_SECONDS)  # No question is open.
+    for text in "abc":
+        first.is_fed(text)
+        first.finds()
+        assert link not in first.closed
+        first.waits(ANSWER_SECONDS / 3)
+    assert first.closed[link] == "no answer"
+
+
+def test_a_node_that_comes_back_asks_for_all_races_that_it_has_not_lost():
+    away = Away()
+    first, second = away.node("Node1", finishes=True), away.node("Node2")
+    link, _ = away.connect(first), away.connect(second)
+    for text in "abc":
+        first.is_fed(text)
+    second.is_fed("a")
+    second.finds()
+    away.settle()
+    away.cut(link)
+    first.happens(Connected(link, "10.0.0.2:7", "nonsuch", KEEPER))
+    first.happens(Received(link, messages.Welcome()))
+    assert [enter.text for _, enter in first.sent[1:]] == ["b", "c"]
+    first.finds()
+    assert first.facts[-1] == facts.RaceLost("a", 1, "Node2")
+
+
+def test_only_the_keeper_can_refuse_a_node_end_its_race_or_spoil_its_connection():
+    away = Away()
+    first = away.node("Node1")
+    away.connect(first)
+    first.is_fed(T)
+    client = first.calls()
+    for peer in (client, LOCAL):
+        for message in (messages.Refused("no", True), messages.Lost(0, "", 1, key_of(T), "x")):
+            assert first.happens(Received(peer, message)) == []
+    assert first.happens(Erred(client, 1000, "garbage")) == []
+
+
+def test_a_keeper_that_has_worked_for_long_is_called_again_soon():
+    away = Away()
+    first = away.node("Node1")
+    for _ in range(10):
+        first.happens(Disconnected(0, "cannot reach it", KEEPER))
+        first.ticks()
+    link = away.connect(first)
+    first.waits(60)
+    away.cut(link)
+    assert first.core.deadline() - first.now <= max(Backoff().next_seconds(luck) for luck in (0, 1))
+
+
 def test_a_keeper_that_does_not_answer_is_called_anew() -> None:
     away = Away()
     first, _, _ = three(away)
@@ -233,6 +314,8 @@ def test_a_keeper_that_does_not_answer_is_called_anew() -> None:
         ({"token": "secret"}, {}, "this ledger server wants a token"),
         ({"token": "secret"}, {"token": "guess"}, "the token is wrong"),
         ({"difficulty": 2}, {}, "the difficulty is 2 here, not 1"),
+        ({}, {"difficulty": 2}, "the difficulty is 1 here, not 2"),
+        ({"token": "secret", "difficulty": 2}, {}, "this ledger server wants a token"),
     ],
 )
 def test_a_node_with_other_settings_is_refused_for_good(
@@ -242,8 +325,18 @@ def test_a_node_with_other_settings_is_refused_for_good(
     machine = away.node("Node1", **ours)
     away.connect(machine)
     assert machine.facts == [facts.KeeperRefused(reason, True)]
+    assert machine.core.failure == reason
+    assert away.keeper.facts == [facts.PeerDropped("10.0.0.1:9", reason)]
     assert any(isinstance(effect, Finish) for effect in machine.effects)
     assert _statistics(away).nodes == 0
+
+
+def test_a_refusal_for_good_is_reported_also_after_a_keeper_was_away():
+    away = Away(token="secret")
+    machine = away.node("Node1", token="guess")
+    machine.happens(Disconnected(0, "cannot reach it", KEEPER))
+    away.connect(machine)
+    assert machine.facts[-1] == facts.KeeperRefused("the token is wrong", final=True)
 
 
 def test_the_right_token_lets_in_and_another_version_does_not() -> None:
@@ -275,6 +368,38 @@ def _claim(number: int = 1, /, **changes: object) -> messages.Claim:
     return messages.Claim(0, "", 0, number, entry)
 
 
+def test_a_wrong_hello_is_refused_for_good_also_during_an_outage():
+    speaks = "this ledger server speaks nonsuch-race version 1, not"
+    for changes, reason in (
+        ({"protocol": "other"}, f"{speaks} other version 1"),
+        ({"version": 0}, f"{speaks} nonsuch-race version 0"),
+        ({"name": ""}, "the node's name is empty"),
+    ):
+        away = Away()
+        away.keeper.happens(Received(LOCAL, facts.LedgerUnusable("the disk is full")))
+        keeper = stranger(away, msgspec.structs.replace(HELLO, **changes))
+        assert keeper.sent == [(1, messages.Refused(reason, final=True))]
+
+
+def test_a_node_that_asks_for_tls_first_has_twice_the_time_for_its_hello():
+    away = Away()
+    keeper = stranger(away, Probe())
+    assert keeper.effects == [Send(1, Plaintext(), at_once=True)]
+    keeper.waits(9.9)
+    assert _statistics(away).nodes == 0
+    keeper.happens(Received(1, HELLO))
+    keeper.waits(60)
+    assert keeper.sent[1:] == [(1, messages.Welcome("keeper", ""))]
+    assert keeper.facts == [facts.NodeJoined("Node1", "10.0.0.3:1", 1)]
+
+
+def test_a_claim_at_the_limits_is_written():
+    away, text = Away(), "x" * (TRANSACTION_BYTES_MAX - 3) + "286"
+    digest = sha256(f"{text}0".encode()).hexdigest()
+    stranger(away, HELLO, _claim(transaction_data=text, nonce=0, hash=digest, time_taken=0.0))
+    assert away.track.winners() == [("Node1", text)]
+
+
 def test_a_true_claim_is_written() -> None:
     away = Away()
     stranger(away, HELLO, _claim())
@@ -294,6 +419,11 @@ def test_a_true_claim_is_written() -> None:
         ({"time_taken": -1.0}, "time_taken is not a valid number"),
         ({"time_taken": float("nan")}, "time_taken is not a valid number"),
         ({"start_time": "yesterday"}, "is not a time as in"),
+        ({"start_time": "x" * 99}, f"'{'x' * 40}' is not a time as in"),
+        ({"transaction_data": "\ud800"}, "the claimed hash is wrong"),
+        ({"time_taken": float("inf")}, "time_taken is not a valid number"),
+        ({"transaction_data": " " + T}, "is not a valid transaction"),
+        ({"transaction_data": "é" * (TRANSACTION_BYTES_MAX // 2 + 1)}, "not a valid transaction"),
         ({"end_time": TIME + "\n"}, "is not a time as in"),
         ({"transaction_data": T + " "}, "is not a valid transaction"),
         ({"transaction_data": ""}, "is not a valid transaction"),
@@ -310,11 +440,12 @@ def test_a_false_claim_is_not_written_and_costs_the_connection(
     assert _statistics(away).dropped == 1
 
 
-def test_a_long_text_gets_no_diagnosis() -> None:
-    away, text = Away(), "x" * (DIAGNOSED_BYTES_MAX + 1)
+@pytest.mark.parametrize("excess", [0, 1])
+def test_a_long_text_gets_no_diagnosis(excess) -> None:
+    away, text = Away(), "x" * (DIAGNOSED_BYTES_MAX + excess)
     off_by_one = sha256(f"{text}153".encode()).hexdigest()
     stranger(away, HELLO, _claim(transaction_data=text, hash=off_by_one))
-    assert away.keeper.closed[1] == "the claimed hash is wrong"
+    assert (away.keeper.closed[1] == "the claimed hash is wrong") == bool(excess)
 
 
 @pytest.mark.parametrize(
@@ -329,7 +460,8 @@ def test_a_long_text_gets_no_diagnosis() -> None:
 def test_what_makes_no_sense_ends_the_connection(said: list[object]) -> None:
     away = Away()
     stranger(away, *said)
-    assert 1 in away.keeper.closed
+    when = "from a node" if said[0] == HELLO else "before a hello"
+    assert away.keeper.closed[1] == f"unexpected message {when}: {type(said[-1]).__name__}"
     away.keeper.happens(Received(1, messages.Join(0)))
     assert not away.keeper.asked, "it is not listened to any more"
 
@@ -369,6 +501,60 @@ def test_a_node_that_asks_without_end_is_disconnected_and_delays_no_other(
         messages.Asked(1, question),
         messages.Asked(1, messages.Leave()),
     ]
+
+
+def test_a_node_at_its_limit_may_claim_a_race_that_it_has_entered_but_only_once():
+    away = Away()
+    away.track.serves = False
+    entered = [messages.Enter(0, "", 0, number + 1, T) for number in range(RACES_MAX)]
+    keeper = stranger(away, HELLO, *entered, _claim(), entered[0], _claim(), _claim(RACES_MAX + 1))
+    assert [asked.question for asked in keeper.asked] == [*entered, _claim()]
+    assert (_statistics(away).errors, keeper.closed) == (3, {})
+
+
+def test_a_node_may_ask_again_after_each_answer():
+    away = Away()
+    enter, of_old_ledger = messages.Enter(0, "", 0, 1, T), messages.Enter(0, "f" * 64, 0, 1, "x")
+    stranger(away, HELLO, *[messages.Join(0), enter, of_old_ledger] * 2, _claim(), enter, enter)
+    assert (_statistics(away).errors, _statistics(away).races) == (0, 0)
+
+
+def test_a_node_whose_claim_crosses_its_loss_gets_both_answers():
+    away = Away()
+    away.track.serves = False
+    keeper = stranger(away, HELLO, messages.Enter(0, "", 0, 1, T), _claim())
+    away.track.entries.append({"node": "Node2", "transaction_data": T})
+    away.track.serves = True
+    away.track.settle()
+    assert [lost.winner for _, lost in keeper.sent[1:]] == ["Node2", "Node2"]
+    assert (keeper.told(facts.EntryWritten), _statistics(away).written) == ([], 0)
+
+
+def test_a_claim_behind_a_question_about_the_old_ledger_wins_and_shows_no_empty_entry():
+    away = Away()
+    away.track.serves = False
+    keeper = stranger(away, HELLO, messages.Enter(0, "f" * 64, 0, 1, "x"), _claim())
+    away.track.serves = True
+    away.track.settle()
+    assert keeper.told(facts.EntryWritten) == [facts.EntryWritten("Node1", 1)]
+    assert all(kept.entry == PROOF for kept in keeper.told(facts.EntryKept))
+
+
+def test_the_claims_of_a_node_that_has_gone_are_written_and_counted():
+    away = Away()
+    away.track.serves = False
+    stranger(away, HELLO, _claim(), _claim(2), messages.Leave())
+    away.track.serves = True
+    assert [type(asked.question) for asked in away.keeper.asked].count(messages.Leave) == 1
+    away.track.settle()
+    assert len(away.track.entries) == _statistics(away).written == 2
+    assert (away.keeper.closed, _statistics(away).dropped) == ({1: "it left"}, 0)
+
+
+def test_a_long_reason_is_cut_so_that_the_node_can_read_it():
+    keeper = stranger(Away())
+    keeper.happens(Erred(1, 1000, "x" * 1000))
+    assert keeper.sent == [(1, messages.Refused("x" * messages.REASON_MAX))]
 
 
 def test_a_node_that_is_fast_does_not_ask_too_much() -> None:
@@ -457,6 +643,7 @@ def test_a_node_that_goes_is_forgotten() -> None:
     assert away.keeper.ledger.watches == 0
     late = messages.Told(1, messages.Lost(0, "", 1, bytes(32), "Node2"))
     assert away.keeper.happens(Received(LOCAL, late)) == []
+    assert away.keeper.happens(Received(LOCAL, "no answer of the file")) == []
 
 
 # Keepers that lie.
@@ -551,3 +738,35 @@ def test_two_students_called_anna_keep_their_names_if_the_keeper_was_restarted()
         away.connect(anna)
     joined = [fact.name for fact in away.keeper.told(facts.NodeJoined)]
     assert joined == ["anna (2)", "anna"]
+
+
+def test_a_name_is_kept_for_its_host_and_is_free_only_after_its_last_connection():
+    keeper = Away().keeper
+
+    def joins(number, host, person="", name="anna"):
+        keeper.happens(Connected(number, f"10.0.0.{host}:{number}", "nonsuch"))
+        keeper.happens(Received(number, messages.Hello(name, 1, person=person)))
+        return keeper.facts[-1].name
+
+    assert [joins(1, host=1), joins(2, host=1), joins(3, host=2)] == ["anna", "anna", "anna (2)"]
+    keeper.happens(Disconnected(1, "it hung up"))
+    assert joins(4, host=1, person="another") == "anna (3)"
+    keeper.happens(Disconnected(2, "it hung up"))
+    assert joins(5, host=1, person="a restarted container") == "anna"
+    assert joins(6, host=2, name="keeper") == "keeper (2)"
+
+
+@pytest.mark.parametrize(("winner", "won"), [("anna", 0), ("anna (2)", 1)])
+def test_a_renamed_node_knows_its_win_after_a_crash_by_its_new_name(winner, won):
+    away = Away()
+    for laptop in "ab":
+        anna = away.track.add(laptop, node("anna", has_keeper=True, person=laptop))
+        link = away.connect(anna)
+    away.cut(link)
+    away.cut(away.connect(anna))
+    assert anna.told(facts.Renamed) == [facts.Renamed("anna (2)")]
+    anna.is_fed(T)
+    away.track.entries.append({"node": winner, "transaction_data": T})
+    anna = away.track.add("b", node("anna", has_keeper=True, person="b"))
+    away.connect(anna)
+    assert (anna.statistics.won, anna.statistics.stopped) == (won, 1 - won)

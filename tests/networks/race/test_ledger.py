@@ -5,17 +5,21 @@ from __future__ import annotations
 import random
 from collections import Counter, defaultdict
 from datetime import UTC, timedelta, timezone
+from hashlib import sha256
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.race import ledger_requests
-from nonsuch.networks.race.ledger import Entry, key_of, time_text
+from nonsuch.networks.race.ledger import Entry, has_own_hash, key_of, mistake_in_claim, time_text
 from nonsuch.networks.race.ledger_position import LedgerIndex, newest_marks
 from nonsuch.networks.race.ledger_requests import ServedLedger, WaitingQuestions, Watches
 from nonsuch.networks.race.messages import (
+    JOINED_MARKS_MAX,
+    MARK_BYTES,
     MARKS_MAX,
     NAME_MAX,
     RACES_MAX,
@@ -63,6 +67,56 @@ def test_a_generation_is_what_the_first_entry_is() -> None:
     assert LedgerIndex([dict(reversed(entry().as_dict().items()))]).generation == one.generation
 
 
+def test_generations_marks_and_keys_stay_as_journals_have_stored_them():
+    first = {"transaction_data": "t", "node": "n", "start_time": "s", "end_time": "e"}
+    ledger = LedgerIndex([first, first])
+    canonical = b'{"end_time":"e","node":"n","start_time":"s","transaction_data":"t"}'
+    assert ledger.generation == sha256(canonical).hexdigest()
+    assert ledger.mark("t", 2) == sha256(b'["t", "n", "s", "e", 2]').digest()[:8]
+    assert key_of("é\ud800") == sha256(b"\xc3\xa9\xed\xa0\x80").digest()
+
+
+def test_only_the_newest_marks_are_kept():
+    ledger = LedgerIndex([entry().as_dict()] * (MARKS_MAX + 1))
+    marks = [ledger.mark(T, index + 1) for index in range(len(ledger))]
+    assert ledger.last_marks() == b"".join(marks[-JOINED_MARKS_MAX:])
+    assert newest_marks(b"".join(marks)) == b"".join(marks[1:])
+
+
+def entries_of(texts):
+    return [entry(text=text).as_dict() for text in texts]
+
+
+def test_an_update_notices_a_change_at_either_end_and_no_change_in_the_same_file():
+    ledger, before = LedgerIndex(), ""
+    for texts in ("", "a", "a", "ab", "abc", "abc", "xbc", "xby", "xbzy", "x", "y", "", ""):
+        assert ledger.update(entries_of(texts)) == (texts != before)
+        fresh, before = LedgerIndex(entries_of(texts)), texts
+        assert ledger.entries == fresh.entries
+        assert (ledger.generation, ledger.last_marks()) == (fresh.generation, fresh.last_marks())
+
+
+def test_a_race_follows_the_newest_entry_that_its_node_knows_or_else_is_counted():
+    ledger = LedgerIndex(entries_of("abaaa"))
+    first, other, second = ledger.mark("a", 1), ledger.mark("b", 1), ledger.mark("a", 2)
+    gone = bytes(MARK_BYTES)
+    for since, number, seen, position in (
+        (0, 9, first, 2),
+        (0, 9, other, 2),
+        (0, 9, first + second, 3),
+        (0, 9, first + second + gone, 3),
+        (0, 9, first + gone + gone, 2),
+        (0, 2, gone, 1),  # All its races were lost with a newer copy.
+        (2, MARKS_MAX, gone * MARKS_MAX, 2),
+        (2, MARKS_MAX + 1, gone * MARKS_MAX, 5),  # It has dropped a mark, so it counts.
+        (0, 2, b"", 2),
+        (2, 1, b"", 2),
+        (3, 2, b"", 4),
+        (3, 9, b"", 5),
+    ):
+        assert ledger.position_of(Enter(0, ledger.generation, since, number, "a", seen)) == position
+
+
 def test_what_is_new_is_added_and_what_is_another_ledger_is_read_anew() -> None:
     entries = [entry(text=f"text {number}").as_dict() for number in range(5)]
     ledger = LedgerIndex(entries[:2])
@@ -89,7 +143,10 @@ def test_what_is_new_is_added_and_what_is_another_ledger_is_read_anew() -> None:
 def test_a_damaged_ledger_is_told_where_and_what_to_do(damaged: object, reason: str) -> None:
     with pytest.raises(LocalError, match=reason) as raised:
         LedgerIndex([entry().as_dict(), damaged])  # type: ignore[list-item]  # a file may hold anything
-    assert "repair the ledger, or move it away" in str(raised.value)
+    advice = "nothing was changed: repair the ledger, or move it away to begin a new one"
+    assert str(raised.value).endswith(f"{reason}; {advice}")
+    with pytest.raises(LocalError, match=r"^entry 1 "):
+        LedgerIndex([damaged])
 
 
 def test_an_entry_has_its_keys_in_order() -> None:
@@ -102,6 +159,31 @@ def test_an_entry_has_its_keys_in_order() -> None:
         "start_time",
         "end_time",
     ]
+
+
+def test_an_entry_has_its_own_hash_if_its_text_and_a_possible_nonce_give_it():
+    for text, nonce, hashed, is_own in (
+        ("t", 0, b"t0", True),
+        ("t", 2**64 - 1, b"t18446744073709551615", True),
+        ("\ud800", 7, b"?7", True),
+        ("t", None, b"anything", True),
+        ("u", 7, b"t7", False),
+        ("t", 8, b"t7", False),
+        ("t", "7", b"t7", False),
+        ("t", -1, b"t-1", False),
+        ("t", 2**64, b"t18446744073709551616", False),
+    ):
+        without_hash = {"transaction_data": text, "nonce": nonce}
+        assert has_own_hash({**without_hash, "hash": sha256(hashed).hexdigest()}) is is_own
+        assert has_own_hash(without_hash)
+
+
+def test_the_mistake_behind_a_wrong_hash_is_named():
+    for hashed, mistake in (
+        (b"t\n7", "if the transaction keeps its line end. The task removes it."),
+        (b"7", "if the transaction is left out. The task hashes the transaction and the nonce."),
+    ):
+        assert str(mistake_in_claim(b"t", 7, sha256(hashed).hexdigest())) == mistake
 
 
 def test_times_are_those_of_the_zone() -> None:
@@ -124,7 +206,7 @@ class Served:
     def says(self, *requests: Question | Asked) -> list[Answer | Told]:
         """Ask all of this, under one lock; without a question, only look at the file."""
         assert all(self.ledger.ask(request) for request in requests)
-        self.ledger.begin_turn(len(requests))
+        assert self.ledger.begin_turn(len(requests)) == list(requests)
         self.entries += self.ledger.serve(self.entries, self.posted)
         return self.ledger.finish_turn()
 
@@ -140,6 +222,27 @@ def test_the_first_wins_and_the_others_lose() -> None:
     (lost,) = served.says(claim("Node2"))
     assert lost == Lost(0, served.generation, 1, key_of(T), "Node1", mark("Node1"), ENDED)
     assert served.entries == [entry("Node1").as_dict()]
+
+
+def test_the_posted_claim_that_ended_first_wins_though_another_node_asks():
+    served = Served(entry("old").as_dict())
+    slow = replace(entry("Node2", T, "3"), start_time="9", time_taken=9.0)
+    ours = Claim(0, "", 0, 2, entry("Node1", T, "5"))
+    joined_later = Claim(0, served.generation, 1, 1, slow)
+    served.posted = [ours, joined_later, Claim(0, "", 0, 2, entry("Node3", T, "4"))]
+    assert served.says(Enter(0, "", 0, 2, T)) == [], "only a claim ends a race"
+    (lost,) = served.says(ours)
+    assert (lost.winner, lost.end_time) == ("Node2", "3")
+    served.posted.append(Claim(0, "", 0, 2, entry("too late", T, "1")))
+    assert isinstance(served.says(joined_later)[0], Won)
+    assert served.entries[1:] == [slow.as_dict()]
+
+
+def test_a_posted_claim_for_the_same_position_of_another_text_is_no_rival():
+    served = Served()
+    served.posted = [Claim(0, "", 0, 1, entry("Node2", "other", STARTED))]
+    served.says(claim())
+    assert served.entries == [entry().as_dict()]
 
 
 def test_only_the_posted_claims_of_the_same_race_are_compared() -> None:
@@ -171,6 +274,13 @@ def test_the_same_claim_sent_twice_has_won_twice_and_is_written_once() -> None:
     served = Served()
     assert served.says(claim()) == served.says(claim())
     assert len(served.entries) == 1
+
+
+def test_a_claim_with_another_name_or_time_is_not_the_one_that_has_won():
+    served = Served(entry().as_dict())
+    for field in ("node", "start_time", "end_time"):
+        (answer,) = served.says(Claim(0, "", 0, 1, replace(entry(), **{field: "other"})))
+        assert isinstance(answer, Lost), field
 
 
 def test_a_text_that_comes_again_is_another_race() -> None:
@@ -264,6 +374,31 @@ def test_a_ledger_that_is_replaced_is_noticed_once_a_node() -> None:
     served.entries.clear()
     assert served.says() == [Told(1, Replaced(0, "")), Told(2, Replaced(0, ""))]
     assert served.ledger.watches == 0
+
+
+def test_a_late_question_about_the_old_ledger_ends_no_watch_in_the_new_one():
+    served = Served()
+    served.says(*(Enter(epoch, "", 0, 1, text) for epoch, text in enumerate("abc")))
+    assert served.says(Enter(1, "f" * 64, 0, 1, T)) == [Replaced(1, "")]
+    served.entries += entries_of("abc")
+    assert [lost.key for lost in served.says()] == [key_of("c")]
+
+
+def test_all_nodes_hear_of_all_races_that_have_ended_and_of_no_other():
+    served = Served()
+    served.says(*(Asked(node, Enter(0, "", 0, 1, text)) for node in (1, 2, 3) for text in "abc"))
+    served.says(Asked(2, Leave()))
+    served.entries += entries_of("bc")
+    heard = [(routed.connection, routed.answer.key) for routed in served.says()]
+    assert heard == [(node, key_of(text)) for node in (1, 3) for text in "bc"]
+    assert served.ledger.watches == 2
+
+
+def test_a_repeated_claim_does_not_end_the_watch_of_the_next_race():
+    served = Served()
+    served.says(claim(), Enter(0, "", 0, 2, T), claim())
+    served.entries.append(entry("Node2").as_dict())
+    assert [(lost.number, lost.winner) for lost in served.says()] == [(2, "Node2")]
 
 
 # Any three nodes, in any order.
@@ -438,6 +573,11 @@ def test_a_claim_costs_the_same_however_long_the_ledger_is() -> None:
     watches.handle(Claim(0, ledger.generation, 0, 2, entry("Node2", "new")), ledger)
     watches.handle(Claim(0, ledger.generation, 0, 1, entry("Node3", "new")), ledger)
     assert looked < 20
+    served = Served(*entries[:100])
+    served.says()
+    looked = 0
+    served.says(claim())
+    assert looked < 20, "nor does a turn read the ledger again"
 
 
 # What waits for the file.
@@ -454,6 +594,17 @@ def test_what_waits_is_served_in_its_order_and_again_until_it_is_on_disk() -> No
     assert waiting.take_oldest(9) == asked[3:]
     waiting.drop_served()
     assert not waiting
+
+
+def test_a_turn_takes_its_number_of_questions_and_none_that_comes_meanwhile():
+    ledger = ServedLedger()
+    for epoch in range(3):
+        ledger.ask(Join(epoch))
+    ledger.begin_turn(2)
+    ledger.ask(Join(3))
+    ledger.serve([])
+    assert [joined.epoch for joined in ledger.finish_turn()] == [0, 1]
+    assert ledger.begin_turn(9) == [Join(2), Join(3)]
 
 
 def test_a_node_that_leaves_loses_everything_but_its_claims() -> None:
@@ -487,6 +638,16 @@ def test_a_node_that_leaves_is_forgotten_if_it_may_watch_a_race() -> None:
     assert not waiting
 
 
+def test_a_node_that_leaves_during_a_turn_with_others_takes_only_its_own_questions_back():
+    waiting, watches = WaitingQuestions(), Watches()
+    entered = [Asked(node, Enter(0, "", 0, 1, T)) for node in (1, 2, 3)]
+    for question in (Join(0), *entered):
+        waiting.add(question, watches)
+    waiting.take_oldest(4)
+    waiting.add(leave := Asked(2, Leave()), watches)
+    assert waiting.take_oldest(9) == [Join(0), entered[0], entered[2], leave]
+
+
 def test_nodes_that_ask_and_leave_again_and_again_do_not_fill_the_memory() -> None:
     waiting, watches, long = WaitingQuestions(), Watches(), "x" * TRANSACTION_BYTES_MAX
     for seat in range(1, 200):
@@ -513,6 +674,45 @@ def test_so_much_of_a_keepers_nodes_waits_and_no_more(monkeypatch: pytest.Monkey
     assert waiting.add(
         Asked(13, Enter(0, "", 0, 1, "x" * 7 * ledger_requests.QUESTION_BYTES)), watches
     )
+
+
+def test_a_waiting_text_counts_with_its_bytes_until_it_is_served(monkeypatch):
+    monkeypatch.setattr(ledger_requests, "QUESTIONS_BYTES_MAX", ledger_requests.QUESTION_BYTES + 5)
+    served, five_bytes = Served(), "é\ud800"
+    for question in (lambda text: Enter(0, "", 0, 1, text), lambda text: claim(text=text)):
+        assert served.ledger.ask(Asked(1, question(five_bytes + "x"))) is False
+        served.says(Asked(1, question(five_bytes)), question("its own"))
+
+
+def test_a_node_that_watches_may_leave_though_no_question_has_room(monkeypatch):
+    served = Served()
+    served.says(Asked(1, Enter(0, "", 0, 1, T)), Asked(2, Enter(0, "", 0, 1, "other")))
+    served.says(Asked(2, claim(text="other")))
+    monkeypatch.setattr(ledger_requests, "QUESTIONS_BYTES_MAX", 0)
+    assert served.ledger.ask(Asked(2, Leave()))
+    assert served.ledger.questions == 0, "it watches nothing any more"
+    served.says(Asked(1, Leave()))
+    assert served.ledger.watches == 0
+
+
+def test_an_entry_that_could_not_be_written_does_not_hide_that_of_another_process():
+    served = Served(*entries_of("a"))
+    for text in "bc":
+        served.ledger.ask(claim(text=text))
+    served.ledger.begin_turn(2)
+    _, last = served.ledger.serve(served.entries)
+    served.entries += [entry("Node2", "b").as_dict(), last]
+    served.ledger.begin_turn(2)
+    assert served.ledger.serve(served.entries) == []
+    assert [type(answer) for answer in served.ledger.finish_turn()] == [Lost, Won]
+
+
+def test_a_ledger_is_served_only_within_a_turn():
+    used = Served()
+    used.says(claim())
+    for ledger in (ServedLedger(), used.ledger):
+        with pytest.raises(AssertionError, match=r"^no turn has begun$"):
+            ledger.serve([])
 
 
 def test_a_turn_that_could_not_be_written_has_changed_nothing() -> None:

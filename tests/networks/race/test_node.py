@@ -3,26 +3,30 @@
 from __future__ import annotations
 
 import json
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta, timezone
 from pathlib import Path
 
 import pytest
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.race import client_sessions, facts, ledger_position, races
-from nonsuch.networks.race.ledger import TIME_FORMAT
+from nonsuch.networks.race.ledger import TIME_FORMAT, key_of
 from nonsuch.networks.race.messages import (
     ACCEPTED,
+    MARK_BYTES,
     TRANSACTION_BYTES_MAX,
     Claim,
     End,
     Enter,
     Fragment,
     Join,
+    Joined,
     Leave,
     Lost,
+    Replaced,
     Won,
 )
+from nonsuch.networks.race.node import RaceStatistics
 from nonsuch.networks.race.records import (
     LedgerKnown,
     TextKept,
@@ -65,6 +69,12 @@ def three(**settings: object) -> list[Machine]:
     return [track.add(name, node(name, **settings)) for name in ("Node1", "Node2", "Node3")]
 
 
+def questions(machine, kind):
+    """The messages of this kind that a node has sent."""
+    sent = (effect.message for effect in machine.effects if isinstance(effect, Send))
+    return [message for message in sent if isinstance(message, kind)]
+
+
 # What clients are told.
 
 
@@ -87,6 +97,10 @@ def test_a_transaction_is_kept_then_answered_and_then_searched() -> None:
     received, started = machine.facts[-2:]
     assert received == facts.TransactionReceived(T, f"127.0.0.1:{40000 + peer}", 1)
     assert started == facts.PowStarted(T, 1, UNIX)
+    assert machine.told(facts.ClientConnected) == [facts.ClientConnected(received.address)]
+    assert not effects[1].at_once, "the reply waits for the disk"
+    assert machine.searches[1].nonces == range(2**64)
+    assert machine.told(facts.Restored) == []
 
 
 @pytest.mark.parametrize("vector", VECTORS, ids=lambda vector: vector["transaction"])
@@ -111,6 +125,21 @@ def test_an_entry_says_how_long_it_took_and_when_that_was() -> None:
     assert entry["end_time"] == "2023-11-14 22:13:20.425000"
     end = datetime.strptime(str(entry["end_time"]), TIME_FORMAT).replace(tzinfo=UTC)
     assert end.timestamp() == pytest.approx(UNIX + 0.425)
+
+
+def test_a_race_is_timed_from_its_own_start_and_in_the_zone_of_its_node():
+    track = Track()
+    first = track.add("Node1", node(zone=timezone(timedelta(minutes=7))))
+    second = track.add("Node2", node("Node2"))
+    for machine in (first, second):
+        machine.waits(5)
+        machine.is_fed(T)
+        machine.waits(2)
+    first.finds()
+    (entry,) = track.entries
+    assert (entry["start_time"][11:19], entry["end_time"][11:19]) == ("22:20:25", "22:20:27")
+    assert first.facts[-3] == facts.PowCompleted(T, 1, 154, entry["hash"], 2, UNIX + 7)
+    assert second.facts[-1] == facts.RaceStopped(T, 1, "Node1", 2, UNIX + 7)
 
 
 def test_what_comes_in_pieces_is_one_transaction_however_it_is_cut() -> None:
@@ -145,7 +174,9 @@ def test_a_client_that_keeps_it_open_pauses(data: bytes, pause_seconds: float) -
     assert machine.closed == {peer: "taken"}
     machine.hears(peer, b"more")
     machine.ends(peer)
-    assert machine.statistics.accepted == 1
+    machine.waits(60)
+    machine.happens(Disconnected(peer, "taken"))
+    assert (machine.statistics.accepted, machine.statistics.refused) == (1, 0)
 
 
 def test_a_newline_in_the_middle_does_not_end_it_when_more_follows() -> None:
@@ -241,8 +272,19 @@ def test_a_browser_is_told_what_this_is_and_people_are_told_once(
         assert peer in machine.closed
     assert machine.searches == {}
     (refused,) = machine.told(facts.TransactionRefused)
-    assert protocol in str(refused)
+    reason = f"this is {protocol}, and a transaction is plain text"
+    assert refused == facts.TransactionRefused(reason, "127.0.0.1:40001")
+    assert machine.closed[peer] == reason
+    machine.waits(60)
     assert machine.statistics.refused == 3
+
+
+def test_the_report_of_one_protocol_does_not_hide_that_of_another():
+    machine = alone()
+    for text in ("GET / HTTP/1.1", "\x16\x03") * 2:
+        machine.is_fed(text)
+    reasons = [fact.reason.split(",")[0] for fact in machine.told(facts.TransactionRefused)]
+    assert reasons == ["this is HTTP", "this is TLS"]
 
 
 def test_a_request_line_alone_is_no_transaction_and_what_begins_like_one_is() -> None:
@@ -263,6 +305,15 @@ def test_the_longest_transaction_is_taken_and_any_text_is() -> None:
     assert machine.is_fed("\0 and \x1b[31m") == ACCEPTED
 
 
+def test_a_client_that_sends_too_much_is_refused_at_once_and_its_last_piece_is_no_transaction():
+    machine = alone()
+    peer = machine.calls()
+    for piece in (b"x" * TRANSACTION_BYTES_MAX, b"y"):
+        machine.hears(peer, piece)
+    assert machine.replies == {peer: "The transaction is longer than 65536 bytes."}
+    assert machine.waits(60) == []
+
+
 def test_a_client_that_says_nothing_is_dropped() -> None:
     machine = alone()
     peer = machine.calls()
@@ -281,7 +332,7 @@ def test_a_client_that_never_ends_is_dropped_after_a_minute() -> None:
         machine.waits(0.5)
     assert machine.replies == {}
     machine.hears(peer, b"x")
-    machine.waits(0.6)
+    machine.waits(0.5)
     assert machine.replies == {peer: "The transaction did not end within 60 s."}
 
 
@@ -315,6 +366,19 @@ def test_a_client_that_hangs_up_in_the_middle_has_sent_nothing() -> None:
     ]
 
 
+def test_a_client_that_hangs_up_counts_as_refused_only_if_it_has_begun_a_text():
+    machine = alone()
+    silent, *others = [machine.calls() for _ in range(3)]
+    for peer in others:
+        machine.hears(peer, b"half")
+    for peer in (silent, *others):
+        machine.happens(Disconnected(peer, "connection reset"))
+        machine.ends(peer)
+    machine.waits(60)
+    assert (machine.statistics.refused, machine.statistics.connections) == (2, 0)
+    assert machine.replies == {}
+
+
 def test_so_many_clients_and_one_more() -> None:
     machine = alone(connections_max=3)
     peers = [machine.calls() for _ in range(4)]
@@ -342,16 +406,34 @@ def test_a_new_node_holds_what_it_hears_until_it_has_read_the_ledger() -> None:
         machine.hears(peer, f"{T} {peer}".encode())
         machine.happens(Received(peer, End()))
     machine.happens(Disconnected(peers[1], "it hung up"))
+    machine.hears(peers[0], b"after its end")
+    machine.waits(2)
+    assert machine.statistics.outage == "the node has not read the ledger"
+    assert machine.statistics.refused == 0
     assert machine.replies == {}
     assert machine.searches == {}
     track.serves = True
     track.settle()
     assert machine.told(facts.LedgerJoined) == [facts.LedgerJoined(0)]
+    assert machine.facts[len(peers)] == facts.LedgerJoined(0), "before the transactions"
     assert machine.replies[peers[0]] == ACCEPTED
     assert machine.told(facts.TransactionReceived) == [
         facts.TransactionReceived(f"{T} {peer}", f"127.0.0.1:{40000 + peer}", waiting)
         for waiting, peer in enumerate(peers, 1)
     ], "who hung up behind his text has sent it"
+    assert machine.waits(60) == []
+
+
+def test_held_transactions_count_against_the_limit_of_races():
+    track = Track()
+    track.serves = False
+    machine = track.add("Node1", node(open_max=2))
+    for _ in range(3):
+        machine.hears(peer := machine.calls(), T.encode())
+        machine.ends(peer)
+    track.serves = True
+    track.settle()
+    assert [reply == ACCEPTED for reply in machine.replies.values()] == [True, True, False]
 
 
 def test_a_node_does_not_wait_for_ever_for_an_unreadable_ledger() -> None:
@@ -364,6 +446,7 @@ def test_a_node_does_not_wait_for_ever_for_an_unreadable_ledger() -> None:
         machine.happens(Received(peer, End()))
     unread = "This node has not read the ledger yet. Try again soon."
     assert machine.replies == {peers[-1]: unread}, "one more than are held"
+    machine.happens(Disconnected(peers[0], "it hung up"))  # Its text is not held longer for that.
     machine.waits(client_sessions.HELD_SECONDS - 0.1)
     assert machine.replies == {peers[-1]: unread}
     machine.waits(0.2)
@@ -404,6 +487,7 @@ def test_losers_that_finish_say_so() -> None:
     assert first.facts[-1] == facts.RaceLost(T, 1, "Node2")
     assert first.track.winners() == [("Node2", T)]
     assert first.statistics.lost == 1
+    assert questions(first, Claim) == [], "it knows that it has lost"
 
 
 def test_two_that_find_it_at_once_have_one_winner() -> None:
@@ -467,11 +551,33 @@ def test_long_races_leave_room_for_others_and_texts_take_turns() -> None:
     assert searched() == [b"text 3", b"again and again"]
 
 
-def test_a_search_that_lies_is_not_claimed() -> None:
+def test_a_search_that_began_later_may_end_first():
+    first, second, _ = three()
+    for text in "abc":
+        first.is_fed(text)
+        second.is_fed(text)
+    first.finds(2)
+    assert first.track.winners() == [("Node1", "b")]
+    assert list(first.searches) == list(second.searches) == [1, 3]
+
+
+def test_a_node_with_claims_that_it_may_not_send_yet_enters_no_further_race():
     machine = alone()
-    machine.is_fed(T)
-    with pytest.raises(LocalError, match="returned no valid proof"):
-        machine.happens(Searched(1, 1, (0,)))
+    machine.track.serves = False
+    texts = [f"text {number}" for number in range(races.CLAIMS_MAX + 2)]
+    for text in texts:
+        machine.is_fed(text)
+        machine.finds()
+    assert [claim.text for claim in questions(machine, Claim)] == texts[:-2]
+    assert [enter.text for enter in questions(machine, Enter)] == texts[:-1]
+
+
+@pytest.mark.parametrize("nonces", [(0,), ()])
+def test_a_search_that_lies_is_not_claimed(nonces) -> None:
+    machine = alone()
+    machine.is_fed("x" * 100)
+    with pytest.raises(LocalError, match=r"^the search for 'x{80}' returned no valid proof$"):
+        machine.happens(Searched(1, 1, nonces))
 
 
 def test_old_and_senseless_answers_are_ignored() -> None:
@@ -483,14 +589,48 @@ def test_old_and_senseless_answers_are_ignored() -> None:
         Won(0, "f" * 64, 1, key),
         Lost(1, "f" * 64, 1, key, "Node2"),
         Lost(0, "f" * 64, 2, key, "Node2"),
+        Lost(1, "f" * 64, 1, key_of(T), "Node2"),
+        Lost(0, "f" * 64, 2, key_of(T), "Node2"),
+        Won(0, "", 1, key_of(T)),  # It has not claimed the race.
+        Joined(0, "f" * 64, 7),
+        Replaced(1, "f" * 64),
         Leave(),
     ):
         machine.happens(Received(LOCAL, answer))
     machine.happens(Searched(99, 1, ()))
+    machine.happens(Received(1000, Lost(0, "", 1, key_of(T), "not from the ledger")))
     machine.happens(Received(1000, Fragment(b"from nobody")))
     machine.happens(Tick())
     assert len(machine.effects) == before
     assert len(machine.searches) == 1
+
+
+def test_a_node_that_finishes_its_searches_asks_again_about_a_race_that_was_queued():
+    machine = alone(finishes=True)
+    for text in "abcd":
+        machine.is_fed(text)
+    assert machine.happens(Received(LOCAL, Lost(0, "", 1, key_of("d"), "x"))) == []
+    machine.finds()
+    assert questions(machine, Enter)[-1].text == "d"
+
+
+def test_the_result_of_an_earlier_race_or_ledger_does_not_end_the_present_race():
+    machine = alone()
+    machine.happens(Received(LOCAL, Replaced(0, "")))
+    feed([machine], T)
+    for text in (T, "a", "b", "queued"):
+        machine.is_fed(text)
+    for epoch, number, text in ((1, 1, T), (0, 2, T), (1, 1, "queued")):
+        assert machine.happens(Received(LOCAL, Lost(epoch, "", number, key_of(text), "x"))) == []
+    assert machine.happens(Received(LOCAL, Replaced(0, ""))) == []
+    machine.happens(Received(LOCAL, Lost(1, "", 2, key_of(T), "x")))
+    assert machine.told(facts.RaceStopped) == [facts.RaceStopped(T, 2, "x", 0, UNIX + 0.5)]
+
+
+def test_a_node_that_has_not_joined_a_ledger_ignores_that_it_was_replaced():
+    track = Track()
+    track.serves = False
+    assert track.add("Node1", node()).happens(Received(LOCAL, Replaced(0, ""))) == []
 
 
 # The disk.
@@ -560,6 +700,82 @@ def test_a_node_knows_its_win_after_a_crash_before_the_claim_was_on_disk() -> No
     assert (machine.searches, track.winners()) == ({}, [("Node1", T)])
 
 
+@pytest.mark.parametrize(
+    ("restarts", "changes", "is_won"),
+    [
+        (False, {"node": "Node2"}, False),
+        (False, {"end_time": "2000-01-01 00:00:00.000000"}, False),
+        (False, {"end_time": "of another node with this name"}, False),
+        (True, {"node": "Node2"}, False),
+        (True, {"end_time": "of a claim before the crash"}, True),
+    ],
+)
+def test_its_name_alone_makes_a_node_the_winner_only_after_a_crash(restarts, changes, is_won):
+    machine = alone()
+    track = machine.track
+    machine.is_fed(T)
+    track.serves = False
+    if restarts:
+        machine = track.add("Node1", node())
+    machine.finds()
+    track.entries.append(machine.asked[-1].entry.as_dict() | changes)
+    track.serves = True
+    track.settle()
+    lost = facts.RaceLost(T, 1, track.entries[0]["node"])
+    assert machine.facts[-1] == (facts.RaceWon(T, 1) if is_won else lost)
+    assert (machine.statistics.won, machine.statistics.lost) == (is_won, not is_won)
+
+
+def test_only_the_first_race_of_each_text_can_have_been_won_before_a_crash():
+    machine = alone()
+    for text in "aab":
+        machine.is_fed(text)
+    machine.track.entries += [{"node": "Node1", "transaction_data": text} for text in "aab"]
+    machine = machine.track.add("Node1", node())
+    assert machine.told(facts.RaceWon) == [facts.RaceWon("a", 1), facts.RaceWon("b", 1)]
+    assert machine.told(facts.RaceStopped) == [facts.RaceStopped("a", 2, "Node1", 0, UNIX)]
+
+
+def test_a_claim_stays_on_disk_until_its_own_race_ends():
+    machine = alone()
+    track = machine.track
+    machine.is_fed(T)
+    track.serves = False
+    machine.finds()
+    machine.is_fed(T)
+    track.serves = True
+    assert questions(track.add("Node1", node()), Claim) == questions(machine, Claim)
+    last = track.add("Node1", node())
+    assert last.facts == [facts.Restored(1, 1), facts.PowStarted(T, 2, UNIX)]
+    assert track.winners() == [("Node1", T)]
+
+
+def test_a_node_asks_with_its_newest_marks_before_and_after_a_restart(monkeypatch):
+    monkeypatch.setattr(ledger_position, "MARKS_MAX", 2)
+    track = Track({"node": "old", "transaction_data": T})
+    machine = track.add("Node1", node())
+    assert machine.told(facts.LedgerJoined) == [facts.LedgerJoined(1)]
+    for _ in range(3):
+        feed([machine], T)
+    machine.is_fed(T)
+    ledger = ledger_position.LedgerIndex(track.entries)
+    seen = b"".join(ledger.mark(T, position) for position in (1, 3, 4))
+    enter = Enter(0, ledger.generation, 1, 4, T, seen)
+    assert questions(machine, Enter)[-1] == enter
+    machine = track.add("Node1", node())
+    assert questions(machine, Join | Enter) == [enter]
+    machine.finds()
+    assert questions(machine, Claim)[0].seen == seen
+
+
+def test_a_node_whose_races_have_left_no_marks_goes_on_by_their_count():
+    track = Track(*[{"node": "old", "transaction_data": T}] * 3)
+    ledger = ledger_position.LedgerIndex(track.entries)
+    known = LedgerKnown("Node1", ledger.generation, 1, 0, ledger.mark(T, 1))
+    feed([track.add("Node1", node(), known, TextKept(0, key_of(T), 2))], T)
+    assert track.winners()[3:] == [("Node1", T)]
+
+
 def test_a_claim_does_not_wait_for_the_disk_but_the_report_of_its_end_does() -> None:
     machine = alone()
     machine.is_fed(T)
@@ -586,14 +802,21 @@ def test_a_text_that_is_done_leaves_a_count_on_disk_and_no_text() -> None:
     assert max(len(encode_record(record)) for record in machine.disk.read()) > 5000
     machine.finds()
     assert max(len(encode_record(record)) for record in machine.disk.read()) < 120
+    assert machine.disk.read()[-1].text == ""
+    assert [subject for subject, _ in machine.disk.records] == [
+        "ledger",
+        f"text:{key_of('x' * 5000).hex()}",
+    ]
     for record in machine.disk.read():
         assert decode_record(encode_record(record)) == record
 
 
 def test_a_journal_of_another_node_is_refused() -> None:
-    with pytest.raises(LocalError, match="this journal belongs to Node2, not to Node1"):
+    foreign = "^this journal belongs to Node2, not to Node1: give each node a journal of its own$"
+    with pytest.raises(LocalError, match=foreign):
         Track().add("Node1", node(), LedgerKnown("Node2", "", 0, 0))
-    with pytest.raises(LocalError, match="does not say for which ledger"):
+    incomplete = "^this journal has races, but does not say for which ledger$"
+    with pytest.raises(LocalError, match=incomplete):
         Track().add("Node1", node(), TextKept(0, bytes(32), 0, 1, T))
 
 
@@ -610,6 +833,19 @@ def test_what_is_forgotten_never_makes_a_second_winner(monkeypatch: pytest.Monke
     machine.is_fed("text 4")
     machine.finds()
     assert machine.track.winners()[5:] == [("Node1", "text 4")]
+
+
+def test_the_text_whose_last_race_is_oldest_is_forgotten_and_never_an_open_one(monkeypatch):
+    machine = alone()
+    machine.is_fed("open")
+    for text in "abca":
+        machine.is_fed(text)
+        machine.finds(max(machine.searches))
+    monkeypatch.setattr(ledger_position, "TEXTS_MAX", 1)
+    machine = machine.track.add("Node1", node())
+    kept = [record.key for record in machine.disk.read() if isinstance(record, TextKept)]
+    assert kept == [key_of("open"), key_of("a")]
+    assert machine.told(facts.Restored) == [facts.Restored(1, 2)]
 
 
 # The ledger is replaced.
@@ -652,6 +888,40 @@ def test_a_ledger_deleted_before_a_claim_takes_the_claim() -> None:
     assert not any(
         isinstance(record, TextKept) and not record.epoch for record in after.disk.read()
     ), "counts of the old ledger are cleared away"
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_each_new_ledger_numbers_the_races_from_one_and_the_marks_stay(restarts):
+    track = Track({"node": "old", "transaction_data": "old"})
+    machine = track.add("Node1", node())
+    seen = ledger_position.LedgerIndex(track.entries).last_marks()
+    for text in ("older", "closed", "open"):
+        feed([machine], text)
+    for epoch, new in ((1, [{"node": "new", "transaction_data": "new"}]), (2, [])):
+        machine.is_fed("open")
+        track.entries[:] = new
+        track.look()
+        assert machine.statistics.replaced == (1 if restarts else epoch)
+        if restarts:
+            machine = track.add("Node1", node())
+        machine.is_fed("closed")
+        expected = epoch, ledger_position.LedgerIndex(new).generation, 0, 1
+        for enter, text in zip(questions(machine, Enter)[-2:], ("open", "closed"), strict=True):
+            assert (enter.epoch, enter.generation, enter.since, enter.number) == expected
+            assert (enter.text, len(enter.seen)) == (text, (1 + epoch) * MARK_BYTES)
+            machine.finds()
+        generation = ledger_position.LedgerIndex(track.entries).generation
+        assert LedgerKnown("Node1", generation, 0, epoch, seen) in machine.disk.read()
+
+
+def test_a_loser_that_still_searches_may_win_in_a_new_ledger():
+    first, second, _ = three(finishes=True)
+    first.is_fed(T)
+    feed([second], T)
+    first.track.entries.clear()
+    first.is_fed("other")
+    first.finds()
+    assert first.track.winners() == [("Node1", T)]
 
 
 def test_a_count_of_an_earlier_ledger_without_marks_is_removed() -> None:
@@ -736,8 +1006,9 @@ def test_a_ledger_that_has_entries_already_is_joined_behind_them() -> None:
 def test_a_node_that_is_stopped_stops_its_searches_and_leaves() -> None:
     machine = alone()
     machine.is_fed(T)
+    machine.is_fed("other")
     effects = machine.happens(Stopping())
-    assert effects == [Cancel(1), Send(LOCAL, Leave(), at_once=True)]
+    assert effects == [Cancel(1), Cancel(2), Send(LOCAL, Leave(), at_once=True)]
     assert machine.core.deadline() is None
     assert machine.happens(Connected(9, "127.0.0.1:1", "text")) == []
 
@@ -755,6 +1026,40 @@ def test_statistics_count_what_happened() -> None:
     assert first.statistics.rate == (nonce + 1) / 2
     assert (second.statistics.stopped, second.statistics.refused) == (1, 1)
     assert second.statistics.reached
+    assert second.statistics.rate == 0
+
+
+def test_statistics_add_up_from_the_start_of_the_node():
+    machine = Machine(track := Track(), node())
+    track.machines["Node1"], machine.now = machine, 100
+    assert not machine.statistics.accepts
+    machine.start()
+    for seconds in (1, 4):
+        machine.is_fed(T)
+        machine.waits(seconds)
+        machine.finds()
+    track.serves = False
+    for text in "aabcde  ":
+        machine.is_fed(text)
+    machine.calls()
+    assert machine.statistics == RaceStatistics(
+        name="Node1",
+        seconds=5,
+        waiting=6,
+        searching=3,
+        claims=0,
+        accepted=8,
+        refused=2,
+        won=2,
+        lost=0,
+        stopped=0,
+        replaced=0,
+        connections=1,
+        texts=6,
+        hashes=2 * 155,
+        rate=2 * 155 / 5,
+        reached=True,
+    )
 
 
 @pytest.mark.parametrize(
@@ -773,3 +1078,25 @@ def test_statistics_count_what_happened() -> None:
 def test_impossible_settings_are_refused(settings: dict[str, object]) -> None:
     with pytest.raises(LocalError):
         RaceSettings(**settings)  # type: ignore[arg-type]
+
+
+@pytest.mark.parametrize(
+    ("damage", "fault"),
+    [
+        (lambda state: state.waiting.update(unknown=state.waiting.pop("e")), ""),
+        (lambda state: state.waiting.subtract("e"), ""),
+        (lambda state: state.history.save("e", 0, None), ""),
+        (lambda state: state.sent_at.update(b=0), ""),
+        (lambda state: state.sent_at.clear(), "a claim was not sent"),
+        (lambda state: state.claims.update(b=state.searches.pop("b")), "a free search is not used"),
+    ],
+)
+def test_the_check_that_simulations_rely_on_notices_a_race_that_is_stuck(damage, fault):
+    machine = alone()
+    machine.track.serves = False
+    for text in "abcde":
+        machine.is_fed(text)
+    machine.finds()
+    damage(machine.core.races)
+    with pytest.raises(AssertionError, match=f"^{fault}$"):
+        machine.core.check_invariants()

@@ -32,6 +32,9 @@ from tests.networks.bench import Bench
 
 UNIX = 1_700_000_000.0
 
+QUESTIONS_MAX = 300
+"""Questions in one `settle`: a node that asks again after each answer would never end it."""
+
 
 def solved(search: Search) -> int:
     """The first nonce, found apart from everything else here."""
@@ -62,6 +65,7 @@ class Machine(Bench[Core]):
         self.dials += isinstance(effect, Dial)
 
     def deliver(self, peer: int, message: object) -> None:
+        assert peer not in self.closed, "a message after the end of its connection is lost"
         if peer == LOCAL:
             self.asked.append(message)
         elif isinstance(message, Reply):
@@ -137,9 +141,12 @@ class Track:
 
     def settle(self) -> None:
         """Until nobody asks anything, and all have heard of all that is new."""
+        questions = 0
         while self.serves and any(machine.asked for machine in self.machines.values()):
             for machine in self.machines.values():
                 while machine.asked:
+                    questions += 1
+                    assert questions <= QUESTIONS_MAX, "a node asks without end"
                     self._serve(machine, machine.asked.popleft())
 
     def _serve(self, machine: Machine, request: object) -> None:
