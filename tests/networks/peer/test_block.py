@@ -35,7 +35,9 @@ from nonsuch.networks.peer.consensus_rules import (
     WrongTransaction,
     check_body,
     check_header,
+    check_keys,
     check_transaction,
+    transaction_fault,
 )
 from nonsuch.work.target import Target
 from tests.networks.peer.blocks import make_blocks
@@ -106,11 +108,12 @@ def test_a_header_without_work_is_none() -> None:
 
 def test_a_header_says_the_target_of_its_network_and_a_version_that_is_known() -> None:
     easy = Template(GENESIS.id, FIVE, 1, Target(2**255).bits).header(0)
-    with pytest.raises(WrongTarget):
-        check_header(easy, BITS)
-    data = (2).to_bytes(4, "big") + easy.data[4:]
-    with pytest.raises(WrongVersion):
-        check_header(Header(data), BITS)
+    for header, bits in ((easy, BITS), (GENESIS.header, easy.bits)):
+        with pytest.raises(WrongTarget, match=f"target bits {header.bits:08x}, not {bits:08x}$"):
+            check_header(header, bits)
+    for version in (0, 2):
+        with pytest.raises(WrongVersion, match=f"^the block has version {version}, not 1$"):
+            check_header(Header(version.to_bytes(4, "big") + easy.data[4:]), BITS)
 
 
 @pytest.mark.parametrize(
@@ -120,6 +123,7 @@ def test_a_header_says_the_target_of_its_network_and_a_version_that_is_known() -
         ([], WrongCount),
         ([*FIVE[:4], FIVE[0]], DoubleTransaction),
         ([*FIVE[:4], Transaction("abcd123", "short", 9)], WrongTransaction),
+        ([Transaction("abcd123", "short", 9), *FIVE[:4]], WrongTransaction),
     ],
 )
 def test_a_body_has_five_different_good_transactions(
@@ -130,6 +134,12 @@ def test_a_body_has_five_different_good_transactions(
         block = Block.of(block.header, ())
     with pytest.raises(error):
         check_body(block)
+
+
+def test_six_transactions_are_too_many():
+    block = Template(GENESIS.id, [*FIVE, Transaction("abcd1234", "sixth", 5)], 1, BITS).block(0)
+    with pytest.raises(WrongCount, match=r"^the block has 6 transactions, not 5$"):
+        check_keys(block.keys, block.root)
 
 
 def test_other_transactions_have_another_root() -> None:
@@ -169,7 +179,8 @@ def test_different_transactions_have_different_keys(one: Transaction, other: Tra
     "sender", ["", "abcd123", "abcd12345", "abc12345", "äbcd1234", "abcd123４"]
 )
 def test_a_sender_is_four_letters_and_four_digits(sender: str) -> None:
-    with pytest.raises(WrongTransaction, match="four letters and four digits"):
+    rule = "^a sender is four letters and four digits, such as abcd1234$"
+    with pytest.raises(WrongTransaction, match=rule):
         check_transaction(Transaction(sender, "hello", 1))
 
 
@@ -183,5 +194,18 @@ def test_a_content_has_no_bar_no_control_character_and_no_71_characters(content:
 
 @pytest.mark.parametrize("timestamp", [-1, TIMESTAMP_MAX + 1])
 def test_a_transaction_is_from_a_possible_year(timestamp: int) -> None:
-    with pytest.raises(WrongTransaction, match="between the years 1970 and 9999"):
+    rule = "^a timestamp must lie between the years 1970 and 9999$"
+    with pytest.raises(WrongTransaction, match=rule):
         check_transaction(Transaction("abcd1234", "hello", timestamp))
+
+
+def test_a_transaction_at_the_limits_is_good():
+    check_transaction(Transaction("azAZ0909", "", 0))
+    check_transaction(Transaction("abcd1234", "漢" * 70, TIMESTAMP_MAX))
+    assert transaction_fault("abcd1234", " ~\xa0\u2027\u202a\ud7ff\ue000") == ""
+
+
+def test_a_forbidden_character_is_found_anywhere_in_a_content():
+    for character in "|\0\x1f\x7f\x9f\u2028\u2029\ud800\udfff":
+        fault = transaction_fault("abcd1234", "x" * 69 + character)
+        assert fault == "a content may not have a bar (|) or control characters"

@@ -3,20 +3,31 @@
 from __future__ import annotations
 
 import random
+from hashlib import sha256
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from nonsuch.chain.mempool import MempoolFull, TransactionKnown
-from nonsuch.chain.tree import Extended, Invalid, Reorged, SideBranch
+from nonsuch.chain.tree import (
+    SIBLINGS_MAX,
+    Duplicate,
+    Extended,
+    Invalid,
+    Orphaned,
+    Reorged,
+    SideBranch,
+)
 from nonsuch.chain.validation import (
     DoubleTransaction,
     TimestampTooNew,
     TimestampTooOld,
     WrongGenesis,
 )
+from nonsuch.errors import LocalError
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, Block, Transaction, genesis_block
+from nonsuch.networks.peer.consensus_rules import WrongTransaction
 from nonsuch.networks.peer.ledger import PeerLedger, TransactionConfirmed, TransactionTooNew
 from nonsuch.networks.peer.records import BlockKept
 from nonsuch.networks.peer.settings import PeerSettings
@@ -42,11 +53,46 @@ def put(ledger: PeerLedger, *blocks: Block) -> list[object]:
     return list(changes)
 
 
+def rivals_on(parent, count):
+    """Blocks with the same parent; the first one wins a tie."""
+    return sorted((make_blocks(parent, 1)[0] for _ in range(count)), key=lambda block: block.id)
+
+
+def transactions_of(*blocks):
+    return [transaction for block in blocks for transaction in block.transactions]
+
+
+def state_of(ledger):
+    blocks = [(entry.block.id, entry.chainwork, entry.block.keys) for entry in ledger.tree]
+    return blocks, ledger.tip.block.id, list(ledger.waiting), ledger.waiting.bytes, ledger.digest
+
+
 def test_a_chain_grows(ledger: PeerLedger) -> None:
     blocks = make_blocks(ledger.genesis, 3)
     assert put(ledger, *blocks) == [Extended(block) for block in blocks]
     assert ledger.tip.block is blocks[-1]
     assert all(ledger.is_confirmed(key) for block in blocks for key in block.keys)
+    assert not ledger.is_confirmed(blocks[0].keys[0][:8] + bytes(24)), "it only begins like one"
+    assert (ledger.reorgs, ledger.take_confirmed()) == (0, [])
+
+
+def test_a_block_without_its_parent_is_not_kept(ledger):
+    parent, child = make_blocks(ledger.genesis, 2)
+    assert put(ledger, child, parent, child) == [Orphaned(child), Extended(parent), Extended(child)]
+
+
+def test_a_chain_is_better_with_more_work_or_with_as_much_and_a_smaller_tip(ledger):
+    work, tips = ledger.tip.chainwork, (bytes(32), ledger.genesis.id, bytes([255] * 32))
+    answers = [[ledger.is_better(work + more, tip) for tip in tips] for more in (-1, 0, 1)]
+    assert answers == [[False] * 3, [True, False, False], [True] * 3]
+
+
+def test_an_evicted_block_leaves_the_index_and_comes_back_only_if_it_is_wanted(ledger):
+    _, evicted, *_ = rivals = rivals_on(ledger.genesis, SIBLINGS_MAX + 1)
+    put(ledger, *rivals)
+    assert not ledger.is_confirmed(evicted.keys[0])
+    assert ledger.connect(evicted, 1, UNIX, wanted=False) == [Duplicate(evicted)]
+    assert put(ledger, evicted) == [SideBranch(evicted)]
 
 
 def test_another_genesis_is_another_network(ledger: PeerLedger) -> None:
@@ -62,6 +108,28 @@ def test_a_transaction_is_once_on_a_branch(ledger: PeerLedger) -> None:
     (change,) = put(ledger, again)
     assert isinstance(change, Invalid)
     assert isinstance(change.error, DoubleTransaction)
+
+
+def test_one_repeated_transaction_is_found_behind_those_of_another_branch(ledger):
+    best, side = rivals_on(ledger.genesis, 2)
+    put(ledger, best, side)
+    for parent, other in ((best, side), (side, best)):
+        five = (*other.transactions[:4], parent.transactions[4])
+        (change,) = ledger.connect(*make_blocks(parent, 1, transactions=five), 7, UNIX)
+        assert (str(change.error), change.source) == ("a transaction is already in block 1", 7)
+
+
+def test_only_the_best_chain_confirms_a_transaction(ledger):
+    best, side = rivals_on(ledger.genesis, 2)
+    assert ledger.submit(side.transactions[0], UNIX) == side.keys[0]
+    put(ledger, best, side)
+    ledger.submit(side.transactions[1], UNIX)
+    assert (len(ledger.waiting), ledger.take_confirmed()) == (2, [])
+    ledger.submit(said(0), UNIX)
+    put(ledger, *make_blocks(best, 1, transactions=side.transactions))
+    put(ledger, *make_blocks(ledger.tip.block, 1, transactions=[*map(said, range(5))]))
+    assert ledger.take_confirmed() == [*side.keys[:2], said(0).key]
+    assert all(map(ledger.is_confirmed, side.keys))
 
 
 def test_a_transaction_may_be_on_two_branches(ledger: PeerLedger) -> None:
@@ -110,6 +178,18 @@ def test_what_is_accepted_waits_once(ledger: PeerLedger) -> None:
     assert list(ledger.waiting) == [said(1)]
 
 
+def test_a_transaction_must_be_valid_and_at_most_two_hours_ahead(ledger):
+    with pytest.raises(WrongTransaction):
+        ledger.submit(Transaction("nobody", "", 0), UNIX)
+    with pytest.raises(TransactionTooNew) as raised:
+        ledger.submit(Transaction("abcd1234", "", int(UNIX + 1000 * 3600) * 10**6), UNIX)
+    assert str(raised.value) == (
+        "the transaction's time is 1000.0 h ahead of this peer's clock: set the clock that is wrong"
+    )
+    ledger.submit(latest := Transaction("abcd1234", "", int(UNIX + 7200) * 10**6), UNIX)
+    assert (list(ledger.waiting), ledger.waiting.bytes) == ([latest], latest.size)
+
+
 def test_a_full_pool_refuses(ledger: PeerLedger) -> None:
     for number in range(SETTINGS.waiting_max):
         ledger.submit(said(number), UNIX)
@@ -121,19 +201,21 @@ def test_a_block_takes_the_first_five_and_the_sixth_waits(ledger: PeerLedger) ->
     for number in range(BLOCK_TRANSACTIONS - 1):
         ledger.submit(said(number), UNIX)
         assert ledger.template(UNIX) is None
+        assert not ledger.could_mine
     ledger.submit(said(4), UNIX)
     ledger.submit(said(5), UNIX)
     template = ledger.template(UNIX)
     assert template is not None
     assert list(template.transactions) == [said(number) for number in range(5)]
     assert ledger.is_next(template)
+    assert (template.timestamp, template.bits) == (UNIX, SETTINGS.target.bits)
     (block,) = make_blocks(ledger.genesis, 1, transactions=template.transactions)
     put(ledger, block)
     assert list(ledger.waiting) == [said(5)]
     assert ledger.take_confirmed() == list(block.keys)
     assert ledger.take_confirmed() == []
     assert not ledger.is_next(template)
-    with pytest.raises(TransactionConfirmed):
+    with pytest.raises(TransactionConfirmed, match=r"^the transaction is already in the chain$"):
         ledger.submit(said(0), UNIX)
 
 
@@ -151,6 +233,56 @@ def test_a_reorganisation_returns_what_it_takes_out(ledger: PeerLedger) -> None:
     put(ledger, *make_blocks(short, 2))
     assert list(ledger.waiting) == [*shared[2:], *second.transactions, said(1)]
     assert ledger.reorgs >= 2
+
+
+def test_a_reorganisation_confirms_what_waits_in_any_block_of_the_new_branch(ledger):
+    old, new = rivals_on(ledger.genesis, 2)
+    (last,) = make_blocks(new, 1)
+    keys = [ledger.submit(block.transactions[2], UNIX) for block in (new, last)]
+    put(ledger, old, new, last)
+    assert (ledger.take_confirmed(), list(ledger.waiting)) == (keys, transactions_of(old))
+    assert ledger.waiting.bytes == sum(transaction.size for transaction in old.transactions)
+
+
+def test_a_template_is_out_of_date_with_another_tip_or_other_first_transactions(ledger):
+    ledger.restore(map(said, range(5)))
+    template = ledger.template(UNIX)
+    put(ledger, *make_blocks(ledger.genesis, 1))
+    assert not ledger.is_next(template)
+    template = ledger.template(UNIX)
+    assert ledger.is_next(template)
+    ledger.restore([said(5)])
+    assert not ledger.is_next(template)
+
+
+def test_a_template_is_just_after_the_median_of_eleven_and_at_most_an_hour_ahead(ledger):
+    ledger.restore(map(said, range(5)))
+    for seconds in (10, 20, 30, 40, 50, 60, 70, 500, 80, 90, 100, 110, 120):
+        put(ledger, *make_blocks(ledger.tip.block, 1, timestamp=int(UNIX) + seconds))
+    assert ledger.template(UNIX + 81 - 3600).timestamp == UNIX + 81
+    assert ledger.template(UNIX + 80 - 3600) is None
+
+
+def test_a_short_key_is_not_found_across_two_others(ledger):
+    key = ledger.submit(said(0), UNIX)
+    assert ledger.unknown_to(bytes(4) + key[:8] + bytes(4), 1) == (said(0),)
+
+
+def test_the_digest_and_the_short_keys_follow_each_change_of_the_mempool(ledger, monkeypatch):
+    monkeypatch.setattr("nonsuch.networks.peer.ledger.KNOWN_MAX", 2)
+    (block,) = make_blocks(ledger.genesis, 1, transactions=[*map(said, range(5))])
+    for change, numbers in (
+        (lambda: None, []),
+        (lambda: ledger.submit(said(4), UNIX), [4]),
+        (lambda: ledger.restore([said(6), said(5)]), [6, 5, 4]),
+        (lambda: put(ledger, block), [6, 5]),
+        (lambda: put(ledger, *make_blocks(ledger.genesis, 2)), [0, 1, 2, 3, 4, 6, 5]),
+    ):
+        change()
+        keys = [said(number).key for number in numbers]
+        assert ledger.digest == sha256(b"".join(sorted(keys))).digest()
+        assert ledger.short_keys == b"".join(key[:8] for key in keys[:2])
+        assert ledger.unknown_to(ledger.short_keys, 3) == tuple(map(said, numbers[2:5]))
 
 
 def test_no_template_is_from_the_future(ledger: PeerLedger) -> None:
@@ -228,3 +360,93 @@ def test_peers_with_the_same_blocks_have_the_same_chain(rng: random.Random, coun
         tips.add(ledger.tip.block.id)
         pools.add(ledger.tip.chainwork)
     assert len(tips) == len(pools) == 1
+
+
+# After a restart, or after the clock was set back.
+
+
+def test_stored_transactions_wait_again_beyond_the_limit_unless_they_are_confirmed(ledger):
+    put(ledger, *make_blocks(ledger.genesis, 1, transactions=[*map(said, range(1, 6))]))
+    assert ledger.restore(map(said, range(20))) == list(ledger.tip.block.keys)
+    assert list(ledger.waiting) == [said(0), *map(said, range(6, 20))]
+
+
+@pytest.mark.parametrize("has_keys", [True, False])
+def test_stored_blocks_give_the_same_ties_reorganisations_and_mempool(ledger, has_keys):
+    best, second, third, worst = rivals_on(ledger.genesis, 4)
+    behind_best = make_blocks(best, 1)[0]
+    while (behind_worst := make_blocks(worst, 1)[0]).id < behind_best.id:
+        behind_best = make_blocks(best, 1)[0]
+    (longest,) = make_blocks(behind_worst, 1, transactions=second.transactions)
+    blocks = [third, second, best, worst, behind_best, best, behind_worst, longest]
+    blocks += make_blocks(third, 1)  # Its parent was the tip once.
+    for count in (4, len(blocks)):
+        put(ledger, *blocks[:count])
+        again = PeerLedger(SETTINGS)
+        assert again.digest != ledger.digest
+        again.restore_blocks(
+            BlockKept.of(block) if has_keys else BlockKept(block.data) for block in blocks[:count]
+        )
+        again.check()
+        assert state_of(again) == state_of(ledger)
+    assert list(again.waiting) == transactions_of(best, behind_best, third)
+    assert again.reorgs == ledger.reorgs == 3
+
+
+def test_an_invalid_stored_block_is_named_with_its_fault(ledger):
+    first, second, third, fourth = make_blocks(ledger.genesis, 4)
+    (foreign,) = make_blocks(genesis_block("another", Target.from_work(2)), 1)
+    changed = Block.of(third.header, fourth.transactions)
+    doubles = [
+        make_blocks(parent, 1, transactions=first.transactions) for parent in (first, second)
+    ]
+    valid = [BlockKept.of(first), BlockKept.of(second)]
+    for record, fault in (
+        (BlockKept(b"garbage"), "these bytes are not a block"),
+        (BlockKept.of(foreign), "the block has target bits .*"),
+        (BlockKept.of(fourth), "its parent is missing"),
+        (BlockKept(changed.data), "the root is .*"),
+        *((BlockKept(block.data), "a transaction is already in block 1") for (block,) in doubles),
+    ):
+        with pytest.raises(LocalError, match=f"^block 3 of the journal is invalid: {fault}$"):
+            PeerLedger(SETTINGS).restore_blocks([*valid, record])
+    ledger.restore_blocks([*valid, BlockKept.of(changed)])  # With keys, it is checked when read.
+    with pytest.raises(LocalError, match="the journal is damaged"):
+        transactions_of(ledger.tip.block)
+
+
+def test_a_clock_that_is_set_back_takes_out_the_blocks_of_the_future_and_all_behind_them(ledger):
+    now, back = int(UNIX), UNIX - 7200
+    best, side = rivals_on(ledger.genesis, 2)
+    chain = [best, *make_blocks(best, 2)]
+    for timestamp in (now, now + 1, now):
+        chain += make_blocks(chain[-1], 1, timestamp=timestamp)
+    put(ledger, side, *chain, *make_blocks(side, 1, timestamp=now + 1))
+    assert [ledger.is_ahead_of(back - seconds) for seconds in (59, 60)] == [False, True]
+    ledger.submit(said(0), UNIX)
+    earlier = ledger.without_future(back)
+    earlier.check()
+    kept = [block.id for block in (ledger.genesis, side, *chain[:-2])]
+    assert [entry.block.id for entry in earlier.tree] == kept
+    assert list(earlier.waiting) == [*transactions_of(*chain[-2:]), said(0), *side.transactions]
+    assert (ledger.reorgs, earlier.reorgs) == (1, 2)
+
+
+def test_the_check_that_simulations_rely_on_notices_changes_that_bypass_the_rules():
+    better, tip, worse = rivals_on(PeerLedger(SETTINGS).genesis, 3)
+    (double,) = make_blocks(tip, 1, transactions=tip.transactions)
+    wrong_keys = BlockKept(worse.data, BlockKept.of(better).keys)
+    for fault, damage in {
+        "there is a better tip": lambda: ledger.tree.connect(better),
+        "entries and tree differ": lambda: ledger.tree.connect(worse),
+        "a transaction is in the chain twice": lambda: ledger.tree.append(double),
+        "a waiting transaction is in the chain": lambda: ledger.waiting.add(
+            tip.keys[4], said(1), 1
+        ),
+        "the index names other blocks": lambda: ledger.restore_blocks([wrong_keys]),
+    }.items():
+        put(ledger := PeerLedger(SETTINGS), tip)
+        damage()
+        ledger.submit(said(0), UNIX)
+        with pytest.raises(AssertionError, match=f"^{fault}$"):
+            ledger.check()
