@@ -191,7 +191,7 @@ def test_a_claim_that_was_written_when_the_connection_broke_has_won() -> None:
     away.cut(link)
     away.connect(first)
     assert first.told(facts.RaceWon) == [facts.RaceWon(T, 1)]
-    assert len(away.track.entries) == 1
+    assert len(away.track.entries) == _statistics(away).written == 1
 
 
 def test_no_more_claims_are_under_way_than_a_keeper_takes() -> None:

@@ -154,8 +154,9 @@ class Watches:
             self._add_watch(connection, question)
             return []
         self._remove_watch(connection, text, number)
-        answers = _route_answer(connection, _race_result(question, index, entry, position))
-        return answers + self.answer_watchers(index) if len(index) > length else answers
+        result, has_written = _race_result(question, index, entry, position), len(index) > length
+        answers = _route_answer(connection, result, has_written=has_written)
+        return answers + self.answer_watchers(index) if has_written else answers
 
     def _on_replaced(self, connection: int, question: Enter | Claim, index: LedgerIndex) -> Answers:
         """The ledger was replaced, so the races that this node watches have new numbers."""
@@ -181,8 +182,8 @@ def asker_of(request: Question | Asked) -> tuple[int, Question]:
     return LOCAL, request
 
 
-def _route_answer(connection: int, answer: Answer) -> Answers:
-    return [answer if connection == LOCAL else Told(connection, answer)]
+def _route_answer(connection: int, answer: Answer, *, has_written: bool = False) -> Answers:
+    return [answer if connection == LOCAL else Told(connection, answer, has_written)]
 
 
 def _race_result(

@@ -229,11 +229,10 @@ class Keeper(Server[_NodeSession]):
         elif isinstance(message, facts.LedgerUsable):
             self._outage = ""
         elif isinstance(message, messages.Told):
-            answer = message.answer
-            self.counts["written"] += isinstance(answer, messages.Won)
+            self.counts["written"] += message.has_written
             # A node that has gone gets the result when it asks again.
             if (node := self.sessions.get(message.connection)) is not None:
-                self._forward_answer(node, answer)
+                self._forward_answer(node, message.answer)
 
     def _forward_answer(self, node: _NodeSession, answer: messages.Answer) -> None:
         match answer:

@@ -237,6 +237,7 @@ class Asked(_Forwarded, frozen=True):
 
 
 class Told(_Forwarded, frozen=True):
-    """The file's answer to a node."""
+    """The file's answer to a node. `has_written` says whether its question has added an entry."""
 
     answer: Answer
+    has_written: bool = False
