@@ -301,6 +301,14 @@ def test_a_doubtful_result_earns_no_rate_and_no_work():
     assert (table.statistics.rate, table.suspect.ranges) == (0, [])
 
 
+def test_a_result_without_shares_does_not_hide_the_best_nonce_so_far():
+    table = Audited()
+    table.results()
+    table.suspect.lies = lies_as("sleeps")
+    table.results()
+    assert table.statistics.jobs_described[0].nonce == lowest(PUZZLE, 1000, 1099)
+
+
 def test_the_pool_repeats_a_doubtful_audit_and_reports_what_the_auditor_has_left_out():
     table = Audited(1)
     shares, auditor = len(table.suspect.result().nonces), table.miner("auditor")

@@ -367,3 +367,11 @@ def test_a_user_pays_for_the_expected_time_of_a_lease_and_then_for_its_true_time
     table.now += 1.25
     miner.works()
     assert usage.seconds == 1.25
+
+
+def test_a_miner_gets_no_lease_in_advance_near_the_end_of_a_job() -> None:
+    for last, is_leased in [(100, False), (400, False), (401, True)]:
+        table = Table(SMALL)
+        table.client().says(submit(last))
+        seat = table.miner()
+        assert table.pool.lease_next(table.pool.roster.miners[seat.number]) == is_leased
