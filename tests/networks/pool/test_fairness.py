@@ -85,6 +85,7 @@ def test_a_job_that_has_waited_for_a_miner_gets_its_half_and_no_more():
 
 
 @pytest.mark.parametrize("wrap", [lambda core: core, EarlierMiner], ids=["express", "earlier"])
+@pytest.mark.slow
 def test_a_stream_of_new_jobs_starves_no_long_job(wrap):
     network = Network()
     network.miner(wrap=wrap)
@@ -147,6 +148,7 @@ def test_a_short_job_does_not_wait_for_a_frozen_miner(frozen):
     assert network.answers(network.submits("quick", 10), 1.0)
 
 
+@pytest.mark.slow
 def test_audits_of_new_short_jobs_starve_no_older_one():
     network = Network(settings=PoolSettings(audit_fraction=1.0))
     network.world.set_hash_rate("pool", RATE / 5)

@@ -58,6 +58,7 @@ def unchecked(monkeypatch):
 @pytest.mark.usefixtures("unchecked")
 @pytest.mark.parametrize("kind", MINERS)
 @pytest.mark.parametrize("begins", [10.0, 10.7, 11.4])
+@pytest.mark.slow
 def test_a_job_of_eight_seconds_gets_its_half_beside_200_jobs(kind, begins):
     network = pool_of(kind=kind)
     anna, ben = User(network, "anna"), User(network, "ben")
