@@ -108,8 +108,10 @@ class Mutant(NamedTuple):
         before, old, after = self.split()
         # Later functions must keep their line numbers, or they would differ too.
         after = after.replace("\n", "\n" * (1 + old.count("\n") - self.text.count("\n")), 1)
+        # A function takes only code with the same cells, and the name `super` adds one.
+        text = "super" if self.text == "pass" and "super()" in old else self.text
         try:
-            mutated = functions_in(self._compile(before + self.text + after))
+            mutated = functions_in(self._compile(before + text + after))
         except SyntaxError:
             return {}
         new = {(code.co_qualname, code.co_firstlineno): code for code in mutated}
@@ -270,7 +272,7 @@ def measure(area: Area, options: argparse.Namespace) -> Counter[str]:
         return Counter()
     nearby = (path for pattern in area.tests.split() for path in ROOT.glob(f"tests/{pattern}"))
     trial = Trial(mutants)
-    arguments = ["-qq", "--tb=no", "-m", "not slow", "-n", "0", "-p", "no:cacheprovider"]
+    arguments = ["-qq", "--tb=no", "--quick", "-n", "0", "-p", "no:cacheprovider"]
     arguments += map(str, options.tests or nearby)
     with tempfile.TemporaryDirectory() as scratch:
         if pytest.main([*arguments, f"--basetemp={scratch}/tests"], [trial]):
