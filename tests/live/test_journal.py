@@ -287,6 +287,12 @@ def test_a_journal_is_text_that_people_can_read(path: Path) -> None:
     ]
 
 
+def test_a_record_that_is_no_text_is_written_in_base64(path):
+    with closing(Journal(path, bytes, bytes)) as journal:
+        journal.commit([Persist("job 7", bytes.fromhex("deadbeef"))])
+    assert path.read_bytes().endswith(b'.\tadd\t"job 7"\tbase64\t3q2+7w==\n')
+
+
 @pytest.mark.parametrize("size", [20, 600, 5_000])
 def test_a_file_of_garbage_is_refused_and_left_alone(path: Path, size: int) -> None:
     garbage = (b"this is no journal " * 300)[:size]

@@ -14,8 +14,9 @@ import subprocess
 import sys
 import tempfile
 import threading
+import tracemalloc
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import ExitStack, closing, contextmanager, nullcontext
+from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -779,6 +780,10 @@ def test_only_a_ledger_that_had_entries_is_waited_for_and_for_two_seconds(
     for seconds in (10, 11.9):
         with pytest.raises(LocalError, match="waiting for it was interrupted"):
             append_at(seconds)
+    with monkeypatch.context() as patched:
+        patched.setattr(ledger_file, "LOCK_SECONDS", 0.0)
+        with pytest.raises(LocalError, match="by another process; end that"):
+            append_at(11.9)
     append_at(12)
     assert ledger.read() == [{"at": 12}]
     path.unlink()
@@ -848,6 +853,21 @@ def execute(path, statement):
         return database.execute(statement).fetchall()
 
 
+def test_no_process_can_write_while_a_database_is_read_or_checked(database, path, monkeypatch):
+    def intrude():
+        with closing(connect(path, timeout=0)) as other:
+            with pytest.raises(sqlite3.OperationalError, match="locked") as refusal:
+                other.execute("BEGIN EXCLUSIVE")
+            refusals.append(refusal)
+
+    connect, refusals = sqlite3.connect, []
+    with database(path).locked() as entries:
+        entries.append({})
+        after_statement(monkeypatch, "SELECT * FROM", intrude)
+    after_statement(monkeypatch, "SELECT * FROM", intrude)
+    assert (database(path).read(), len(refusals)) == ([{}], 2)
+
+
 AFTER_COMMIT = {
     "deleted": Path.unlink,
     "replaced": lambda path: Path(shutil.copy(path, f"{path}.new")).replace(path),
@@ -871,6 +891,17 @@ def test_entries_do_not_count_if_the_database_changes_right_after_their_commit(
     with pytest.raises(LocalError, match="does not count yet"):
         append(ledger, {"number": 1}, {"ballast": "x" * 9_000})
     assert ledger.changed()
+
+
+@pytest.mark.posix
+def test_a_database_that_is_replaced_while_it_is_opened_is_opened_again(
+    database, path, monkeypatch
+):
+    append(database(path), {"a": 1})
+    append(other := database(path.with_name("other")), {"a": 2})
+    after_statement(monkeypatch, "PRAGMA", lambda: other.path.replace(path))
+    append(database(path), {"a": 3})
+    assert database(path).read() == [{"a": 2}, {"a": 3}]
 
 
 @pytest.mark.posix
@@ -1031,6 +1062,12 @@ def test_whatever_python_wrote_goes_on(
     assert after.endswith(b"]" + behind.encode())
 
 
+def test_a_ledger_without_blanks_goes_on(path):
+    path.write_bytes(b'[{"a":1}]')
+    append(JsonLedger(path), {})
+    assert path.read_bytes() == b'[{"a":1},\n    {}\n]'
+
+
 def test_what_another_program_rewrites_is_read_anew(path: Path) -> None:
     ledger = JsonLedger(path)
     append(ledger, {"number": 0}, {"number": 1})
@@ -1080,6 +1117,24 @@ def test_the_mode_of_the_file_is_kept(path: Path, mode: int) -> None:
     path.chmod(mode)
     append(JsonLedger(path), {})
     assert stat.S_IMODE(path.stat().st_mode) == mode
+
+
+def test_the_draft_is_private_until_it_gets_the_rights_of_the_ledger(path, monkeypatch):
+    path.touch()
+    seen = []
+    monkeypatch.setattr(json_file, "copy_rights", lambda _, draft: seen.append(is_private(draft)))
+    append(JsonLedger(path), {})
+    assert seen == [True]
+
+
+@pytest.mark.posix
+def test_a_copy_with_the_same_length_and_date_is_noticed(path):
+    append(ledger := JsonLedger(path), {"a": 1})
+    before = path.stat()
+    while path.stat().st_ctime_ns == before.st_ctime_ns:  # The system's clock moves in steps.
+        path.write_bytes(dumped([{"a": 2}]))
+        os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
+    assert ledger.read() == [{"a": 2}]
 
 
 def test_a_new_ledger_has_the_usual_mode(path):
@@ -1305,6 +1360,7 @@ def changed(new: str) -> Callable[[Path], None]:
 
 DAMAGES: dict[str, Callable[[Path], None]] = {
     "it is not a ledger of nonsuch": foreign,
+    "not a ledger": script("PRAGMA journal_mode=WAL; CREATE TABLE notes (text)"),
     "a newer nonsuch made it": later,
     "file is not a database": json_instead,
     "malformed": overwritten,
@@ -1405,6 +1461,29 @@ def test_a_ledger_that_is_too_long_is_not_read(
         monkeypatch.setattr(LedgerFile, "bytes_max", limit)
         with pytest.raises(LocalError, match=f"is full: its limit is {limit:,} bytes"):
             opened(path).read()
+
+
+def test_a_huge_file_does_not_fill_the_memory(path, monkeypatch):
+    monkeypatch.setattr(LedgerFile, "bytes_max", 100)
+    path.touch()
+    os.truncate(path, 2**24)
+    tracemalloc.start()
+    try:
+        with pytest.raises(LocalError, match="is full"):
+            JsonLedger(path).read()
+        assert tracemalloc.get_traced_memory()[1] < 2**23
+    finally:
+        tracemalloc.stop()
+
+
+def test_a_process_looks_for_a_stray_log_only_before_it_first_opens_a_ledger(database, path):
+    """Later, closing the file after that look would end the locks of its connections."""
+    path.touch()
+    for data in (b"first", b"second"):
+        path.with_name("ledger-wal").write_bytes(data)
+        with suppress(LedgerDamaged):
+            database(path).read()
+    assert [log.read_bytes() for log in path.parent.glob("ledger.old-*")] == [b"first"]
 
 
 def logged(path: Path) -> None:

@@ -276,6 +276,15 @@ def test_a_journal_that_a_program_has_moved_is_certain_after_a_check(machine, pa
         assert machine.cuts(journal.check) == atomic("", "a")
 
 
+def test_a_file_that_a_program_has_put_in_place_of_a_journal_is_kept(machine, path):
+    with closing(opened(path)) as journal:
+        commit(journal, "a")
+        path.unlink()
+        path.write_bytes(b"notes")
+        machine.watch(path, replacement_of(b"notes"))
+        assert machine.cuts(journal.check) == atomic(None, ("a", b"notes"))
+
+
 def test_the_copy_that_a_stopping_node_names_is_certain(machine, path):
     def stop():
         with pytest.raises(JournalChanged, match="All its records are in"):
