@@ -27,29 +27,45 @@ QUICK = (
 )
 
 CI = (
-    # The five networks: real processes and sockets, many seeds, and third-party protocols.
+    # The five networks: real processes and sockets, many seeds, and the wires.
     "faces",
     "fleets",
     "live",
     "measured",
+    "networks/coordinator/test_header_wire.py",
+    "networks/gossip/test_gossip_wire.py",
     "networks/peer/test_pickle_dialect.py",
     "networks/peer/test_text_dialect.py",
+    "networks/peer/test_wire.py",
+    "networks/peer/test_wire_fuzz.py",
     "networks/pool/test_gob.py",
+    "networks/pool/test_liteminer.py",
+    "networks/pool/test_wire.py",
+    "networks/race/test_race_wire.py",
     "processes",
     "scenarios",
     "sim",
     "web",
-    # The search: other processors, engines and GPUs.
+    # The search: engines, GPUs, other processors, and rarer kinds of puzzles.
     "search/engines",
+    "search/test_algorithms.py",
+    "search/test_arm64.py",
+    "search/test_backends.py",
     "search/test_emulated.py",
+    "search/test_forms.py",
+    "search/test_functions.py",
     "search/test_gpus.py",
+    "search/test_instructions.py",
     "search/test_measure.py",
+    "search/test_scrypt.py",
     "search/test_sharehash.py",
+    "search/test_versions.py",
     "search/test_webassembly.py",
     "work/test_numbers.py",
-    # Commands, and the pages that show them.
+    # Commands, the pages that show them, and the rules for the source.
     "cli",
     "machines",
+    "test_layers.py",
     "test_manual.py",
     "test_program.py",
     "test_readme.py",

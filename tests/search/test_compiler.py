@@ -26,8 +26,10 @@ from tests.search.test_streams import scanner_of
 
 pytestmark = needs_compiler
 
+SLOW_OTHERS = [pytest.param(name, marks=pytest.mark.slow) for name in OTHERS]
 
-@pytest.mark.parametrize("name", ["sha256", *OTHERS])
+
+@pytest.mark.parametrize("name", ["sha256", *SLOW_OTHERS])
 def test_all_code_for_this_processor_finds_what_hashlib_finds(name):
     puzzle, nonces = Puzzle(b"Your transaction", hash=name), range(10**11, 10**11 + 500)
     right = expected(puzzle, nonces)

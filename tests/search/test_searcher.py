@@ -395,6 +395,7 @@ def test_an_interpreter_waits_for_the_compiler_before_it_exits() -> None:
 
 
 @pytest.mark.without_llvmlite
+@pytest.mark.slow
 def test_a_layout_without_a_kernel_is_searched_all_the_same(
     caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -704,6 +704,7 @@ def test_a_search_is_given_up_when_a_neighbour_was_first() -> None:
     assert again.puzzle == original_puzzle(5)
 
 
+@pytest.mark.slow
 def test_a_chain_that_could_not_be_told_is_not_made() -> None:
     desk = Desk(neighbours=["a"], mines=True)
     peer = desk.calls("a")

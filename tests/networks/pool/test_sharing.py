@@ -72,6 +72,7 @@ def test_a_job_of_eight_seconds_gets_its_half_beside_200_jobs(kind, begins):
 
 @pytest.mark.usefixtures("unchecked")
 @pytest.mark.parametrize("begins", [12.0, 12.5, 13.0, 13.5, 14.0, 14.5, 15.0, 15.5])
+@pytest.mark.slow
 def test_a_long_job_has_its_half_at_each_moment_of_a_turn(begins):
     network = pool_of(1)
     anna, ben = User(network, "anna"), User(network, "ben")

@@ -71,6 +71,7 @@ def test_an_urgent_job_passes_long_ones_that_fill_the_connection(is_paused):
     assert network.statistics.errors == 0
 
 
+@pytest.mark.slow
 def test_a_client_waits_politely_while_others_fill_the_pool():
     network = pool_of(0, settings=PoolSettings(jobs_max=3))
     anna, ben = User(network, "anna"), User(network, "ben")
