@@ -1486,6 +1486,33 @@ def test_a_process_looks_for_a_stray_log_only_before_it_first_opens_a_ledger(dat
     assert [log.read_bytes() for log in path.parent.glob("ledger.old-*")] == [b"first"]
 
 
+def test_a_ledger_is_read_although_a_stray_log_cannot_be_renamed(database, path, monkeypatch):
+    def refuse(*_arguments):
+        raise PermissionError
+
+    append(database(original := path.with_name("original")), {"number": 0})
+    shutil.copyfile(original, path)
+    monkeypatch.setattr(sqlite_file, "warn_of_stray_log", refuse)
+    assert database(path).read() == [{"number": 0}]
+
+
+def test_a_damaged_database_is_closed_so_that_a_person_can_move_it(database, path, monkeypatch):
+    """Windows moves no open database."""
+    connections, connect = [], sqlite3.connect
+
+    def watched(*arguments, **options):
+        connections.append(connect(*arguments, **options))
+        return connections[-1]
+
+    with closing(connect(path)) as other:
+        other.execute("CREATE TABLE other (value)")
+    monkeypatch.setattr(sqlite3, "connect", watched)
+    with pytest.raises(LedgerDamaged):
+        database(path).read()
+    with pytest.raises(sqlite3.ProgrammingError, match="closed database"):
+        connections[-1].cursor()
+
+
 def logged(path: Path) -> None:
     """A ledger of earlier days, in the middle of its life: all entries stand in its log."""
     database = sqlite3.connect(path, isolation_level=None)
