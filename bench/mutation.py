@@ -272,7 +272,7 @@ def measure(area: Area, options: argparse.Namespace) -> Counter[str]:
         return Counter()
     nearby = (path for pattern in area.tests.split() for path in ROOT.glob(f"tests/{pattern}"))
     trial = Trial(mutants)
-    arguments = ["-qq", "--tb=no", "--quick", "-n", "0", "-p", "no:cacheprovider"]
+    arguments = ["-qq", "--tb=no", "--no-summary", "--quick", "-n", "0", "-p", "no:cacheprovider"]
     arguments += map(str, options.tests or nearby)
     with tempfile.TemporaryDirectory() as scratch:
         if pytest.main([*arguments, f"--basetemp={scratch}/tests"], [trial]):

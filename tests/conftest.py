@@ -29,8 +29,11 @@ if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     # So a shell begins what it runs in the background, and what the tests begin would inherit it.
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
-SLOW = ("checking", "processes", "browser", "engines", "fleets", "lab", "study", "tests", "web")
-"""Folders whose tests start processes or wait. Such a file at the end would run alone."""
+SLOW = (
+    *("browser", "checking", "engines", "fleets", "lab"),
+    *("processes", "search", "study", "tests", "web"),
+)
+"""Folders whose tests start processes, compile or wait. Such a file at the end would run alone."""
 
 
 if sys.platform == "win32":
