@@ -123,7 +123,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 def pytest_terminal_summary(terminalreporter, config: pytest.Config) -> None:
     """After a quick run: record its tests, and say how to run the others."""
-    if config.option.selection != "quick" or hasattr(config, "workerinput"):
+    option = config.option
+    if option.selection != "quick" or option.no_summary or hasattr(config, "workerinput"):
         return
     reports, say = terminalreporter.stats, terminalreporter.write_line
     if hasattr(config, "cache"):

@@ -1504,11 +1504,11 @@ def test_a_damaged_database_is_closed_so_that_a_person_can_move_it(database, pat
         connections.append(connect(*arguments, **options))
         return connections[-1]
 
-    with closing(connect(path)) as other:
-        other.execute("CREATE TABLE other (value)")
+    append(database(path), {"number": 0})
+    path.write_bytes(path.read_bytes() + bytes(4096))
     monkeypatch.setattr(sqlite3, "connect", watched)
-    with pytest.raises(LedgerDamaged):
-        database(path).read()
+    with damaged(path, "its length is not the one in its first page"):
+        append(database(path), {"number": 1})
     with pytest.raises(sqlite3.ProgrammingError, match="closed database"):
         connections[-1].cursor()
 

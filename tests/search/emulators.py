@@ -11,8 +11,11 @@ import shutil
 import subprocess
 from pathlib import Path
 
+import pytest
+
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.generators import jit
+from nonsuch.system import processors
 from tests.needs import lacks
 from tests.search.crossing import cross_compile
 
@@ -61,6 +64,8 @@ class Machine:
 
     def link(self, module):
         """Compile a module. Returns the names that its functions have in the program."""
+        if "inteldialect" in module and processors.architecture() != "x86_64":
+            pytest.skip("llvmlite has only the assembler of this machine")
         number, names = len(self._objects), {}
         for name, arguments in re.findall(
             r"^define (?!internal).*@(\w+)\(([^)]*)\)", module, re.MULTILINE
