@@ -18,6 +18,7 @@ from nonsuch import Alphabet, Hex, Puzzle, Raw, presets
 from nonsuch.search.backends import BACKENDS, Backend
 from nonsuch.search.code_loader import after_prefix
 from nonsuch.search.generators import jit
+from nonsuch.search.generators.endings import stems_of
 from nonsuch.search.generators.generic_kernel import general_module, wide_module
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.layout import Field, offset_of, word_of
@@ -117,9 +118,9 @@ class Trial:
         batch = range(begin + lane, begin + min(lane + self.backend.batch, self.field.radix.row))
         return {nonce for nonce in batch if nonce in self.nonces and self.is_candidate(nonce)}
 
-    def place(self, machine: Machine) -> int:
+    def place(self, machine: Machine, **more: int) -> int:
         """The address of its job."""
-        field, job = self.field, ScanJob(limit=LIMIT, halt=MEMORY)
+        field, job = self.field, ScanJob(limit=LIMIT, halt=MEMORY, **more)
         job.tail_blocks = self.backend.tail_blocks(field.layout)
         if job.tail_blocks:
             tail = field.chunk_tail(self.chunk, job.tail_blocks)
@@ -202,6 +203,31 @@ def test_every_lane_of_every_back_end_finds_what_hashlib_finds(tmp_path, kind, n
 def test_every_version_of_a_header_is_searched(tmp_path, kind):
     first, *_ = trials_of(backends_of(kind), [(ROLLED, 4, 0)])
     check_kernels(kind(tmp_path), [first.for_every_lane()])
+
+
+@pytest.mark.parametrize("kind", [Arm64, pytest.param(Skylake, marks=pytest.mark.full)])
+def test_a_batch_of_stems_notes_the_lanes_of_each_ending(tmp_path, kind):
+    machine, field, expected = kind(tmp_path), Field(Puzzle(bytes(58)), 9), []
+    stems, first = stems_of(field, 10**9), 10**5
+    layout = replace(field.layout, stem_words=stems.layout.vary)
+    while not stems.ending_table.fill():
+        pass
+    tail = machine.put(bytes(stems.ending_table.words))
+    for backend in (b for b in backends_of(kind) if b.takes_stems and b.fits(layout)):
+        hits, lanes = machine.put(bytes(16 * stems.endings)), range(backend.batch)
+        trial = Trial(stems, backend, first, backend.batch, (stems.puzzle,))
+        job = trial.place(machine, tail=tail, hits=hits, endings=stems.endings)
+        machine.call(machine.link(backend.module(layout, machine.architecture))[FUNCTION_NAME], job)
+        flags = [
+            sum(is_low(field.puzzle, 1_000 * (first + lane) + ending) << lane for lane in lanes)
+            for ending in range(1_000)
+        ]
+        noted = [struct.pack("<2Q", ending, bits) for ending, bits in enumerate(flags) if bits]
+        expected += struct.pack("<Q", len(noted)), b"".join(noted)
+        machine.show(job + ScanJob.hit_count.offset, 8)
+        machine.show(hits, len(expected[-1]))
+    assert expected
+    assert machine.run() == expected
 
 
 def with_sha(kind) -> list[Backend]:

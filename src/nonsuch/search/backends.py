@@ -70,6 +70,10 @@ _WAYS_HANDICAP = 0.95
 """Several vectors in turn lose a close result. Their code is longer, so it is about a tenth slower
 than that of one vector once a second thread runs on the core."""
 
+_STEMS_GAIN = 2
+"""With stems, vectors are 2.4 to 3 times as fast as without. SHA instructions gain nothing, so they
+are used for such a layout only if they have measured this many times the rate of the vectors."""
+
 _NEEDED: dict[str, dict[str, frozenset[str]]] = {
     "x86_64": {
         "avx512": frozenset({"avx512f", "avx512bw", "avx512dq", "avx512vl", "f16c", "fma"}),
@@ -121,6 +125,11 @@ class Backend:
         return self.group != "sha"
 
     @property
+    def takes_stems(self) -> bool:
+        """Whether it uses a layout's `stem_words`. Code with SHA instructions ignores them."""
+        return "sha" not in self.groups
+
+    @property
     def is_ternary(self) -> bool:
         """Whether its vectors have logic with three inputs."""
         return self.group == "avx512"
@@ -131,6 +140,10 @@ class Backend:
         if self.streams:
             return _STREAMS_BONUS
         return _WAYS_HANDICAP if self.lanes > 1 and self.ways > 1 else 1
+
+    def gain(self, layout: Layout) -> float:
+        """The factor for its measured rate with this layout: no calibration has stems."""
+        return _STEMS_GAIN if layout.stem_words and self.takes_stems else 1
 
     def serves(self, algorithm: Algorithm) -> bool:
         """Whether it is worth measuring for this function.
@@ -338,7 +351,7 @@ def _select_kernel(layout: Layout, *, measures: bool) -> Kernel:
     sample = _calibration_layout(layout.double, layout.algorithm, zeros=layout.zero_words > 0)
     trial = _Trial(sample, processor, candidates)
     rates = trial.cached_or_measured() if measures and len(candidates) > 1 else trial.cached()
-    backend = _choose_backend([b for b in candidates if b.fits(layout)], rates, processor)
+    backend = _choose_backend(candidates, layout, rates, processor)
     if backend in _SHA and layout.tail_blocks:  # A tail needs no registers for message words.
         backend = _SHA[-1]
     # All longer tails have the same code.
@@ -349,15 +362,18 @@ def _select_kernel(layout: Layout, *, measures: bool) -> Kernel:
 
 
 def _choose_backend(
-    backends: Sequence[Backend], calibrated: Calibration | None, processor: jit.Processor
+    backends: Sequence[Backend],
+    layout: Layout,
+    calibrated: Calibration | None,
+    processor: jit.Processor,
 ) -> Backend:
-    named = {backend.name: backend for backend in backends}
+    named = {backend.name: backend for backend in backends if backend.fits(layout)}
     if calibrated:
-        rates = {name: calibrated.rates.get(name, 0) for name in named}
+        rates = {name: calibrated.rates.get(name, 0) * named[name].gain(layout) for name in named}
         return named[Calibration(rates, calibrated.bits).best]
     # Only AMD's processors are known to be fastest with the assembly loop.
     usual = ("sha+avx512", *_USUAL) if processor.model.startswith("znver") else _USUAL
-    return next((named[name] for name in usual if name in named), backends[0])
+    return next(named[name] for name in (*usual, *named) if name in named)
 
 
 def shares_words() -> bool:

@@ -30,7 +30,13 @@ from nonsuch.search.halt import Halt
 from nonsuch.search.hash_cost import is_costly, is_worth_midstate, scaled_nonces, weight_of
 from nonsuch.search.hash_workers import HasherScanner, hashers, hashers_serve
 from nonsuch.search.machine import THREADS_MAX, default_threads, hash_memory, hashes_at_once
-from nonsuch.search.scanners import GeneralScanner, HashlibScanner, KernelScanner, Scanner
+from nonsuch.search.scanners import (
+    GeneralScanner,
+    HashlibScanner,
+    KernelScanner,
+    Scanner,
+    StemScanner,
+)
 from nonsuch.search.scrypt import ScryptScanner, memory_for, scrypt_code, tables_for, tables_pay_off
 from nonsuch.search.segments import Segment, Segments, warn_of_slow_way
 from nonsuch.subprocesses.refused_threads import WORKER_FILES
@@ -101,7 +107,7 @@ class ScannerChoice:
         may_end = until is not None and threads != 0 and self._algorithm is not None
         self._general_stop = min(self._stop, self._start + may_end * kernel_worth_nonces)
         self.segments = Segments(
-            puzzle, self._start, self._general_stop, self._stop, kernel_worth_nonces
+            puzzle, self._start, self._general_stop, self._stop, kernel_worth_nonces, likely=likely
         )
         self._gpus = gpus_of() if gpus is None and threads is None else gpus
         wanted = self._wanted_threads(threads)
@@ -143,6 +149,8 @@ class ScannerChoice:
         assert field is not None, "only a field has a kernel"
         if isinstance(kind, Gpu):
             return scanners.per_version(puzzle, halt, lambda p: GpuScanner(field.of(p), halt, kind))
+        if segment.stems and kind.backend.takes_stems:
+            return StemScanner(segment.stems, halt, kind, field.zero)
         if kind.backend.shares_words and segment.shared(field.layout).versions > 1:
             return KernelScanner(field, halt, kind, puzzle)
         return scanners.per_version(puzzle, halt, lambda p: KernelScanner(field.of(p), halt, kind))

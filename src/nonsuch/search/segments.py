@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from nonsuch.basics.once_log import log_once
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.code_loader import CODE_WORTH_NONCES
+from nonsuch.search.generators.endings import Stems, stems_of
 from nonsuch.search.generators.generic_kernel import GeneralCode
 from nonsuch.search.generators.hashes import algorithm_of
 from nonsuch.search.generators.layout import Field, width_at
@@ -27,13 +28,14 @@ _log = logging.getLogger(__name__)
 class Segment:
     """A part of the range, and the field that kernels are generated for, if they can be.
 
-    If the puzzle has several versions, it is the field of the first.
+    If the puzzle has several versions, it is the field of the first. It has `stems` if they pay.
     """
 
     start: int
     stop: int
     field: Field | None
     versions: int = 1
+    stems: Stems | None = None
 
     @property
     def alignment(self) -> int:
@@ -49,10 +51,12 @@ class Segment:
         return nonce - (nonce - zero) % self.alignment
 
     def shared(self, layout: Layout) -> Layout:
-        """The field's layout for a processor, which may hash all versions at once. No GPU does.
+        """The field's layout for a processor, which may hash stems, or all versions at once.
 
-        For that, the versions must differ only before the nonce's block, as they do in SHA-256.
+        No GPU does. The versions must differ only before the nonce's block, as they do in SHA-256.
         """
+        if self.stems:
+            return replace(layout, stem_words=self.stems.layout.vary)
         is_shared = self.versions > 1 and layout.algorithm.block_size == BLOCK_SIZE
         return replace(layout, versions=self.versions) if is_shared else layout
 
@@ -61,13 +65,21 @@ class Segments:
     """The segments from `start` to `stop`, for one thread at a time.
 
     The nonces before `kernel_start` get no kernel, and neither do fewer than `worth_nonces` nonces
-    of one width. Neighbours without a kernel are joined.
+    of one width. Neighbours without a kernel are joined. The search needs about `likely` nonces.
     """
 
     def __init__(
-        self, puzzle: Puzzle, start: int, kernel_start: int, stop: int, worth_nonces: int
+        self,
+        puzzle: Puzzle,
+        start: int,
+        kernel_start: int,
+        stop: int,
+        worth_nonces: int,
+        *,
+        likely: int,
     ) -> None:
-        self._coming = _join_kernelless(_split_by_width(puzzle, kernel_start, stop, worth_nonces))
+        by_width = _split_by_width(puzzle, kernel_start, stop, worth_nonces, likely)
+        self._coming = _join_kernelless(by_width)
         self._segments = [Segment(start, kernel_start, None)]
         if start == kernel_start:
             self._segments += itertools.islice(self._coming, 1)
@@ -90,14 +102,17 @@ class Segments:
         return self._segments[index : index + 2]
 
 
-def _split_by_width(puzzle: Puzzle, start: int, stop: int, worth_nonces: int) -> Iterator[Segment]:
+def _split_by_width(
+    puzzle: Puzzle, start: int, stop: int, worth_nonces: int, likely: int
+) -> Iterator[Segment]:
     first, *others = puzzle.versions
     versions = 1 + len(others)
     while start < stop:
         width, end = width_at(first, start // versions)
         end = min(versions * end, stop)
         field = _try_nonce_field(first, width, end - start) if end - start >= worth_nonces else None
-        yield Segment(start, end, field, versions)
+        stems = stems_of(field, min(likely, end - start)) if field and not others else None
+        yield Segment(start, end, field, versions, stems)
         start = end
 
 

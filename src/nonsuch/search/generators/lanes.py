@@ -17,6 +17,7 @@ block of the tail (`Layout.tail_blocks`).
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 
 from nonsuch.search.generators.graph import (
     WORD_BITS,
@@ -28,7 +29,7 @@ from nonsuch.search.generators.graph import (
     Reference,
     is_varying,
 )
-from nonsuch.search.generators.hashes.sha256 import SHA256
+from nonsuch.search.generators.hashes.sha256 import ROUNDS, SHA256
 from nonsuch.search.generators.scan_loop import ScanJob, scan_module
 from nonsuch.search.generators.trace import Layout
 from nonsuch.search.generators.vector_ir import (
@@ -48,7 +49,11 @@ def lanes_module(layout: Layout, lanes: int, ways: int, ternary: bool) -> str:
 
     `ternary` is for AVX-512, whose three-input logic is used by name.
     """
-    bits = layout.algorithm.bits
+    if layout.stem_words:
+        layout = replace(layout, vary=layout.stem_words)
+        graph, state = layout.traced_stem(ternary=ternary)
+        stems = _StemScan(layout, graph, lanes, ways)
+        return _module_of(stems, stems.stops(state), ternary)
     is_short = layout.blocks + layout.double <= WRITTEN_OUT_MAX
     # Only rounds that are written out can skip zeros. For several ways, that is too much code.
     zeros = layout.zero_words > 0 and ways == 1
@@ -58,13 +63,17 @@ def lanes_module(layout: Layout, lanes: int, ways: int, ternary: bool) -> str:
         ternary=ternary, tabled=tabled, loops=loops, tail=True, zeros=zeros
     )
     scan = (LaneScan if layout.versions == 1 else _VersionsScan)(layout, graph, lanes, ways)
-    candidate = scan.set(f"icmp ne i{lanes} {scan.low_lanes(output)}, 0")
+    return _module_of(scan, scan.set(f"icmp ne i{lanes} {scan.low_lanes(output)}, 0"), ternary)
+
+
+def _module_of(scan: LaneScan, candidate: str, ternary: bool) -> str:
+    lanes, bits = scan.lanes, scan.bits
     return scan_module(
         entry=scan.entry,
         uniform=scan.uniform,
         varying=scan.varying,
         candidate=candidate,
-        batch=lanes * ways,
+        batch=lanes * scan.ways,
         attributes=vector_attributes(lanes, bits),
         declarations=[*vector_declarations(lanes, bits, ternary=ternary), *scan.tables],
     )
@@ -173,6 +182,49 @@ class LaneScan(Vectors):
         self.lines = lines if is_varying(value) else self.uniform
         super()._store_loop_value(value, names, memory, first)
         self.lines = lines
+
+
+class _StemScan(LaneScan):
+    """The lanes have stems, and a loop hashes each ending (`endings.py`)."""
+
+    def stops(self, state: Sequence[Operand]) -> str:
+        """Write both blocks. Returns whether the scan returns after this batch.
+
+        A row has up to two million nonces, so a batch also looks at the halt flag.
+        """
+        self.emit(self._graph.live(*state))
+        self.lines = self.varying
+        endings = self.load("i64", self._input_address("endings", 0))
+        hits, count = self.load("ptr", self._input_address("hits", 0)), ["0"]
+        with self.repeat(endings, "i64", count) as ending:
+            flags = self._lane_flags(self._hash_ending(state, ending))
+            # Without a candidate, the next pass overwrites this hit.
+            for column, value in enumerate((ending, flags)):
+                self.store("i64", value, self.cell("i64", hits, 2, count[0], column))
+            is_hit = self.set(f"icmp ne i64 {flags}, 0")
+            count[0] = self.set(f"add i64 {count[0]}, {self.set(f'zext i1 {is_hit} to i64')}")
+        self.store("i64", count[0], self._input_address("hit_count", 0))
+        has_hits = self.set(f"icmp ne i64 {count[0]}, 0")
+        halt = self.set("load volatile i32, ptr %halt, align 4")
+        return self.set(f"or i1 {has_hits}, {self.set(f'icmp ne i32 {halt}, 0')}")
+
+    def _hash_ending(self, state: Sequence[Operand], ending: str) -> Names:
+        def read(source: str, index: int) -> Names:
+            if source == "ending":
+                return self.spread(self.cell(self.word, "%tail", ROUNDS, ending, index))
+            return self.name(state[index]) if source == "stem" else self._load_input(source, index)
+
+        graph, output = self._layout.traced_ending(ternary=self._graph.ternary)
+        return self.write(graph, [output], read)[0]
+
+    def _lane_flags(self, words: Names) -> str:
+        """A bit for each lane of the whole batch: whether its word is not above the limit."""
+        limit, flags = self.splat("i32", "%limit", self.lanes), "0"
+        for way, word in enumerate(words):
+            bits = self.set(f"zext i{self.lanes} {self.low_bits(word, limit)} to i64")
+            moved = self.set(f"shl i64 {bits}, {way * self.lanes}")
+            flags = self.set(f"or i64 {flags}, {moved}")
+        return flags
 
 
 class _VersionsScan(LaneScan):

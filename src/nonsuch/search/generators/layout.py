@@ -303,7 +303,7 @@ class Field:
     @functools.cached_property
     def radix(self) -> Radix:
         """How its digits are spread over lanes, rows and chunks."""
-        return radix_of(self.puzzle)
+        return _radix_of_classes(self.digits.classes)
 
     @functools.cached_property
     def chunk(self) -> int:

@@ -59,6 +59,10 @@ class ScanJob(ctypes.Structure):
         ("tail", ctypes.c_void_p),
         ("tail_blocks", ctypes.c_uint64),
         ("halt", ctypes.c_void_p),
+        # For stems (`endings.py`). A hit is two words of 64 bits: an ending, and a bit per lane.
+        ("endings", ctypes.c_uint64),
+        ("hits", ctypes.c_void_p),
+        ("hit_count", ctypes.c_uint64),
     ]
 
     def lay_out(self, states: Sequence[int], message: Sequence[int]) -> None:

@@ -50,6 +50,7 @@ class Layout:
     the function `is_linear`, so a table has what the lanes change in the message schedule; with
     `has_long_parts`, that table has megabytes. With `backwards`, the two hex digits of each byte of
     the word change places, before the offset is added. The only block ends with `zero_words`.
+    With `stem_words`, code that `takes_stems` has lanes that differ in these words (`endings.py`).
     """
 
     blocks: int
@@ -63,6 +64,7 @@ class Layout:
     has_long_parts: bool = False
     backwards: bool = False
     zero_words: int = 0
+    stem_words: tuple[int, ...] = ()
 
     def reads_table(self, *, ternary: bool) -> bool:
         """Whether vectors should read the parts. AVX-512 computes long ones faster than that."""
@@ -110,6 +112,25 @@ class Layout:
         if blocks < self.blocks:
             width = len(trace_tail(algorithm)[1])
             state = graph.loop(functools.partial(_compress_tail_block, algorithm), state, (), width)
+        return graph, self._leading_word(graph, state)
+
+    def traced_stem(self, *, ternary: bool) -> tuple[Graph, list[Operand]]:
+        """The graph of the first block alone, and the state after it."""
+        graph = Graph(ternary, keeps_loops=True)
+        block = self._input_block(graph, 0, self.blocks)
+        state = self.algorithm.compress(_input_state(graph, self.algorithm), block)
+        return graph, [*map(Word.operand, state)]
+
+    def traced_ending(self, *, ternary: bool) -> tuple[Graph, Reference]:
+        """The rest of `traced`, from that state (`stem N`) and a row of a `Tail` (`ending N`)."""
+        algorithm, graph = self.algorithm, Graph(ternary)
+        state = graph.inputs(Kind.VARYING, "stem", len(algorithm.initial))
+        sums = graph.inputs(Kind.VARYING, "ending", sha256.ROUNDS)
+        return graph, self._leading_word(graph, _compress_tail_block(algorithm, state, sums))
+
+    def _leading_word(self, graph: Graph, state: Sequence[Word]) -> Reference:
+        """The word that is compared with the limit, from the state after the last block."""
+        algorithm = self.algorithm
         if self.double:
             words = [*state, *map(graph.word, algorithm.words_of(algorithm.pad(algorithm.size)))]
             block = WordBlock(words, graph.word(algorithm.size), graph.word(-1))
@@ -120,7 +141,7 @@ class Layout:
             word += graph.input(Kind.UNIFORM, "offset 0")
         output = word.operand()
         assert isinstance(output, Reference), "a digest that no nonce changes"
-        return graph, output
+        return output
 
     def _row_and_lane_words(self, graph: Graph, number: int) -> tuple[list[Word], list[Word]]:
         """The words of a block that a row has, and what its lanes add."""
