@@ -174,6 +174,15 @@ def test_what_is_as_short_as_a_piece_is_one_piece() -> None:
     assert len(table.sent) == 16
 
 
+def test_pieces_behind_the_proof_are_halted() -> None:
+    table, goal = Table(slots=2), First(Target(2**256 // FIRST_NONCES))
+    proof = search(PUZZLE, range(2**40), goal).proof
+    running = PieceDispatcher(table).start(PUZZLE, range(proof.nonce, 2**40), goal)
+    table.do(table.sent[0])
+    assert running.outcome.result(0).proof == proof
+    assert (table.halted, table.open_pieces()) == ([running.job], [])
+
+
 def test_slots_come_and_go() -> None:
     table = Table(slots=0)
     spreader = PieceDispatcher(table)

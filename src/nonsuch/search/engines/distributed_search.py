@@ -206,9 +206,9 @@ class PieceDispatcher:
         """The next piece. Searches take turns."""
         slots = self._slot_count()
         with self._lock:
-            while self._in_flight < slots * WINDOW and (search := self._pick_search()) is not None:
+            while self._in_flight < slots * WINDOW and (search := self._pick_search(slots)):
                 del self._ready[search.job]
-                piece = search.next_piece(slots)
+                piece = search.next_piece(slots, len(self._searches))
                 if piece is not None:
                     self._in_flight += 1
                     self._memory += self._piece_memory(search)
@@ -216,10 +216,14 @@ class PieceDispatcher:
                     return search, piece
         return None
 
-    def _pick_search(self) -> SplitSearch | None:
+    def _pick_search(self, slots: int) -> SplitSearch | None:
         may_probe, is_full = self._in_flight < PROBES_MAX, False
+        unknown = set[WorkerSpeed]()  # Thousands of leases may wait for the same speed.
         for search in self._ready.values():
-            if not (may_probe or search.speed.is_known):
+            if search.speed in unknown:
+                continue
+            if not may_probe and search.is_probing(slots, len(self._searches)):
+                unknown.add(search.speed)
                 continue
             if not (memory := self._piece_memory(search)) or not self._memory:
                 return search  # If a function does not fit even alone, a worker says so.
@@ -251,7 +255,7 @@ class PieceDispatcher:
             self._fail_search(search, error)
         else:
             answer = None if future.cancelled() or error is not None else future.result()
-            self._merge_answer(search, flight.piece, answer, error)
+            self._merge_answer(search, flight, answer, error)
         self._send_pieces()
 
     def _free_slot_of(self, flight: Flight) -> None:
@@ -259,16 +263,14 @@ class PieceDispatcher:
         self._overdue -= flight.is_overdue
 
     def _merge_answer(
-        self, search: SplitSearch, piece: Piece, answer: Answer | None, error: BaseException | None
+        self, search: SplitSearch, sent: Flight, answer: Answer | None, error: BaseException | None
     ) -> None:
-        claim = validate_answer(piece, answer)
+        claim = validate_answer(sent.piece, answer)
         with self._lock:
-            search.add_answer(piece, claim)
-            if search.to_resend:
+            search.add_answer(sent, claim, self._clock())
+            if search.job in self._searches:
                 self._ready[search.job] = search
-            is_over, failures, beyond = search.is_over, search.failures, search.needless_pieces()
-        for future in beyond:
-            future.cancel()
+            is_over, failures = search.is_over, search.failures
         if is_over:
             self.stop(search)
         elif failures > FAILURES_MAX:

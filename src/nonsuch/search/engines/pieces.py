@@ -1,9 +1,10 @@
 """One search, cut into pieces: how long each piece is, and how the answers become one outcome.
 
-A piece keeps a slot busy for about two seconds. That is long compared with sending it, and short
-enough to lose with its worker. The answers show how many nonces that is; until then pieces are
-short and grow. The last pieces of a search are shorter, so that all slots end at about the same
-time. A search that fits into one piece is one piece.
+In a long search, a piece keeps a slot busy for about two seconds. That is long compared with
+sending it, and short enough to lose with its worker. The answers show how many nonces that is;
+until then pieces are short and grow. If a proof or the end of the range is near, pieces are
+shorter, because the outcome waits for the last one. If the speed is known from earlier searches, a
+search that fits into one piece is one piece: a pool has cut it for one slot.
 
 Every nonce that a worker reports is hashed again. With a costly function, only a proof that ends
 the search is: every nonce may be a share, and this process would repeat the work of all workers.
@@ -19,6 +20,7 @@ from __future__ import annotations
 import math
 import threading
 import time
+from collections import deque
 from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -37,17 +39,24 @@ from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.ranges import RangeSet
 
 PIECE_SECONDS = 2.0
-"""How long a slot should need for a piece."""
+"""How long a slot should need for a piece of a long search."""
 
 PIECES_A_SECOND_MAX = 300
 """Pieces per second that a cluster's scheduler gets. With many slots, pieces are longer."""
 
-PIECE_SECONDS_MIN = 0.25
-"""The shortest length of the last pieces, unless less is left."""
+ROUND_TRIPS_A_PIECE = 4
+"""A piece costs this many of the shortest round trips. Usual ones take longer, and on one machine
+the scheduler takes its time from the workers."""
+
+PROOFS_IN_FLIGHT_MAX = 4
+"""If the pieces in flight should have this many proofs, 98 % of searches need no further piece."""
 
 FIRST_NONCES = 2**18
 """Length of a piece while the workers' speed is unknown: 0.4 s of hashlib, 10 ms of a kernel.
 A slower puzzle has fewer, down to one."""
+
+FIRST_COSTLY_NONCES = 2**15
+"""The same for a costly function, which gains less from generated code: 10 to 30 ms."""
 
 GROWTH = 8
 """A piece is at most this many times as long as the longest that came back before it."""
@@ -58,6 +67,9 @@ WINDOW = 2
 OVERDUE_FACTOR = 10
 OVERDUE_SECONDS = 3.0
 """A piece is overdue after ten times the time that it should take, and three seconds."""
+
+RATES_MAX = 32
+"""The latest answers that show the slowest slot. A slow start of a worker is soon forgotten."""
 
 RATE_SECONDS_MIN = 1e-9
 """Shorter times count as this long, so that a rate stays finite."""
@@ -70,40 +82,50 @@ SHARES_MAX = 2**20
 class WorkerSpeed:
     """The speed of the workers on one kind of puzzle, and so the length of its pieces."""
 
-    __slots__ = ("_first", "_hash_seconds", "_longest", "rate")
-
     def __init__(self, puzzle: Puzzle) -> None:
         self.rate = 0.0
-        # In a shorter piece, scrypt would not get its generated code.
-        least = THREAD_NONCES_MIN if tables_for(puzzle) else 1
-        self._first = max(least, scaled_nonces(puzzle, FIRST_NONCES))
+        # In a shorter piece, scrypt would not get its generated code, which hashes whole batches.
+        self._batch = THREAD_NONCES_MIN if tables_for(puzzle) else 1
+        plain = FIRST_COSTLY_NONCES if is_costly(puzzle) else FIRST_NONCES
+        self._first = max(self._batch, scaled_nonces(puzzle, plain))
         self._hash_seconds = puzzle.function.seconds
         self._longest = 0
+        self._rates = deque[float](maxlen=RATES_MAX)
+        self._round_trip_seconds = PIECE_SECONDS
 
-    def count(self, hashes: int, seconds: float) -> None:
-        """Learn from an answer: a slot did `hashes` hashes in `seconds`."""
+    def count(self, hashes: int, seconds: float, flight_seconds: float) -> None:
+        """Learn from an answer after `flight_seconds`: a slot did `hashes` hashes in `seconds`."""
         if seconds <= 0 or hashes <= 0 or not math.isfinite(seconds):
             return
         rate = hashes / max(seconds, RATE_SECONDS_MIN)
         self.rate = (self.rate + rate) / 2 if self.rate else rate
+        self._rates.append(rate)
         self._longest = max(self._longest, hashes)
+        # The least, because most pieces also wait for a slot.
+        self._round_trip_seconds = min(self._round_trip_seconds, flight_seconds - seconds)
 
     @property
-    def is_known(self) -> bool:
-        """Whether the speed is known well enough for pieces of full length."""
-        return self._longest * GROWTH >= self.rate * PIECE_SECONDS > 0
+    def nonces_max(self) -> int:
+        """The longest piece that the answers so far allow."""
+        return max(self._first, self._longest * GROWTH)
 
-    def nonces(self, slots: int) -> int:
-        """How many nonces a piece should have."""
+    def nonces(self, slots: int, to_end: float = math.inf, to_proof: float = math.inf) -> int:
+        """The best length of a piece, by each slot's nonces to the end and to a likely proof.
+
+        A slot loses `cost_seconds` for each piece, and the outcome waits for one piece of the
+        slowest slot. The sum of both is least if they are equal, which gives the square root.
+        """
         if not self.rate:
             return self._first
-        seconds = max(PIECE_SECONDS, slots / PIECES_A_SECOND_MAX)
-        return max(self._first, int(min(self.rate * seconds, self._longest * GROWTH)))
-
-    def nonces_min(self, slots: int) -> int:
-        """How many nonces the last pieces of a search should have at least."""
-        seconds = max(PIECE_SECONDS_MIN, slots / PIECES_A_SECOND_MAX)
-        return max(self._first, int(self.rate * seconds))
+        scheduler_seconds = slots / PIECES_A_SECOND_MAX
+        cost_seconds = max(scheduler_seconds, ROUND_TRIPS_A_PIECE * self._round_trip_seconds)
+        slowest = min(self._rates)
+        for_proof = math.sqrt(cost_seconds * slowest * to_proof)
+        # The end does not come by surprise, so only the last pieces before it must be short.
+        in_time = to_end / WINDOW * slowest / self.rate
+        for_end = max(in_time, math.sqrt(cost_seconds * slowest * to_end))
+        full = self.rate * max(PIECE_SECONDS, scheduler_seconds)
+        return max(self._first, int(min(full, for_proof, for_end)) // self._batch * self._batch)
 
     def seconds(self, nonces: int) -> float:
         """How long a slot should take for `nonces` nonces."""
@@ -147,8 +169,8 @@ class SplitSearch:
 
     # The methods below are called by the dispatcher, under its lock.
 
-    def next_piece(self, slots: int) -> Piece | None:
-        """The next piece to send; None if no piece is left now."""
+    def next_piece(self, slots: int, searches: int) -> Piece | None:
+        """The next piece, if `searches` share `slots`; None if it needs no further piece now."""
         if self.is_halted:
             return None
         merged = self.merged
@@ -156,15 +178,32 @@ class SplitSearch:
             piece = self.to_resend.pop()
             if piece.start < merged.needed and not merged.covered.covers(piece.start, piece.stop):
                 return piece
-        if self.next >= merged.needed:
+        in_flight = self.next - merged.start - merged.covered.total
+        if self.next >= merged.needed or in_flight >= PROOFS_IN_FLIGHT_MAX * self._proof_nonces:
             return None
-        start, self.next = self.next, self._next_piece_stop(slots)
+        start, self.next = self.next, self._next_piece_stop(slots, searches)
         return Piece(self.job, self.puzzle, start, self.next, merged.goal)
 
-    def _next_piece_stop(self, slots: int) -> int:
-        left, nonces = self.merged.stop - self.next, self.speed.nonces(slots)
-        if self.next > self.merged.start:
-            nonces = min(nonces, max(self.speed.nonces_min(slots), left // (WINDOW * slots)))
+    @property
+    def _proof_nonces(self) -> float:
+        """The average number of nonces until a proof ends the search."""
+        until = until_of(self.merged.goal)
+        return math.inf if until is None else until.work
+
+    def is_probing(self, slots: int, searches: int) -> bool:
+        """Whether too little is known of the speed for pieces of the right length."""
+        return not self.speed.rate or self._wanted_nonces(slots, searches) > self.speed.nonces_max
+
+    def _wanted_nonces(self, slots: int, searches: int) -> int:
+        left, full = self.merged.stop - self.next, self.speed.nonces(slots)
+        if self.next == self.merged.start and 2 * left <= 3 * full:
+            return left
+        own_slots = slots / searches
+        return self.speed.nonces(slots, left / own_slots, self._proof_nonces / own_slots)
+
+    def _next_piece_stop(self, slots: int, searches: int) -> int:
+        left = self.merged.stop - self.next
+        nonces = min(self._wanted_nonces(slots, searches), self.speed.nonces_max)
         # A short remainder is not worth a piece of its own.
         return self.merged.stop if 2 * left <= 3 * nonces else self.next + nonces
 
@@ -173,24 +212,17 @@ class SplitSearch:
         seconds = self.speed.seconds(flight.piece.stop - flight.piece.start)
         return now - flight.sent > OVERDUE_FACTOR * seconds + OVERDUE_SECONDS
 
-    def add_answer(self, piece: Piece, claim: Claim | None) -> None:
+    def add_answer(self, flight: Flight, claim: Claim | None, now: float) -> None:
         """Add the answer to a piece. Without a valid one, the piece may be sent `to_resend`."""
         if claim is not None:
-            self.speed.count(claim.findings.covered.total, claim.seconds)
+            self.speed.count(claim.findings.covered.total, claim.seconds, now - flight.sent)
         if claim is not None and (self.is_halted or claim.is_whole):
             self.merged.add(claim.findings)
             self.failures = 0
-        elif piece.start < self.merged.needed:
+        elif flight.piece.start < self.merged.needed:
             # The whole piece, because a worker that was stopped may not know the lowest so far.
-            self.to_resend.append(piece)
+            self.to_resend.append(flight.piece)
             self.failures += 1
-
-    def needless_pieces(self) -> list[Future[Answer]]:
-        """The pieces in flight that cannot change the outcome any more."""
-        if self.merged.found is None:
-            return []
-        needed = self.merged.needed
-        return [future for future, flight in self.flights.items() if flight.piece.start >= needed]
 
     @property
     def is_over(self) -> bool:
