@@ -116,6 +116,28 @@ def test_a_halt_reaches_pieces_that_run_and_those_that_wait(
         late.result(PATIENCE_SECONDS)
 
 
+def test_pieces_that_are_cancelled_at_once_are_halted_too_and_with_few_calls(
+    shared: DaskEngine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    session, calls = shared._current_session(), []
+    run, jobs = session.client.run, [f"lease {number}" for number in range(8)]
+
+    def observed_run(function, *halted, **options):
+        calls.append(halted)
+        return run(function, *halted, **options)
+
+    async def end_searches() -> None:  # In the loop's thread, as after an answer.
+        for job in jobs:
+            future = shared.executor.submit(perform, Piece(job, Puzzle(), 0, 1000, Lowest()))
+            shared.halt(job)
+            future.cancel()
+
+    monkeypatch.setattr(session.client, "run", observed_run)
+    session._loop.run(end_searches(), PATIENCE_SECONDS)
+    wait_until(lambda: set(jobs) <= set().union(*calls), "the halts of all jobs")
+    assert len(calls) <= 2
+
+
 def test_a_worker_that_is_killed_has_its_piece_done_again(
     shared: DaskEngine, tmp_path: Path
 ) -> None:

@@ -8,6 +8,7 @@ import multiprocessing
 import os
 import sys
 import tempfile
+import threading
 import time
 from collections.abc import Sequence
 from concurrent.futures import Executor, ProcessPoolExecutor, ThreadPoolExecutor
@@ -293,6 +294,21 @@ def test_a_piece_that_begins_after_its_engine_was_told_to_end_is_halted_too() ->
     answer = perform_watched(halts.path, Piece("late", PUZZLE, 0, 2**60, Lowest()))
     assert answer.stopped
     halts.close()
+
+
+def test_a_worker_notices_a_halt_at_the_end_of_a_piece_and_skips_the_next_one(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    halts, over = HaltFolder(), threading.Event()
+
+    def end_engine_and_piece(_seconds: float) -> bool:
+        halts.close()
+        over.set()
+        return True
+
+    monkeypatch.setattr(over, "wait", end_engine_and_piece)
+    executors._poll_halt_folder(halts.path, "left over", over)
+    assert perform_watched(halts.path, Piece("left over", PUZZLE, 0, 1_000, Lowest())).stopped
 
 
 def test_a_piece_on_another_machine_runs_without_the_folder_of_its_engine() -> None:

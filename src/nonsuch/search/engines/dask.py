@@ -44,6 +44,9 @@ WITHDRAW_SECONDS = 1.0
 HALTS_MAX = 64
 """Calls to halt at once; a frozen worker delays one. Further jobs are only withdrawn."""
 
+HALT_PAUSE_SECONDS = 0.02
+"""How long a second call collects jobs: each goes to all workers, and a miner halts many leases."""
+
 RETRIES = 3
 """How many times Dask tries a failed piece again, because one of many workers may be broken."""
 
@@ -130,6 +133,7 @@ class _DaskSession(Executor):
         self._lock = threading.Lock()
         self._in_flight: dict[Future[object], str] = {}
         self._halting = 0
+        self._to_halt: set[str] = set()
 
     @property
     def is_connected(self) -> bool:
@@ -197,16 +201,20 @@ class _DaskSession(Executor):
 
     def halt(self, job: str) -> None:
         """Stop the pieces of a job. May be called from any thread."""
-        self._loop.start(self._halt_jobs((job,)))
+        with self._lock:  # Now: the caller may cancel these futures next, which stops no worker.
+            flying = [future for future, its_job in self._in_flight.items() if its_job == job]
+        self._loop.start(self._halt_jobs((job,), flying))
 
-    async def _halt_jobs(self, jobs: tuple[str, ...]) -> None:
+    async def _halt_jobs(self, jobs: tuple[str, ...], flying: list[Future[object]]) -> None:
         """Halt these jobs in all workers, and withdraw the pieces that do not come back."""
-        with self._lock:
-            flying = [future for future, job in self._in_flight.items() if job in jobs]
         if not (flying and self.is_connected):
             return
         asyncio.get_running_loop().call_later(WITHDRAW_SECONDS, _cancel_all, flying)
-        if self._halting >= HALTS_MAX:
+        self._to_halt.update(jobs)
+        if self._halting:
+            await asyncio.sleep(HALT_PAUSE_SECONDS)
+        jobs, self._to_halt = tuple(self._to_halt), set()
+        if not (jobs and self.is_connected) or self._halting >= HALTS_MAX:
             return
         self._halting += 1
         try:
@@ -223,7 +231,7 @@ class _DaskSession(Executor):
         with self._lock:
             flying = dict(self._in_flight)
         jobs = tuple(sorted(set(flying.values())))
-        self._loop.attempt(self._halt_jobs(jobs), WITHDRAW_SECONDS)
+        self._loop.attempt(self._halt_jobs(jobs, list(flying)), WITHDRAW_SECONDS)
         _cancel_all(list(flying))
         self._loop.attempt(dask_clusters.close_client(self.client), CLOSE_SECONDS)
 

@@ -311,6 +311,7 @@ def _poll_halt_folder(folder: str, job: str, over: threading.Event) -> None:
     """Halt a job when the engine says so, unless its piece is `over` before."""
     halted, is_open = Path(folder, job), Path(folder, OPEN)
     while is_open.exists() and not halted.exists():
-        if over.wait(POLL_SECONDS):
+        if over.is_set():  # After a last look: the job's next piece may find no folder.
             return
+        over.wait(POLL_SECONDS)
     engine.halt_here(job)
