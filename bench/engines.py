@@ -1,7 +1,7 @@
 """Measure engines on this machine: the cost of a cluster, and of losing its parts.
 
     python3 dev.py bench engines               all of it, about ten minutes
-    python3 dev.py bench engines rate          one part: rate, worker, scheduler
+    python3 dev.py bench engines rate          one part: rate, proofs, worker, scheduler
     python3 dev.py bench engines --seconds 6 --rounds 1   a short test
 
 The pool, the miner and the client are the usual programs, each a process. Rates are computed from
@@ -24,15 +24,18 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import msgspec
+from distributed import Client
 
 from nonsuch import solve
 from nonsuch.search.backends import calibration
 from nonsuch.search.engines.dask import open_dask
 from nonsuch.search.engines.engine import PieceEngine
+from nonsuch.search.engines.local import ProcessEngine
 
 WORKERS = 2
 SHARD_SECONDS = "2"
 KILLS = 5
+TEXTS = [f"order {number:02}" for number in range(12)]
 HOST = "127.0.0.1"
 LINE = "  {:58}{:>16}   {}"
 
@@ -141,6 +144,36 @@ def rate(seconds: float, rounds: int) -> None:
         report(f"{engine}: a job of {seconds:.0f} s", f"{median / 1e6:.2f} MH/s", f"{of}  {wanted}")
 
 
+def proofs(_seconds: float, rounds: int) -> None:
+    """Twelve first proofs with six zeros, on two running workers and two threads, alternating."""
+    with contextlib.closing(ProcessEngine(WORKERS)) as engine:
+        _compare_proofs("processes", engine, rounds)
+    with tempfile.TemporaryDirectory() as name, contextlib.ExitStack() as stack:
+        port = free_port()
+        for process in start_cluster(Path(name), port):
+            stack.callback(process.kill)
+        cluster = open_dask(f"dask://{HOST}:{port}", workers=None, insecure=False)
+        with contextlib.closing(cluster):
+            _compare_proofs("dask, by address", cluster, rounds)
+        with Client(f"tcp://{HOST}:{port}") as client:
+            _compare_proofs("dask, by Client", client, rounds)
+
+
+def _compare_proofs(what: str, engine: PieceEngine | Client, rounds: int) -> None:
+    pairs = [(_proofs_seconds(None), _proofs_seconds(engine)) for _ in range(1 + rounds)]
+    del pairs[0]  # The first round has loaded the code.
+    seconds = statistics.median(own for _, own in pairs)
+    ratio = statistics.median(own / threads for threads, own in pairs)
+    report(f"{what}: twelve proofs", f"{seconds:.2f} s", f"{ratio:.2f} times threads  ≤ 1.3")
+
+
+def _proofs_seconds(engine: PieceEngine | Client | None) -> float:
+    began = time.perf_counter()
+    for text in TEXTS:
+        solve(text, zeros=6, engine=engine, threads=WORKERS if engine is None else None)
+    return time.perf_counter() - began
+
+
 class Held:
     """Calls that log the process in which they run, and then wait."""
 
@@ -232,7 +265,7 @@ def start_cluster(folder: Path, port: int) -> list[Process]:
     return processes
 
 
-PARTS = {"rate": rate, "worker": worker, "scheduler": scheduler}
+PARTS = {"rate": rate, "proofs": proofs, "worker": worker, "scheduler": scheduler}
 
 
 def main() -> None:
