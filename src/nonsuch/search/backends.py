@@ -71,7 +71,7 @@ _WAYS_HANDICAP = 0.95
 than that of one vector once a second thread runs on the core."""
 
 _STEMS_GAIN = 2
-"""With stems, vectors are 2.4 to 3 times as fast as without. SHA instructions gain nothing, so they
+"""With stems, vectors are 2 to 3 times as fast as without. SHA instructions gain nothing, so they
 are used for such a layout only if they have measured this many times the rate of the vectors."""
 
 _NEEDED: dict[str, dict[str, frozenset[str]]] = {
