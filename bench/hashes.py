@@ -2,6 +2,8 @@
 
     python3 dev.py bench hashes --only sha512 --features avx2   we and the others use only AVX2
     python3 dev.py bench hashes --beside ../old/src             also another checkout, in turn
+    python3 dev.py bench hashes --lengths                       SHA-256 of 0 to 130 bytes of text
+    python3 dev.py bench hashes --lengths 17 57                 only these lengths
     python3 dev.py bench hashes --write                         the tables of the documentation
 
 Everything runs on one processor, in turn, and is measured in processor time. A row shows one round:
@@ -19,6 +21,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import itertools
 import math
 import os
 import shutil
@@ -31,7 +34,7 @@ from statistics import median
 import pages
 import programs
 from programs import Features, ProgramFailed, Rate
-from searches import Searches, case_of
+from searches import SHALLENGE_TEXT_BYTES, Searches, case_of
 
 from nonsuch.search.backends import FEATURES_VARIABLE, feature_groups
 from nonsuch.search.measure import (
@@ -54,12 +57,14 @@ PEERS = {
     "hashcash": programs.hashcash,
     "XKCP": programs.xkcp,
     "shallenge-x86": programs.shallenge,
+    "pow-buster": programs.pow_buster,
 }
 
 COMMANDS = {"cpuminer": "minerd", "shallenge-x86": "shallenge"}
 """The commands that are not named as their programs."""
 
 BUILT_FOR_FEATURES = "cpuminer-opt", "XKCP"
+WITHOUT_AVX2 = "shallenge-x86", "pow-buster"
 XKCP = {"XKCP": ""}
 
 
@@ -69,7 +74,8 @@ def mode(number: int, size: int, tag: str = "") -> dict[str, str]:
 
 
 FUNCTIONS: Mapping[str, Mapping[str, str]] = {
-    "sha256": mode(1400, 32) | {"shallenge-x86": "nonsuch bench"},
+    "sha256": mode(1400, 32)
+    | {"shallenge-x86": "nonsuch bench", "pow-buster": str(SHALLENGE_TEXT_BYTES)},
     "sha256d": mode(21400, 32) | {"cpuminer-opt": "sha256d", "cpuminer": "sha256d"},
     "sha224": mode(1300, 28),
     "sha1": mode(100, 20) | {"hashcash": "-sq"},
@@ -100,12 +106,29 @@ SLOW_FACTOR = 6
 
 COLUMNS = "Function", "Bytes", "Nonsuch", "Loop", "Speed-up", "Fastest other program", "Ratio"
 
+LENGTH_EDGES = 0, 47, 53, 56, 59, 111, 117, 120, 123, 131
+"""At these lengths of a text, Nonsuch or pow-buster changes its method. The last is the end."""
+
+USUAL_LENGTH, SPLIT_LENGTH = 17, 57
+"""After the second text, the lowest digits of the nonce span two blocks."""
+
 
 def main() -> None:
     """Measure, and print the table."""
     options = parse()
     if sys.platform == "linux":  # The processors of a virtual machine differ by up to a half.
         os.sched_setaffinity(0, [max(os.sched_getaffinity(0))])
+    if options.lengths is None:
+        compare_functions(options)
+        return
+    try:
+        compare_lengths(options)
+    except (OSError, ProgramFailed) as error:
+        raise SystemExit(f"pow-buster: {error}") from None
+
+
+def compare_functions(options: argparse.Namespace) -> None:
+    """One row for each function."""
     columns = ("With AVX2 alone",) if options.write else ("Code", "Ratios to others")
     failures: dict[str, str] = {}
     lines = pages.printed(pages.table((*COLUMNS, *columns, "Serial part"), rows(options, failures)))
@@ -119,6 +142,7 @@ def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=(__doc__ or "").split("\n")[0])
     add = parser.add_argument
     add("--only", nargs="+", choices=FUNCTIONS, metavar="NAME", help="functions to measure (all)")
+    add("--lengths", nargs="*", type=int, metavar="BYTES", help="texts for SHA-256 (0 to 130)")
     add("--rounds", type=int, default=5, help="runs a median is taken of (5)")
     add("--seconds", type=float, default=0.4, help="length of one search (0.4)")
     add("--features", default="", help="processor features, such as avx2 (all)")
@@ -133,12 +157,14 @@ def parse() -> argparse.Namespace:
     options = parser.parse_args()
     if options.features:
         os.environ[FEATURES_VARIABLE] = options.features
-    if options.write and (options.only or options.features):
-        parser.error("--write replaces the whole table; leave out --only and --features")
+    if options.write and (options.only or options.features or options.lengths):
+        parser.error("--write replaces the whole table; leave out --only, --features and BYTES")
     absent = [peer for peer in PEERS if not getattr(options, peer)]
     absent += [
         f"{peer}-avx2" for peer in BUILT_FOR_FEATURES if not getattr(options, f"{peer} avx2")
     ]
+    if options.lengths is not None:
+        absent = [peer for peer in absent if peer == "pow-buster"]
     if options.write and absent:  # The table would call a slower program the fastest.
         parser.error(f"--write needs all other programs; add --{', --'.join(absent).lower()}")
     return options
@@ -197,7 +223,7 @@ def measure(
                 if program:
                     peers[peer] = stack.enter_context(PEERS[peer](program, arguments, features))
             except (OSError, ProgramFailed) as error:
-                if set(features) == set(feature_groups()) or peer != "shallenge-x86":
+                if set(features) == set(feature_groups()) or peer not in WITHOUT_AVX2:
                     failures[f"{peer} for `{name}`"] = str(error)
         return in_turn({**runs, **peers}, options.rounds)
 
@@ -211,6 +237,11 @@ def in_turn(runs: Mapping[str, Rate], rounds: int) -> Rates:
 def ratio(own: Sequence[float], other: Sequence[float]) -> float:
     """The median of the ratios of neighbouring runs."""
     return median(a / b for a, b in zip(own, other, strict=True))
+
+
+def ratio_cell(value: float) -> str:
+    """With a mark if it is within the noise."""
+    return pages.marked(f"{value:.2f}")
 
 
 def fastest_peer(rates: Rates) -> str | None:
@@ -228,13 +259,13 @@ def numbers(rates: Rates) -> list[str]:
     cells = [format_rate(own), format_rate(loop), f"{own / loop:.1f}"]
     if peer is None:
         return [*cells, "none measured", ""]
-    return [*cells, f"{peer}, {format_rate(shown[peer])}", f"{own / shown[peer]:.2f}"]
+    return [*cells, f"{peer}, {format_rate(shown[peer])}", ratio_cell(own / shown[peer])]
 
 
 def other_ratios(rates: Rates) -> str:
     """To the slower programs, and to the other checkout."""
     others = (name for name in rates if name not in {"search", "loop", fastest_peer(rates)})
-    return ", ".join(f"{name} {ratio(rates['search'], rates[name]):.2f}" for name in others)
+    return ", ".join(f"{name} {ratio_cell(ratio(rates['search'], rates[name]))}" for name in others)
 
 
 def avx2_cell(
@@ -243,13 +274,65 @@ def avx2_cell(
     """The ratio to the fastest other program if all use only AVX2, and that program."""
     rates = measure(name, runs, ["avx2"], options, failures) if FUNCTIONS[name] else {}
     peer = fastest_peer(rates)
-    return f"{ratio(rates['search'], rates[peer]):.2f}, {peer}" if peer else ""
+    return f"{ratio_cell(ratio(rates['search'], rates[peer]))}, {peer}" if peer else ""
 
 
 def serial_cell(case: Case, seconds: float) -> str:
     """Empty if a library searches."""
     part = serial_part(case, seconds)
     return "" if math.isnan(part) else f"{100 * part:.2f} %"
+
+
+def compare_lengths(options: argparse.Namespace) -> None:
+    """One line for each length of the text. The page gets one row for lengths that are alike."""
+    found: dict[int, Rates] = {}
+    with Searches() as own, Searches(source=options.beside) as other:
+        for length in options.lengths or range(LENGTH_EDGES[-1]):
+            rates = found[length] = measure_length(length, own, other, options)
+            ours = rates["search"]
+            ratios = [f"{n} {ratio_cell(ratio(ours, rates[n]))}" for n in rates if n != "search"]
+            print(f"{length} bytes: {format_rate(median(ours))}", *ratios, sep=", ", flush=True)
+        print(sentence := split_sentence(own, options))
+    if options.write:
+        columns = "Bytes of text", "Nonsuch", "pow-buster", "Ratio", "Lowest ratio of one length"
+        groups = itertools.starmap(range, itertools.pairwise(LENGTH_EDGES))
+        lines = pages.printed(pages.table(columns, (length_cells(g, found) for g in groups)))
+        pages.write("hashes --lengths", [*lines, "", sentence], f"--rounds {options.rounds}")
+
+
+def measure_length(
+    length: int, own: Searches, other: Searches, options: argparse.Namespace
+) -> Rates:
+    """Our search in turn with pow-buster and the other checkout, if they are given."""
+    search = length, "sha256", options.seconds
+    runs: dict[str, Rate] = {"search": partial(own.rate, *search)}
+    if options.beside:
+        runs[options.beside] = partial(other.rate, *search)
+    if not (program := getattr(options, "pow-buster")):
+        return in_turn(runs, options.rounds)
+    with programs.pow_buster(program, str(length), feature_groups()) as rate:
+        return in_turn(runs | {"pow-buster": rate}, options.rounds)
+
+
+def split_sentence(own: Searches, options: argparse.Namespace) -> str:
+    """What it costs that the digits span two blocks."""
+    lengths = USUAL_LENGTH, SPLIT_LENGTH
+    runs = {str(length): partial(own.rate, length, "sha256", options.seconds) for length in lengths}
+    factor = ratio(*in_turn(runs, options.rounds).values())
+    return (
+        f"A text of {SPLIT_LENGTH} bytes takes {factor:.2f} times as long as one of {USUAL_LENGTH}."
+    )
+
+
+def length_cells(lengths: range, found: Mapping[int, Rates]) -> list[str]:
+    """The round with the median ratio among the rounds of all these lengths."""
+    ours = [rate for length in lengths for rate in found[length]["search"]]
+    theirs = [rate for length in lengths for rate in found[length]["pow-buster"]]
+    middle = pages.middle_round(ours, theirs)
+    own, other = (float(f"{rates[middle]:.3g}") for rates in (ours, theirs))
+    lowest = min(ratio(found[length]["search"], found[length]["pow-buster"]) for length in lengths)
+    cells = format_rate(own), format_rate(other), ratio_cell(own / other), ratio_cell(lowest)
+    return [f"{lengths[0]} to {lengths[-1]}", *cells]
 
 
 if __name__ == "__main__":

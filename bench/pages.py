@@ -20,6 +20,8 @@ README = ROOT / "README.md"
 IN_README = {
     "`sha256`": "SHA-256 of 52 bytes",
     "`sha256` on Zen 3": "… with SHA instructions (Zen 3, an earlier version)",
+    "a text of 0 to 46 bytes": "SHA-256 of 9 to 55 bytes, the median",
+    "a text of 53 to 55 bytes": "… of 62 to 64 bytes, the worst lengths",
     "`sha256d`": "Bitcoin headers",
     "`sha512`": "SHA-512",
     "`sha3_256`": "SHA3-256",
@@ -29,6 +31,11 @@ IN_README = {
     "`proofs`, nonces per share: 1": "`proofs` in Python, if every nonce is a proof",
 }
 """The comparisons that the README always shows, and their names there."""
+
+NOISE_FACTOR = 1.15
+"""Two runs of a benchmark give ratios that differ by up to this factor."""
+
+LEVEL = " (level)"
 
 
 class Comparison(NamedTuple):
@@ -54,6 +61,11 @@ def printed(lines: Iterable[str]) -> list[str]:
         print(line, flush=True)
         kept.append(line)
     return kept
+
+
+def marked(ratio: str) -> str:
+    """The cell of a ratio to another program, which says if it is within the noise."""
+    return ratio + LEVEL if 1 / NOISE_FACTOR <= float(ratio) <= NOISE_FACTOR else ratio
 
 
 def middle_round(own: Sequence[float], other: Sequence[float]) -> int:
@@ -91,18 +103,22 @@ def summary(page: str) -> Iterator[str]:
     worst = min(found, key=lambda name: float(found[name].ratio))
     names = {worst: worst} | IN_README
     names[worst] += " (**furthest behind**)"
-    rows = ([names[name], *found[name]] for name in dict.fromkeys([*IN_README, worst]))
+    shown = {names[name]: found[name] for name in [*IN_README, worst]}
+    rows = ([name, own, other, marked(ratio)] for name, (own, other, ratio) in shown.items())
     return table(("On one processor", "Nonsuch", "Fastest other program", "Ratio"), rows)
 
 
 def comparisons(page: str) -> Iterator[tuple[str, Comparison]]:
     """Each ratio of our speed to that of another program or of plain Python, by its name."""
-    for row in rows_of(page):
+    for row in rows_of(page.replace(LEVEL, "")):
         column, name = next(iter(row.items()))
         if column == "Function":
             yield from _of_function(name, row)
         elif column == "With SHA instructions":
             yield name, Comparison("", row["Other program"], row["Ratio"])
+        elif "pow-buster" in row:
+            other = f"pow-buster, {row['pow-buster']}"
+            yield f"a text of {name} bytes", Comparison(row["Nonsuch"], other, row["Ratio"])
         elif "ckpool" in row:
             shares = Comparison(row["Nonsuch"], f"ckpool, {row['ckpool']}", row["Ratio"].split()[0])
             yield f"Bitcoin shares, {name} at once", shares

@@ -14,7 +14,9 @@ import json
 import mmap
 import os
 import re
+import string
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager
@@ -52,6 +54,13 @@ SHALLENGE_HASHES = 2**24
 """The hashes of one position, the unit of its options `--start` and `--end`."""
 
 SHALLENGE_POSITIONS = 2
+
+BUSTER_WORK = 3_000_000
+"""The expected hashes of one puzzle for pow-buster: about 0.1 s, of which its start takes 2 %."""
+
+BUSTER_TURN_HASHES = 6_000_000
+BUSTER_LANES = 16
+BUSTER_COUNTER_DIGITS = 7
 
 PERMUTATIONS = 500_000
 """Calls of XKCP in one turn: about 0.3 s."""
@@ -144,6 +153,53 @@ def shallenge(program: str, names: str, features: Features) -> AbstractContextMa
         return SHALLENGE_POSITIONS * SHALLENGE_HASHES / (user + system)
 
     return contextlib.nullcontext(rate)
+
+
+def pow_buster(program: str, length: str, features: Features) -> AbstractContextManager[Rate]:
+    """eternal-flame-AD/pow-buster, on texts of `length` bytes. The time of its start is left out.
+
+    It finds a convenient nonce, not the first: it adds digits if that saves a block or some rounds.
+    """
+    if "avx512" not in features:
+        raise ProgramFailed("it is measured only with AVX-512")
+    texts = (letter * int(length) for letter in itertools.cycle(string.ascii_letters))
+    first, start_seconds = min(_buster_solve(program, next(texts), 1) for _ in range(3))
+
+    def rate() -> float:
+        hashes, seconds = 0, 0.0
+        while hashes < BUSTER_TURN_HASHES:
+            nonce, spent = _buster_solve(program, next(texts), BUSTER_WORK)
+            hashes += _buster_hashes(first, nonce)
+            seconds += spent - start_seconds
+        return hashes / seconds
+
+    return contextlib.nullcontext(rate)
+
+
+def _buster_solve(program: str, text: str, work: int) -> tuple[int, float]:
+    """The nonce, and the processor time. The steps of `os.times` would be too long."""
+    if sys.platform == "win32":
+        raise ProgramFailed("it is not measured on Windows")
+    import resource
+
+    command = [program, "solve", "--scheme", "mcaptcha", "--difficulty", str(work), "--salt", text]
+    before = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
+    shown = subprocess.run(command, capture_output=True, text=True, check=False)
+    if not (found := re.match(r"nonce=(\d+)", shown.stdout)):
+        raise ProgramFailed(shown.stderr.strip() or f"exit code {shown.returncode}")
+    return int(found[1]), sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before
+
+
+def _buster_hashes(first: int, nonce: int) -> int:
+    """How many nonces it has tried, from the `first` to this one. It does not report that.
+
+    A nonce ends with its lane and a counter, which has the digits 0 to 9, or only 1 to 8. When the
+    counter overflows, the next 16 lanes begin.
+    """
+    base = 8 if first % 10 else 10
+    lane, counter = divmod(nonce - first, 10**BUSTER_COUNTER_DIGITS)
+    before: int = lane // BUSTER_LANES * base**BUSTER_COUNTER_DIGITS
+    return BUSTER_LANES * (before + int(str(counter), base) + 1)
 
 
 def xkcp(library: str, _: str, features: Features) -> AbstractContextManager[Rate]:

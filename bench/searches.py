@@ -17,13 +17,16 @@ from nonsuch.search.backends import FEATURES_VARIABLE
 from nonsuch.search.measure import CASES, Case, search_rate
 from nonsuch.work import presets
 
-SHALLENGE = Case(presets.plain(b"x" * 43), 10**8)
+SHALLENGE_TEXT_BYTES = 43
 """52 bytes with the nonce at the end, as in shallenge-x86."""
 
 
-def case_of(message: str, function: str) -> Case:
-    """`message` is a preset, or `shallenge`."""
-    return (SHALLENGE if message == "shallenge" else CASES[message]).with_hash(function)
+def case_of(message: str | int, function: str) -> Case:
+    """`message` is a preset, `shallenge`, or the bytes of a text before a nonce of nine digits."""
+    message = SHALLENGE_TEXT_BYTES if message == "shallenge" else message
+    if isinstance(message, int):
+        return Case(presets.plain(b"x" * message), 10**8).with_hash(function)
+    return CASES[message].with_hash(function)
 
 
 class Searches(ExitStack):
@@ -35,7 +38,7 @@ class Searches(ExitStack):
         self._environment = os.environ | {name: text for name, text in changes.items() if text}
         self._process: subprocess.Popen[str] | None = None
 
-    def rate(self, message: str, function: str, seconds: float) -> float:
+    def rate(self, message: str | int, function: str, seconds: float) -> float:
         """The hashes of one thread for each second of processor time."""
         if self._process is None:
             pipe, command = subprocess.PIPE, [sys.executable, __file__]

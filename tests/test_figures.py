@@ -38,3 +38,8 @@ def test_a_function_that_falls_furthest_behind_comes_into_the_readme():
     page = PAGE.replace(" | ".join(row.values()), " | ".join(behind.values()))
     marked = [line for line in pages.summary(page) if "furthest behind" in line]
     assert marked == ["| `md5` with AVX2 alone (**furthest behind**) |  | hashcat | 0.001 |"]
+
+
+def test_a_ratio_within_the_noise_is_called_level():
+    cells = ["0.80", "0.95 (level)", "1.10 (level)", "1.20"]
+    assert [pages.marked(cell.split()[0]) for cell in cells] == cells
