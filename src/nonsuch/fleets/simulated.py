@@ -470,7 +470,7 @@ class SimulatedFleet(ControlledFleet):
         self.world.add(
             member.name,
             partial(self._create_core, member),
-            hash_rate=member.rate or 0.0,
+            hash_rate=self.hashes / self.nodes if member.rate is None else member.rate,
             local=self.local(member),
             **self.plan.links(member.calls),
         )
