@@ -356,7 +356,7 @@ def test_shards_follow_the_measured_rate_and_shrink_at_the_end() -> None:
     assert 0.9 * 8000 < sizes[top] <= 8000
     tail = sizes[top:]
     assert all(later <= size for size, later in pairwise(tail))
-    assert 400 * 0.9 <= min(tail[:-1]) <= 440  # A tenth of a second.
+    assert 80 * 0.9 <= min(tail[:-1]) <= 88  # 20 milliseconds.
     assert client.answers == [lowest(PUZZLE, 0, 60_000)]
 
 

@@ -51,7 +51,7 @@ from nonsuch.networks.pool.miner import Miner, Reconsider, Unable
 from nonsuch.networks.pool.pool import DESCRIBED_MAX, Pool
 from nonsuch.networks.pool.records import JobOpened
 from nonsuch.networks.pool.server.client_jobs import prepare_job, validate_job
-from nonsuch.networks.pool.server.job import Job
+from nonsuch.networks.pool.server.job import PROOF_PART, Job
 from nonsuch.networks.pool.server.job_queue import JobQueue
 from nonsuch.networks.pool.server.lease_reports import text_and_preset
 from nonsuch.networks.pool.server.miner_record import MinerRecord
@@ -315,9 +315,17 @@ class RelayJobQueue(JobQueue):
         """Only the pool above knows whether a job is short."""
         return 0.0 if isinstance(job, RelayJob) and job.search.at_once else math.inf
 
+    @property
+    def _jobs_take_turns(self) -> bool:
+        return False
+
     def nonces_left(self, job: Job) -> int:
         """Miners go on in the next job, so all jobs count."""
         return sum(queued.book.free for queued in self.queue)
+
+    def nonces_to_divide(self, job: Job) -> float:
+        """A lease is only a part of the range, so its length says nothing of the first proof."""
+        return min(self.nonces_left(job), PROOF_PART * job.proof_work)
 
 
 class RelayJob(Job):

@@ -115,7 +115,7 @@ class AuditPolicy:
 
     def _update_miner_rate(self, lease: LeaseRecord, count: int) -> None:
         pool = self._pool
-        shows_rate = pool.shard_size.shows_rate(lease, pool.now)
+        shows_rate = pool.shard_size.shows_rate(lease, count, pool.now)
         pool.roster.on_result(lease, count, pool.now, shows_rate=shows_rate)
 
     def on_searched(self, event: Searched) -> None:

@@ -29,7 +29,7 @@ import msgspec
 
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.networks.pool.server.connected_miners import ConnectedMiners
-from nonsuch.networks.pool.server.job import Job
+from nonsuch.networks.pool.server.job import PROOF_PART, Job
 from nonsuch.networks.pool.server.miner_record import KINDS_MAX, MinerRecord, Unaudited
 from nonsuch.networks.pool.server.result_validation import Quota, Scan
 from nonsuch.networks.pool.settings import PoolSettings
@@ -55,9 +55,9 @@ WORTH_SHARES = 16
 """With a slow function a shard has few shares or none, and an audit that finds none says nothing.
 Audits that have confirmed this many count as the audit of one shard."""
 
-LAST_AUDIT_PART = 0.25
-"""The same at the end of a job, as a part of a shard time. The last shards of a job are shorter, so
-this makes pieces only of those of much faster miners."""
+LAST_AUDIT_PART = 0.1
+"""The time for an audit in a short job, or at the end of a job, as a part of a shard time. Those
+shards are shorter, so this makes pieces only of those of much faster miners."""
 
 RATE_PART_MIN = 1e-6
 """Below this part of the pool's rate, auditors count as absent: it is a rounding error."""
@@ -311,8 +311,9 @@ class AuditQueue:
         return open_nonces > 0 and open_nonces + count > rate * seconds
 
     def _audit_length_max(self, job: Job) -> float:
-        """How many shard times an audit may take, for the nonces that its job has left to lease."""
-        free, rate = job.book.free, self._roster.rate_of(job.function).rate
+        """How many shard times an audit may take, for the nonces that its job very likely needs."""
+        free = min(job.book.free, PROOF_PART * job.proof_work)
+        rate = self._roster.rate_of(job.function).rate
         shards_left = free / (rate * self._settings.shard_seconds) if rate else math.inf
         # It may have to wait for an audit that is as long, so it gets half of the time.
         return min(SHARDS_AN_AUDIT_MAX, max(LAST_AUDIT_PART, shards_left / 2))

@@ -297,6 +297,9 @@ class ConnectedMiners:
             self._measure_rate(lease, count, now)
         else:
             miner.speed.skip(now)
+        # The first result may have waited for a compiler, and a later one for other leases.
+        if count and miner.results > 1 and lease.began_at == lease.leased_at:
+            miner.speed.measure_round_trip(lease.job, count, now - lease.leased_at)
 
     def measure_lag(self, lease: LeaseRecord, now: float, *, is_done: bool) -> None:
         """A small lease has ended. If it was revoked, its result would have come even later."""

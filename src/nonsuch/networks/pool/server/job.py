@@ -40,9 +40,17 @@ RATE_SECONDS_MIN = 1.9
 RATE_MIN = 0.01
 """A lower rate, in hashes a second, counts as 0."""
 
+PROOF_PART = 0.15
+"""The part of a proof's expected work that the miners divide at once. They search nonces behind the
+proof in vain, for about the time of a shard."""
+
 SPARE_WORKS = 6
 """A job with a target leases twice the expected work of its missing proofs at once, and this many
 times that of one proof more. One search in 3,000 needs further leases."""
+
+SPARE_LEASES_MAX = 64
+"""A job with this many open leases leases only its expected work at once. The answer would wait
+while the pool sends and revokes hundreds more."""
 
 
 class Job:
@@ -163,11 +171,18 @@ class Job:
     # How much it needs.
 
     @property
+    def proof_work(self) -> float:
+        """The expected hashes for the missing proofs; infinite without a target."""
+        if self.target is None:
+            return math.inf
+        return self.target.work * max(1, self.opened.count - len(self.proofs))
+
+    @property
     def reach(self) -> float:
         """Nonces in which the missing proofs very likely lie."""
         if self.target is None:
             return math.inf
-        return self.target.work * (2 * max(1, self.opened.count - len(self.proofs)) + SPARE_WORKS)
+        return 2 * self.proof_work + SPARE_WORKS * self.target.work
 
     @property
     def wants_leases(self) -> bool:
@@ -175,7 +190,9 @@ class Job:
         book = self.book
         if self.paused or not book.free:
             return False
-        return self.target is None or book.returned > 0 or book.leased < self.reach
+        if self.target is None or book.returned:
+            return True
+        return book.leased < (self.reach if len(book.open) < SPARE_LEASES_MAX else self.proof_work)
 
     @property
     def complete(self) -> bool:

@@ -133,7 +133,7 @@ class JobLifecycle(Server[PoolSession]):
         job = dispatcher.next_job(miner)
         if job is None:
             return False
-        count = self.shard_size.nonces(job, miner, dispatcher.nonces_left(job))
+        count = self.shard_size.nonces(job, miner, dispatcher.nonces_to_divide(job))
         if not miner.has_room and not dispatcher.may_prefetch(job, miner.speed, count):
             return False
         dispatcher.take_turn(job, miner, count)
@@ -142,7 +142,7 @@ class JobLifecycle(Server[PoolSession]):
 
     def lease_express(self, job: Job, miner: MinerRecord) -> None:
         """Lease a small shard of a short job. The miner searches it at once, even if it is busy."""
-        count = self.shard_size.express_nonces(job, miner)
+        count = self.shard_size.express_nonces(job, miner, self.dispatcher.nonces_to_divide(job))
         self._send_lease(job, self._allocate_shard(job, count), miner, is_express=True)
 
     def _allocate_shard(self, job: Job, count: int) -> Shard:
@@ -161,6 +161,7 @@ class JobLifecycle(Server[PoolSession]):
         self.number += 1
         self.counts["copies"] += 1
         shard = lease.job.book.copy(self.number, lease.number)
+        self.dispatcher.update(lease.job)
         self._send_lease(lease.job, shard, miner, is_express=is_express)
 
     def lease_audit(self, audit: Audit, miner: MinerRecord) -> None:

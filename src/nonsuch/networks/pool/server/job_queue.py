@@ -14,7 +14,7 @@ from collections import Counter
 
 from nonsuch.networks.pool.server.connected_miners import ConnectedMiners
 from nonsuch.networks.pool.server.fair_share import FairShare, order_of
-from nonsuch.networks.pool.server.job import Job
+from nonsuch.networks.pool.server.job import PROOF_PART, Job
 from nonsuch.networks.pool.server.miner_record import LeaseRecord, MinerRecord, Speed
 from nonsuch.networks.pool.server.shard_size import ShardSize
 from nonsuch.networks.pool.settings import PoolSettings
@@ -22,6 +22,10 @@ from nonsuch.networks.pool.settings import PoolSettings
 PREFETCH_SHARDS = 3.0
 """While this many shards for each miner are free, a miner gets its next lease in advance. So it is
 not idle while a result travels."""
+
+RIVALS_SECONDS = 0.2
+"""Beside other jobs, the miners divide at least this much work at once: each further shard of a
+job may have to wait for a turn."""
 
 EXPRESS_PART = 0.5
 """The part of a busy miner's processors that an express lease gets."""
@@ -128,17 +132,34 @@ class JobQueue:
 
     def _seconds_to_finish(self, job: Job) -> float:
         """How long all miners together would probably search the job's free nonces."""
-        nonces = job.book.free
-        if job.target is not None:
-            nonces = min(nonces, job.target.work * max(1, job.opened.count - len(job.proofs)))
+        nonces = min(job.book.free, job.proof_work)
         rate = self._roster.rate_of(job.function).rate
         return nonces / rate if rate else nonces * job.hash_seconds
 
     # How much work is left.
 
+    @property
+    def _jobs_take_turns(self) -> bool:
+        return len(self.queue) > 1
+
     def nonces_left(self, job: Job) -> int:
         """How many nonces are left to lease before miners run idle."""
         return job.book.free
+
+    def nonces_to_divide(self, job: Job) -> float:
+        """The nonces that all miners should finish together: with a target, only the next few.
+
+        Only the other miners of a job search behind its proof. So it gets larger shards in a small
+        pool or beside other jobs, and whole ones if each miner has jobs of its own.
+        """
+        nonces: float = self.nonces_left(job)
+        jobs, others = len(self.queue), self._roster.slots - 1
+        if job.target is not None and jobs <= PREFETCH_SHARDS * others:
+            part = PROOF_PART * jobs * (1 + 1 / others)
+            nonces = min(nonces, part * min(nonces, job.proof_work))
+        if not self._jobs_take_turns:
+            return nonces
+        return max(nonces, RIVALS_SECONDS * self._roster.rate_of(job.function).rate)
 
     def may_prefetch(self, job: Job, speed: Speed, count: int) -> bool:
         """Whether a miner whose slots are all busy may have a further lease of `count` nonces."""
@@ -149,5 +170,7 @@ class JobQueue:
         if self._fair_share.count_rivals(job) > PREFETCH_SHARDS * self._roster.slots:
             return True  # Its user has enough jobs for all miners, however small the jobs are.
         # Count in usual shards, or a miner with long leases would be idle between its last ones.
-        seconds = PREFETCH_SHARDS * self._size.usual_seconds(speed)
-        return min(self.nonces_left(job), job.reach) > seconds * self._size.rate_of_all(job, speed)
+        seconds, left = self._size.usual_seconds(speed), min(self.nonces_left(job), job.reach)
+        if not self._jobs_take_turns:  # Then no small shard waits behind one of another job.
+            seconds, left = min(seconds, speed.slot_seconds(job, count)), min(left, job.proof_work)
+        return left > PREFETCH_SHARDS * seconds * self._size.rate_of_all(job, speed)

@@ -41,6 +41,9 @@ KINDS_MAX = 8
 MEASURE_SECONDS_MIN = 0.05
 """Shortest time over which a miner with many slots is measured: its results arrive in groups."""
 
+SEARCH_NOISE = 1.3
+"""The factor by which a search may be slower or faster than its miner's rate says."""
+
 DELAY_FALL_SECONDS = 0.5
 """How much the estimate of a round trip falls with one measurement: a high latency varies a lot."""
 
@@ -176,7 +179,8 @@ class Speed(msgspec.Struct, eq=False):
     is for SHA-256 only. `by_function` has the latest measured rate of a slot by `Job.function`.
     `slot_rate` is for the `function` of its latest shard. Its line needs `delay_seconds` for a
     round trip; this is 0 if the line is faster than its beats can show. `lag_seconds` is how much
-    longer than its search its latest small lease took, which also shows shorter delays.
+    longer than its search its latest small lease took, which also shows shorter delays. Its
+    quickest result took `quickest_seconds`, of which `round_trip_seconds` were not the search.
     """
 
     hint: float
@@ -189,6 +193,9 @@ class Speed(msgspec.Struct, eq=False):
     function: str = "sha256"
     delay_seconds: float = 0.0
     lag_seconds: float = 0.0
+    quickest_seconds: float = math.inf
+    round_trip_seconds: float = 0.0
+    _quickest: tuple[str, int] = ("", 0)
     _delays: tuple[float, float] = (0.0, 0.0)
     _kind: str = ""
     _others: BoundedDict[str, float] = msgspec.field(default_factory=lambda: BoundedDict(KINDS_MAX))
@@ -271,6 +278,20 @@ class Speed(msgspec.Struct, eq=False):
             rate = count / max(seconds, MEASURE_SECONDS_MIN)
             self._others[job.kind] = max(rate, self._others.get(job.kind, 0.0))
 
+    def measure_round_trip(self, job: Job, count: int, seconds: float) -> None:
+        """The result for `count` nonces came this long after its lease.
+
+        Only the quickest result counts, so no pause does. It is compared with the latest rate,
+        because the first rates of a distant miner are too low. If the miner has become faster
+        instead, a later result shows that the line cannot be that slow.
+        """
+        line_seconds_max = seconds - self.slot_seconds(job, count) / SEARCH_NOISE
+        if seconds < self.quickest_seconds or line_seconds_max < self.round_trip_seconds:
+            self.quickest_seconds, self._quickest = seconds, (job.kind, count)
+        kind, count = self._quickest
+        if kind == job.kind and (search_seconds := self.slot_seconds(job, count)):
+            self.round_trip_seconds = max(0, self.quickest_seconds - SEARCH_NOISE * search_seconds)
+
     def measure_delay(self, seconds: float) -> None:
         """A round trip took this long. The median of three counts: one pause is no slow line."""
         if seconds > 0 or self.delay_seconds or self._delays != (0.0, 0.0):
@@ -316,6 +337,8 @@ class Speed(msgspec.Struct, eq=False):
     def _update_slot_rate(self, count: float, seconds: float, *, has_waited: bool = False) -> None:
         rate = self.slot_rate or count / seconds
         expected, weight = count / rate, RATE_WEIGHT
+        if has_waited:  # Results of short shards may arrive together.
+            seconds = max(seconds, min(expected / 2, MEASURE_SECONDS_MIN))
         if self.lease_seconds:
             self._measured_seconds += min(seconds, expected)
             if has_waited and seconds < expected:

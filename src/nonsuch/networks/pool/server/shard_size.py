@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 
 from nonsuch.networks.pool.server.connected_miners import ConnectedMiners
@@ -22,8 +23,19 @@ SHARD_HASHES_MIN = 4
 TAIL_PART = 0.5
 """The part of what is left that one round of leases hands out."""
 
-TAIL_SECONDS = 0.1
-"""Length of the smallest shards: a hundred times as long as it takes to hand one out."""
+TAIL_SECONDS = 0.02
+"""Length of the smallest shards: a miner needs up to 5 ms to begin one and to check its shares."""
+
+WORKERS_TAIL_SECONDS = 0.05
+"""The same for a relay, a cluster or a browser, which passes its shards on to workers."""
+
+POOL_SECONDS = 0.0002
+"""The pool's time for one shard: its lease, its result and its record, on a slow processor."""
+
+ROUNDS_MIN = 2
+QUICKEST_FACTOR = 4
+"""A small shard measures its miner if the pool could serve all miners this many times meanwhile,
+and if it takes this many times as long as the miner's quickest result."""
 
 FIRST_SECONDS = 0.25
 """How long an express shard should take, and the first shard of a miner that gives a rate."""
@@ -57,15 +69,18 @@ class ShardSize:
     ) -> None:
         self._settings, self._roster, self._spacing = settings, roster, spacing
 
-    def nonces(self, job: Job, miner: MinerRecord, left: int) -> int:
-        """The size of this miner's next shard, if `left` nonces are still to be leased.
+    def nonces(self, job: Job, miner: MinerRecord, left: float) -> int:
+        """The size of this miner's next shard, if all miners should divide `left` nonces.
 
         A miner searches one shard in each of its *slots*. With the `rate` of one slot:
 
             size  = min(whole, max(part, tail), job.reach), and no more than its shares can prove
             whole = rate * shard time        2 s by default; longer on a slow line
             part  = rate / rate of all * left / 2        so all miners finish a job together
-            tail  = rate * tail time         0.1 s by default; longer on a slow line
+            tail  = rate * tail time         what the miner, its line and the pool can carry
+
+        With a target, `left` is a part of the expected work: the answer waits for all shards before
+        the proof, so a shard must be short compared with the whole search.
 
         Without `tail`, a cheater that reconnects often would leave only tiny shards to the others.
         A miner without a rate gets a small first shard. A fixed size replaces all this, but for a
@@ -77,18 +92,19 @@ class ShardSize:
         elif rate := self._estimated_slot_rate(job, speed):
             seconds = self.seconds(speed) if speed.measured else FIRST_SECONDS
             whole = rate * max(seconds, seconds_min(job))
-            part = left * TAIL_PART * rate / max(rate * speed.slots, self.rate_of_all(job, speed))
-            tail = rate * self._last_shard_seconds(job, speed)
-            count = _round_shard_size(min(whole, max(part, tail), job.reach, COUNT_MAX))
+            part = self._part(job, speed, rate, left)
+            count = _round_shard_size(min(whole, part, job.reach, COUNT_MAX))
         else:
             count = self._size_without_rate(job, left)
         return self._cap_size_by_shares(job, miner, min(count, fixed or count))
 
-    def express_nonces(self, job: Job, miner: MinerRecord) -> int:
-        """The size of an express lease."""
+    def express_nonces(self, job: Job, miner: MinerRecord, left: float) -> int:
+        """The size of an express lease. One round of these may have all `left` nonces."""
         seconds = max(FIRST_SECONDS, seconds_min(job), miner.speed.delay_seconds)
-        count = self._estimated_slot_rate(job, miner.speed) * seconds
-        count = count or min(FIRST_NONCES, FIRST_SECONDS / job.hash_seconds)
+        if rate := self._estimated_slot_rate(job, miner.speed):
+            count = min(rate * seconds, self._part(job, miner.speed, rate, left / TAIL_PART))
+        else:
+            count = min(FIRST_NONCES, FIRST_SECONDS / job.hash_seconds)
         most = self._settings.shard_nonces or COUNT_MAX
         return self._cap_size_by_shares(job, miner, _round_shard_size(min(count, job.reach, most)))
 
@@ -101,13 +117,30 @@ class ShardSize:
         """The same on a fast line, for a miner that asks for no longer leases."""
         return max(self._settings.shard_seconds, speed.slots / SHARDS_A_SECOND_MAX)
 
-    def _last_shard_seconds(self, job: Job, speed: Speed) -> float:
-        """Longer if the miner asks for long leases; 0 while no miner has a measured rate."""
-        if not (speed.measured or self._roster.rate_of(job.function).usual_rate):
+    def _part(self, job: Job, speed: Speed, rate: float, left: float) -> float:
+        """The part of `left` nonces for a slot of this rate, but at least its smallest shard."""
+        seconds = left / max(rate * speed.slots, self.rate_of_all(job, speed))
+        return rate * max(TAIL_PART * seconds, self._tail_seconds(job, speed))
+
+    def _tail_seconds(self, job: Job, speed: Speed) -> float:
+        """The shortest shard that the miner, its line and the pool can carry.
+
+        It is 0 while no miner has a measured rate.
+        """
+        usual = self._roster.rate_of(job.function).usual_rate
+        if not (speed.measured or usual):
             return 0.0
-        tail = TAIL_SECONDS * max(1.0, speed.lease_seconds / self._settings.shard_seconds)
-        least = max(speed.slots / SHARDS_A_SECOND_MAX, seconds_min(job) / 2)
-        return max(tail, least, speed.delay_seconds)
+        own = WORKERS_TAIL_SECONDS if speed.workers else TAIL_SECONDS
+        miner = max(own, speed.slots / SHARDS_A_SECOND_MAX, seconds_min(job) / 2)
+        line = max(speed.delay_seconds, ROUND_TRIPS * speed.round_trip_seconds)
+        # A short job is over before the pool has given a lease to each of many slots.
+        work_seconds = min(job.total, job.proof_work) / usual if usual else math.inf
+        pool = min(self._round_seconds(speed), math.sqrt(work_seconds * POOL_SECONDS))
+        return max(miner, line, pool)
+
+    def _round_seconds(self, speed: Speed) -> float:
+        """The pool's time for one shard of each slot, or a relay's for one of each worker."""
+        return POOL_SECONDS * max(self._roster.slots, speed.workers)
 
     def _estimated_slot_rate(self, job: Job, speed: Speed) -> float:
         """The rate of one slot; 0 if unknown. Until it is measured, at most that of the others."""
@@ -115,11 +148,17 @@ class ShardSize:
         return min(speed.rate_for(job), usual or RATE_HINT_MAX, RATE_HINT_MAX)
 
     def rate_of_all(self, job: Job, speed: Speed) -> float:
-        """Hashes per second of all miners for this kind of puzzle, estimated from this miner's."""
-        rate, counted = self._roster.rate_of(job.function).rate, speed.by_function.get(job.function)
+        """Hashes per second of all miners for this kind of puzzle, estimated from this miner's.
+
+        A slot that is not measured yet counts as an average one, or the first results of a new
+        pool would win most of its job.
+        """
+        usual = self._roster.rate_of(job.function).usual_rate
+        rate = self._roster.slots * (usual or self._estimated_slot_rate(job, speed))
+        counted = speed.by_function.get(job.function)
         return rate * (speed.rate_for(job) / counted) if counted else rate
 
-    def _size_without_rate(self, job: Job, left: int) -> int:
+    def _size_without_rate(self, job: Job, left: float) -> int:
         first = min(FIRST_NONCES, FIRST_SECONDS / job.hash_seconds)
         if usual := self._roster.rate_of(job.function).usual_rate:  # At most an equal part.
             first = min(first, max(left * TAIL_PART / self._roster.slots, usual * TAIL_SECONDS))
@@ -133,16 +172,23 @@ class ShardSize:
             return count
         return min(count, self._spacing(job) * (miner.standing.slow_drift.observed + CREDIT_SHARES))
 
-    def shows_rate(self, lease: LeaseRecord, now: float) -> bool:
-        """Whether a result measures the miner's rate. A small shard mostly measures the line.
+    def shows_rate(self, lease: LeaseRecord, count: int, now: float) -> bool:
+        """Whether a result for `count` nonces measures the miner's rate.
 
-        So it counts only if it was faster than expected, or slower than a whole shard.
+        A small shard may mostly measure the line or the pool. It then counts only if it was faster
+        than expected, or slower than a whole shard.
         """
-        speed, expected = lease.miner.speed, lease.expected_seconds
-        if not speed.measured or lease.stop - lease.start == self._settings.shard_nonces:
+        speed, size, seconds = lease.miner.speed, lease.stop - lease.start, now - lease.since
+        if not speed.measured or size == self._settings.shard_nonces:
             return True
-        whole = self.seconds(speed)
-        return not (0 < expected < SMALL_PART * whole and expected < now - lease.since < whole)
+        expected, whole = lease.expected_seconds * count / size, self.seconds(speed)
+        if not (0 < expected < SMALL_PART * whole and expected < seconds < whole):
+            return True
+        if expected < max(TAIL_SECONDS / 2, ROUNDS_MIN * self._round_seconds(speed)):
+            return False
+        if lease.since > lease.leased_at and expected > speed.quickest_seconds / 2:
+            return True  # The lease has travelled while the miner searched the one before.
+        return seconds > QUICKEST_FACTOR * speed.quickest_seconds
 
 
 def seconds_min(job: Job) -> float:

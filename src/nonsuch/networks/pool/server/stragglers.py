@@ -20,7 +20,7 @@ from itertools import islice
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.job_lifecycle import JobLifecycle
 from nonsuch.networks.pool.server.miner_record import LeaseRecord, MinerRecord
-from nonsuch.networks.pool.server.shard_size import TAIL_SECONDS, seconds_min
+from nonsuch.networks.pool.server.shard_size import seconds_min
 
 COPIES_MAX = 2
 """Leases on one shard at once; a late shard may have more."""
@@ -37,6 +37,9 @@ COPY_LEASES_MAX = 16
 
 COPY_GAIN = 1.5
 """A copy is given if the holder needs this many times as long as the idle miner would."""
+
+JITTER_SECONDS = 0.1
+"""How late a result may be for no reason but a busy machine."""
 
 LATE_MAX = 64
 """Late leases that are queued for a copy at once."""
@@ -75,7 +78,7 @@ class Stragglers:
         copies = len(lease.shard.leases)
         if not lease.is_express or lease.returned_at or copies >= EXPRESS_COPIES_MAX:
             return
-        seconds = max(TAIL_SECONDS, lease.expected_seconds, seconds_min(job))
+        seconds = max(JITTER_SECONDS, lease.expected_seconds, seconds_min(job))
         is_late = pool.now - lease.leased_at > LATE_FACTOR * seconds * copies
         if is_late and (miner := next(pool.roster.miners_for_express(job), None)):
             pool.lease_copy(lease, miner, is_express=True)
@@ -124,7 +127,7 @@ class Stragglers:
         rate = miner.speed.rate_for(lease.job)
         needed = lease.shard.count / rate if rate else remaining / COPY_GAIN
         needed += miner.speed.lag_seconds
-        if needed * COPY_GAIN + TAIL_SECONDS / 2 > remaining:
+        if needed * COPY_GAIN + JITTER_SECONDS / 2 > remaining:
             return 0.0
         return remaining - needed
 
