@@ -15,6 +15,8 @@ best: random audits cannot guarantee more.
 Some runs then get endless jobs of one user, of which not all miners can search all, and a job of a
 few nonces. Until then, no job may stand still for `STILL_SECONDS`. Finally that user may add up to
 200 jobs, and another user's job must still get `FAIR_PART` of the hash rate.
+
+Some runs end with a new pool without faults, whose jobs have a bound on their time (`timing.py`).
 """
 
 from __future__ import annotations
@@ -38,11 +40,12 @@ from nonsuch.networks.pool.plan import PLAN
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.relay import SHARDS_A_LEASE
 from nonsuch.networks.pool.scenarios.cheats import CHEATS, PoolCheat
+from nonsuch.networks.pool.scenarios.timing import TimedPool
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Core, Wire
 from nonsuch.scenarios.base import STREAMS, BaseStory, Broken, Scenario, random_clock
 from nonsuch.sim.network import TORTURE, Conditions, Wires
-from nonsuch.sim.world import Ranks
+from nonsuch.sim.world import Ranks, World
 from nonsuch.work.presets import liteminer, plain
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target
@@ -72,6 +75,11 @@ SHARED_PART = 0.25
 GREEDY_JOBS = (3, 20, 200)
 """Share of the good runs with endless jobs in which the first user adds jobs, and how many. Such a
 run is slow, so with relays the number is at most the second."""
+
+TIMED_PART = 0.1
+TIMED_MINERS = (4, 12)
+TIMED_RATES = (500.0, 2000.0)
+"""Share of runs that time jobs without faults, and the ranges for their miners and hash rates."""
 
 GREEDY = "greedy"
 
@@ -187,6 +195,8 @@ class PoolScenario(Scenario[PoolStory]):
             if self._is_fast_and_honest and self.rng.random() < SHARED_PART:
                 self._check_fair_share()
         self._check_outcome()
+        if self.rng.random() < TIMED_PART:
+            self._check_job_times()
         given_up = self.count_facts(facts.SearchGivenUp)
         return PoolStory(*self.story_fields(), tuple(self._clusters), given_up)
 
@@ -213,7 +223,7 @@ class PoolScenario(Scenario[PoolStory]):
         world, form = self.world, PuzzleForm.of(liteminer(b"message 0"))
         world.run(max(world.seconds, self.trouble_seconds + STUCK_SECONDS))
         self._is_shared = True
-        has_relays = len({*self._above.values()} - {""}) > 1
+        has_relays = self._relay_count > 0
         for number in range(self.rng.choice(GREEDY_JOBS[:2] if has_relays else GREEDY_JOBS)):
             name = f"client-greedy-{number}"
             self._add_client(_Case(name, Submit(name, form, 0, 2**60), (), GREEDY), stays=False)
@@ -225,6 +235,16 @@ class PoolScenario(Scenario[PoolStory]):
         hashes = {job.id: job.tried - tried for job, tried in before.items()}
         if (part := hashes["modest"] / sum(hashes.values())) < FAIR_PART:
             raise Broken(f"beside {len(hashes) - 1} jobs of one user, another gets only {part:.0%}")
+
+    @property
+    def _relay_count(self) -> int:
+        return len({*self._above.values()} - {"", "pool"})
+
+    def _check_job_times(self) -> None:
+        rng, world = self.rng, World(self.seed, ranks=self.ranks, checks=False)
+        rates = [rng.uniform(*TIMED_RATES) for _ in range(rng.randint(*TIMED_MINERS))]
+        settings = PoolSettings(audit_fraction=0.0)  # A rare audit would need a much wider bound.
+        TimedPool(world, settings, rates, self._relay_count).check_times(self._draw_puzzle()[0])
 
     # Nodes.
 
