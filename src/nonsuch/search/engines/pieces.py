@@ -48,15 +48,15 @@ ROUND_TRIPS_A_PIECE = 4
 """A piece costs this many of the shortest round trips. Usual ones take longer, and on one machine
 the scheduler takes its time from the workers."""
 
+START_SECONDS = 0.007
+"""Shorter round trips count as this long: a worker needs as much to begin a piece of scrypt."""
+
 PROOFS_IN_FLIGHT_MAX = 4
 """If the pieces in flight should have this many proofs, 98 % of searches need no further piece."""
 
 FIRST_NONCES = 2**18
 """Length of a piece while the workers' speed is unknown: 0.4 s of hashlib, 10 ms of a kernel.
 A slower puzzle has fewer, down to one."""
-
-FIRST_COSTLY_NONCES = 2**15
-"""The same for a costly function, which gains less from generated code: 10 to 30 ms."""
 
 GROWTH = 8
 """A piece is at most this many times as long as the longest that came back before it."""
@@ -86,8 +86,7 @@ class WorkerSpeed:
         self.rate = 0.0
         # In a shorter piece, scrypt would not get its generated code, which hashes whole batches.
         self._batch = THREAD_NONCES_MIN if tables_for(puzzle) else 1
-        plain = FIRST_COSTLY_NONCES if is_costly(puzzle) else FIRST_NONCES
-        self._first = max(self._batch, scaled_nonces(puzzle, plain))
+        self._first = max(self._batch, scaled_nonces(puzzle, FIRST_NONCES))
         self._hash_seconds = puzzle.function.seconds
         self._longest = 0
         self._rates = deque[float](maxlen=RATES_MAX)
@@ -101,8 +100,9 @@ class WorkerSpeed:
         self.rate = (self.rate + rate) / 2 if self.rate else rate
         self._rates.append(rate)
         self._longest = max(self._longest, hashes)
+        round_trip_seconds = max(START_SECONDS, flight_seconds - seconds)
         # The least, because most pieces also wait for a slot.
-        self._round_trip_seconds = min(self._round_trip_seconds, flight_seconds - seconds)
+        self._round_trip_seconds = min(self._round_trip_seconds, round_trip_seconds)
 
     @property
     def nonces_max(self) -> int:
