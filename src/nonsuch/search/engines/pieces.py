@@ -58,6 +58,11 @@ FIRST_NONCES = 2**18
 """Length of a piece while the workers' speed is unknown: 0.4 s of hashlib, 10 ms of a kernel.
 A slower puzzle has fewer, down to one."""
 
+FIRST_FACTOR_MAX = 4
+FIRST_PIECES_TO_PROOF = 4
+"""First pieces may be four times as long, if each slot still gets four before a likely proof. That
+saves tasks. With longer ones, a slow worker would be noticed too late."""
+
 GROWTH = 8
 """A piece is at most this many times as long as the longest that came back before it."""
 
@@ -88,7 +93,7 @@ class WorkerSpeed:
         self._batch = THREAD_NONCES_MIN if tables_for(puzzle) else 1
         self._first = max(self._batch, scaled_nonces(puzzle, FIRST_NONCES))
         self._hash_seconds = puzzle.function.seconds
-        self._longest = 0
+        self._longest = 0 if is_costly(puzzle) else self._first * FIRST_FACTOR_MAX // GROWTH
         self._rates = deque[float](maxlen=RATES_MAX)
         self._round_trip_seconds = PIECE_SECONDS
 
@@ -116,7 +121,8 @@ class WorkerSpeed:
         slowest slot. The sum of both is least if they are equal, which gives the square root.
         """
         if not self.rate:
-            return self._first
+            likely = min(to_end, to_proof) if to_proof < math.inf else 0
+            return max(self._first, int(likely / FIRST_PIECES_TO_PROOF))
         scheduler_seconds = slots / PIECES_A_SECOND_MAX
         cost_seconds = max(scheduler_seconds, ROUND_TRIPS_A_PIECE * self._round_trip_seconds)
         slowest = min(self._rates)
