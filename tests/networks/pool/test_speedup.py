@@ -57,7 +57,7 @@ def slow(*values, name):
         slow([100, 100, 200, 1600], {"audit": 0.05}, {}, 0.8, name="slow auditors"),
         slow([1000] * 8, {"delay": 0.025}, {}, 0.7, name="distant"),
         slow([2000] * 8, {}, {"work": 1024, "count": 4}, 0.8, name="count"),
-        slow([1000] * 8, {}, {"work": 256, "function": "scrypt:n=16384,r=8"}, 0.8, name="scrypt"),
+        slow([1000] * 8, {}, {"work": 1024, "function": "scrypt:n=1024,r=8"}, 0.8, name="scrypt"),
     ],
 )
 def test_most_of_the_combined_hash_rate_becomes_speed(rates, pool, job, least):
@@ -98,11 +98,28 @@ def test_a_large_pool_gives_a_short_job_no_more_leases_than_it_can_handle(monkey
     assert len(sizes) * 0.002 == pytest.approx(min(sizes) / 1000, rel=0.1)
 
 
+def last_shards(pool):
+    taken = [told.fact for told in pool.world.facts if isinstance(told.fact, ShardTaken)]
+    return [shard.stop - shard.start for shard in taken[-4:]]
+
+
+def test_a_shard_of_scrypt_fills_the_lanes_of_its_thread():
+    pool = new_pool([1000] * 2, audit=0)
+    pool.efficiency(orders(32, "scrypt:n=16384,r=8"))
+    assert last_shards(pool) == [16] * 4
+
+
+def test_a_shard_for_a_cluster_is_worth_a_task():
+    pool = new_pool([8000], audit=0)
+    pool.world.set_workers("miner-0", [2000] * 4)
+    pool.efficiency(orders())
+    assert last_shards(pool) == pytest.approx([0.15 * 2000] * 4, rel=0.25)
+
+
 def test_a_distant_miner_gets_shards_of_more_than_a_round_trip():
     pool = used_pool([2000] * 4, delay=0.1)
     pool.efficiency(orders())
-    last = [told.fact for told in pool.world.facts if isinstance(told.fact, ShardTaken)][-4:]
-    assert all(0.2 < (shard.stop - shard.start) / 2000 < 0.5 for shard in last)
+    assert all(0.2 < count / 2000 < 0.5 for count in last_shards(pool))
 
 
 def test_a_miner_that_has_compiled_its_code_does_not_count_as_distant():

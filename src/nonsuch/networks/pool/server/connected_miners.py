@@ -214,7 +214,8 @@ class ConnectedMiners:
         name = peer.name = self._names.take(name, peer.person, host, before=hello.known_as)
         if peer.person:
             self.people[peer.person] = name
-        speed, version = Speed(rate_hint), min(hello.puzzle_version, peer.puzzle_version)
+        speed = Speed(rate_hint, threads=hello.threads)
+        version = min(hello.puzzle_version, peer.puzzle_version)
         miner = MinerRecord(number, peer.address, peer.wire, name, evidence, speed, version)
         miner.can_stop, miner.takes_express = peer.can_stop, hello.takes_express
         # The margin is for an express lease, and for one whose `Revoke` was lost.

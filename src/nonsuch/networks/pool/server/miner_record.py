@@ -187,6 +187,7 @@ class Speed(msgspec.Struct, eq=False):
     slot_rate: float = 0.0
     slots: int = 1
     workers: int = 0
+    threads: int = 1
     lease_seconds: float = 0.0
     measured: bool = False
     by_function: dict[str, float] = {}
@@ -212,6 +213,11 @@ class Speed(msgspec.Struct, eq=False):
     def rate(self) -> float:
         """Hashes a second of all its slots together."""
         return self.slot_rate * self.slots
+
+    @property
+    def slot_threads(self) -> int:
+        """How many threads search one shard. Each miner of a relay counts as one."""
+        return 1 if self.slots > 1 else self.workers or self.threads
 
     @property
     def measured_rate(self) -> float:

@@ -26,8 +26,12 @@ TAIL_PART = 0.5
 TAIL_SECONDS = 0.02
 """Length of the smallest shards: a miner needs up to 5 ms to begin one and to check its shares."""
 
-WORKERS_TAIL_SECONDS = 0.05
-"""The same for a relay, a cluster or a browser, which passes its shards on to workers."""
+RELAY_TAIL_SECONDS = 0.05
+CLUSTER_TAIL_SECONDS = 0.15
+"""The same for a relay, and for a miner with several slots: a task of Dask costs some 30 ms."""
+
+BATCH_NONCES = {"scrypt": 16}
+"""Nonces that one thread hashes at once. With fewer, it is up to eight times slower."""
 
 POOL_SECONDS = 0.0002
 """The pool's time for one shard: its lease, its result and its record, on a slow processor."""
@@ -120,7 +124,8 @@ class ShardSize:
     def _part(self, job: Job, speed: Speed, rate: float, left: float) -> float:
         """The part of `left` nonces for a slot of this rate, but at least its smallest shard."""
         seconds = left / max(rate * speed.slots, self.rate_of_all(job, speed))
-        return rate * max(TAIL_PART * seconds, self._tail_seconds(job, speed))
+        batch = BATCH_NONCES.get(job.puzzle.function.family, 0) * speed.slot_threads
+        return max(batch, rate * max(TAIL_PART * seconds, self._tail_seconds(job, speed)))
 
     def _tail_seconds(self, job: Job, speed: Speed) -> float:
         """The shortest shard that the miner, its line and the pool can carry.
@@ -130,7 +135,8 @@ class ShardSize:
         usual = self._roster.rate_of(job.function).usual_rate
         if not (speed.measured or usual):
             return 0.0
-        own = WORKERS_TAIL_SECONDS if speed.workers else TAIL_SECONDS
+        single = RELAY_TAIL_SECONDS if speed.workers else TAIL_SECONDS
+        own = CLUSTER_TAIL_SECONDS if speed.slots > 1 else single
         miner = max(own, speed.slots / SHARDS_A_SECOND_MAX, seconds_min(job) / 2)
         line = max(speed.delay_seconds, ROUND_TRIPS * speed.round_trip_seconds)
         # A short job is over before the pool has given a lease to each of many slots.

@@ -42,6 +42,9 @@ SPACING_MIN = 16
 GAINS_MAX = {"scrypt": 8.0}
 """How many nonces one thread of generated code searches in the time of one check, at most."""
 
+CHECK_SECONDS_MIN = 0.001
+"""The driver needs this long to pass a nonce to a thread and back, however quick its hash is."""
+
 BUSY_PART = 0.5
 """The part of one processor that checks should take at most."""
 
@@ -142,7 +145,8 @@ class SlowHashQueue:
 
         The limit is needed because a miner that searches nothing may seem to have any rate.
         """
-        measured = self._roster.rate_of(job.function).usual_rate * job.hash_seconds
+        check_seconds = max(job.hash_seconds, CHECK_SECONDS_MIN)
+        measured = self._roster.rate_of(job.function).usual_rate * check_seconds
         return max(1.0, min(measured, GAINS_MAX.get(job.puzzle.function.family, 1.0)))
 
     def quota(self, job: Job, count: int) -> Quota:
