@@ -30,7 +30,7 @@
     python3 dev.py bench pool      measure the pool; likewise bitcoin, chain, check, clients,
                                    coordinator, engines, flood, forms, functions, gossip, gpu,
                                    hashes, journal, mutation, peer, play, scale, slow_paths, small,
-                                   start, stratum2, study, tabs, variants and web
+                                   speedup, start, stratum2, study, tabs, variants and web
     python3 dev.py files [FOLDER]  list the source files, and what each is for
     python3 dev.py docs            build the website in docs/_build; warnings are errors
     python3 dev.py reference [--check]
@@ -136,6 +136,7 @@ BENCHMARKS = (
     "scale",
     "slow_paths",
     "small",
+    "speedup",
     "start",
     "stratum2",
     "study",

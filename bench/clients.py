@@ -1,13 +1,17 @@
 """Measure a `LocalPool` beside a `Client` of Dask with as many workers, in turn.
 
-    python3 dev.py bench clients                    about two minutes
+    python3 dev.py bench clients                    about four minutes
     python3 dev.py bench clients start              only the cold start
     python3 dev.py bench clients rate --jobs 2000   only the rate of tiny jobs
+    python3 dev.py bench clients short              only short jobs, beside `solve`
 
 A cold start runs from the start of a new Python to the result of its first job. A first round,
 which is not counted, fills the caches of Python and of the search code. A rate is that of one
 `map` with all its results, on workers that have started. The pool has its journal on, and every
 result is verified afterwards. Dask's task is `len` of a text, so it hashes nothing.
+
+Short jobs run one after the other, each at the pool and then with `solve` on as many threads. A
+first round is not counted. The last row has one miner with all threads.
 
 Processor times are those of all processes together. On a busy machine they vary less.
 """
@@ -25,10 +29,14 @@ from collections.abc import Iterator
 from importlib.util import find_spec
 from typing import NamedTuple
 
+import nonsuch
+
 DASK = "Dask"
 START_RATIO_MAX = 0.5
 RATE_RATIO_MIN = 3.0
 """The goals, as multiples of Dask's figures."""
+
+SHORT_TEXTS = [f"order {number:02}" for number in range(12)]
 
 LINE = "  {:22}{:>10}{:>10}{:>12}{:>14}{:>12}"
 
@@ -169,22 +177,55 @@ def measure_rate(workers: int, rounds: int, jobs: int) -> None:
         print(LINE.format(name, *rates, f"{1 / ratio.wall:.2f}", used, f"{ratio.processor:.2f}"))
 
 
+def short_job_seconds(
+    pool: nonsuch.LocalPool, threads: int, goal: dict[str, int]
+) -> tuple[float, float]:
+    """The time for all texts at the pool, and with `solve`."""
+    pooled = alone = 0.0
+    for text in SHORT_TEXTS:
+        began = time.perf_counter()
+        proof = pool.submit(text, **goal).result()
+        between = time.perf_counter()
+        assert proof == nonsuch.solve(text, threads=threads, **goal)
+        pooled, alone = pooled + between - began, alone + time.perf_counter() - between
+    return pooled, alone
+
+
+def measure_short(workers: int, rounds: int) -> None:
+    print(f"{len(SHORT_TEXTS)} short jobs, in the round with the median ratio")
+    print(LINE.format("", "pool", "solve", "ratio", "all ratios", ""))
+    for miners, option, value in (
+        (workers, "zeros", 6),
+        (workers, "upto", 999_999),
+        (1, "zeros", 6),
+    ):
+        with nonsuch.LocalPool(miners=miners, threads=workers // miners) as pool:
+            times = [short_job_seconds(pool, workers, {option: value}) for _ in range(rounds + 1)]
+        ordered = sorted((pooled / alone, pooled, alone) for pooled, alone in times[1:])
+        ratio, pooled, alone = statistics.median_low(ordered)
+        spread = f"{ordered[0][0]:.2f} to {ordered[-1][0]:.2f}"
+        name = f"miners={miners}, {option}={value}"
+        print(LINE.format(name, f"{pooled:.2f} s", f"{alone:.2f} s", f"{ratio:.2f}", spread, ""))
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description="Measure a LocalPool beside a Client of Dask.")
-    parser.add_argument("part", nargs="?", choices=("start", "rate"), help="only this part")
+    parser.add_argument("part", nargs="?", choices=("start", "rate", "short"), help="only this one")
     parser.add_argument("--workers", type=int, default=2, help="miners, and workers of Dask")
     parser.add_argument("--jobs", type=int, default=10_000, help="jobs for the rate")
-    parser.add_argument("--rounds", type=int, help="rounds; 9 for the start, and 3 for the rate")
+    parser.add_argument("--rounds", type=int, help="rounds; 9 for the start, and otherwise 3")
     options = parser.parse_args()
     for name, least in (("workers", 1), ("jobs", 100), ("rounds", 1)):
         if (value := getattr(options, name)) is not None and value < least:
             parser.error(f"--{name} must be at least {least}, not {value}")
     if find_spec("distributed") is None:
         parser.error("Dask is not installed: run `python3 dev.py setup`")
-    if options.part != "rate":
+    if options.part in (None, "start"):
         measure_start(options.workers, options.rounds or 9)
-    if options.part != "start":
+    if options.part in (None, "rate"):
         measure_rate(options.workers, options.rounds or 3, options.jobs)
+    if options.part in (None, "short"):
+        measure_short(options.workers, options.rounds or 3)
 
 
 if __name__ == "__main__":

@@ -36,6 +36,9 @@ WORKERS = 2
 SHARD_SECONDS = "2"
 KILLS = 5
 TEXTS = [f"order {number:02}" for number in range(12)]
+SETTLE_SECONDS = 0.1
+"""Time for workers to stop, or they would slow the next search on threads."""
+
 HOST = "127.0.0.1"
 LINE = "  {:58}{:>16}   {}"
 
@@ -160,18 +163,24 @@ def proofs(_seconds: float, rounds: int) -> None:
 
 
 def _compare_proofs(what: str, engine: PieceEngine | Client, rounds: int) -> None:
-    pairs = [(_proofs_seconds(None), _proofs_seconds(engine)) for _ in range(1 + rounds)]
+    pairs = [_proofs_seconds(engine) for _ in range(1 + rounds)]
     del pairs[0]  # The first round has loaded the code.
     seconds = statistics.median(own for _, own in pairs)
     ratio = statistics.median(own / threads for threads, own in pairs)
     report(f"{what}: twelve proofs", f"{seconds:.2f} s", f"{ratio:.2f} times threads  ≤ 1.3")
 
 
-def _proofs_seconds(engine: PieceEngine | Client | None) -> float:
-    began = time.perf_counter()
+def _proofs_seconds(engine: PieceEngine | Client) -> tuple[float, float]:
+    """On threads, and on the engine. They alternate for each text: the machine's speed changes."""
+    threads = own = 0.0
     for text in TEXTS:
-        solve(text, zeros=6, engine=engine, threads=WORKERS if engine is None else None)
-    return time.perf_counter() - began
+        began = time.perf_counter()
+        proof = solve(text, zeros=6, threads=WORKERS)
+        between = time.perf_counter()
+        assert solve(text, zeros=6, engine=engine) == proof
+        threads, own = threads + between - began, own + time.perf_counter() - between
+        time.sleep(SETTLE_SECONDS)
+    return threads, own
 
 
 class Held:

@@ -78,7 +78,8 @@ def write(name: str, lines: Iterable[str], options: str) -> None:
     """Put the lines of a benchmark into the page, with its command and this machine."""
     import machine  # The rest of this file needs no package.
 
-    origin = f"Measured by `bench {name} {options} --write` on {machine.described()}."
+    command = f"bench {name} {options}".rstrip()
+    origin = f"Measured by `{command} --write` on {machine.described()}."
     _replace(MEASUREMENTS, name, [*lines, "", origin])
     write_readme()
 

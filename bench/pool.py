@@ -300,11 +300,11 @@ async def _reach(client: Peer, peers: list[Peer], number: int) -> float:
 
 async def results() -> None:
     """Results that the pool handles per second of its processor time, with a journal."""
-    await _results(1)
-    await _results(SLOTS)
+    await results_a_second(1)
+    await results_a_second(SLOTS)
 
 
-async def _results(slots: int) -> None:
+async def results_a_second(slots: int) -> float:
     """The same from miners with `slots` slots each, whose results come in bursts."""
     searching = Searching()
     options = ("--shard-nonces", str(SHARD_NONCES))
@@ -330,6 +330,7 @@ async def _results(slots: int) -> None:
         )
         size = running.journal.with_name("pool.journal").stat().st_size
         report("… journal after it", f"{size / 2**20:.1f} MiB", f"{searching.results:,} shards")
+    return alone
 
 
 async def _rate_of_results(running: PoolProcess, searching: Searching) -> float:
