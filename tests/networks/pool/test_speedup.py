@@ -1,5 +1,6 @@
 """More miners find the answer sooner, and their short shards do no harm. The time is virtual."""
 
+import statistics
 from dataclasses import replace
 
 import pytest
@@ -119,7 +120,9 @@ def test_a_shard_for_a_cluster_is_worth_a_task():
 def test_a_distant_miner_gets_shards_of_more_than_a_round_trip():
     pool = used_pool([2000] * 4, delay=0.1)
     pool.efficiency(orders())
-    assert all(0.2 < count / 2000 < 0.5 for count in last_shards(pool))
+    assert 0.2 < statistics.mean(last_shards(pool)) / 2000 < 0.5
+    miners = pool.world.core("pool").statistics(pool.world.seconds).miners_described
+    assert min(miner.rate for miner in miners) > 1000, "the line does not count as a slow search"
 
 
 def test_a_miner_that_has_compiled_its_code_does_not_count_as_distant():

@@ -184,7 +184,8 @@ class Scheduler:
                 if miner is not lease.miner and self._is_faster_auditor(miner, audit, remaining):
                     audit.losses += 1  # This limits how often the audit changes hands.
                     began_at = pool.now if lease.began_at is None else lease.began_at
-                    is_late = pool.now - began_at > lease.expected_seconds
+                    expected = lease.expected_seconds + lease.miner.speed.round_trip_seconds
+                    is_late = pool.now - began_at > expected
                     if is_late and lease.returned_at is None:  # Or the miner would win it back.
                         pool.roster.slow_down(lease, pool.now)
                     pool.revoke(number)
@@ -195,7 +196,8 @@ class Scheduler:
         if miner.draining or not self._pool.desk.can_audit(miner, audit):
             return False
         rate = miner.speed.rate_for(audit.job) if miner.speed.measured else 0.0
-        return audit.count * COPY_GAIN < rate * (seconds_left - TAIL_SECONDS)
+        start_seconds = TAIL_SECONDS + COPY_GAIN * miner.speed.round_trip_seconds
+        return audit.count * COPY_GAIN < rate * (seconds_left - start_seconds)
 
     def _start_own_audit(self, audit: Audit) -> None:
         """Do an audit in the pool if no miner can, or none has in time; one at a time."""
