@@ -40,7 +40,7 @@ RATE_SECONDS_MIN = 1.9
 RATE_MIN = 0.01
 """A lower rate, in hashes a second, counts as 0."""
 
-PROOF_PART = 0.15
+PROOF_PART = 0.14
 """The part of a proof's expected work that the miners divide at once. They search nonces behind the
 proof in vain, for about the time of a shard."""
 

@@ -23,6 +23,10 @@ PREFETCH_SHARDS = 3.0
 """While this many shards for each miner are free, a miner gets its next lease in advance. So it is
 not idle while a result travels."""
 
+SMALL_POOL_GAIN = 2
+"""With `n` slots, shards for a proof are `1 + SMALL_POOL_GAIN / (n - 1)` times as long. With less,
+two real miners lose more by checking shares than they gain (`bench clients short`)."""
+
 RIVALS_SECONDS = 0.2
 """Beside other jobs, the miners divide at least this much work at once: each further shard of a
 job may have to wait for a turn."""
@@ -155,7 +159,7 @@ class JobQueue:
         nonces: float = self.nonces_left(job)
         jobs, others = len(self.queue), self._roster.slots - 1
         if job.target is not None and jobs <= PREFETCH_SHARDS * others:
-            part = PROOF_PART * jobs * (1 + 1 / others)
+            part = PROOF_PART * jobs * (1 + SMALL_POOL_GAIN / others)
             nonces = min(nonces, part * min(nonces, job.proof_work))
         if not self._jobs_take_turns:
             return nonces
