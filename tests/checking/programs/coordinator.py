@@ -33,7 +33,7 @@ def name(header):
 def is_valid(answer):
     digest = sha(answer) if habit == "hashes-once" else sha(sha(answer))
     digest = digest[::-1] if habit == "reads-reversed" else digest
-    target = {"own-target": answer[72:104], "too-strict": b"\0\x7f"}.get(habit, TARGET)
+    target = {"own-target": answer[72:104], "too-strict": b"\0\x80"}.get(habit, TARGET)
     has_work = digest[0] < 16 if habit == "few-zeros" else digest <= target
     if habit == "current-only":
         return has_work and answer[4:68] == tip + root
