@@ -59,7 +59,7 @@ def programs(root):
     """The processes that run in a submission. Without any, none has a port either."""
     found = []
     for each in psutil.process_iter():
-        with suppress(psutil.Error):
+        with suppress(psutil.Error, OSError):  # Another process may be in a path that is too long.
             if Path(each.cwd()).is_relative_to(root.resolve() / "copies"):
                 found.append(each)
     return found
