@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextvars
 import signal
 import threading
 from collections import deque
@@ -17,6 +18,7 @@ from concurrent.futures import Future
 from functools import partial
 from typing import ParamSpec, TypeVar
 
+from nonsuch.subprocesses.executor import settle
 from nonsuch.subprocesses.refused_threads import refusals_explained
 from nonsuch.system.event_loop import new_loop, run_in_loop
 from nonsuch.system.interruptible_waits import Latch, result_of
@@ -82,6 +84,18 @@ def _cancel_task_of(work: Coroutine[object, object, object]) -> None:
     for task in asyncio.all_tasks():
         if task.get_coro() is work:
             task.cancel()
+
+
+def call_in_thread(work: Callable[[], T]) -> asyncio.Future[T]:
+    """Like `asyncio.to_thread`, but in a new daemon thread. Raises `ThreadsRefused`.
+
+    The loop's executor belongs to the program, has few threads, and ends with the main thread.
+    """
+    future: Future[T] = Future()
+    call = partial(contextvars.copy_context().run, settle, future, work)
+    with refusals_explained():
+        threading.Thread(target=call, name="nonsuch-call", daemon=True).start()
+    return asyncio.wrap_future(future)
 
 
 def run_beside(
