@@ -110,8 +110,7 @@ class Pool(JobLifecycle):
     def run_round(self) -> None:
         """Twice a second: copy late shards, find short jobs, and report progress."""
         self._scheduler.stragglers.start_round()
-        self.dispatcher.find_short_jobs()
-        self.report_progress()
+        self.visit_jobs()
 
     # Connections.
 

@@ -117,6 +117,8 @@ class Job:
         """Nonces that the pool has hashed itself, outside the book."""
         self.under_way = 0
         """Nonces of open leases that miners say they have tried."""
+        self.proofs_counted: int | None = None
+        self.outline_at: float | None = None
         self._rate = self._rate_seconds = 0.0
         self._is_running = False
         self._measured = (now, self.book.done.total)
@@ -238,7 +240,7 @@ class Job:
         """The job has a new `best`."""
 
     def report_progress(self) -> None:
-        """A round has passed."""
+        """A round visits the job: each one if it has leases, or if the pool has few jobs."""
 
     def report_end(self) -> None:
         """The job is complete, or has `ended` early."""

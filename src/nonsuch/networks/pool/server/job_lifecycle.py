@@ -35,6 +35,7 @@ from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.records import JobOpened, Record, ShardVoided
 from nonsuch.networks.pool.server.audit_queue import Audit, AuditQueue
 from nonsuch.networks.pool.server.connected_miners import ConnectedMiners, PoolSession
+from nonsuch.networks.pool.server.fair_share import order_of
 from nonsuch.networks.pool.server.job import Job, Shard
 from nonsuch.networks.pool.server.job_queue import JobQueue
 from nonsuch.networks.pool.server.lease_reports import LeaseReports
@@ -52,6 +53,9 @@ REASON_CHARACTERS_MAX = 500
 WAKE_SECONDS = 0.5
 """How often watchers get progress reports, and idle miners are compared with slow ones."""
 
+WAITING_A_ROUND = 250
+"""Jobs that a round visits in turn, beside the active ones. They take some milliseconds."""
+
 OVERDUE_FACTOR = 10.0
 """A lease is lost if it takes this many times as long as it should, in spite of heartbeats."""
 
@@ -61,7 +65,7 @@ class JobLifecycle(Server[PoolSession]):
 
     `roster` has the miners, `desk` the open audits, and `checks` the results not yet hashed.
     `dispatcher` is the queue of jobs. `changes` are the jobs that the present event has changed,
-    each with its new record, if any.
+    each with its new record, if any. The `active` jobs have had a lease since the last round.
     """
 
     def __init__(self, settings: PoolSettings, rng: random.Random) -> None:
@@ -79,6 +83,8 @@ class JobLifecycle(Server[PoolSession]):
         self.shard_size = ShardSize(settings, self.roster, self.checks.spacing)
         self.dispatcher = self._create_job_queue()
         self.jobs: dict[str, Job] = {}
+        self.active: dict[str, Job] = {}
+        self._unvisited: list[str] = []
         self.leases: dict[int, LeaseRecord] = {}
         self.reports = LeaseReports(
             self, self.roster, self.dispatcher, self.leases, is_watched=settings.watched
@@ -194,6 +200,7 @@ class JobLifecycle(Server[PoolSession]):
             number, job, shard, miner, quota, now, start, shard.stop, seconds, audit is not None
         )
         lease.is_express = is_express
+        self.active[job.id] = job
         miner.hold(lease)
         self.dispatcher.charge(lease)
         miner.spoken_at = now
@@ -343,7 +350,7 @@ class JobLifecycle(Server[PoolSession]):
             self.checks.remove(lease.number)
         lease.miner.release(lease)
         self.dispatcher.settle_charge(lease, self.now)
-        if lease.is_express and lease.job.queued:
+        if lease.is_express:
             self.dispatcher.note_if_short(lease.job)
         return self.desk.leased.pop(lease.number) if lease.is_audit else None
 
@@ -374,12 +381,26 @@ class JobLifecycle(Server[PoolSession]):
             if not job.queued and job.complete and self.jobs.get(job.id) is job:
                 self._close_complete_job(job)
 
-    def report_progress(self) -> None:
-        """Measure the rate of each job, and report it to its owner."""
-        for job in self.jobs.values():
+    def visit_jobs(self) -> None:
+        """Measure and report the jobs of this round, and find the short ones among them."""
+        jobs = self._jobs_of_round()
+        self.active = {job.id: job for job in jobs if job.book.open}
+        self.dispatcher.find_short_jobs(jobs)
+        for job in jobs:
             job.measure(self.now, len(self.jobs), has_miners=self.roster.able_for(job) > 0)
             job.report_progress()
-        self.reports.outline(self.jobs)
+            self.reports.count_proofs(job)
+            self.reports.outline(job)
+
+    def _jobs_of_round(self) -> list[Job]:
+        """The active jobs and the next of all others, oldest first."""
+        if len(self.jobs) > WAITING_A_ROUND:
+            self.wake()  # The jobs that this round leaves out may have watchers.
+        if len(self.jobs) <= WAITING_A_ROUND or not self._unvisited:
+            self._unvisited = list(reversed(self.jobs))
+        names = {*self.active, *self._unvisited[-WAITING_A_ROUND:]}
+        del self._unvisited[-WAITING_A_ROUND:]
+        return sorted(filter(None, map(self.jobs.get, names)), key=order_of)
 
     def _close_complete_job(self, job: Job) -> None:
         if job.best is None and job.target is None and job.share_limit is None and not job.ended:
@@ -390,6 +411,7 @@ class JobLifecycle(Server[PoolSession]):
             return
         job.report_end()
         del self.jobs[job.id]
+        self.active.pop(job.id, None)
         for miner in self.roster.forget_job(job):
             self.send(miner.peer, messages.Retire(job.id))
 
@@ -401,8 +423,9 @@ class JobLifecycle(Server[PoolSession]):
             desk.finish(self.stop_own_audit(desk.own))
         for number in job.book.truncate(job.book.start):
             self.revoke(number)
-        for number in [number for number, lease in self.leases.items() if lease.job is job]:
-            if audit := self.revoke(number):
+        for number, audit in list(desk.leased.items()):
+            if audit.job is job:
+                self.revoke(number)
                 desk.finish(audit)
         self.dispatcher.update(job)
         self.changes.append((job, None))
@@ -430,7 +453,7 @@ class JobLifecycle(Server[PoolSession]):
         self.run_round()
 
     def run_round(self) -> None:
-        """Look at all jobs; `Pool` says how."""
+        """Look at the jobs; `Pool` says how."""
 
     # Connections.
 

@@ -123,15 +123,16 @@ class JobQueue:
 
     # Short jobs.
 
-    def find_short_jobs(self) -> None:
-        """Look at all jobs again: O(n)."""
+    def find_short_jobs(self, jobs: list[Job]) -> None:
+        """Look at these jobs again, and at as many from the top of the heap."""
+        earlier = [job for _, _, job in self.short[: len(jobs)]]
         self.short.clear()
-        for job in self.queue:
+        for job in dict.fromkeys(jobs + earlier):
             self.note_if_short(job)
 
     def note_if_short(self, job: Job) -> None:
-        """Offer the job for express leases, if it is short."""
-        if (seconds := self._seconds_to_finish(job)) <= self._settings.shard_seconds:
+        """Offer the job for express leases, if it is queued and short."""
+        if job.queued and (seconds := self._seconds_to_finish(job)) <= self._settings.shard_seconds:
             heapq.heappush(self.short, (seconds, job.order, job))
 
     def _seconds_to_finish(self, job: Job) -> float:

@@ -140,11 +140,6 @@ class LeaseReports:
         self._leases = leases
         self._is_watched = is_watched
         self._budget = Budget(LEASES_A_SECOND_MAX, LEASES_AT_ONCE_MAX)
-        # Jobs with leases that are not reported.
-        self._outlined: dict[str, None] = {}
-        self._outline_at = 0.0
-        # The proofs of each open job with a target, as last reported.
-        self._proofs: dict[str, int] = {}
 
     def emit(self, fact: Fact) -> None:
         """Emit a fact that only a dashboard needs."""
@@ -158,7 +153,7 @@ class LeaseReports:
         if lease.is_audit or not self._is_watched:
             return
         if not self._budget.spend(self._pool.now):
-            self._outlined[lease.job.id] = None
+            lease.job.outline_at = lease.job.outline_at or 0.0
             return
         lease.is_reported = True
         miner, job = lease.miner.name, lease.job.id
@@ -263,30 +258,22 @@ class LeaseReports:
         self._pool.emit(facts.JobContinued(job.id, first, last, *description, *options))
         if job.best_shown is not None:
             self._pool.emit(best_so_far(job))
-        self._emit_proof_count(job)
+        self.count_proofs(job)
 
-    def _emit_proof_count(self, job: Job) -> None:
-        if job.target is not None and self._proofs.get(job.id) != len(job.proofs):
-            self._proofs[job.id] = len(job.proofs)
+    def count_proofs(self, job: Job) -> None:
+        """Report how many proofs a job with a target has, if that is news."""
+        if job.target is not None and job.proofs_counted != len(job.proofs):
+            job.proofs_counted = len(job.proofs)
             self._pool.emit(facts.ProofsCounted(job.id, len(job.proofs), job.expected))
 
-    def outline(self, jobs: Mapping[str, Job]) -> None:
-        """Report new proofs and, if it is time, the jobs whose leases are not all reported."""
-        self._proofs = {name: count for name, count in self._proofs.items() if name in jobs}
-        for open_job in jobs.values():
-            self._emit_proof_count(open_job)
-        if self._pool.now < self._outline_at:
+    def outline(self, job: Job) -> None:
+        """If it is time, report a job whose leases are not all reported."""
+        if job.outline_at is None or self._pool.now < job.outline_at:
             return
-        self._outline_at = self._pool.now + OUTLINE_SECONDS
-        for name in list(self._outlined):
-            job = jobs.get(name)
-            if job is None:
-                del self._outlined[name]
-                continue
-            book, status = job.book, self.status(job)
-            done = _join_ranges(book.done, max(1, job.total // PARTS_MAX))
-            fact = facts.JobOutlined(name, book.frontier, tuple(done), status.done, status.rate)
-            self.emit(fact)
+        job.outline_at = self._pool.now + OUTLINE_SECONDS
+        book, status = job.book, self.status(job)
+        done = _join_ranges(book.done, max(1, job.total // PARTS_MAX))
+        self.emit(facts.JobOutlined(job.id, book.frontier, tuple(done), status.done, status.rate))
 
 
 def _join_ranges(ranges: Iterable[range], gap_min: int) -> list[tuple[int, int]]:

@@ -94,7 +94,7 @@ class Scheduler:
                 self._pool.lease_express(job, miner)
             misses += job.queued and roster.able_for(job) > 0
             if misses >= MISSES_MAX:
-                short.clear()  # The next round finds them again.
+                short.clear()  # Later rounds find them again.
 
     # One miner.
 

@@ -68,7 +68,7 @@ class Stragglers:
                     break
                 left -= 1
             roster.update_idle(miner)
-        for job in self._pool.jobs.values():
+        for job in self._pool.active.values():
             if job.book.open and roster.express:
                 self._copy_late_express_lease(self._pool.leases[next(iter(job.book.open))])
 
@@ -104,7 +104,7 @@ class Stragglers:
 
     def copy_slow_lease(self, miner: MinerRecord) -> bool:
         """Give this idle miner the shard where a copy gains the most time, if there is one."""
-        jobs = self._pool.jobs.values()
+        jobs = self._pool.active.values()
         ending = (job for job in jobs if not job.queued and job.book.open and miner.can_search(job))
         leases = self._oldest_leases(islice(ending, COPY_JOBS_MAX))
         best = max(leases, key=lambda lease: self._seconds_a_copy_saves(lease, miner), default=None)
@@ -134,10 +134,10 @@ class Stragglers:
     # Late leases.
 
     def _find_late_leases(self) -> Iterator[LeaseRecord]:
-        """Late leases of jobs that have nothing else left, one for each shard. O(n) of all jobs."""
+        """Late leases of jobs that have nothing else left, one for each shard."""
         settings, leases = self._pool.settings, self._pool.leases
         late_at = self._pool.now - LATE_FACTOR * settings.shard_seconds - settings.lease_seconds
-        waiting = (job for job in self._pool.jobs.values() if job.book.open and not job.queued)
+        waiting = (job for job in self._pool.active.values() if job.book.open and not job.queued)
         for job in waiting:
             oldest = leases[next(iter(job.book.open))]
             if min(oldest.leased_at, job.progressed_at) < late_at:
