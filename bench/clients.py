@@ -4,6 +4,7 @@
     python3 dev.py bench clients start              only the cold start
     python3 dev.py bench clients rate --jobs 2000   only the rate of tiny jobs
     python3 dev.py bench clients short              only short jobs, beside `solve`
+    python3 dev.py bench clients batch              only a batch, beside `multiprocessing`
 
 A cold start runs from the start of a new Python to the result of its first job. A first round,
 which is not counted, fills the caches of Python and of the search code. A rate is that of one
@@ -12,6 +13,9 @@ result is verified afterwards. Dask's task is `len` of a text, so it hashes noth
 
 Short jobs run one after the other, each at the pool and then with `solve` on as many threads. A
 first round is not counted. The last row has one miner with all threads.
+
+A batch is one `map` of puzzles that take milliseconds each, beside a loop over `solve` and beside
+`multiprocessing`. All three have first solved some other puzzles, so their code is loaded.
 
 Processor times are those of all processes together. On a busy machine they vary less.
 """
@@ -35,6 +39,11 @@ DASK = "Dask"
 START_RATIO_MAX = 0.5
 RATE_RATIO_MIN = 3.0
 """The goals, as multiples of Dask's figures."""
+
+PROCESSES = "multiprocessing"
+BATCH_JOBS = 1_000
+BATCH_RATIO_MAX = 1.6
+"""The goal, as a multiple of the time of `multiprocessing`."""
 
 SHORT_TEXTS = [f"order {number:02}" for number in range(12)]
 
@@ -83,6 +92,16 @@ with Client(n_workers={workers}, threads_per_worker=1) as client:
     lengths = client.gather(client.map(len, texts))
     step()
 assert lengths == list(map(len, texts))
+"""
+
+BATCH = """
+import contextlib, functools, multiprocessing, nonsuch
+solve = functools.partial(nonsuch.solve, zero_bits=16, threads=1)
+with {pool} as pool:
+    for texts in ([f"first {{n}}" for n in range(200)], [f"block {{n}}" for n in range({jobs})]):
+        proofs = {proofs}
+        step()
+assert proofs == list(map(solve, texts))
 """
 
 
@@ -151,10 +170,33 @@ def measure_start(workers: int, rounds: int) -> None:
     in_turn(programs, 1)
     times = in_turn(programs, rounds)
     print(f"A first answer from a cold start; the goal is {START_RATIO_MAX} of Dask's time")
-    print(LINE.format("", "best", "median", "times Dask", "processor", "times Dask"))
+    print_times(times, DASK)
+
+
+def measure_batch(workers: int, rounds: int) -> None:
+    ways = {
+        "LocalPool": (
+            f"nonsuch.LocalPool(miners={workers}, threads=1)",
+            "[job.result() for job in pool.map(texts, zero_bits=16)]",
+        ),
+        "a loop over solve": ("contextlib.nullcontext()", "list(map(solve, texts))"),
+        PROCESSES: (f"multiprocessing.Pool({workers})", "pool.map(solve, texts)"),
+    }
+    programs = {
+        name: BATCH.format(pool=pool, proofs=proofs, jobs=BATCH_JOBS)
+        for name, (pool, proofs) in ways.items()
+    }
+    times = in_turn(programs, rounds)
+    goal = f"{BATCH_RATIO_MAX} times the time of {PROCESSES}"
+    print(f"{BATCH_JOBS:,} puzzles of 16 zero bits; the goal is {goal}")
+    print_times(times, PROCESSES)
+
+
+def print_times(times: dict[str, list[Times]], rival: str) -> None:
+    print(LINE.format("", "best", "median", "ratio", "processor", "ratio"))
     for name, measured in times.items():
         walls, processors = zip(*measured, strict=True)
-        ratio = ratios(measured, times[DASK])
+        ratio = ratios(measured, times[rival])
         seconds = (f"{wall:.3f} s" for wall in (min(walls), statistics.median(walls)))
         used = f"{statistics.median(processors):.2f} s"
         print(LINE.format(name, *seconds, f"{ratio.wall:.2f}", used, f"{ratio.processor:.2f}"))
@@ -210,7 +252,8 @@ def measure_short(workers: int, rounds: int) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description="Measure a LocalPool beside a Client of Dask.")
-    parser.add_argument("part", nargs="?", choices=("start", "rate", "short"), help="only this one")
+    parts = ("start", "rate", "short", "batch")
+    parser.add_argument("part", nargs="?", choices=parts, help="only this one")
     parser.add_argument("--workers", type=int, default=2, help="miners, and workers of Dask")
     parser.add_argument("--jobs", type=int, default=10_000, help="jobs for the rate")
     parser.add_argument("--rounds", type=int, help="rounds; 9 for the start, and otherwise 3")
@@ -226,6 +269,8 @@ def main() -> None:
         measure_rate(options.workers, options.rounds or 3, options.jobs)
     if options.part in (None, "short"):
         measure_short(options.workers, options.rounds or 3)
+    if options.part in (None, "batch"):
+        measure_batch(options.workers, options.rounds or 3)
 
 
 if __name__ == "__main__":
