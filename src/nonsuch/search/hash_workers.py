@@ -13,7 +13,6 @@ from __future__ import annotations
 import atexit
 import logging
 import subprocess
-import sys
 import threading
 from collections import deque
 from functools import partial
@@ -25,6 +24,7 @@ from nonsuch.errors import LocalError
 from nonsuch.search.halt import Halt
 from nonsuch.search.scanners import HASHLIB_STEP_NONCES, HashlibScanner, Hits, hits_of
 from nonsuch.search.semaphore import FairSemaphore
+from nonsuch.subprocesses.interpreters import has_python
 from nonsuch.subprocesses.refused_threads import start_if_allowed
 from nonsuch.subprocesses.worker import Worker, WorkerLost
 from nonsuch.system.clock import monotonic
@@ -58,9 +58,7 @@ def hashers_serve(puzzle: Puzzle) -> bool:
     """Whether hashers should search this puzzle. They run no code of the program's own."""
     if not isinstance(puzzle.hash, str) or puzzle.function.seconds > HASH_SECONDS_MAX:
         return False
-    # In a program that PyInstaller has frozen, `sys.executable` is that program, and not Python.
-    has_python = bool(sys.executable) and not getattr(sys, "frozen", False)
-    return has_python and type(puzzle) is Puzzle and type(puzzle.nonce) in NonceEncoding.__args__
+    return has_python() and type(puzzle) is Puzzle and type(puzzle.nonce) in NonceEncoding.__args__
 
 
 class _Hasher(Worker):

@@ -36,8 +36,25 @@ def command_of(module: str) -> tuple[str, ...]:
     return sys.executable, "-P", __file__, module
 
 
+def has_python() -> bool:
+    """False in a program that PyInstaller has frozen: `sys.executable` is that program itself."""
+    return bool(sys.executable) and not getattr(sys, "frozen", False)
+
+
+def check_python() -> None:
+    """Raise `LocalError` if this program cannot start a Python."""
+    from nonsuch.errors import LocalError
+
+    if not has_python():
+        raise LocalError(
+            "this program is frozen (as by PyInstaller) or embedded, and has no Python for new"
+            " processes: run it with Python, search with threads, or use a pool that runs already"
+        )
+
+
 def environment() -> dict[str, str]:
-    """The variables of a process that runs `command_of` a module."""
+    """The variables of a process that runs `command_of` a module. Raises as `check_python`."""
+    check_python()
     paths = [os.path.abspath(path) for path in sys.path]  # noqa: PTH100  # `""` is a folder too.
     return {**os.environ, PATH_VARIABLE: os.pathsep.join(paths)}
 

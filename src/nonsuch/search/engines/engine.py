@@ -26,7 +26,7 @@ from nonsuch.errors import LocalError
 from nonsuch.search.halt import Halt
 from nonsuch.search.hash_cost import is_costly
 from nonsuch.search.searcher import run_search
-from nonsuch.subprocesses.interpreters import safe_path
+from nonsuch.subprocesses.interpreters import check_python, safe_path
 from nonsuch.subprocesses.refused_threads import refusals_explained
 from nonsuch.system.worker_start import spawned_as_workers, start_tracker
 from nonsuch.work.goals import Goal
@@ -132,6 +132,7 @@ def spawning() -> Iterator[None]:
 
 def prepare_spawning() -> None:
     """Start the helper of that package now. Later it would unblock signals, or get a wrong path."""
+    check_python()
     with safe_path():
         start_tracker()
 

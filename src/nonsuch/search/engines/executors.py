@@ -35,6 +35,7 @@ from nonsuch.errors import LocalError
 from nonsuch.search.engines import engine
 from nonsuch.search.engines.engine import SLOTS_MAX, Answer, Piece, PieceEngine, reason_of
 from nonsuch.search.engines.resilient_executor import ResilientExecutor, process_killer
+from nonsuch.subprocesses.interpreters import has_python
 from nonsuch.subprocesses.refused_threads import start_if_allowed
 
 CLOSE_SECONDS = 5.0
@@ -244,7 +245,7 @@ def _import_factory(where: str, module: str, name: str) -> Callable[[], object]:
 
 
 def _call_factory(where: str, make: Callable[[], object]) -> PieceEngine | Executor:
-    if "multiprocessing" in sys.modules:
+    if "multiprocessing" in sys.modules and has_python():
         engine.prepare_spawning()
     try:
         created = make()
