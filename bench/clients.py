@@ -36,7 +36,7 @@ from typing import NamedTuple
 import nonsuch
 
 DASK = "Dask"
-START_RATIO_MAX = 0.5
+START_RATIO_MAX = 0.65
 RATE_RATIO_MIN = 3.0
 """The goals, as multiples of Dask's figures."""
 

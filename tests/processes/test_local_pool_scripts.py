@@ -13,7 +13,6 @@ import pytest
 import nonsuch
 from nonsuch.live.data_folders import remove_abandoned
 from nonsuch.networks.pool.fleets.local_processes import LocalProcesses
-from nonsuch.system import fork_server
 from tests import controls
 from tests.processes.conftest import exact
 from tests.processes.local_pools import script, wait_until_gone
@@ -134,14 +133,14 @@ def test_its_nodes_start_without_what_a_short_job_does_not_need(monkeypatch):
         imported[name].add(line.rpartition("|")[2].strip())
         hear(fleet, name, line)
 
-    monkeypatch.setattr(fork_server, "IS_USED", False)  # A server's imports are not shown.
     monkeypatch.setenv("PYTHONPROFILEIMPORTTIME", "1")
     monkeypatch.setattr(LocalProcesses, "_on_output_line", note)
     with nonsuch.LocalPool(1) as pool:
         assert pool.submit("hello", upto=999).result(60) == nonsuch.solve("hello", 999)
-    watched = {"llvmlite", "typer", "sqlite3", "nonsuch.search.searcher"}
-    assert imported["pool"] & watched == {"sqlite3"}
-    assert imported["miner-1"] & watched == {"nonsuch.search.searcher"}
+    searcher, contest = "nonsuch.search.searcher", "nonsuch.networks.contest.player"
+    watched = {"rich", "starlette", searcher, contest}
+    assert imported["pool"] & {*watched, "llvmlite", "sqlite3"} == {"sqlite3"}
+    assert imported["miner-1"] & watched == {searcher}
 
 
 # The end of a script.
@@ -174,11 +173,9 @@ def test_nothing_stays_after_a_script_that_ends_by_itself(tmp_path, ending, stat
         assert (controls.living(numbers), running.folders()) == (set(), [])
 
 
-@pytest.mark.parametrize("when", ["while it starts", "while it waits"])
-def test_nothing_stays_after_ctrl_c(tmp_path, when):
-    stuck = "import os, threading\nos.mkdir('opening')\nthreading.Event().wait()\n"
-    (tmp_path / "stuck.py").write_text(stuck)
-    starts = """
+STUCK_ENGINE = "import os, threading\nos.mkdir('opening')\nthreading.Event().wait()\n"
+
+STARTING = """
     import threading
     def watch():
         while not os.path.exists("opening"):
@@ -186,9 +183,24 @@ def test_nothing_stays_after_ctrl_c(tmp_path, when):
         say(os.getpid())
     threading.Thread(target=watch).start()
     nonsuch.LocalPool(engine="stuck:engine")
-    """
+"""
+
+
+@pytest.mark.posix
+def test_a_miner_whose_engine_is_opening_ends_with_a_killed_script(tmp_path):
+    (tmp_path / "stuck.py").write_text(STUCK_ENGINE)
+    with script(STARTING, tmp_path) as running:
+        running.line()
+        numbers = running.descendants()
+        running.process.kill()
+        wait_until_gone(numbers)
+
+
+@pytest.mark.parametrize("when", ["while it starts", "while it waits"])
+def test_nothing_stays_after_ctrl_c(tmp_path, when):
+    (tmp_path / "stuck.py").write_text(STUCK_ENGINE)
     waits = BUSY.replace("input()", "job.result()")
-    with script(starts if when == "while it starts" else waits, tmp_path) as running:
+    with script(STARTING if when == "while it starts" else waits, tmp_path) as running:
         numbers = running.read_processes() + running.descendants()
         consoles.press(running.process)
         _, errors = running.end()

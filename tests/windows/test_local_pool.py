@@ -20,7 +20,7 @@ def select_or_die(selector, timeout=None, select=selectors.SelectSelector.select
         os.kill(os.getpid(), 9)
     return select(selector, timeout)
 
-if "PoolOrder" in sys.orig_argv[-1]:
+if "--journal" in sys.orig_argv:
     selectors.SelectSelector.select = select_or_die
 """
 """A `sitecustomize` with which the pool kills itself when a folder appears.

@@ -26,14 +26,9 @@ from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
 from nonsuch.live.journal import Journal, JournalInUse, JournalWithoutLocks
 from nonsuch.live.run import run
-from nonsuch.live.search_effects import Searching as Searching
-from nonsuch.live.search_effects import send_capacity as send_capacity
 from nonsuch.live.tcp import Address, Listener, reason_of
-from nonsuch.live.udp import Datagrams
 from nonsuch.node import LOCAL, Clock, Core, Received
 from nonsuch.reporting import Measured
-from nonsuch.search.engines.engine import Engine
-from nonsuch.search.engines.factory import open_engine
 from nonsuch.system.clock import monotonic
 from nonsuch.system.durable_files import state_folder
 from nonsuch.system.open_files import files_advice, open_files_max
@@ -42,6 +37,8 @@ from nonsuch.text.addresses import HostPort
 
 if TYPE_CHECKING:
     from nonsuch.cli.node_dashboard import NodeDashboard
+    from nonsuch.live.udp import Datagrams
+    from nonsuch.search.engines.engine import Engine
 
 NAME_CHARACTERS_MAX = 64
 
@@ -339,4 +336,6 @@ def opened_engine(
     name: str | None, threads: int | None, *, insecure: bool = False, device: str | None = None
 ) -> AbstractContextManager[Engine]:
     """Open the engine of this name, and close it at the end."""
+    from nonsuch.search.engines.factory import open_engine  # A pool starts sooner without it.
+
     return closing(open_engine(name, threads, insecure=insecure, device=device))

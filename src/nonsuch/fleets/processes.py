@@ -13,7 +13,6 @@ import contextlib
 import time
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import replace
 from pathlib import Path
 from typing import ClassVar, Literal, NamedTuple
 
@@ -262,9 +261,10 @@ class ProcessFleet(ControlledFleet):
         name, host, is_member = member.name, self.host, member.role == self.plan.role
         ports = tuple([await host.port_to(name, callee) for callee in member.calls])
         variables = {TOKEN_VARIABLE: host.token}  # Other users could read it on a command line.
-        if self.plan.counts_hashes:
-            variables[COUNT_VARIABLE] = "1"
-        child, lying = replace(self._honest_child_command(member, ports), variables=variables), None
+        variables[COUNT_VARIABLE] = "1" if self.plan.counts_hashes else ""
+        arguments = *self.arguments(member, ports), "--json"
+        reads = self.hub_reads and name == self.plan.hub
+        child, lying = Child(name, arguments, reads=reads, variables=variables), None
         port = host.port(name) if self.members_listen or not is_member else 0
         if is_member and self._about.liar:
             shared = host.threads, self.rate, self.target, TOKEN_VARIABLE
@@ -274,10 +274,6 @@ class ProcessFleet(ControlledFleet):
         self._processes[name] = NodeProcess(member, child, lying)
         self._listening[name] = asyncio.Event()
         return member
-
-    def _honest_child_command(self, member: Member, ports: Ports) -> Child:
-        reads = self.hub_reads and member.name == self.plan.hub
-        return Child(member.name, (*self.arguments(member, ports), "--json"), reads=reads)
 
     def _forget_member(self, name: str) -> None:
         """Forget a dead member, so that another one can be added."""

@@ -17,7 +17,7 @@ from nonsuch.system.console import lacks_escape_codes
 if TYPE_CHECKING:
     from rich.console import Console
 
-_FORCING = {"FORCE_COLOR", "TTY_COMPATIBLE"}
+TERMINAL_VARIABLES = {"FORCE_COLOR", "TTY_COMPATIBLE"}
 """Variables by which `rich` takes a file or a pipe for a terminal."""
 
 
@@ -63,7 +63,7 @@ class Stream:
     @property
     def is_terminal(self) -> bool:
         """Whether `rich` calls it a terminal. It is not imported for a plain file or pipe."""
-        if "console" in vars(self) or _FORCING & os.environ.keys() or self.is_tty:
+        if "console" in vars(self) or TERMINAL_VARIABLES & os.environ.keys() or self.is_tty:
             return self.console.is_terminal
         return False
 

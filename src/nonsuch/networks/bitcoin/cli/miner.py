@@ -19,6 +19,7 @@ from nonsuch.cli.options import argument, flag, option
 from nonsuch.cli.serving import Service, new_rng
 from nonsuch.cli.terminal import live_line
 from nonsuch.errors import LocalError, check_text
+from nonsuch.live.search_effects import send_capacity
 from nonsuch.live.tcp import Address
 from nonsuch.networks.bitcoin.difficulty import format_difficulty
 from nonsuch.networks.bitcoin.miner.link import Login
@@ -105,7 +106,7 @@ def miner(
         log(PoolUnchecked())
     line = serving.display_job(lambda now: _status_line(core.statistics(now), address), live_line)
     with serving.opened_engine(engine, threads, insecure=insecure, device=device) as opened:
-        capacity = partial(serving.send_capacity, engine=opened, emit=log)
+        capacity = partial(send_capacity, engine=opened, emit=log)
         service = Service(core, log, capacity, line, serving.send_time, dial=ports, engine=opened)
         return service.run(refused=refused)
 

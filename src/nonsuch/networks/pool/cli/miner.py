@@ -14,12 +14,13 @@ from nonsuch.cli import options, serving
 from nonsuch.cli.access import Access
 from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.options import option
-from nonsuch.cli.serving import Searching, Service
+from nonsuch.cli.serving import Service
 from nonsuch.cli.terminal import live_line
 from nonsuch.errors import check_text
+from nonsuch.live.child_processes import end_with_parent
+from nonsuch.live.search_effects import Searching, send_capacity
 from nonsuch.live.sockets.service_calls import OtherService
 from nonsuch.live.user_identity import own_name, own_user_secret
-from nonsuch.networks.contest.cli.player import play_contest
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.cli.options import LOCAL_POOL, LiteMiner, PoolAddress, Verbose
 from nonsuch.networks.pool.cli.progress import format_silence
@@ -67,6 +68,7 @@ def miner(
 
     Example: nonsuch miner 192.0.2.7 --threads 4
     """
+    end_with_parent()  # Already now: an engine may take long to open, or hang.
     access = Access.found(pool, token_file, key=key, tls=tls, authority=tls_ca)
     hello = Hello("miner", token=access.token, name=_miner_name(name), person=own_user_secret())
     limits = HashLimits(mebibytes_possible(hash_memory), hash_seconds)
@@ -81,7 +83,7 @@ def miner(
             update("measuring this machine")
             core = Miner(_hello_with_rate(hello, opened.slots()), serving.new_rng(), limits=limits)
         display = _StatusLine(log, f"connecting to {access.place}")
-        capacity = partial(serving.send_capacity, engine=opened, emit=display)
+        capacity = partial(send_capacity, engine=opened, emit=display)
         line = serving.display_job(lambda now: display.line(core.silent_seconds(now)), live_line)
         service = Service(core, display, capacity, line, dial=access.address(wire), engine=opened)
         try:
@@ -89,6 +91,8 @@ def miner(
         except OtherService as error:
             if error.found is not service_detection.CONTEST:
                 raise
+        from nonsuch.networks.contest.cli.player import play_contest  # Most miners never need it.
+
         return play_contest(access.place, hello.name, log, opened)
 
 
