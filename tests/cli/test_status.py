@@ -14,12 +14,13 @@ from nonsuch.cli.access import HostPort
 from nonsuch.networks.pool.cli import pool, status
 from nonsuch.networks.pool.cli.job_table import table_lines, waiting_lines
 from nonsuch.networks.pool.cli.progress import _job_bar_state
-from nonsuch.networks.pool.cli.report_pages import PagedReport, parse_page
+from nonsuch.networks.pool.cli.report_pages import PagedReport
 from nonsuch.networks.pool.facts import Progressed
 from nonsuch.networks.pool.messages import Capacity, Hello
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import JobStatistics, PoolStatistics
+from nonsuch.networks.pool.submitting.requests import parse_page
 from nonsuch.node import Connected, Received, Started
 from nonsuch.text.formatting import format_age
 from tests.networks.pool.table import Table

@@ -11,6 +11,7 @@ import ssl
 import subprocess
 import sys
 import threading
+import time
 
 import pytest
 
@@ -106,9 +107,14 @@ def test_the_proofs_of_a_job_that_still_runs_can_be_seen_and_survive_a_signal(ne
     network.miner()
     client = network.start("submit", network.address, "a", "--zeros", "5", "--count", "10000")
     job, seen = pool.wait_for("job accepted")["job"], [[]]
-    while len(seen) < 3:  # By the second growth, the client has read the first.
+    while len(seen) < 2:
         shown = json.loads(run_here("status", network.address, job, "--json").output)["proofs"]
         seen += [shown] if shown != seen[-1] else []
+    with nonsuch.Client(network.address) as other:
+        watched = other.job(job)
+        later = watched.progress.seconds + 1  # After two rounds, the command has read them too.
+        while watched.progress.seconds < later:
+            time.sleep(0.02)
     client.signal(signal.SIGINT)
     assert client.wait() == 130, client.errors
     nonces = [int(text) for text in re.findall(r"nonce +(\d+)", client.output)]

@@ -168,10 +168,10 @@ def test_a_client_that_closes_waits_until_slow_withdrawals_are_done(
     network, client, monkeypatch, caplog
 ):
     with monkeypatch.context() as patched:
-        patched.setattr(job_tracker, "REQUESTS_MAX", 40)  # 200 requests then take four seconds.
+        patched.setattr(job_tracker, "RATE_PART", 0.004)  # 100 withdrawals then take three seconds.
         with Client(network.address) as leaving:
             leaving.map([f"{number}" for number in range(100)], upto=ENDLESS)
-            until(client.jobs)
+            until(lambda: len(client.jobs()) == 100)
     assert "work may go on" not in caplog.text
     assert client.jobs() == []
 

@@ -9,6 +9,7 @@ import pytest
 import nonsuch
 from nonsuch import Target
 from nonsuch.networks.pool.cli import address_argument, job_commands, submit
+from nonsuch.networks.pool.job_tracker import Decided
 from tests.cli.conftest import run_here
 
 ENDLESS = ("--zeros", "15", "--detach")
@@ -74,7 +75,6 @@ def test_a_user_lists_pauses_and_cancels_more_jobs_than_a_page_has(network):
     assert run_here("pause", "--all").output.splitlines() == [f"paused {job}" for job in own]
     assert [job for job, shown in listed().items() if shown["paused"]] == own
 
-    # On one connection, the pool would hang up after 20 unknown ids.
     unknown = [f"{number:016x}" for number in range(30)]
     done = run_here("cancel", *unknown, own[0])
     assert (done.code, done.output) == (2, f"withdrawn {own[0]}\n")
@@ -92,11 +92,13 @@ def test_pause_returns_when_all_jobs_are_at_rest_and_resume_sets_a_priority(netw
     miner.freeze()
     ask_many = job_commands.ask_many
 
-    def end_shards_in_the_wait(*arguments, stays):
-        if stays:
-            assert all(job["paused"] for job in listed().values())
-            miner.kill()
-        return ask_many(*arguments, stays=stays)
+    def end_shards_in_the_wait(requests, access, take):
+        def take_and_kill(reply):
+            if reply == Decided(own[1]):
+                miner.kill()
+            return take(reply)
+
+        return ask_many(requests, access, take_and_kill)
 
     monkeypatch.setattr(job_commands, "ask_many", end_shards_in_the_wait)
     done = run_here("pause", *own)
@@ -114,10 +116,10 @@ def test_a_job_that_finishes_meanwhile_is_no_failure_of_all(network, monkeypatch
     short, endless = detached("short", "--upto", "9999", "--detach"), detached("endless")
     ask_many = job_commands.ask_many
 
-    def finish_one_first(*arguments, stays):
+    def finish_one_first(*arguments):
         network.miner()
         pool.wait_for("job finished")
-        return ask_many(*arguments, stays=stays)
+        return ask_many(*arguments)
 
     with monkeypatch.context() as patch:
         patch.setattr(job_commands, "ask_many", finish_one_first)

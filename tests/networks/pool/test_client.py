@@ -129,14 +129,14 @@ def test_a_job_is_submitted_watched_and_answered() -> None:
     assert desk.happens(Disconnected(1, "it hung up")) == []
 
 
-def test_a_wish_that_nobody_answers_is_said_again() -> None:
+def test_a_wish_that_nobody_answers_is_said_again_on_a_new_connection() -> None:
     desk = connected()
-    assert desk.ticks() == [Send(1, LOWEST_WISH)]
-    assert desk.now == 5.0
-    desk.hears(STATUS)
-    assert desk.client.deadline() == 10.0
-    assert desk.ticks() == [Send(1, msgspec.structs.replace(LOWEST_WISH, again=True))]
-    assert desk.ticks() == [Close(1, "no answer for 8 s")]
+    for peer, wish in ((1, LOWEST_WISH), (2, msgspec.structs.replace(LOWEST_WISH, again=True))):
+        assert desk.ticks() == [Close(peer, "no answer for 8 s")]
+        desk.happens(Disconnected(peer, "no answer for 8 s"))
+        assert desk.ticks() == [Dial()]
+        assert desk.connects(peer + 1)[-1] == Send(peer + 1, wish)
+        desk.hears(STATUS, peer + 1)
 
 
 def test_the_pool_is_gone_and_comes_back() -> None:

@@ -9,7 +9,7 @@ import pytest
 
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import (
-    ASK_WORDS,
+    REPORTS_MAX,
     WORDS_MAX,
     Answer,
     Ask,
@@ -63,14 +63,12 @@ from tests.networks.pool.table import (
     ],
     ids=["backwards", "beyond 64 bits", "target 0", "no such nonce", "no rank", "no such field"],
 )
-def test_an_impossible_job_is_refused_and_costs_a_little(wrong: Submit) -> None:
+def test_an_impossible_job_is_refused_and_its_client_stays(wrong: Submit) -> None:
     table = Table()
     client = table.client()
-    closed = []
-    for _ in range(20):
+    for _ in range(1100):
         assert sends(client.says(wrong), Ended)
-        closed.append(client.closed is not None)
-    assert closed == [False] * 19 + [True]
+    assert client.closed is None
     assert table.statistics.jobs == 0
     assert table.persisted[1:] == []
 
@@ -80,7 +78,7 @@ def test_a_client_that_asks_and_asks_is_told_so_often_and_no_more() -> None:
     client = table.client()
     while client.closed is None:
         client.says(Ask())
-    assert len(client.of(Report)) == WORDS_MAX // ASK_WORDS
+    assert len(client.of(Report)) == REPORTS_MAX
     patient = table.client()
     for _ in range(100):
         patient.says(Ask())
@@ -89,22 +87,23 @@ def test_a_client_that_asks_and_asks_is_told_so_often_and_no_more() -> None:
 
 
 def test_many_submits_at_once_have_an_answer_each_in_their_order() -> None:
-    table = Table()
+    table = Table(PoolSettings(jobs_per_client_max=250))
     client, jobs = table.client(), [f"job {number}" for number in range(300)]
     for job in jobs:
         client.says(submit(1000, job=job))
+    welcome = Welcome(1.0, "pool", job_version=2, jobs_max=250, requests_max=8192)
     status, ended = client.of(Status), client.of(Ended)
-    assert client.heard == [Welcome(1.0, "pool", job_version=2, jobs_max=250), *status, *ended]
+    assert client.heard == [welcome, *status, *ended]
     assert [answer.job for answer in (*status, *ended)] == jobs
     assert {answer.reason for answer in ended} == {
-        "job limit for one client reached (250); try again later"
+        "job limit for one user reached (250); try again later"
     }
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("wire", ["nonsuch", "liteminer"])
 def test_what_a_client_asks_too_fast_is_refused_in_its_place(wire: str) -> None:
-    table = Table(PoolSettings(jobs_per_client_max=1000))
+    table = Table(PoolSettings(requests_max=WORDS_MAX))
     client, jobs = table.client(wire), [f"job {number}" for number in range(WORDS_MAX + 30)]
     for job in jobs:
         client.says(submit(1000, job=job))
@@ -125,7 +124,7 @@ def test_what_a_client_asks_too_fast_is_refused_in_its_place(wire: str) -> None:
     ],
 )
 def test_every_request_has_a_refusal(request_: object, answer: object) -> None:
-    table = Table()
+    table = Table(PoolSettings(requests_max=WORDS_MAX))
     client, miner = table.client(), table.miner()
     client.says(submit(1000))
     for _ in range(WORDS_MAX - 1):
@@ -136,7 +135,7 @@ def test_every_request_has_a_refusal(request_: object, answer: object) -> None:
 
 
 def test_a_client_that_does_not_listen_to_refusals_is_let_go() -> None:
-    table = Table()
+    table = Table(PoolSettings(requests_max=WORDS_MAX))
     client = table.client()
     for _ in range(WORDS_MAX + 1000):
         assert client.closed is None
@@ -351,7 +350,7 @@ def test_a_client_that_wants_too_much() -> None:
     for job in "abc":
         client.says(submit(100, job=job))
     assert client.heard[-1] == Ended(
-        "c", "job limit for one client reached (2); try again later", "later"
+        "c", "job limit for one user reached (2); try again later", "later"
     )
     other.says(submit(100, job="c"))
     assert isinstance(other.heard[-1], Status)

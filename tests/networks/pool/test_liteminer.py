@@ -710,7 +710,7 @@ def test_a_client_may_ask_for_all_there_is() -> None:
 
 @pytest.mark.slow
 def test_a_client_that_asks_too_fast_hears_an_error_for_each_text_too_many() -> None:
-    room = Room(PoolSettings(jobs_per_client_max=1000))
+    room = Room(PoolSettings(requests_max=WORDS_MAX))
     text = said(gob.MessageType.TRANSACTION, data="x", upper=100)[len(DESCRIPTOR) :]
     client = room.program(go("ClientHello"), *[text] * (WORDS_MAX + 30))
     assert heard(client.received) == [gob.GobMessage(int(gob.MessageType.ERROR), TOO_FAST)] * 30

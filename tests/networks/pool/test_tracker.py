@@ -8,13 +8,28 @@ from dataclasses import replace
 import msgspec
 import pytest
 
+from nonsuch.live.tcp import WRITE_BYTES_MAX
 from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.job_tracker import Decided
-from nonsuch.networks.pool.messages import Answer, Ask, Ended, Report, Schedule, Welcome, Withdraw
+from nonsuch.networks.pool.job_tracker import Decided, JobTracker, Leave
+from nonsuch.networks.pool.messages import (
+    Answer,
+    Ask,
+    Ended,
+    Fetched,
+    Hello,
+    Report,
+    Schedule,
+    Status,
+    Submit,
+    Watch,
+    Welcome,
+    Withdraw,
+)
 from nonsuch.networks.pool.settings import PoolSettings
+from nonsuch.node import LOCAL, Connected, Received, Send, Started
 from nonsuch.sim.conditions import HOSTILE, LAN, PERFECT
 from nonsuch.work.target import Target
-from tests.networks.pool.table import PUZZLE, hits, lowest
+from tests.networks.pool.table import PUZZLE, hits, lowest, submit
 from tests.networks.pool.test_fairness import RANKS
 from tests.networks.pool.test_sharing import pool_of
 from tests.networks.pool.users import User
@@ -39,7 +54,7 @@ def test_more_jobs_than_the_pool_takes_at_once_or_in_a_second():
     assert network.statistics.errors == 0
 
 
-def test_jobs_that_wait_in_the_client_follow_priorities_pauses_and_cancels():
+def test_jobs_that_wait_in_the_client_keep_their_order_and_can_be_changed():
     network = pool_of(1, settings=PoolSettings(jobs_per_client_max=1))
     anna = User(network, "anna")
     network.runs(1)
@@ -49,22 +64,23 @@ def test_jobs_that_wait_in_the_client_follow_priorities_pauses_and_cancels():
     anna.asks(Schedule("raised", priority=5))
     anna.asks(Withdraw("gone"))
     network.runs(10)
-    assert list(anna.ends) == ["gone", "first", "raised", "low"]
+    assert list(anna.ends) == ["gone", "first", "low", "raised"]
+    assert ("raised", 5) in [(status.job, status.priority) for status in anna.of(Status)]
     anna.asks(Schedule("held", paused=False))
     assert anna.waits_for("held")[0].nonce == lowest(PUZZLE, 0, 100)
     assert network.statistics.jobs_accepted == 4
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_paused", [False, True])
-def test_an_urgent_job_passes_long_ones_that_fill_the_connection(is_paused):
-    network = pool_of(1, settings=PoolSettings(jobs_per_client_max=10))
+def test_an_urgent_job_passes_long_ones_in_the_queue_of_the_pool(is_paused):
+    network = pool_of(1)
     anna = User(network, "anna")
-    for number in range(30):
+    for number in range(260):
         anna.submits(f"long {number}")
     network.runs(5)
-    for number in range(30 * is_paused):
+    for number in range(260 * is_paused):
         anna.asks(Schedule(f"long {number}", paused=True))
-        network.runs(0.1)
     for job in ("urgent", "next"):
         anna.submits(job, 100, priority=0 if is_paused else 1)
         assert isinstance(anna.waits_for(job, seconds=5)[0], Answer)
@@ -148,6 +164,127 @@ def test_a_pool_of_an_earlier_release_gets_no_request_that_it_would_misread(monk
     assert "earlier release, and cannot find several proofs" in several.reason
     assert "cannot pause" in anna.of(Decided)[0].reason
     assert (plain.nonce, network.statistics.jobs_accepted) == (lowest(PUZZLE, 0, 2000), 1)
+
+
+def test_a_client_that_leaves_after_an_outage_withdraws_the_jobs_that_it_has_given_up():
+    network = pool_of(0)
+    anna = User(network, "anna", outage_seconds=4)
+    for job in ("cancelled", "forgotten"):
+        anna.submits(job)
+    anna.asks(msgspec.structs.replace(submit(10**9, job="detached"), detached=True))
+    network.runs(1)
+    network.world.crash("pool")
+    anna.asks(Withdraw("cancelled", final=True))
+    network.runs(30)
+    assert {job: end.cause for job, end in anna.ends.items()} == {
+        "forgotten": "later",
+        "detached": "later",
+    }
+    network.world.restart("pool")
+    network.runs(5)
+    assert open_jobs(network) == ["forgotten", "detached"]
+    anna.asks(Leave())
+    network.runs(1)
+    assert (open_jobs(network), anna.core.has_ended) == (["detached"], True)
+
+
+def open_jobs(network):
+    return [job.job for job in network.statistics.jobs_described]
+
+
+def test_a_job_does_not_start_if_its_withdrawal_has_overtaken_it():
+    network = pool_of(0)
+    new, old = User(network, "anna"), User(network, "her old connection", person="anna")
+    new.asks(Withdraw("job", final=True))
+    new.waits_for("job")
+    old.asks(msgspec.structs.replace(submit(10**9), again=True))
+    assert old.waits_for("job")[0].cause == "cancelled"
+
+
+@pytest.mark.parametrize(
+    ("limits", "room"),
+    [({"jobs_per_client_max": 5}, 5), ({"jobs_max": 10}, 9), ({"job_bytes_max": 12_000}, 3)],
+)
+def test_one_user_with_several_clients_leaves_room_for_others_also_after_a_restart(limits, room):
+    network, puzzle = (
+        pool_of(0, settings=PoolSettings(**limits)),
+        replace(PUZZLE, prefix=b"x" * 1000),
+    )
+    for number in range(4):
+        anna = User(network, f"anna {number}", person="anna")
+        for job in "abcd":
+            anna.submits(f"{number} {job}", puzzle=puzzle)
+    network.runs(1)
+    network.world.restart("pool")
+    network.runs(10)
+    User(network, "ben").submits("of ben", puzzle=puzzle)
+    network.runs(1)
+    assert open_jobs(network)[room:] == ["of ben"]
+
+
+def test_clear_cancels_the_line_of_its_own_user_only():
+    network = pool_of(0, settings=PoolSettings(jobs_per_client_max=2))
+    anna, ben = User(network, "anna"), User(network, "ben")
+    for number in range(9):
+        anna.submits(f"anna {number}")
+        ben.submits(f"ben {number}")
+    network.runs(1)
+    User(network, "command", person="anna").asks(Ask(clear=True))
+    ends = anna.waits_for(*(f"anna {number}" for number in range(2, 9)), seconds=1)
+    assert ({end.cause for end in ends}, len(anna.ends), ben.ends) == ({"cancelled"}, 7, {})
+
+
+def test_a_detached_answer_is_listed_until_its_owner_has_read_it():
+    network = pool_of(1)
+    anna, ben = User(network, "anna"), User(network, "ben")
+    anna.asks(msgspec.structs.replace(submit(3000), detached=True))
+    network.runs(0.1)
+    answers = network.world.core("pool").clients.answers
+    for user, request, count in (
+        (ben, Watch("job"), 1),
+        (ben, Watch("job"), 1),
+        (ben, Fetched("job"), 1),
+        (anna, Fetched("job"), 0),
+    ):
+        user.asks(request)
+        network.runs(10)
+        assert len([*answers.unfetched("anna")]) == count
+
+
+@pytest.mark.parametrize(("size", "count"), [(10, 1), (8000, 1), (2**16, 1), (10, 10_000)])
+def test_neither_requests_nor_their_replies_fill_a_buffer(size, count):
+    core, puzzle = (
+        JobTracker(Hello("client"), random.Random(1)),
+        replace(PUZZLE, prefix=b"x" * size),
+    )
+    welcome = Welcome(1.0, job_version=2, requests_max=10**6)
+    jobs = [submit(9, job=f"{n}", puzzle=puzzle, target=EASY, count=count) for n in range(2000)]
+    events = (
+        Started(),
+        Connected(1, "pool"),
+        Received(1, welcome),
+        *(Received(LOCAL, job) for job in jobs),
+    )
+    effects = [effect for event in events for effect in core.handle(event, 0.0)]
+    sent = sum(
+        isinstance(effect, Send) and isinstance(effect.message, Submit) for effect in effects
+    )
+    assert 2 < sent < WRITE_BYTES_MAX / 2 / (size + 9 * count + 500)
+    assert Send(1, jobs[sent]) in core.handle(Received(1, Answer("0", None, 9, 1.0)), 0.0)
+
+
+def test_each_client_gets_some_reports_in_a_round_but_not_too_many(monkeypatch):
+    monkeypatch.setattr("nonsuch.networks.pool.server.job_lifecycle.WAITING_A_ROUND", 4)
+    monkeypatch.setattr("nonsuch.networks.pool.server.client_jobs.STATUSES_MAX", 3)
+    network = pool_of(0)
+    anna, ben = User(network, "anna"), User(network, "ben")
+    for number in range(100):
+        anna.submits(f"{number}")
+    ben.submits("of ben")
+    network.runs(30)
+    assert len(anna.of(Status)) <= 100 + 60 * 3
+    assert all(status.seconds > 0.1 for status in anna.status.values())
+    assert (len(ben.of(Status)), len(ben.of(Welcome))) == (60, 1)
 
 
 # Several proofs in one job.

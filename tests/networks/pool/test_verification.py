@@ -13,7 +13,7 @@ import pytest
 import nonsuch
 from nonsuch import Puzzle, Target
 from nonsuch.errors import WrongAnswer
-from nonsuch.networks.pool.messages import JOB_VERSION, Answer, Welcome
+from nonsuch.networks.pool.messages import JOB_VERSION, Answer, Status, Welcome
 from nonsuch.networks.pool.submitting import verification
 from nonsuch.networks.pool.submitting.verification import (
     AnswerVerdict,
@@ -25,7 +25,7 @@ from nonsuch.protocols.frames import framed
 from nonsuch.text.addresses import HostPort
 from nonsuch.work.questions import Subject
 from tests.cli.conftest import run_here
-from tests.networks.pool.table import PUZZLE, hits, lowest, rank
+from tests.networks.pool.table import PUZZLE, hits, lowest, rank, submit
 
 POOL = HostPort("pool", 1)
 TARGET = Target.from_work(100)
@@ -77,7 +77,7 @@ def test_each_nonce_of_an_answer_is_checked():
         (None, [], "it names no nonce, and one must be lowest"),
     ]:
         with pytest.raises(WrongAnswer) as raised:
-            proofs_of(question(target), answer_of(nonces), 3, POOL)
+            proofs_of(question(target), nonces, 3, POOL)
         assert str(raised.value) == WRONG + fault
 
 
@@ -88,7 +88,7 @@ def test_a_true_answer_of_a_short_job_is_confirmed_by_a_search():
         (question(stop=10**12), 3, [FIRST, SECOND, THIRD]),
         (question(), 5, [FIRST, SECOND, THIRD]),
     ]:
-        proofs = proofs_of(asked, answer_of(nonces), count, POOL)
+        proofs = proofs_of(asked, nonces, count, POOL)
         assert proofs == [*map(PUZZLE.prove, nonces)]
         assert verify_answer(asked, proofs, POOL, count=count) == SEARCHED
 
@@ -173,6 +173,12 @@ def pool_that_answers(nonces):
                 heard += data
                 if job := re.search(rb"submit.([0-9a-f]{16})", heard):
                     connection.sendall(framed(answer_of(nonces, job[1].decode())))
+                elif b"watch" in heard:
+                    asked = submit(
+                        99, puzzle=Puzzle("hello"), target=Target.from_zero_digits(1), count=2
+                    )
+                    replies = asked, Status("job", 100, 100, 0, 1, 1), answer_of(nonces, "job")
+                    connection.sendall(b"".join(map(framed, replies)))
 
     with socket.create_server(("127.0.0.1", 0)) as server:
         threading.Thread(target=serve, daemon=True).start()
@@ -187,7 +193,12 @@ def test_python_and_the_command_refuse_an_answer_whose_second_proof_is_wrong(fau
         job = client.submit("hello", zeros=1, count=2)
         with pytest.raises(WrongAnswer, match=fault):
             job.result()
-    with pool_that_answers(nonces) as pool:
-        done = run_here("submit", pool, "hello", "--zeros", "1", "--count", "2")
-    assert (done.code, done.output) == (2, "")
-    assert fault in done.errors
+    for command, *words in (
+        ("submit", "hello", "--zeros", "1", "--count", "2"),
+        ("status", "job", "--wait"),
+        ("status", "job", "--json"),
+    ):
+        with pool_that_answers(nonces) as pool:
+            done = run_here(command, pool, *words)
+        assert (done.code, done.output) == (2, "")
+        assert fault in done.errors

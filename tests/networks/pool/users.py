@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from nonsuch.networks.pool.job_tracker import JobTracker
+from nonsuch.networks.pool.job_tracker import JobTracker, Leave
 from nonsuch.networks.pool.messages import Answer, Ended, Hello, Status
 from nonsuch.node import LOCAL, Received
 from tests.networks.pool.table import submit
@@ -13,7 +13,8 @@ class User:
     def __init__(self, network, name, *, person=None, token="", wrap=lambda core: core, **patience):
         self.world, self.name = network.world, name
         self.heard, self.status, self.ends = [], {}, {}
-        hello = Hello("client", token=token, name=name, person=person or name)
+        self._asked = set()
+        hello = Hello("client", token=token, name=name, person=person or name, takes_clear=True)
         self.core = JobTracker(hello, self.world.new_rng(), **patience)
         self.world.add(name, lambda: wrap(self.core), dials="pool", local=self._hears)
         self.world.run(self.world.seconds + 0.001)
@@ -23,10 +24,13 @@ class User:
         if isinstance(message, Status):
             self.status[message.job] = message
         elif isinstance(message, Answer | Ended):
-            assert message.job not in self.ends, "a job has ended twice"
-            self.ends[message.job] = message
+            self._asked.remove(message.job)  # A job ends once, unless it is named again.
+            self.ends.setdefault(message.job, message)
 
     def asks(self, request):
+        self._asked.update(
+            self.core.attached if request == Leave() else [getattr(request, "job", "")]
+        )
         self.world.deliver(self.name, Received(LOCAL, request))
 
     def submits(self, job, last=ENDLESS, **more):

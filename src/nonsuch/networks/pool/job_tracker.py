@@ -1,15 +1,17 @@
-"""A client with many jobs on one connection: it keeps them going until each has ended.
+"""The core of every client: it keeps any number of jobs going on one connection.
 
 Its user sends the protocol's own requests from `LOCAL`, and gets the pool's `Welcome`, `Status`,
 `Submit` and `Report` back. Each job ends with an `Answer` or an `Ended`, and each `Schedule` or
 `Withdraw` with a `Decided` or with the end of its job. The user must check each answer.
 
-**Room.** A pool takes only some hundred jobs of a connection. The others wait here, by priority.
-A tenth of the room is kept for jobs that should run before those at the pool. If the pool is full,
-the tracker waits, and then offers one job after the other.
+**The line.** Only the pool orders jobs. New ones wait here, first in, first out, while the pool has
+no room, or has not replied to `WINDOW_BYTES` of requests. All other requests pass them.
 
 **Repeats.** On a new connection it sends all open requests again. That does no harm, because the
 client has chosen the ids of its jobs.
+
+**Outages.** If the pool stays away, the jobs end for the user, but may go on at the pool. So the
+tracker keeps each final `Withdraw` until the pool replies, and the ids that `Leave` must withdraw.
 """
 
 from __future__ import annotations
@@ -23,40 +25,64 @@ from itertools import count
 import msgspec
 from msgspec.structs import replace
 
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.basics.token_buckets import Budget
 from nonsuch.core import Caller, Unexpected
 from nonsuch.networks.pool import facts, messages
-from nonsuch.networks.pool.client import TOO_OLD, cause_of
 from nonsuch.networks.pool.heartbeats import ANSWER_SECONDS
 from nonsuch.networks.pool.link import PoolLink
+from nonsuch.networks.pool.messages import Ask, Ended, Fetched, Schedule, Submit, Watch, Withdraw
+from nonsuch.networks.pool.wire import NUMBER_BYTES
 from nonsuch.node import LOCAL, Backoff, Connected, Disconnected, Started
 
 EARLIER_JOBS_MAX = 100
 """Jobs of one connection that a pool takes if its welcome names no number."""
 
-RESERVE_PART = 0.1
-"""The part of a connection's jobs that is kept for urgent ones."""
+ATTACHED_MAX = 2**20
+"""Ids that the tracker keeps for `Leave`: twenty times the jobs of a pool."""
 
-REQUESTS_MAX = messages.WORDS_MAX * 3 // 4
-"""Requests in a second. The margin to the pool's limit is for those that arrive together."""
+WINDOW_BYTES = 2**18
+REQUEST_BYTES = 1024
+"""Bytes of the requests without a reply and of their replies, and the least that one counts as.
+Each end cuts the connection if a megabyte waits to be sent."""
 
-RETRY_SECONDS = 0.05
-"""How long requests wait when that limit is reached."""
+RATE_PART = 0.75
+RETRY_SECONDS = 0.02
+"""The part of the pool's limit on requests that a client uses, and how long it waits at that limit.
+The margin is for requests that arrive together."""
 
-PROOFS_OPEN_MAX = 4 * messages.PROOFS_MAX
-"""Proofs that the jobs at the pool ask for together. A pool disconnects a client that leaves a
-megabyte unread, and all their answers may come at once."""
+ASK_DELAY_SECONDS_MAX = 10.0
+"""How long a request for a report lets other requests go first, so that the report shows them."""
 
 REDIAL_SECONDS_MIN = 0.1
 """A tracker with little patience connects again sooner than usual, but not sooner than this."""
 
-HEARTBEAT_SECONDS = 20.0
-"""How often the tracker speaks. A pool disconnects a client without jobs after a minute."""
+LAST_ATTEMPT_SECONDS = 0.5
+"""The time for the attempt to connect at the end of its patience."""
 
-_HEARTBEAT = messages.Ask(after=messages.COUNT_MAX)
+HEARTBEAT_SECONDS = 20.0
+"""How often a tracker without jobs speaks. A pool disconnects such a client after a minute."""
+
+_HEARTBEAT = Ask(after=messages.COUNT_MAX)
 """A request that all pools know, for a report without jobs."""
 
-_CAUSES_OF_OPEN_JOB = ("done", "forbidden", "later")
+TOO_OLD = "this pool is of an earlier release, and cannot {}: update the pool"
+
+_EARLIER_CAUSES: dict[str, messages.Cause] = {
+    "withdrawn": "cancelled",
+    "its client disconnected": "cancelled",
+    "this pool has no job": "unknown",
+    "this job is already done": "done",
+    "another person": "forbidden",
+    "the job is kept": "aside",
+    "job limit": "later",
+    "too many requests": "later",
+}
+"""How the reasons of pools begin that send no cause."""
+
+
+class Leave(msgspec.Struct, frozen=True):
+    """From `LOCAL`: withdraw all jobs that are not detached, and then finish."""
 
 
 class Decided(msgspec.Struct, frozen=True):
@@ -73,24 +99,30 @@ class Decided(msgspec.Struct, frozen=True):
 class TrackedJob(msgspec.Struct, eq=False):
     """A job. `opening` makes the pool report on it, and `change` is an open request to change it.
 
-    The pool may have the job if it `was_sent`, and has it if it `is_accepted`. A job that
-    `is_held` is paused before it was sent. A `Schedule` `is_applied` once a status has shown it.
-    `rank` is its priority at the pool, and below all priorities while it is paused there.
+    `sent` is its latest request to the pool, which reports on it if it `is_accepted`. A job that
+    `is_held` was paused in the line. A `Schedule` `is_applied` once a status has shown it.
     """
 
-    opening: messages.Submit | messages.Watch
+    id: str
     number: int
-    change: messages.Schedule | messages.Withdraw | None = None
-    was_sent: bool = False
+    opening: Submit | Watch | None = None
+    change: Schedule | Withdraw | None = None
+    sent: messages.Request | None = None
     is_accepted: bool = False
     is_held: bool = False
     is_applied: bool = False
-    rank: float = 0.0
+    proofs: tuple[int, ...] = ()
 
     @property
-    def proofs(self) -> int:
-        """The proofs that it asks for; 0 for a job of another client, which needs no room."""
-        return self.opening.count if isinstance(self.opening, messages.Submit) else 0
+    def request(self) -> Submit | Watch | Schedule | Withdraw | None:
+        """What the pool must get next."""
+        needs_opening = self.opening and not (self.is_accepted or isinstance(self.change, Withdraw))
+        return self.opening if needs_opening else self.change
+
+    @property
+    def is_abandoned(self) -> bool:
+        """Whether its user has cancelled it for good."""
+        return isinstance(self.change, Withdraw) and self.change.final
 
 
 class JobTracker(Caller):
@@ -113,205 +145,269 @@ class JobTracker(Caller):
         super().__init__()
         self.link = PoolLink(self, hello, rng)
         self._rng = rng
-        self._patience_seconds, self._outage_seconds = contact_seconds, outage_seconds
-        self._give_up_at = math.inf
+        self.contact_seconds, self._outage_seconds = contact_seconds, outage_seconds
+        self._lost_at = math.inf
         self._why_lost = ""
         self.failure: str | None = None
         self.heard = False
+        self.steps = 0
+        """How often a job was accepted or has ended. While this grows, the pool works."""
         self._welcome: messages.Welcome | None = None
         self._jobs: dict[str, TrackedJob] = {}
         self._numbers = count()
-        self._unsent: list[tuple[int, int, str]] = []
-        """A heap of priority, number and id. An entry is void if the job has another number."""
-        self._outbox: deque[messages.Request] = deque()
-        self._asks: deque[messages.Ask] = deque()
-        self._budget = Budget(REQUESTS_MAX, REQUESTS_MAX)
-        self._room = self._room_max = self._jobs_max = 1  # The welcome has the number.
+        self.attached = BoundedDict[str, None](ATTACHED_MAX)
+        """The jobs that the pool may have, and that must end with this client."""
+        self._waiting: set[str] = set()
+        self._line: list[tuple[int, str]] = []
+        """The ids of the jobs in the line, and a heap of them: a refused job keeps its position."""
+        self._offered: set[str] = set()
+        self._room = self._room_max = 1.0
+        """The jobs that have left the line, and how many may. The welcome gives more room."""
         self._backoff = Backoff()
-        self._sent = self._sent_proofs = 0
-        self._is_waiting = True
+        self._outbox: deque[TrackedJob | Fetched] = deque()
+        self._asks: deque[tuple[Ask, float]] = deque()
+        self._unanswered: dict[str, int] = {}
+        self._unanswered_bytes = 0
+        """The sizes of the requests without a reply by their jobs, and the sum."""
+        self._set_rate(messages.WORDS_MAX)
+        self._sent_at = 0.0
+        self._expects_news, self._is_leaving = True, False
 
     # Requests of the user.
 
     def on_local(self, message: object) -> None:
         """Take a request."""
         match message:
-            case messages.Submit() | messages.Watch():
-                self._track_job(message)
-            case messages.Schedule() | messages.Withdraw():
-                self._request_change(message)
-            case messages.Ask():
-                self._request_report(message)
+            case Submit() | Watch():
+                self._open_job(self._job_named(message.job), message)
+            case Schedule() | Withdraw():
+                self._change_job(self._job_named(message.job), message)
+            case Ask():
+                delay = 0.0 if message.after else ASK_DELAY_SECONDS_MAX
+                self._asks.append((message, self.now + delay))
+            case Fetched():
+                if self._welcome and self._welcome.requests_max:
+                    self._outbox.append(message)
+            case Leave():
+                self._withdraw_attached_jobs()
             case _:
                 raise TypeError(f"a tracker takes requests, not {type(message).__name__}")
         if self._why_lost:
             self._schedule_give_up()
 
-    def _track_job(self, opening: messages.Submit | messages.Watch) -> None:
-        if opening.job not in self._jobs:
-            job = self._jobs[opening.job] = TrackedJob(opening, 0)
-            self._enqueue_job(job)
+    def notify(self, message: object) -> None:
+        """Pass a message to the user."""
+        self.send(LOCAL, message)
 
-    def _enqueue_job(self, job: TrackedJob) -> None:
-        if isinstance(job.opening, messages.Watch):
-            self._send_submit_or_watch(job)
+    def _job_named(self, name: str) -> TrackedJob:
+        return self._jobs.setdefault(name, TrackedJob(name, next(self._numbers)))
+
+    def _open_job(self, job: TrackedJob, opening: Submit | Watch) -> None:
+        if isinstance(job.opening, Submit):
             return
-        job.number, job.rank = next(self._numbers), job.opening.priority
-        if not job.is_held and self._may_jump_queue(job):
-            self._send_submit_or_watch(job)
+        job.opening, job.is_accepted = opening, False
+        if isinstance(opening, Submit) and job.change is None:
+            self._put_in_line(job)
         else:
-            heapq.heappush(self._unsent, (-job.opening.priority, job.number, job.opening.job))
+            self._outbox.append(job)
 
-    def _may_jump_queue(self, job: TrackedJob) -> bool:
-        """Whether it may use the reserve: it would wait for jobs that should not run before it."""
-        is_refused = self.planned_at(self._allow_one_more_job) < math.inf
-        if is_refused or not self._room_max <= self._sent < self._jobs_max:
-            return False
-        if (first := self._next_unsent_job()) and first.rank >= job.rank:
-            return False
-        ranks = [sent.rank for sent in self._jobs.values() if sent.was_sent and sent.proofs]
-        return max(ranks) == -math.inf or any(-math.inf < rank < job.rank for rank in ranks)
-
-    def _next_unsent_job(self) -> TrackedJob | None:
-        while self._unsent:
-            _, number, name = self._unsent[0]
-            job = self._jobs.get(name)
-            if job is not None and job.number == number and not (job.is_held or job.was_sent):
-                return job
-            heapq.heappop(self._unsent)
-        return None
-
-    def _request_change(self, change: messages.Schedule | messages.Withdraw) -> None:
-        job = self._jobs.get(change.job)
-        if job is None:
-            self.send(LOCAL, Decided(change.job))  # It has ended meanwhile.
-        elif not isinstance(job.change, messages.Withdraw):
-            job.change, job.is_applied = _merge_job_changes(job.change, change), False
-            if job.is_accepted:
-                self._outbox.append(job.change)
-            elif not job.was_sent:
-                self._change_unsent_job(job)
-
-    def _change_unsent_job(self, job: TrackedJob) -> None:
-        change, job.change, submit = job.change, None, job.opening
-        if isinstance(change, messages.Withdraw):
-            self._end_job(messages.Ended(change.job, "withdrawn", "cancelled"))
-            return
-        if change is not None and isinstance(submit, messages.Submit):
-            job.is_held = job.is_held if change.paused is None else change.paused
+    def _put_in_line(self, job: TrackedJob) -> None:
+        """Until the pool has a job, a pause holds it here, and a priority goes with it."""
+        if isinstance(change := job.change, Schedule) and isinstance(job.opening, Submit):
+            job.change, job.is_held = None, job.is_held if change.paused is None else change.paused
             if change.priority is not None:
-                job.opening = replace(submit, priority=change.priority)
-            self.send(LOCAL, Decided(change.job))
-        self._enqueue_job(job)
+                job.opening = replace(job.opening, priority=change.priority)
+            self.notify(Decided(job.id))
+        self._waiting.add(job.id)
+        heapq.heappush(self._line, (job.number, job.id))
 
-    def _request_report(self, ask: messages.Ask) -> None:
-        self._asks.append(ask)
-        self._outbox.append(ask)
+    def _change_job(self, job: TrackedJob, change: Schedule | Withdraw) -> None:
+        job.change, job.is_applied = _merge_job_changes(job.change, change), False
+        if job.id in self._waiting and isinstance(change, Schedule):
+            self._put_in_line(job)
+        elif job.id in self._waiting and job.sent is None:
+            self._end_job(Ended(job.id, "withdrawn", "cancelled"))
+        else:
+            self._waiting.discard(job.id)
+            self._outbox.append(job)
+            if job.is_abandoned:
+                self.attached[job.id] = None
+
+    def _withdraw_attached_jobs(self) -> None:
+        self._is_leaving = True
+        for name in [*self.attached]:
+            self._change_job(self._job_named(name), Withdraw(name, final=True))
+        self._dial_within(0.0)
 
     # Sending.
 
     def settle(self) -> None:
-        """Send what the pool has room for."""
-        if not self.link.peer:
-            return
-        while self._sent < self._room and self._sent_proofs < PROOFS_OPEN_MAX:
-            if (job := self._next_unsent_job()) is None:
-                break
-            self._send_submit_or_watch(job)
-        while self._outbox and self._try_send_request(self._outbox[0]):
-            self._outbox.popleft()
-        is_waiting = self._welcome is None or bool(self._asks) or self._sent > 0
-        if is_waiting != self._is_waiting:
-            self._is_waiting = is_waiting
-            self.link.expect_every(ANSWER_SECONDS if is_waiting else math.inf)
+        """Send what the pool and the connection have room for."""
+        while self.link.peer and self._unanswered_bytes < WINDOW_BYTES and self._send_next():
+            pass
+        expects_news = bool(not self._welcome or self._asks or len(self._jobs) > len(self._waiting))
+        if self.link.peer and expects_news != self._expects_news:
+            self._expects_news = expects_news
+            self.link.expect_every(ANSWER_SECONDS if expects_news else math.inf)
+            heartbeat_at = math.inf if expects_news else self._sent_at + HEARTBEAT_SECONDS
+            self.at(max(self.now, heartbeat_at), self._send_heartbeat)
+        if self._is_leaving and not (self.attached or (self._outbox and self.link.peer)):
+            self.finish()
 
-    def _send_submit_or_watch(self, job: TrackedJob) -> None:
-        self._update_sent_counts(job, 1)
-        self._outbox.append(job.opening)
+    def _send_next(self) -> bool:
+        """Returns False if nothing can be sent now."""
+        if not self._outbox:
+            self._take_from_line()
+        if self._asks and "" not in self._unanswered:
+            ask, due_at = self._asks[0]
+            if not self._outbox or self.now >= due_at:
+                return self._try_send("", ask)
+        if not self._outbox:
+            return False
+        job = self._outbox[0]
+        if isinstance(job, Fetched):
+            if not self._try_send(None, job):
+                return False
+        elif (
+            self._jobs.get(job.id) is job
+            and job.id not in self._waiting
+            and not self._try_send_for(job)
+        ):
+            return False
+        self._outbox.popleft()
+        return True
 
-    def _update_sent_counts(self, job: TrackedJob, sign: int) -> None:
-        job.was_sent = sign > 0
-        self._sent += sign * bool(job.proofs)
-        self._sent_proofs += sign * job.proofs
+    def _take_from_line(self) -> None:
+        while self._line and len(self._offered) < self._room and not self._is_leaving:
+            _, name = heapq.heappop(self._line)
+            if name in self._waiting and not (job := self._jobs[name]).is_held:
+                self._waiting.remove(name)
+                self._offered.add(name)
+                self._outbox.append(job)
+                return
 
-    def _try_send_request(self, request: messages.Request) -> bool:
-        if not isinstance(request, messages.Ask) and request.job not in self._jobs:
+    def _try_send_for(self, job: TrackedJob) -> bool:
+        """A job has one request under way at most. Its reply brings it into the outbox again."""
+        request = job.change if self._is_leaving else job.request
+        if request is None or job.id in self._unanswered:
             return True
-        if feature := _needed_pool_feature(request):
+        if feature := self._needed_pool_feature(request):
             if self._welcome is None:
                 return False
             if self._welcome.job_version < messages.JOB_VERSION:
-                assert not isinstance(request, messages.Ask)
-                cause = "forbidden" if isinstance(request, messages.Schedule) else "refused"
-                self._on_ended(messages.Ended(request.job, TOO_OLD.format(feature), cause))
+                cause = "forbidden" if job.is_accepted else "refused"
+                self._on_ended(job, Ended(job.id, TOO_OLD.format(feature), cause))
                 return True
-        cost = messages.ASK_WORDS if isinstance(request, messages.Ask) else 1
-        if not self._budget.spend(self.now, cost):
+        if not self._try_send(job.id, request):
+            return False
+        job.sent = request
+        if isinstance(request, Submit) and not request.detached:
+            self.attached[job.id] = None
+        return True
+
+    def _needed_pool_feature(self, request: messages.Request) -> str:
+        """What a pool of an earlier release cannot do for this request; empty if it can do all."""
+        match request:
+            case Submit(count=proofs) if proofs > 1:
+                return "find several proofs in one job"
+            case Watch(describe=True):
+                return "describe a job"
+            case _:
+                return "pause a job or change its priority" * isinstance(request, Schedule)
+
+    def _try_send(self, name: str | None, request: messages.Request | Fetched) -> bool:
+        """`name` is that of the reply, if there will be one."""
+        if not self._budget.spend(self.now, self._ask_cost if isinstance(request, Ask) else 1):
             self.at(self.now + RETRY_SECONDS, self.settle)
             return False
         self.link.send(request)
+        self._sent_at = self.now
+        if name is not None:
+            self._unanswered[name] = _window_bytes(request)
+            self._unanswered_bytes += self._unanswered[name]
         return True
 
+    def _set_rate(self, requests_max: int) -> None:
+        self._budget = Budget(RATE_PART * requests_max, RATE_PART * requests_max)
+        self._ask_cost = messages.ask_cost(requests_max)
+
     def _send_heartbeat(self) -> None:
-        self.at(self.now + HEARTBEAT_SECONDS, self._send_heartbeat)
-        if not self._asks:
-            self._request_report(_HEARTBEAT)
+        self._asks.append((_HEARTBEAT, self.now))
 
     # The connection.
 
     def on_started(self, event: Started) -> None:
         """Connect."""
-        self._give_up_at = self.now + self._patience_seconds
+        self._lost_at = self.now
         super().on_started(event)
 
     def on_connected(self, event: Connected) -> None:
         """Send all open requests."""
         super().on_connected(event)
-        self._budget, self._is_waiting = Budget(REQUESTS_MAX, REQUESTS_MAX), True
-        self._outbox = deque(self._asks)
-        for job in self._jobs.values():
-            if job.is_accepted and isinstance(job.opening, messages.Submit):
-                job.opening = replace(job.opening, again=True)
+        self._unanswered, self._unanswered_bytes, self._expects_news = {}, 0, True
+        jobs = [job for job in self._jobs.values() if job.id not in self._waiting]
+        for job in jobs:
             job.is_accepted = False
-            if job.was_sent:
-                self._outbox.append(job.opening)
-        self.at(self.now + HEARTBEAT_SECONDS, self._send_heartbeat)
+        self._outbox, self._sent_at = deque(jobs), self.now
 
     def on_disconnected(self, event: Disconnected) -> None:
         """Connect again, and give the jobs up if that takes too long."""
         if not self.link.is_of(event):
             return
         self._welcome, self._why_lost = None, event.why
-        self.cancel(self._send_heartbeat)
-        self.link.told |= self.now >= self._give_up_deadline  # The end of the jobs is the report.
+        is_over = self.now >= self._give_up_at
+        self.link.told |= is_over  # The end of the jobs is the report.
         self.link.disconnected(event)
-        self._schedule_give_up()
+        if is_over:
+            self._give_up_jobs()
+        else:
+            self._schedule_give_up()
 
-    def _schedule_give_up(self) -> None:
-        self._give_up_at = min(self._give_up_at, self.now + self._patience_seconds)
-        self.at(self._give_up_deadline, self._give_up_jobs)
-        if self.planned_at(self.link.dial) < math.inf:  # The pool may be back already.
-            self.link.dial_before(self.now + max(self._patience_seconds / 2, REDIAL_SECONDS_MIN))
+    def finish(self) -> None:
+        """End the connection too."""
+        if not self.has_ended:
+            self.link.close("done")
+            super().finish()
+
+    def silent_seconds(self, now: float) -> float:
+        """How long the pool has not answered; 0.0 if all is well."""
+        return 0.0 if self.has_ended else self.link.silent_seconds(now)
 
     @property
-    def _give_up_deadline(self) -> float:
-        """When the client gives its jobs up. After its own pause, the time begins again."""
-        return max(self._give_up_at, self.resumed_at + self._patience_seconds)
+    def _patience_seconds(self) -> float:
+        return self._outage_seconds if self.heard else self.contact_seconds
+
+    @property
+    def _give_up_at(self) -> float:
+        """After the client's own pause, the time begins again."""
+        return max(self._lost_at, self.resumed_at) + self._patience_seconds
+
+    def _schedule_give_up(self) -> None:
+        self._lost_at = min(self._lost_at, self.now)
+        self.at(self._give_up_at + LAST_ATTEMPT_SECONDS, self._give_up_jobs)
+        soon = max(self._patience_seconds / 2, REDIAL_SECONDS_MIN)  # The pool may be back already.
+        self._dial_within(min(soon, max(0.0, self._give_up_at - self.now)))
+
+    def _dial_within(self, seconds: float) -> None:
+        if self.planned_at(self.link.dial) < math.inf:
+            self.link.dial_before(self.now + seconds)
 
     def _give_up_jobs(self) -> None:
-        if self.now < self._give_up_deadline:
-            self.at(self._give_up_deadline, self._give_up_jobs)
+        if self.now < self._give_up_at:
+            self._schedule_give_up()
             return
-        self._give_up_at = math.inf
+        self._lost_at = math.inf
+        self.cancel(self._give_up_jobs)
         self._end_all_jobs(self._why_lost, "later")
 
     def _end_all_jobs(self, reason: str, cause: str) -> None:
-        for name in list(self._jobs):
-            self._end_job(messages.Ended(name, reason, cause))
-        self._unsent.clear()
+        for job in [*self._jobs.values()]:
+            if not job.is_abandoned:
+                self._end_job(Ended(job.id, reason, cause))
+        self._line.clear()
         self._outbox.clear()
         self._asks.clear()
-        self.send(LOCAL, Decided("", reason, cause))
+        self.notify(Decided("", reason, cause))
         self.link.close(reason)  # Or a late report would count for a later request.
 
     # Messages of the pool.
@@ -319,143 +415,157 @@ class JobTracker(Caller):
     def take(self, message: object) -> None:
         """Take a message."""
         self.link.note_message()
+        self.heard = True
         match message:
-            case messages.Status():
-                self._on_status(message)
-            case messages.Answer():
-                self._on_answer(message)
-            case messages.Ended():
-                self._on_ended(replace(message, cause=cause_of(message)))
-            case messages.Submit():
-                self.send(LOCAL, message)
-            case messages.Report() if self._asks:
-                if self._asks.popleft() is not _HEARTBEAT:
-                    self.send(LOCAL, message)
+            case messages.Status() | messages.Answer() | Ended():
+                self._on_job_news(message)
+            case Submit():
+                self.notify(message)
+            case messages.Report() if "" in self._unanswered:
+                self._unanswered_bytes -= self._unanswered.pop("")
+                if self._asks.popleft()[0] is not _HEARTBEAT:
+                    self.notify(message)
+            case messages.Clear():
+                self._withdraw_unaccepted_jobs()
             case messages.Welcome():
                 self._on_welcome(message)
+            case messages.Refused(final=True):
+                self.failure = message.reason
+                self._end_all_jobs(message.reason, "refused")
+                self.finish()
             case messages.Refused():
-                self._on_refused(message)
+                self.emit(facts.PoolRefused(message.reason, False))
+                self.link.close(message.reason)
             case _:
                 raise Unexpected(message, "from the pool")
 
     def _on_welcome(self, welcome: messages.Welcome) -> None:
-        self._welcome, self.heard = welcome, True
-        self._jobs_max = welcome.jobs_max or EARLIER_JOBS_MAX
-        self._room = self._room_max = self._jobs_max - int(RESERVE_PART * self._jobs_max)
-        self._patience_seconds, self._give_up_at = self._outage_seconds, math.inf
-        self._why_lost = ""
+        self._welcome, self._why_lost, self._lost_at = welcome, "", math.inf
         self.cancel(self._give_up_jobs)
+        jobs_max = math.inf if welcome.requests_max else welcome.jobs_max or EARLIER_JOBS_MAX
+        self._room = self._room_max = jobs_max
+        self._set_rate(max(welcome.requests_max or messages.WORDS_MAX, 2 * messages.ASK_WORDS))
+        self._budget.spend(self.now, min(len(self._unanswered), self._budget.left(self.now)))
         self.link.settled()
-        self.send(LOCAL, welcome)
+        self.notify(welcome)
 
-    def _on_refused(self, refused: messages.Refused) -> None:
-        self.heard = True
-        if refused.final:
-            self.failure = refused.reason
-            self._end_all_jobs(refused.reason, "refused")
-            self.finish()
-        else:
-            self.emit(facts.PoolRefused(refused.reason, False))
-            self.link.close(refused.reason)
+    def _withdraw_unaccepted_jobs(self) -> None:
+        for job in [*self._jobs.values()]:
+            if isinstance(job.opening, Submit) and not job.is_accepted:
+                self._change_job(job, Withdraw(job.id))
 
-    def _on_status(self, status: messages.Status) -> None:
-        job = self._jobs.get(status.job)
-        if job is None or status.is_last:  # The answer follows the last one.
+    def _on_job_news(self, news: messages.Status | messages.Answer | Ended) -> None:
+        self._unanswered_bytes -= self._unanswered.pop(news.job, 0)
+        if (job := self._jobs.get(news.job)) is None:
             return
-        self.send(LOCAL, status)
-        job.rank = -math.inf if status.paused else status.priority
+        if isinstance(news, Ended):
+            self._on_ended(job, replace(news, cause=cause_of(news)))
+        elif isinstance(news, messages.Answer):
+            self._end_job(news)
+        elif job.id not in self._waiting:
+            self._on_status(job, news)
+
+    def _on_status(self, job: TrackedJob, status: messages.Status) -> None:
+        """The user gets all proofs so far with each status."""
+        job.proofs = (job.proofs[: status.proofs_from] + status.proofs)[: messages.PROOFS_MAX]
+        self.notify(replace(status, proofs_from=0, proofs=job.proofs))
         if not job.is_accepted:
-            job.is_accepted = True
-            self._raise_job_limit()
-            if job.change is not None:
-                self._outbox.append(job.change)
-        elif isinstance(change := job.change, messages.Schedule):
+            self._mark_accepted(job)
+        if job.change is not None and job.change is not job.sent:
+            self._outbox.append(job)
+        elif isinstance(change := job.change, Schedule) and not status.is_last:
             is_paused = change.paused in (None, status.paused)
             job.is_applied |= is_paused and change.priority in (None, status.priority)
             if job.is_applied and status.is_settled:
-                job.change = None
-                self.send(LOCAL, Decided(status.job))
+                self._close_change(job, Decided(job.id))
 
-    def _on_answer(self, answer: messages.Answer) -> None:
-        job = self._jobs.get(answer.job)
-        if job is None:
-            return
-        if job.proofs and self._welcome is not None and self._welcome.job_version > 1:
-            self._budget.refund()
-        self._end_job(answer)
+    def _mark_accepted(self, job: TrackedJob) -> None:
+        """Offer the pool one more job, unless it has just been full."""
+        job.is_accepted = True
+        self.steps += 1
+        if isinstance(job.opening, Submit) and not job.opening.again:
+            job.opening = replace(job.opening, again=True)
+        if self.planned_at(self._allow_one_more_job) == math.inf:
+            self._room = min(self._room + 1, self._room_max)
 
-    def _on_ended(self, ended: messages.Ended) -> None:
-        job = self._jobs.get(ended.job)
-        if job is None:
-            return
-        if ended.cause not in _CAUSES_OF_OPEN_JOB:
+    def _close_change(self, job: TrackedJob, decided: Decided) -> None:
+        job.change = None
+        self.notify(decided)
+        if job.opening is None:
+            del self._jobs[job.id]
+        else:
+            self._outbox.append(job)
+
+    def _on_ended(self, job: TrackedJob, ended: Ended) -> None:
+        if ended.cause == "later":
+            self._retry_job_later(job, ended)
+        elif job.opening and isinstance(job.change, Withdraw) and ended.cause == "unknown":
+            self._end_job(Ended(job.id, "withdrawn", "cancelled"))
+        elif job.opening is None or job.is_abandoned or ended.cause not in ("done", "forbidden"):
             self._end_job(ended)
-        elif ended.cause == "forbidden":
-            job.change = None
-            self.send(LOCAL, Decided(ended.job, ended.reason, ended.cause))
-        elif ended.cause == "later":
-            self._retry_job_later(job, is_full=ended.reason.startswith("job limit"))
+        else:
+            self._close_change(job, Decided(job.id, ended.reason, ended.cause))
 
-    def _retry_job_later(self, job: TrackedJob, *, is_full: bool) -> None:
-        if not is_full:
+    def _retry_job_later(self, job: TrackedJob, ended: Ended) -> None:
+        if not ended.reason.startswith("job limit"):
             # The pool has read requests together that were sent apart.
             self._budget.spend(self.now, self._budget.left(self.now))
-            if request := job.change if job.is_accepted else job.opening:
-                self._outbox.append(request)
-        elif job.was_sent and not job.is_accepted:
-            self._update_sent_counts(job, -1)
-            self._room = min(self._sent, self._room_max)
+        elif isinstance(job.request, Submit):
+            self._offered.discard(job.id)
+            self._room = len(self._offered)
+            self._put_in_line(job)
             if self.planned_at(self._allow_one_more_job) == math.inf:
                 seconds = self._backoff.next_seconds(self._rng.random())
                 self.at(self.now + seconds, self._allow_one_more_job)
-                self.emit(facts.PoolRefused("it has too many jobs", False))
-            self._change_unsent_job(job)
+                self.emit(facts.PoolRefused(ended.reason.removesuffix("; try again later"), False))
+            return
+        self._outbox.append(job)
 
     def _allow_one_more_job(self) -> None:
-        self._room = min(self._room_max, self._sent + 1)
+        self._room = min(self._room + 1, self._room_max)
+        if not self._waiting:
+            self._backoff.reset()
 
-    def _raise_job_limit(self) -> None:
-        """The pool has accepted a job: offer it one more, unless it has just been full."""
-        if self._room < self._room_max and self.planned_at(self._allow_one_more_job) == math.inf:
-            self._room += 1
-            if self._room == self._room_max:
-                self._backoff.reset()
-
-    def _end_job(self, ending: messages.Answer | messages.Ended) -> None:
-        job = self._jobs.pop(ending.job)
-        if job.was_sent:
-            self._update_sent_counts(job, -1)
-        self.send(LOCAL, ending)
+    def _end_job(self, ending: messages.Answer | Ended) -> None:
+        del self._jobs[ending.job]
+        self._waiting.discard(ending.job)
+        self._offered.discard(ending.job)
+        if not (isinstance(ending, Ended) and ending.cause in ("later", "aside")):
+            self.attached.pop(ending.job, None)
+            self.steps += 1
+        self.notify(ending)
 
     def check_invariants(self) -> None:
         """Assert every invariant."""
-        sent = [job for job in self._jobs.values() if job.was_sent]
-        assert self._sent == sum(bool(job.proofs) for job in sent)
-        assert self._sent_proofs == sum(job.proofs for job in sent)
-        queued = {(number, name) for _, number, name in self._unsent}
-        for name, job in self._jobs.items():
-            assert job.was_sent or job.is_held or (job.number, name) in queued, "a job is lost"
-            assert job.was_sent or (job.change is None and not job.is_accepted)
+        assert self._unanswered_bytes == sum(self._unanswered.values())
+        assert self._waiting | self._offered <= self._jobs.keys()
+        outside = self._waiting.difference(name for _, name in self._line)
+        assert all(self._jobs[name].is_held for name in outside), "a job has fallen out of the line"
+
+
+def cause_of(ended: Ended) -> str:
+    """The `messages.Cause`, also if the pool is of an earlier release."""
+    causes = (cause for start, cause in _EARLIER_CAUSES.items() if ended.reason.startswith(start))
+    return ended.cause or next(causes, "refused")
 
 
 def _merge_job_changes(
-    earlier: messages.Schedule | None, later: messages.Schedule | messages.Withdraw
-) -> messages.Schedule | messages.Withdraw:
-    if earlier is None or isinstance(later, messages.Withdraw):
+    earlier: Schedule | Withdraw | None, later: Schedule | Withdraw
+) -> Schedule | Withdraw:
+    if isinstance(earlier, Withdraw) and (earlier.final or isinstance(later, Schedule)):
+        return earlier
+    if not (isinstance(earlier, Schedule) and isinstance(later, Schedule)):
         return later
     paused = earlier.paused if later.paused is None else later.paused
     priority = earlier.priority if later.priority is None else later.priority
-    return messages.Schedule(later.job, paused, priority)
+    return Schedule(later.job, paused, priority)
 
 
-def _needed_pool_feature(request: messages.Request) -> str:
-    """What a pool of an earlier release cannot do for this request; empty if it can do all."""
-    match request:
-        case messages.Submit(count=proofs) if proofs > 1:
-            return "find several proofs in one job"
-        case messages.Watch(describe=True):
-            return "describe a job"
-        case messages.Schedule():
-            return "pause a job or change its priority"
-        case _:
-            return ""
+def _window_bytes(request: object) -> int:
+    """A report, or the description and the answer of an unknown job, may fill a frame."""
+    if isinstance(request, Submit):
+        puzzle = request.puzzle
+        return (
+            REQUEST_BYTES + len(puzzle.prefix) + len(puzzle.suffix) + NUMBER_BYTES * request.count
+        )
+    return WINDOW_BYTES // 4 if isinstance(request, Watch | Ask) else REQUEST_BYTES

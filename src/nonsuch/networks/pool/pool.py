@@ -22,11 +22,11 @@ from operator import itemgetter
 import msgspec
 from msgspec.structs import replace
 
+from nonsuch.basics.token_buckets import Budget
 from nonsuch.core import Unexpected
 from nonsuch.networks.pool import facts, heartbeats, messages, records
 from nonsuch.networks.pool.heartbeats import BEATS_A_LEASE, LATE_SECONDS, answer_seconds_for
 from nonsuch.networks.pool.liteminer.adapter import adapt_peer
-from nonsuch.networks.pool.messages import ASK_WORDS, WORDS_MAX
 from nonsuch.networks.pool.server.audit_policy import AuditPolicy
 from nonsuch.networks.pool.server.client_jobs import ClientJob, ClientJobs
 from nonsuch.networks.pool.server.connected_miners import PoolSession
@@ -45,10 +45,10 @@ from nonsuch.protocols.tokens import right_of
 from nonsuch.text.addresses import host_of, is_loopback
 from nonsuch.work.shares import Rehash, hashed_extremes
 
-TOO_FAST = (
-    "too many requests: wait a second, and send this request again"
-    f" (limit: {WORDS_MAX} a second, or {WORDS_MAX // ASK_WORDS} requests for a report)"
-)
+EARLIER_JOBS_MAX = 250
+"""Open jobs of a client of an earlier release: with more, it would close too slowly."""
+
+TOO_FAST = "too many requests: wait a second, and send this request again"
 
 RECHECK_SECONDS = 0.001
 """Shortest time until a peer is checked again: if the clock stands still, there must be no loop."""
@@ -111,6 +111,7 @@ class Pool(JobLifecycle):
         """Twice a second: copy late shards, find short jobs, and report progress."""
         self._scheduler.stragglers.start_round()
         self.visit_jobs()
+        self.clients.send_reports()
 
     # Connections.
 
@@ -178,10 +179,16 @@ class Pool(JobLifecycle):
         self._scheduler.refill(miner)
 
     def _on_client_message(self, peer: PoolSession, message: object) -> None:
+        if isinstance(message, messages.Fetched):
+            self.clients.answers.mark_fetched(message.job, peer.person)
+            return
         if not isinstance(message, messages.Request):
             raise Unexpected(message, "from a client")
-        if not peer.budget.spend(self.now, ASK_WORDS if isinstance(message, messages.Ask) else 1):
-            raise self.clients.refusal(peer, message, TOO_FAST, "later")
+        ask_cost = messages.ask_cost(self.settings.requests_max)
+        if not peer.budget.spend(self.now, ask_cost if isinstance(message, messages.Ask) else 1):
+            self.clients.refusal(peer, message, TOO_FAST, "later")
+            self.charge(peer, 1, TOO_FAST)  # A thousand of them in an hour end the connection.
+            return
         match message:
             case messages.Submit():
                 self.clients.submit(peer, message)
@@ -192,6 +199,8 @@ class Pool(JobLifecycle):
             case messages.Withdraw():
                 self.clients.withdraw(peer, message)
             case messages.Ask():
+                if message.clear:
+                    self.clients.clear(peer.person)
                 self.send(peer.number, self._statistics_report(peer, message))
 
     def _on_hello(self, peer: PoolSession, hello: messages.Hello) -> None:
@@ -217,8 +226,10 @@ class Pool(JobLifecycle):
         known_as = "" if miner is None or hello.name in ("", miner.name) else miner.name
         welcome = messages.Welcome(self._beat_seconds, name, answer_seconds, relays, known_as)
         if miner is None:
-            jobs_max = min(self.settings.jobs_per_client_max, self.settings.jobs_max)
-            welcome = replace(welcome, job_version=messages.JOB_VERSION, jobs_max=jobs_max)
+            jobs = min(self.clients.user_jobs_max, EARLIER_JOBS_MAX)
+            version, rate = messages.JOB_VERSION, self.settings.requests_max
+            welcome = replace(welcome, job_version=version, jobs_max=jobs, requests_max=rate)
+            peer.budget, peer.takes_clear = Budget(rate, rate), hello.takes_clear
         self.send(peer.number, welcome)
         if miner is not None:
             miners = len(self.roster.miners)
@@ -318,7 +329,7 @@ class Pool(JobLifecycle):
         """
         if peer.miner is not None:
             return not peer.miner.evidence and not peer.miner.leases
-        return any(peer.number in job.watchers for job in self.clients.open.values())
+        return bool(self.clients.watched.get(peer.number))
 
     def _revoke_from_silent(self, miner: MinerRecord, seconds: float) -> None:
         """Take all leases from a silent miner. One that cannot stop them is disconnected."""

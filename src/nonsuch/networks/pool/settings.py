@@ -6,8 +6,12 @@ import functools
 from typing import Annotated
 
 from nonsuch.errors import LocalError
+from nonsuch.networks.pool.messages import ASK_WORDS
 from nonsuch.settings import COUNT, PART, SECONDS, Setting, Settings
 from nonsuch.work.puzzle import Puzzle
+
+USERS_MIN = 4
+"""By default, it takes this many users to fill a pool."""
 
 Mebibytes = Annotated[
     int, Setting("Maximum memory for one thread's hashes, in MiB", "MIB", least=1)
@@ -94,11 +98,18 @@ class PoolSettings(Settings, frozen=True):
     connections_max: Annotated[int, COUNT.with_help("Maximum number of connections")] = 20_000
     """Connections at once; the pool refuses further ones."""
 
-    jobs_max: Annotated[int, COUNT.with_help("Maximum number of unfinished jobs")] = 1000
+    jobs_max: Annotated[int, COUNT.with_help("Maximum number of unfinished jobs")] = 50_000
     """Jobs that run or wait at once; the pool refuses further ones."""
 
-    jobs_per_client_max: Annotated[int, COUNT] = 250
-    """Jobs that one connection may have at once, so that one script does not fill the pool."""
+    jobs_per_client_max: Annotated[int, COUNT] = 12_500
+    """Jobs that all clients of one user may have at once; at most nine tenths of `jobs_max`."""
+
+    job_bytes_max: Annotated[int, COUNT] = 2**29
+    """Bytes of the puzzles and proofs of all unfinished jobs; one user may have a quarter. The
+    unfetched answers may have as many."""
+
+    requests_max: Annotated[int, Setting(least=2 * ASK_WORDS)] = 8192
+    """Requests that a client may send a second, and at once."""
 
     finished_max: Annotated[int, Setting(least=0)] = 20_000
     """Answers kept for clients that come back; those already sent to one are deleted first.

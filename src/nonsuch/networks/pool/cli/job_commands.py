@@ -16,9 +16,8 @@ from nonsuch.networks.pool.cli import address_argument
 from nonsuch.networks.pool.cli.options import OptionalPool, priority_option
 from nonsuch.networks.pool.cli.report_pages import fetch_report
 from nonsuch.networks.pool.cli.requests import ask_many
-from nonsuch.networks.pool.client import TOO_OLD, Client
-from nonsuch.networks.pool.messages import Schedule, Withdraw
-from nonsuch.networks.pool.submitting.requests import raise_if_failed
+from nonsuch.networks.pool.job_tracker import TOO_OLD, Decided
+from nonsuch.networks.pool.messages import Answer, Ask, Ended, Schedule, Status, Withdraw
 from nonsuch.text.formatting import plural
 
 Jobs = Annotated[list[str] | None, argument("JOB…", "Job ids that `submit` printed", usual=False)]
@@ -38,6 +37,8 @@ def cancel(
     tls_ca: options.TlsAuthority = None,
 ) -> int:
     """The pool stops the jobs, and forgets their progress.
+
+    --all also cancels the jobs that wait in your connected Python clients for room at the pool.
 
     If the pool refuses one job, the command continues with the others; the exit code is then 2.
 
@@ -99,9 +100,8 @@ class _JobCommand:
     participle: str
     request: Callable[[str], Withdraw | Schedule]
     all_own: bool
-    _unanswered: dict[str, None] = field(default_factory=dict)
-    _busy: dict[str, None] = field(default_factory=dict)
-    """Paused jobs whose miners still finish their shards."""
+    _open: dict[str, Status | None] = field(default_factory=dict)
+    """Jobs without a final reply. Of those with a status, miners still finish their shards."""
     _code: int = 0
 
     def run(self, pool: str | None, jobs: list[str] | None, find: Callable[[str], Access]) -> int:
@@ -123,7 +123,7 @@ class _JobCommand:
         return pool, jobs
 
     def _fetch_own_job_ids(self, access: Access) -> list[str]:
-        report = fetch_report(access, answers=False)
+        report = fetch_report(access, Ask(clear=self.request is Withdraw))
         if report.is_earlier:
             raise LocalError(f"{TOO_OLD.format('say which jobs are yours')}, or give their ids")
         jobs = [job.job for job in report.jobs if job.mine]
@@ -132,43 +132,41 @@ class _JobCommand:
         return jobs
 
     def _change_jobs(self, jobs: Sequence[str], access: Access) -> int:
-        """All jobs are paused before the first is waited for: their shards end at the same time."""
-        self._unanswered = dict.fromkeys(jobs)
-        take = partial(self._print_reply, access)
-        signal = ask_many([*map(self.request, self._unanswered)], access, take, stays=False)
-        if self._busy and not signal:
-            signal = ask_many([*map(Schedule, self._busy)], access, take, stays=True)
+        self._open = dict.fromkeys(jobs)
+        take = partial(self._take_reply, access)
+        signal = ask_many([*map(self.request, self._open)], access, take) if jobs else 0
         if signal:
             errors.print(f"nonsuch: {printable(self._stop_message(access))}")
         return EXIT_SIGNAL + signal if signal else self._code
 
-    def _print_reply(self, access: Access, job: str, core: Client) -> None:
-        """Print the pool's answer. Raises `PoolError` if all other requests would fail too."""
-        if not core.heard or core.cause == "refused":
-            raise_if_failed(core, access.place)
-        self._unanswered.pop(job, None)
-        was_busy = job in self._busy
-        self._busy.pop(job, None)
-        has_ended = core.cause in _ENDED and (self.all_own or was_busy)
-        if has_ended or core.answer is not None:
-            is_cancelled = core.cause == "cancelled"
-            output.print(f"{'withdrawn' if is_cancelled else 'finished'} {printable(job)}")
-        elif core.failure is not None:
-            self._code = EXIT_BAD_INPUT
-            failure = f"cannot {self.verb} {job} at {access.place}: {core.failure}"
-            errors.print(f"nonsuch: {printable(failure)}")
-        elif core.status is not None and not core.status.is_settled:
-            self._busy[job] = None
+    def _take_reply(self, access: Access, reply: object) -> bool:
+        """Returns whether all jobs have their final reply."""
+        if isinstance(reply, Status):
+            self._open[reply.job] = reply
+        elif isinstance(reply, Answer | Ended | Decided):
+            self._print_reply(access, reply, self._open.pop(reply.job))
+        return not self._open
+
+    def _print_reply(
+        self, access: Access, reply: Answer | Ended | Decided, status: Status | None
+    ) -> None:
+        job = printable(reply.job)
+        if isinstance(reply, Decided):
+            priority = f", priority {status.priority}" if status and status.priority else ""
+            output.print(f"{self.participle} {job}{priority}")
+        elif isinstance(reply, Answer):
+            output.print(f"finished {job}")
+        elif reply.reason == "withdrawn" or (reply.cause in _ENDED and (self.all_own or status)):
+            output.print(f"{'withdrawn' if reply.cause == 'cancelled' else 'finished'} {job}")
         else:
-            priority = core.status.priority if core.status else 0
-            shown = f", priority {priority}" if priority else ""
-            output.print(f"{self.participle} {printable(job)}{shown}")
+            self._code, reason = EXIT_BAD_INPUT, printable(reply.reason)
+            errors.print(f"nonsuch: cannot {self.verb} {job} at {access.place}: {reason}")
 
     def _stop_message(self, access: Access) -> str:
-        if self._unanswered:
-            jobs = _format_jobs([*self._unanswered])
+        if unanswered := [job for job, status in self._open.items() if status is None]:
+            jobs = _format_jobs(unanswered)
             return f"stopped; the pool at {access.place} has not said that it {self.past} {jobs}"
-        return f"stopped; miners still finish their shards of {_format_jobs([*self._busy])}"
+        return f"stopped; miners still finish their shards of {_format_jobs([*self._open])}"
 
 
 def _format_jobs(jobs: Sequence[str]) -> str:

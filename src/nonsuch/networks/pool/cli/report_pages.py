@@ -5,19 +5,14 @@ from __future__ import annotations
 from json import dumps, loads
 from typing import NamedTuple
 
-import msgspec
 import typer
 
-from nonsuch import LocalError
 from nonsuch.cli.access import Access
 from nonsuch.cli.logs import add_nonce_text
-from nonsuch.networks.pool.cli.requests import ask_pool
+from nonsuch.networks.pool.cli.requests import SentRequest, ask_pool
 from nonsuch.networks.pool.messages import JOB_VERSION, Ask
 from nonsuch.networks.pool.statistics import JobStatistics, PoolStatistics
-from nonsuch.text.addresses import HostPort
-
-PAGES_MAX = 2_000
-"""Pages of 100 jobs: ten times the jobs and answers that a pool keeps by default."""
+from nonsuch.networks.pool.submitting.requests import report_pages
 
 
 class PagedReport(NamedTuple):
@@ -49,26 +44,18 @@ class PagedReport(NamedTuple):
         return dumps(pages[0] | lists, separators=(",", ":"))
 
 
-def fetch_report(access: Access, *, answers: bool) -> PagedReport:
-    """Ask for all pages; with `answers` also for the user's answers that no client has fetched."""
-    pages, decoded, after = list[bytes](), list[PoolStatistics](), 0
-    for _ in range(PAGES_MAX):
-        sent = ask_pool(Ask(after, answers), access, stays=False)
+def fetch_report(access: Access, first: Ask) -> PagedReport:
+    """Ask for all pages."""
+    requests: list[SentRequest] = []
+
+    def fetch(ask: Ask) -> bytes:
+        requests.append(sent := ask_pool(ask, access, stays=False))
         if sent.signal or not sent.report:
             code = sent.report_stop(f"stopped; the pool at {access.place} has not answered")
             raise typer.Exit(code)
-        pages.append(sent.report)
-        decoded.append(parse_page(sent.report, access.place))
-        if not (after := decoded[-1].more_after):
-            jobs = [job for page in decoded for job in page.jobs_described]
-            return PagedReport(decoded[0], jobs, pages, sent.core.job_version < JOB_VERSION)
-    raise LocalError(f"the report of the pool at {access.place} has more than {PAGES_MAX} pages")
+        return sent.report
 
-
-def parse_page(page: bytes, address: HostPort) -> PoolStatistics:
-    """Read the statistics of a pool. Raises `LocalError` if they are invalid."""
-    try:
-        page.decode()  # msgspec does not check the text of unknown fields.
-        return msgspec.json.decode(page, type=PoolStatistics)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise LocalError(f"cannot read the report of the pool at {address}: {error}") from None
+    pages = [*report_pages(fetch, first, access.place)]
+    jobs = [job for page in pages for job in page.jobs_described]
+    is_earlier = requests[0].core.job_version < JOB_VERSION
+    return PagedReport(pages[0], jobs, [sent.report for sent in requests], is_earlier)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import nullcontext
 from functools import partial
 
@@ -12,15 +12,14 @@ from nonsuch.cli import EXIT_SIGNAL
 from nonsuch.cli.access import Access
 from nonsuch.cli.terminal import errors, note, warn
 from nonsuch.live.driver import Node
-from nonsuch.live.run import run, run_until_signal
-from nonsuch.live.tcp import Address
-from nonsuch.live.user_identity import own_account, own_user_secret
+from nonsuch.live.run import run
 from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.cli.progress import ShowProgress, job_progress
 from nonsuch.networks.pool.client import Client
+from nonsuch.networks.pool.job_tracker import JobTracker
 from nonsuch.networks.pool.liteminer import LiteMinerClientWire
-from nonsuch.networks.pool.messages import JOB_VERSION, Hello, Request, Submit, target_of
-from nonsuch.networks.pool.submitting.requests import raise_if_failed
+from nonsuch.networks.pool.messages import JOB_VERSION, Request, Submit, target_of
+from nonsuch.networks.pool.submitting.requests import error_of, raise_if_failed, user_hello
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.system.signals import catch_end_signals
 from nonsuch.text.addresses import HostPort
@@ -29,11 +28,6 @@ from nonsuch.work.questions import expected_work
 POLL_SECONDS = 0.1
 """How often to check for a signal, and whether the pool still answers."""
 
-CONNECTIONS_MAX = 8
-"""Requests that are under way at once. Each has a connection of its own, so a job that the pool
-refuses cannot end the connection of another."""
-
-_OnReply = Callable[[str, Client], None]
 _SILENT = "the pool at {} does not answer; waiting"
 
 
@@ -118,7 +112,7 @@ def ask_pool(
     The first connection is tried for `contact_seconds`. A caller that handles signals itself gives
     the list of `catch_end_signals`.
     """
-    hello = _client_hello(access)
+    hello = user_hello(access.token)
     core = Client(hello, request, random.Random(), stays=stays, contact_seconds=contact_seconds)
     wire = LiteMinerClientWire if liteminer else lambda: PoolWire(accepts_puzzles=True)
     address = access.address(wire)
@@ -132,53 +126,29 @@ def ask_pool(
     return sent
 
 
-def ask_many(
-    requests: Sequence[messages.Withdraw | messages.Schedule],
-    access: Access,
-    on_reply: _OnReply,
-    *,
-    stays: bool,
-) -> int:
-    """Send requests, and pass each job and its client to `on_reply`. Returns a signal, or 0."""
-    hello, address = _client_hello(access), access.address(lambda: PoolWire(accepts_puzzles=True))
+def ask_many(requests: Sequence[Request], access: Access, take: Callable[[object], bool]) -> int:
+    """Send requests, and pass the tracker's messages to `take` until it returns True.
 
-    async def ask_all() -> None:
-        for start in range(0, len(requests), CONNECTIONS_MAX):
-            batch, rng = requests[start : start + CONNECTIONS_MAX], random.Random()
-            cores = {change.job: Client(hello, change, rng, stays=stays) for change in batch}
-            await _run_clients(cores, address, access.place, on_reply)
+    Returns a signal, or 0. Raises `PoolError` if no pool is there, or if it refuses this client.
+    """
+    core = JobTracker(user_hello(access.token), random.Random(), contact_seconds=0.0)
+    for request in requests:
+        core.on_local(request)
 
-    return run_until_signal(ask_all)
+    def on_message(message: object) -> None:
+        if isinstance(message, messages.Ended) and (core.failure or not core.heard):
+            raise error_of(access.place, message.reason, message.cause, was_heard=core.heard)
+        if take(message):
+            node.stop()
 
+    async def warn_if_silent() -> None:
+        while not core.silent_seconds(asyncio.get_running_loop().time()):  # noqa: ASYNC110
+            await asyncio.sleep(POLL_SECONDS)
+        note(_SILENT.format(access.place))
+        await asyncio.Event().wait()
 
-async def _run_clients(
-    cores: Mapping[str, Client], address: Address, pool: HostPort, on_reply: _OnReply
-) -> None:
-    """If this is cancelled, it still takes the clients that have ended."""
-    tasks = [asyncio.create_task(Node(core, dial=address).run()) for core in cores.values()]
-    watch = asyncio.create_task(_warn_if_silent(cores.values(), pool))
-    try:
-        await asyncio.wait(tasks)
-    finally:
-        ended = [(job, task) for job, task in zip(cores, tasks, strict=True) if task.done()]
-        for task in (*tasks, watch):
-            task.cancel()
-        await asyncio.wait([*tasks, watch])
-        for job, task in ended:
-            task.result()
-            on_reply(job, cores[job])
-
-
-async def _warn_if_silent(cores: Collection[Client], pool: HostPort) -> None:
-    clock, is_silent = asyncio.get_running_loop().time, False
-    while not is_silent:
-        await asyncio.sleep(POLL_SECONDS)
-        is_silent = any(core.silent_seconds(clock()) for core in cores)
-    note(_SILENT.format(pool))
-
-
-def _client_hello(access: Access) -> Hello:
-    return Hello("client", token=access.token, name=own_account(), person=own_user_secret())
+    node = Node(core, dial=access.address(lambda: PoolWire(accepts_puzzles=True)), local=on_message)
+    return run(lambda: node, warn_if_silent)
 
 
 def _expected_work(request: Request) -> int | None:

@@ -14,7 +14,7 @@ from nonsuch import LocalError
 from nonsuch.cli import EXIT_NO, options
 from nonsuch.cli.access import Access
 from nonsuch.cli.options import argument, flag
-from nonsuch.cli.terminal import output, print_result, printable
+from nonsuch.cli.terminal import output, print_result, printable, warn
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.cli.address_argument import split_jobs, unknown_host_explained
 from nonsuch.networks.pool.cli.job_table import table_lines, waiting_lines
@@ -22,9 +22,10 @@ from nonsuch.networks.pool.cli.options import OptionalPool
 from nonsuch.networks.pool.cli.progress import expected_of, format_done, format_miners, has_end
 from nonsuch.networks.pool.cli.report_pages import fetch_report
 from nonsuch.networks.pool.cli.requests import ask_pool
-from nonsuch.networks.pool.client import Client
-from nonsuch.networks.pool.messages import Watch
+from nonsuch.networks.pool.client import Client, described_question
+from nonsuch.networks.pool.messages import Answer, Ask, Submit, Watch
 from nonsuch.networks.pool.statistics import JobStatistics, PoolStatistics
+from nonsuch.networks.pool.submitting.verification import proofs_of, verify_answer
 from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.text.addresses import HostPort
 from nonsuch.text.formatting import (
@@ -51,7 +52,7 @@ def status(
     """Without JOB, the command shows the miners and jobs of the pool, and your unfetched answers.
 
     With JOB it shows the progress of that job, or its answer if it is finished. The exit code is 1
-    if the job is finished and its range has too few proofs.
+    if the job is finished and its range has too few proofs. It checks an answer as `submit` does.
 
     Example: nonsuch status 192.0.2.7
     """
@@ -64,7 +65,7 @@ def status(
     if jobs:
         return _show_job_status(access, jobs[0], wait=wait, json=json)
     with unknown_host_explained(pool, "a job"):
-        report = fetch_report(access, answers=True)
+        report = fetch_report(access, Ask(answers=True))
     if json:
         output.print(report.as_json())
     else:
@@ -164,10 +165,27 @@ def _show_job_status(access: Access, job: str, *, wait: bool, json: bool) -> int
         return sent.report_stop(f"stopped; the pool at {access.place} has not answered")
     if wait and sent.core.answer is None:
         return sent.report_stop(f"job {job} goes on")
+    if sent.core.answer is not None:
+        _check_answer(sent.core.description, sent.core.answer, access.place)
     proofs = _decoded_proofs(sent.core) if latest.count > 1 else []
     print_result(_job_as_json(latest, proofs), partial(_print_job, latest, proofs), json=json)
     has_too_few = latest.nonce is None or 0 < len(proofs) < latest.count
     return EXIT_NO if latest.finished and has_too_few else 0
+
+
+def _check_answer(job: Submit | None, answer: Answer, pool: HostPort) -> None:
+    """Raises `WrongAnswer`."""
+    if job is None:
+        warn("the answer is not checked: the pool does not describe the job; update the pool")
+        return
+    try:
+        question = described_question(job)
+    except LocalError as error:
+        warn(f"the answer is not checked: {error}")
+        return
+    proofs = proofs_of(question, answer.nonces, job.count, pool)
+    if doubt := verify_answer(question, proofs, pool, count=job.count).warning:
+        warn(doubt)
 
 
 def _decoded_proofs(core: Client) -> list[_Proof]:

@@ -160,7 +160,7 @@ class _JobSeries:
         self, series: Series, answer: messages.Answer, count: int
     ) -> Iterator[Proof]:
         question, pool = series.rest, self.access.place
-        proofs = proofs_of(question, answer, count, pool)
+        proofs = proofs_of(question, answer.nonces, count, pool)
         # Once one job is trusted, the list of proofs is, and more searches would only take time.
         may_search = not self.verdict.trusted
         verdict = verify_answer(question, proofs, pool, count=count, may_search=may_search)
@@ -170,7 +170,7 @@ class _JobSeries:
 
     def _submit_job(self, submit: Submit) -> Client:
         sent = ask_pool(
-            submit,
+            msgspec.structs.replace(submit, detached=self.detach),
             self.access,
             stays=not self.detach,
             liteminer=self.liteminer,

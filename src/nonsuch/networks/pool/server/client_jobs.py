@@ -14,8 +14,11 @@ not be on disk: if its record is lost, the shard is searched again.
 
 from __future__ import annotations
 
+from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Iterable, Mapping
+from itertools import islice
 
+import msgspec
 from msgspec.structs import replace
 
 from nonsuch.errors import LocalError, RemoteError
@@ -24,12 +27,12 @@ from nonsuch.networks.pool.liteminer.adapter import adapt_job
 from nonsuch.networks.pool.messages import Cause, Request
 from nonsuch.networks.pool.records import JOB_SUBJECT, LIFE_SUBJECT
 from nonsuch.networks.pool.server.connected_miners import PoolSession
-from nonsuch.networks.pool.server.finished_jobs import FinishedJobs
+from nonsuch.networks.pool.server.finished_jobs import FinishedJobs, job_bytes
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.job_lifecycle import REASON_CHARACTERS_MAX, JobLifecycle
 from nonsuch.networks.pool.server.lease_reports import best_so_far, text_and_preset, wanted_hash_of
 from nonsuch.networks.pool.server.slow_hashes import cache_digests, journal_fields
-from nonsuch.networks.pool.settings import PoolSettings
+from nonsuch.networks.pool.settings import USERS_MIN, PoolSettings
 from nonsuch.work.hashes import MissingHash
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.ranges import RangeSet
@@ -42,6 +45,12 @@ SNAPSHOT_FACTOR = 4
 
 RANK_BITS_MIN = 64
 """As many as LiteMiner compares: precise enough for the share limit of the longest shard."""
+
+OTHERS_PART = 0.1
+"""The part of a small pool's jobs that one user must leave to the others."""
+
+STATUSES_MAX = 500
+"""Progress reports to one client in a round: some 70 KB. Its other jobs wait for their turn."""
 
 NOT_YOURS = (
     "another person has submitted this job: with a key, you can cancel jobs of your own; with its"
@@ -59,18 +68,22 @@ _OfJob = messages.Submit | messages.Watch | messages.Schedule | messages.Withdra
 
 
 class RequestRefused(RemoteError):
-    """A well-formed request that the pool cannot grant. A peer may send a few of them."""
+    """A well-formed request that the pool cannot grant. A batch may have thousands of them."""
+
+    cost = 0
+
+
+class Forbidden(RequestRefused):
+    """A request to change another person's job. The log shows each, so a peer may send a few."""
 
     cost = 50
 
 
-class NotNow(RequestRefused):
-    """A request that may be granted later, or whose job has ended meanwhile.
+class Watcher(msgspec.Struct):
+    """A client of a job: whether it `fetches` the answer, and the `proofs` that it was sent."""
 
-    A thousand of them within an hour end the connection.
-    """
-
-    cost = 1
+    fetches: bool = False
+    proofs: tuple[int, ...] = ()
 
 
 class ClientJobs:
@@ -82,6 +95,12 @@ class ClientJobs:
         self.answers = FinishedJobs(pool)
         self.aside: dict[str, tuple[records.JobOpened, str]] = {}
         """The jobs that are set aside, with the reasons."""
+        self.watched = defaultdict[int, OrderedDict[ClientJob, None]](OrderedDict)
+        self.due = defaultdict[int, dict[ClientJob, None]](dict)
+        """By connection: its jobs, and those of them that have progress to report."""
+        most = pool.settings.jobs_max - int(OTHERS_PART * pool.settings.jobs_max)
+        self.user_jobs_max = min(pool.settings.jobs_per_client_max, most)
+        self._user_jobs, self._user_bytes, self._bytes = Counter[str](), Counter[str](), 0
 
     # Requests of clients. Each method raises `RemoteError` if it refuses the request.
 
@@ -95,29 +114,45 @@ class ClientJobs:
         existing = pool.jobs.get(submit.job) or self.answers.kept.get(submit.job)
         if existing is not None:
             if (existing.opened.question, existing.opened.stays) != (opened.question, opened.stays):
-                raise self.refusal(peer, submit, "another job already has this id")
-            self.watch(peer, messages.Watch(submit.job))
+                raise self.refusal(peer, submit, messages.ID_IN_USE)
+            self.watch(peer, messages.Watch(submit.job), fetches=not submit.detached)
             return
         if submit.again and (gone := self.answers.gone.get(submit.job)) and not gone.expired:
             raise self.refusal(peer, submit, CANCELLED, "cancelled")
-        if len(pool.jobs) >= pool.settings.jobs_max:
-            reason = f"job limit reached ({len(pool.jobs)}); try again later"
-            raise self.refusal(peer, submit, reason, "later")
-        if peer.jobs >= pool.settings.jobs_per_client_max:
-            reason = f"job limit for one client reached ({peer.jobs}); try again later"
-            raise self.refusal(peer, submit, reason, "later")
+        if limit := self._reached_limit(opened.user):
+            raise self.refusal(peer, submit, f"job limit {limit}; try again later", "later")
         try:
             puzzle = validate_job(opened, pool.settings)
         except LocalError as error:
             raise self.refusal(peer, submit, str(error)) from None
-        peer.jobs += 1
         if self.answers.gone.pop(submit.job, None):
             pool.replace(JOB_SUBJECT + submit.job, None)
         job = self.open[submit.job] = ClientJob(self, opened, owner=peer.number, puzzle=puzzle)
+        job.add_watcher(peer, fetches=not submit.detached)
         prepare_job(job, {})
         pool.open_job(job, opened)
 
-    def watch(self, peer: PoolSession, watch: messages.Watch) -> None:
+    def _reached_limit(self, user: str) -> str:
+        """Why there is no room for a further job of this user; empty if there is."""
+        settings = self.pool.settings
+        if len(self.open) >= settings.jobs_max:
+            return f"reached ({len(self.open)})"
+        if self._user_jobs[user] >= self.user_jobs_max:
+            return f"for one user reached ({self._user_jobs[user]})"
+        if self._user_bytes[user] * USERS_MIN >= settings.job_bytes_max:
+            return f"for one user reached ({self._user_bytes[user]:,} bytes)"
+        return f"reached ({self._bytes:,} bytes)" if self._bytes >= settings.job_bytes_max else ""
+
+    def count_job(self, opened: records.JobOpened, sign: int) -> None:
+        """A job opens (1) or ends (-1)."""
+        user, size = opened.user, sign * job_bytes(opened)
+        self._bytes += size
+        self._user_bytes[user] += size
+        self._user_jobs[user] += sign
+        if not self._user_jobs[user]:
+            del self._user_jobs[user], self._user_bytes[user]
+
+    def watch(self, peer: PoolSession, watch: messages.Watch, *, fetches: bool = True) -> None:
         """Send progress and the answer of a job to this peer; at once if the job is done."""
         pool = self.pool
         job = self.answers.kept.get(watch.job) or self._find_open_job(peer, watch)
@@ -126,11 +161,11 @@ class ClientJobs:
         if isinstance(job, records.JobClosed):
             pool.send(peer.number, job.status)
             pool.send(peer.number, job.answer)
-            self.answers.mark_fetched(watch.job)
+            if fetches:
+                self.answers.mark_fetched(watch.job, peer.person)
         else:
-            job.watchers[peer.number] = None
-            pool.send(peer.number, job.status(proofs_from=0))
-            pool.wake()
+            job.add_watcher(peer, fetches=fetches)
+            job.send_status(peer.number)
 
     def schedule(self, peer: PoolSession, request: messages.Schedule) -> None:
         """Pause or resume a job, or change its priority. That is on disk before the answer."""
@@ -142,18 +177,29 @@ class ClientJobs:
             self.pool.schedule(job, paused=paused, priority=priority)
             job.save_record(job.scheduled)
             self.pool.emit(facts.JobScheduled(job.id, paused, priority, peer.name, peer.address))
-        self.watch(peer, messages.Watch(job.id))
+        self.watch(peer, messages.Watch(job.id), fetches=False)
 
     def withdraw(self, peer: PoolSession, withdraw: messages.Withdraw) -> None:
         """End a job that its client no longer needs."""
         if withdraw.job in self.aside:
             self._cancel_set_aside_job(peer, withdraw)
             return
+        name, answers = withdraw.job, self.answers
+        if withdraw.final and name in answers.kept:
+            answers.mark_fetched(name, peer.person)
+        elif withdraw.final and not (name in self.pool.jobs or name in answers.gone):
+            answers.mark_gone(records.JobGone(name, expired=False))
         job = self._find_open_job(peer, withdraw)
         self._require_access(peer, withdraw, job.opened)
-        job.watchers[peer.number] = None
+        job.add_watcher(peer, fetches=False)
         job.ended_by = peer.name, peer.address
         self.pool.end_job(job, "withdrawn")
+
+    def clear(self, person: str) -> None:
+        """Have all clients of this person cancel the jobs that wait in them."""
+        for peer in self.pool.sessions.values():
+            if peer.takes_clear and person and peer.person == person:
+                self.pool.send(peer.number, messages.Clear())
 
     def _cancel_set_aside_job(self, peer: PoolSession, withdraw: messages.Withdraw) -> None:
         pool, name = self.pool, withdraw.job
@@ -191,8 +237,9 @@ class ClientJobs:
 
     def on_client_left(self, peer: PoolSession) -> None:
         """A client's connection has ended."""
-        for job in self.open.values() if peer.miner is None else ():
-            job.watchers.pop(peer.number, None)
+        self.due.pop(peer.number, None)
+        for job in self.watched.pop(peer.number, ()):
+            del job.watchers[peer.number]
             if job.owner == peer.number and not job.opened.stays:
                 reason = "its client disconnected and cannot come back for the answer"
                 self.pool.end_job(job, reason)
@@ -206,8 +253,15 @@ class ClientJobs:
             self.pool.send(peer.number, messages.Refused(reason))
         else:
             self.pool.send(peer.number, messages.Ended(request.job, reason, cause))
-        is_mistake = cause in ("refused", "unknown", "forbidden")
-        return RequestRefused(reason) if is_mistake else NotNow(reason)
+        return Forbidden(reason) if cause == "forbidden" else RequestRefused(reason)
+
+    def send_reports(self) -> None:
+        """Each client that waits gets one at least, or it would take the pool for silent."""
+        for number, watched in self.watched.items():
+            for job in [*islice(self.due[number], STATUSES_MAX)] or [*islice(watched, 1)]:
+                self.due[number].pop(job, None)
+                watched.move_to_end(job)
+                job.send_status(number)
 
     # Restart.
 
@@ -259,10 +313,17 @@ class ClientJob(Job):
         self._jobs, self._pool = jobs, jobs.pool
         self._subject = JOB_SUBJECT + self.id
         self.owner = owner
-        self.watchers: dict[int, None] = {}
+        self.watchers: dict[int, Watcher] = {}
         self.ended_by = ("", "")
         self.written = 0
-        self._reported: list[int] = []
+        jobs.count_job(opened, 1)
+
+    def add_watcher(self, peer: PoolSession, *, fetches: bool) -> None:
+        """Its next report has all proofs again. Only the owner fetches the answer."""
+        watcher = self.watchers.setdefault(peer.number, Watcher())
+        watcher.fetches |= fetches and self.opened.person in ("", peer.person)
+        watcher.proofs = ()
+        self._jobs.watched[peer.number][self] = None
 
     @property
     def scheduled(self) -> records.JobScheduled:
@@ -311,7 +372,7 @@ class ClientJob(Job):
             priority=opened.priority,
         )
         pool.emit(accepted)
-        self._jobs.watch(client, messages.Watch(self.id))
+        self.send_status(self.owner)
 
     def report_best(self) -> None:
         """See `Job`."""
@@ -320,37 +381,39 @@ class ClientJob(Job):
 
     def report_progress(self) -> None:
         """See `Job`."""
-        before = self._reported
+        for number in self.watchers:
+            self._jobs.due[number][self] = None
+
+    def send_status(self, number: int) -> None:
+        """Send a watcher the progress, with the proofs that it lacks."""
+        watcher, stop = self.watchers[number], self._confirmed_stop()
+        before = watcher.proofs
         if self.opened.count > 1:
-            self._reported = self._confirmed_proofs()
-        if self.watchers:
-            # The list changes further down only if a cheater has hidden a proof.
-            is_kept = self._reported[: len(before)] == before
-            self._notify_watchers(self.status(proofs_from=len(before) * is_kept))
-            self._pool.wake()
-
-    def _confirmed_proofs(self) -> list[int]:
-        """The proofs before the first nonce that is not searched, or whose audit is open."""
-        book = self.book
-        audited = (audit.entry.start for audit in self._pool.desk if audit.job is self)
-        gap = next(iter(book.done.gaps(book.start, book.stop)), range(book.stop, book.stop))
-        return list(self.so_far_in(book.start, min([gap.start, *audited])))
-
-    def status(self, *, proofs_from: int) -> messages.Status:
-        """Its progress, with the reported proofs from this index on."""
+            watcher.proofs = tuple(self.so_far_in(self.book.start, stop))
+        elif self.proofs:
+            stop = min(stop, self.proofs[0])
+        # The list changes further down only if a cheater has hidden a proof.
+        kept = len(before) * (watcher.proofs[: len(before)] == before)
+        proofs, searched = watcher.proofs[kept:], min(stop - self.book.start, messages.COUNT_MAX)
         status = self._pool.reports.status(self)
-        if not self._reported:
-            return status
-        return replace(status, proofs_from=proofs_from, proofs=tuple(self._reported[proofs_from:]))
+        self._pool.send(number, replace(status, proofs_from=kept, proofs=proofs, searched=searched))
+        self._pool.wake()
+
+    def _confirmed_stop(self) -> int:
+        """The first nonce that is not searched, or whose audit is open."""
+        book, audits = self.book, self._pool.desk if self.audits else ()
+        audited = (audit.entry.start for audit in audits if audit.job is self)
+        gap = next(iter(book.done.gaps(book.start, book.stop)), range(book.stop, book.stop))
+        return min([gap.start, *audited])
 
     def report_end(self) -> None:
         """The answer, or the end without one, is on disk before it is sent."""
         pool = self._pool
         del self._jobs.open[self.id]
-        if owner := pool.sessions.get(self.owner):
-            owner.jobs -= 1
-            # The limit on requests is for those that the pool's work does not limit.
-            owner.budget.refund(0 if self.ended else 1)
+        self._jobs.count_job(self.opened, -1)
+        for number in self.watchers:
+            del self._jobs.watched[number][self]
+            self._jobs.due[number].pop(self, None)
         if self.ended:
             self._jobs.answers.mark_gone(records.JobGone(self.id, expired=False))
             self._notify_watchers(messages.Ended(self.id, self.ended, "cancelled"))
@@ -361,7 +424,8 @@ class ClientJob(Job):
     def _save_and_send_answer(self) -> None:
         pool, hashes = self._pool, min(messages.COUNT_MAX, self.done)
         nonce, more = next(iter(self.so_far), None), self.so_far[1:]
-        seconds, fetched = pool.now - self.began_at, bool(self.watchers)
+        seconds = pool.now - self.began_at
+        fetched = any(watcher.fetches for watcher in self.watchers.values())
         closed = records.JobClosed(self.opened, nonce, hashes, seconds, tuple(more), fetched)
         pool.replace(self._subject, closed)
         pool.counts["finished"] += 1

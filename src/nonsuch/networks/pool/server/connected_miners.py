@@ -64,7 +64,7 @@ class PoolSession(Session, eq=False, kw_only=True):
     can_stop: bool = True
     puzzle_version: int = messages.PUZZLE_VERSION
     miner: MinerRecord | None = None
-    jobs: int = 0
+    takes_clear: bool = False
     budget: Budget = msgspec.field(default_factory=lambda: Budget(WORDS_MAX, WORDS_MAX))
 
     def count_message(self, now: float) -> None:

@@ -12,17 +12,18 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from nonsuch.networks.pool.records import JOB_SUBJECT, JobClosed, JobGone
+from nonsuch.networks.pool.records import JOB_SUBJECT, JobClosed, JobGone, JobOpened
 from nonsuch.networks.pool.server.job_lifecycle import JobLifecycle
 
 ANSWERS_BYTES_MAX = 2**26
-"""Bytes of the puzzles and proofs in all kept answers. Whatever their size, the pool keeps as many
-answers as it accepts jobs."""
+ANSWERS_MIN = 1000
+"""Bytes of puzzles and proofs above which the pool deletes fetched answers, and the answers that it
+keeps whatever their size."""
 
 PROOF_BYTES = 40
 """The memory for one proof: a number of Python, and its slot in a tuple."""
 
-GONE_MAX = 20_000
+GONE_MAX = 50_000
 """Cancelled jobs and expired answers whose ids the pool remembers."""
 
 
@@ -44,21 +45,22 @@ class FinishedJobs:
         job = closed.opened.job
         self.kept[job] = closed
         (self._fetched if closed.fetched else self._unfetched)[job] = order
-        self._bytes += _answer_bytes(closed)
+        self._bytes += job_bytes(closed.opened)
         while self._has_too_many_answers:
             oldest, _ = (self._fetched or self._unfetched).popitem(last=False)
-            self._bytes -= _answer_bytes(self.kept.pop(oldest))
+            self._bytes -= job_bytes(self.kept.pop(oldest).opened)
             self.mark_gone(JobGone(oldest, expired=True))
 
     @property
     def _has_too_many_answers(self) -> bool:
         settings, count = self._pool.settings, len(self.kept)
-        is_large = count > settings.jobs_max and self._bytes > ANSWERS_BYTES_MAX
+        bytes_max = ANSWERS_BYTES_MAX if self._fetched else settings.job_bytes_max
+        is_large = count > min(settings.jobs_max, ANSWERS_MIN) and self._bytes > bytes_max
         return is_large or count > settings.finished_max
 
-    def mark_fetched(self, job: str) -> None:
-        """A client was sent this answer."""
-        if job in self._unfetched:
+    def mark_fetched(self, job: str, person: str) -> None:
+        """This person has read the answer. That counts only for the job's owner."""
+        if job in self._unfetched and self.kept[job].opened.person in ("", person):
             self._fetched[job] = self._unfetched.pop(job)
             self.kept[job] = replace(self.kept[job], fetched=True)
             self._pool.replace(JOB_SUBJECT + job, self.kept[job])
@@ -83,6 +85,6 @@ class FinishedJobs:
         assert self.gone.keys().isdisjoint(self._pool.jobs)
 
 
-def _answer_bytes(closed: JobClosed) -> int:
-    puzzle = closed.opened.puzzle
-    return len(puzzle.prefix) + len(puzzle.suffix) + PROOF_BYTES * len(closed.more)
+def job_bytes(job: JobOpened) -> int:
+    """The bytes of its puzzle, and of the further proofs that it asks for."""
+    return len(job.puzzle.prefix) + len(job.puzzle.suffix) + PROOF_BYTES * (job.count - 1)

@@ -15,17 +15,17 @@ from typing import cast
 
 from nonsuch.errors import LocalError, NoProof
 from nonsuch.live.async_search import validate_progress
-from nonsuch.networks.pool.client import request_of
 from nonsuch.networks.pool.messages import JOB_VERSION, PROOFS_MAX, Welcome
 from nonsuch.networks.pool.submitting.job import Job, Ticket, completion_of
-from nonsuch.networks.pool.submitting.requests import new_job_id
-from nonsuch.networks.pool.submitting.session import ClientSession, Patience, validate_name
+from nonsuch.networks.pool.submitting.session import ClientSession, Patience
+from nonsuch.networks.pool.submitting.verification import proofs_of
 from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.search.arguments import first_question, question_of, stop_after, subject_of
-from nonsuch.search.engines.background_loop import run_beside
+from nonsuch.search.engines.background_loop import call_in_thread, run_beside
 from nonsuch.search.progress import Progress, search_observer
 from nonsuch.search.proof_series import Series
 from nonsuch.system.interruptible_waits import POLL_SECONDS
+from nonsuch.text.addresses import HostPort
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.questions import Question, Subject
@@ -113,14 +113,15 @@ async def submit_async(
     validate_progress(progress)
     session = ClientSession(pool, token, tls, Patience(FIRST_CONTACT_SECONDS, math.inf))
     question = _validated_question(subject_of(subject, preset, hash), target, start, upto)
-    name = new_job_id() if job is None else validate_name(job, "a job's id", least=1)
-    ticket = Ticket(question, request_of(question, name), is_detached=job is not None)
+    ticket = Ticket.of(question)
+    if job is not None:
+        ticket.set_id(job, subject)
     with search_observer(progress, question.puzzle, question.target) as observe:
         async with _run_session(session):
             future = session.submit([ticket])[0]
             await _wait_for_job(future, ticket, observe)
-        with contextlib.suppress(NoProof):
-            return cast("Proof", future.result())
+            with contextlib.suppress(NoProof):
+                return cast("Proof", future.result())
     return None
 
 
@@ -142,11 +143,28 @@ async def search_series(
             count_max = PROOFS_MAX if is_new else 1
         while series.missing and series.rest.nonces:
             count = min(series.missing, count_max)
-            ticket = Ticket(series.rest, request_of(series.rest, new_job_id(), count), count)
+            ticket = Ticket.of(series.rest, count)
             job = session.submit([ticket])[0]
-            await _wait_for_job(job, ticket, lambda now: observe(series.progress(now)))
+            try:
+                await _wait_for_job(job, ticket, lambda now: observe(series.progress(now)))
+            except asyncio.CancelledError:
+                results += _proofs_so_far(series, ticket, session.pool)
+                raise
             proofs, final = cast("list[Proof]", job.result()), job.progress
             results += series.proofs_of_job(proofs, count, final.hashes, final.seconds)
+
+
+def _proofs_so_far(series: Series, ticket: Ticket, pool: HostPort) -> list[Proof]:
+    """Take the pool's latest report in place of an answer."""
+    question, status, proofs = ticket.question, ticket.status, []
+    if status is None:
+        return []
+    series.progress(ticket.progress)
+    if status.proofs:
+        checked = proofs_of(question, status.proofs, ticket.submit.count, pool)
+        proofs = [*series.proofs_of_job(checked, len(checked), status.done, status.seconds)]
+    series.next_nonce = max(series.next_nonce, question.nonces[: status.searched].stop)
+    return proofs
 
 
 @contextlib.asynccontextmanager
@@ -167,7 +185,7 @@ async def _wait_for_job(
         if ticket.status is not reported:
             reported = ticket.status
             # The best nonce is hashed, and a slow function must not stop the program's loop.
-            observe(await asyncio.to_thread(lambda: job.progress))
+            observe(await call_in_thread(lambda: job.progress))
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(is_done.wait(), POLL_SECONDS)
     await is_done.wait()

@@ -3,25 +3,26 @@
 from __future__ import annotations
 
 import atexit
+import contextlib
 import math
 import os
 import ssl
 import threading
+import weakref
 from collections.abc import Iterable
+from concurrent.futures import wait
+from functools import partial
 from itertools import islice
 from numbers import Real
 from typing import Self, Unpack, cast, overload
 
-import msgspec
-
 from nonsuch.basics.plain_numbers import whole_number
 from nonsuch.errors import LocalError, shown
 from nonsuch.networks.pool import messages
-from nonsuch.networks.pool.client import request_of
 from nonsuch.networks.pool.statistics import JobStatistics, PoolStatistics
 from nonsuch.networks.pool.submitting.job import Job, Ticket, priority_of
-from nonsuch.networks.pool.submitting.requests import error_of, new_job_id
-from nonsuch.networks.pool.submitting.session import ClientSession, Patience, validate_name
+from nonsuch.networks.pool.submitting.requests import parse_page, report_pages, validate_name
+from nonsuch.networks.pool.submitting.session import WITHDRAW_SECONDS_MAX, ClientSession, Patience
 from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.protocols import service_detection
 from nonsuch.search.arguments import QuestionOptions, question_from
@@ -39,15 +40,38 @@ QUIET_SECONDS = 5.0
 MAPPED_MAX = 1_000_000
 """Jobs of one `map`. Each takes some 3 KB until it is finished."""
 
-PAGES_MAX = 10_000
-"""Reports for one list of jobs, with up to a hundred jobs in each."""
-
 
 class JobOptions(QuestionOptions, total=False):
     """The options of `solve` that say what is asked, and those of a job."""
 
     priority: int
     detach: bool
+
+
+class _Connection:
+    """A session with its thread, and the `resources` that end with it. It outlives its `client`."""
+
+    def __init__(self, client: Client, session: ClientSession) -> None:
+        self.session, self.resources = session, contextlib.ExitStack()
+        self.closing, self._process = threading.Lock(), os.getpid()
+        self.loop = BackgroundLoop("nonsuch-client")
+        self._running = self.loop.start(session.run())
+        atexit.register(self.close)
+        weakref.finalize(client, self._close_when_unused).atexit = False
+
+    def _close_when_unused(self) -> None:
+        """The garbage collector calls this in any thread, so it must not wait."""
+        if os.getpid() == self._process and not self.closing.locked():
+            self.loop.start(self.session.call_when_unused(self.close))
+
+    def close(self) -> None:
+        # The child of a fork has no thread of the session, and the jobs are its parent's.
+        if os.getpid() == self._process and self.closing.acquire(blocking=False):
+            atexit.unregister(self.close)
+            with self.resources, contextlib.closing(self.loop):
+                self.session.cancel_jobs()  # Here, because a callback may wait for the loop.
+                result_of(self.loop.start(self.session.close()))
+                result_of(self._running)
 
 
 class Client:
@@ -61,7 +85,8 @@ class Client:
 
     When the client closes, also at the end of the program, it cancels its open jobs, except the
     detached ones. If the program is killed, all jobs that the pool has accepted go on: `jobs` lists
-    them, and `job` gets their answers. Any thread may use a client.
+    them, and `job` gets their answers. A client also closes when the program has no reference to it
+    or to one of its open jobs. Any thread may use a client, and the child of a fork connects anew.
 
     >>> with nonsuch.LocalPool(1) as pool, nonsuch.Client(pool.address) as client:
     ...     client.submit("hello", zeros=4).result().nonce
@@ -78,18 +103,28 @@ class Client:
     ) -> None:
         seconds = _timeout_seconds(timeout)
         patience = Patience(seconds, seconds, QUIET_SECONDS)
-        self._session = ClientSession(address, token, tls, patience)
+        self._new_session = partial(ClientSession, address, token, tls, patience)
+        self._connections = {os.getpid(): _Connection(self, self._new_session())}
+        self._is_closed = False
         self.address = str(self._session.pool)
-        self._process = os.getpid()
-        self._closing = threading.Lock()
-        self._session_loop = BackgroundLoop("nonsuch-client")
-        self._running = self._session_loop.start(self._session.run())
-        atexit.register(self.close)
         try:
             self._session.wait_for(self._session.welcomed)
         except BaseException:
             Client.close(self)
             raise
+
+    @property
+    def _connection(self) -> _Connection:
+        """That of this process. It takes no lock, which a fork could inherit while it is held."""
+        if (process := os.getpid()) not in self._connections:
+            new = _Connection(self, self._new_session())
+            if self._connections.setdefault(process, new) is not new or self._is_closed:
+                new.close()
+        return self._connections[process]
+
+    @property
+    def _session(self) -> ClientSession:
+        return self._connection.session
 
     # Jobs.
 
@@ -151,7 +186,8 @@ class Client:
     ) -> list[Job[Proof]] | list[Job[list[Proof]]]:
         """`submit` each subject with the same options. If one is invalid, none is submitted.
 
-        The pool has some hundred of these jobs at a time, and the others wait in the client.
+        Jobs for which the pool has no room wait in the client, in their order. With `detach=True`
+        the call returns when the pool has accepted all jobs; if it fails, it cancels all.
         """
         if isinstance(subjects, Message):
             raise LocalError(f"map takes a list of messages, not {subjects!r:.40}: call submit")
@@ -162,22 +198,17 @@ class Client:
         return cast("list[Job[Proof]] | list[Job[list[Proof]]]", self._submit_tickets(tickets))
 
     def _submit_tickets(self, tickets: list[Ticket]) -> list[Job[object]]:
-        jobs = self._session.submit(tickets)
-        if tickets and tickets[0].is_detached:
-            self._wait_until_accepted(jobs, tickets)
-        return jobs
-
-    def _wait_until_accepted(self, jobs: list[Job[object]], tickets: list[Ticket]) -> None:
-        """If that fails, the jobs that the pool has not accepted must not start later."""
         session = self._session
         try:
+            jobs = session.submit(tickets)
             for accepted in filter(None, (ticket.accepted for ticket in tickets)):
                 session.wait_for(accepted)
         except BaseException:
-            for job, ticket in zip(jobs, tickets, strict=True):
-                if ticket.accepted is not None and not ticket.accepted.done():
-                    session.request(messages.Withdraw(job.id))
+            if not self._is_closed:
+                withdrawing = self._connection.loop.start(session.withdraw(tickets))
+                wait([withdrawing], WITHDRAW_SECONDS_MAX)
             raise
+        return jobs
 
     def job(self, job: str) -> Job[Proof]:
         """The job with this id, open or finished, of any client. It is detached, unless it is ours.
@@ -191,42 +222,24 @@ class Client:
     # The pool.
 
     def jobs(self) -> list[JobStatistics]:
-        """The open jobs of all users, and your finished ones whose answer no client has fetched."""
-        jobs: list[JobStatistics] = []
-        after = 0
-        for _ in range(PAGES_MAX):
-            page = self._fetch_statistics(messages.Ask(after, answers=True))
-            jobs += page.jobs_described
-            if page.more_after <= after:
-                break
-            after = page.more_after
-        return jobs
+        """The open jobs of all users, and your finished ones whose answer you have not read."""
+        pages = report_pages(self._fetch_report, messages.Ask(answers=True), self._session.pool)
+        return [job for page in pages for job in page.jobs_described]
 
     def statistics(self) -> PoolStatistics:
         """The state of the pool and its miners, as `nonsuch status` shows it."""
-        return self._fetch_statistics(messages.Ask())
+        return parse_page(self._fetch_report(messages.Ask()), self._session.pool)
 
-    def _fetch_statistics(self, ask: messages.Ask) -> PoolStatistics:
-        report = self._session.wait_for(self._session.request(ask))
-        try:
-            return msgspec.json.decode(cast("bytes", report), type=PoolStatistics)
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-            why = f"its report is invalid ({error})"
-            raise error_of(self._session.pool, why, "wrong") from None
+    def _fetch_report(self, ask: messages.Ask) -> bytes:
+        return cast("bytes", self._session.wait_for(self._session.request(ask)))
 
     # The end.
 
     def close(self) -> None:
         """Cancel the open jobs that are not detached, and end the connection."""
-        # The child of a fork has no thread of the client, and the jobs are its parent's.
-        if os.getpid() == self._process and self._closing.acquire(blocking=False):
-            atexit.unregister(self.close)
-            try:
-                self._session.cancel_jobs()  # Here, because a callback may wait for the loop.
-                result_of(self._session_loop.start(self._session.close()))
-                result_of(self._running)
-            finally:
-                self._session_loop.close()
+        self._is_closed = True
+        if connection := self._connections.get(os.getpid()):
+            connection.close()
 
     def __enter__(self) -> Self:
         """The client itself."""
@@ -238,7 +251,7 @@ class Client:
 
     def __repr__(self) -> str:
         """The address of its pool."""
-        return f"<{type(self).__name__} {self.address}{', closed' * self._closing.locked()}>"
+        return f"<{type(self).__name__} {self.address}{', closed' * self._is_closed}>"
 
 
 def _create_ticket(
@@ -254,9 +267,10 @@ def _create_ticket(
                 f"count must be from 1 to {messages.PROOFS_MAX:,} for one job, not {shown(count)}:"
                 " for more, call solve with pool="
             )
-    name = new_job_id() if job is None else validate_name(job, "a job's id", least=1)
-    submit = request_of(question, name, count or 1, priority)
-    return Ticket(question, submit, count, detach or job is not None, priority=priority)
+    ticket = Ticket.of(question, count, priority, detach=detach)
+    if job is not None:
+        ticket.set_id(job, subject)
+    return ticket
 
 
 def _timeout_seconds(timeout: object) -> float:

@@ -8,20 +8,28 @@ import math
 from collections.abc import Callable, Generator
 from concurrent.futures import CancelledError, Future
 from dataclasses import dataclass
-from typing import Literal, Protocol, TypeVar
+from typing import Literal, Protocol, TypeVar, cast
+
+from msgspec.structs import replace
 
 from nonsuch.basics.plain_numbers import whole_number_within
-from nonsuch.errors import JobCancelled, PoolUnavailable
+from nonsuch.errors import JobCancelled, LocalError, PoolUnavailable
 from nonsuch.networks.pool import messages
+from nonsuch.networks.pool.client import request_of
+from nonsuch.networks.pool.submitting.requests import new_job_id, validate_name
 from nonsuch.search.progress import Progress, search_observer
 from nonsuch.system.clock import monotonic
 from nonsuch.system.interruptible_waits import Latch
+from nonsuch.work.hashcash import Stamp, unfinished_stamp
 from nonsuch.work.puzzle import Proof
 from nonsuch.work.questions import Question
 
 T = TypeVar("T")
 
 JobState = Literal["queued", "running", "paused", "finished", "cancelled", "failed"]
+
+_WITH_CALLBACKS: set[object] = set()
+"""Open jobs with a callback. Their program waits for them, also without a reference to them."""
 
 
 class Cancelled(JobCancelled, CancelledError):
@@ -39,6 +47,12 @@ class Requester(Protocol):
     def request(self, request: messages.Request) -> Future[object]:
         """Send a request to the pool."""
 
+    def send(self, message: messages.Withdraw | messages.Fetched) -> None:
+        """The same without a reply."""
+
+    def check_may_wait(self, *, blocks: bool) -> None:
+        """Raise `LocalError` if an open job could never end for the caller."""
+
     def wait_for(self, reply: Future[T]) -> T:
         """Wait for the reply to a request."""
 
@@ -48,7 +62,7 @@ class Ticket:
     """What a session knows of a job. With a `count`, its result is a list of proofs.
 
     `status` is the pool's latest report, and `final` the progress at the answer. For a detached
-    job, `accepted` is done when the pool has it.
+    job, `accepted` is done when the pool has it. `stamp` is the caller's own text of a stamp.
     """
 
     question: Question
@@ -57,9 +71,69 @@ class Ticket:
     is_detached: bool = False
     is_paused: bool = False
     priority: int = 0
+    stamp: bytes | str = ""
     status: messages.Status | None = None
     final: Progress | None = None
     accepted: Future[object] | None = None
+    _best: Proof | None = None
+
+    @classmethod
+    def of(
+        cls,
+        question: Question,
+        count: int | None = None,
+        priority: int = 0,
+        *,
+        detach: bool = False,
+    ) -> Ticket:
+        """A new job. Its id is never used again, so a late copy of it must not start it."""
+        submit = request_of(question, new_job_id(), count or 1, priority)
+        submit = replace(submit, again=True, detached=detach)
+        return cls(question, submit, count, detach, priority=priority)
+
+    def set_id(self, job: object, subject: object) -> None:
+        """Detach it, with the caller's own id. `subject` is the caller's too."""
+        name, self.is_detached = validate_name(job, "a job's id", least=1), True
+        self.submit = replace(self.submit, job=name, again=False, detached=True)
+        if self.question.subject.is_stamp and isinstance(subject, bytes | str):
+            self.stamp = subject
+
+    def adopt(self, earlier: Question) -> bool:
+        """Whether it asks the same. A stamp takes the date and the random field of the earlier."""
+        subject, _, target, nonces = self.question
+        with contextlib.suppress(LocalError):
+            if self.stamp:
+                fields = Stamp.read(earlier.puzzle.prefix)
+                message = str(unfinished_stamp(self.stamp, fields.date, fields.random)).encode()
+                subject = subject._replace(message=message)
+                self.question = subject.ask(target, nonces.start, nonces.stop)
+        return self.question[1:] == earlier[1:]
+
+    @property
+    def progress(self) -> Progress:
+        """See `Job`."""
+        (_, puzzle, _, nonces), status = self.question, self.status
+        total = nonces.stop - nonces.start
+        if self.final is not None or status is None:
+            return self.final or Progress(0, total, 0.0, None)
+        nonce, best = status.nonce, self._best
+        if nonce is not None and nonce in nonces and (best is None or best.nonce != nonce):
+            best = self._best = puzzle.prove(nonce)
+        return Progress(status.done, total, status.seconds, best)
+
+    def wait(
+        self, latch: Latch[T], seconds: float, progress: Callable[[Progress], None] | bool | None
+    ) -> None:
+        """Short waits, because on Windows Ctrl-C ends no long one."""
+        deadline, reported = monotonic() + seconds, None
+        with search_observer(progress, self.question.puzzle, self.question.target) as observe:
+            while not latch.is_open and (seconds := deadline - monotonic()) > 0:
+                if observe is not None and self.status is not reported:
+                    reported = self.status
+                    observe(self.progress)
+                latch.wait(seconds)
+            if observe is not None and self.final is not None:
+                observe(self.final)
 
 
 class Job(Future[T]):
@@ -78,9 +152,9 @@ class Job(Future[T]):
         super().__init__()
         self._session = session
         self._ticket = ticket
-        self._best: Proof | None = None
-        self._latch = Latch(self)
-        self.add_done_callback(_wake_waiters)
+        self._wakers: dict[Callable[[Future[T]], object], asyncio.AbstractEventLoop] = {}
+        self._latch = Latch(cast("Future[T]", super()))  # Its callback is not the program's.
+        super().add_done_callback(_wake_waiters)
 
     # What it does now.
 
@@ -102,15 +176,8 @@ class Job(Future[T]):
 
     @property
     def progress(self) -> Progress:
-        """The pool's latest report, which comes twice a second."""
-        (_, puzzle, _, nonces), status = self._ticket.question, self._ticket.status
-        total = nonces.stop - nonces.start
-        if self._ticket.final is not None or status is None:
-            return self._ticket.final or Progress(0, total, 0.0, None)
-        nonce, best = status.nonce, self._best
-        if nonce is not None and nonce in nonces and (best is None or best.nonce != nonce):
-            best = self._best = puzzle.prove(nonce)
-        return Progress(status.done, total, status.seconds, best)
+        """The pool's latest report, which comes twice a second while the job runs."""
+        return self._ticket.progress
 
     def running(self) -> bool:
         """Whether its `state` is "running". Unlike other futures, it can still be cancelled."""
@@ -119,7 +186,7 @@ class Job(Future[T]):
     def __repr__(self) -> str:
         """Its id, its state, and its answer or its hashes so far."""
         state, status = self.state, self._ticket.status
-        if state == "finished" and isinstance(result := self.result(), Proof):
+        if state == "finished" and isinstance(result := super().result(), Proof):
             return f"<Job {self.id}: finished, nonce {result.nonce}>"
         hashes = "" if self.done() or status is None else f", {status.done:,} hashes"
         return f"<Job {self.id}: {state}{hashes}>"
@@ -137,27 +204,49 @@ class Job(Future[T]):
         After `timeout` seconds it raises `TimeoutError`, and the job goes on. It raises `NoProof`
         if no nonce meets the target, and a `PoolError` if the pool gives no valid answer.
         """
-        if progress or not self._latch.is_open:
-            self._wait_until_done(math.inf if timeout is None else monotonic() + timeout, progress)
-        if self.cancelled():
-            raise Cancelled(f"job {self.id} was cancelled")
-        return super().result()
-
-    def _wait_until_done(
-        self, deadline: float, progress: Callable[[Progress], None] | bool | None
-    ) -> None:
-        """Short waits, because on Windows Ctrl-C ends no long one."""
-        ticket, reported = self._ticket, None
-        with search_observer(progress, ticket.question.puzzle, ticket.question.target) as observe:
-            while not self._latch.is_open and (seconds := deadline - monotonic()) > 0:
-                if observe is not None and ticket.status is not reported:
-                    reported = ticket.status
-                    observe(self.progress)
-                self._latch.wait(seconds)
+        try:
+            if not self._latch.is_open:
+                self._session.check_may_wait(blocks=timeout is None and not self.done())
+            if progress or not self._latch.is_open:
+                self._ticket.wait(self._latch, math.inf if timeout is None else timeout, progress)
             if not self.done():
                 raise TimeoutError(f"job {self.id} is {self.state}: wait again, or cancel it")
-            if observe is not None and ticket.final is not None:
-                observe(ticket.final)
+            if self.cancelled():
+                raise Cancelled(f"job {self.id} was cancelled")
+            if self._ticket.submit.detached and self._ticket.final is not None:
+                self._ticket.submit = replace(self._ticket.submit, detached=False)  # Only once.
+                self._session.send(messages.Fetched(self.id))
+            return super().result()
+        finally:
+            del self  # A notebook keeps the last traceback, and that must not keep the job alive.
+
+    def exception(self, timeout: float | None = None) -> BaseException | None:
+        """Wait for the end, and return what `result` would raise; None for an answer."""
+        if not self.done():
+            self._session.check_may_wait(blocks=timeout is None)
+        return super().exception(timeout)
+
+    def add_done_callback(self, fn: Callable[[Future[T]], object]) -> None:
+        """Call `fn` with the job when it has ended; for `asyncio.wait`, in the caller's loop."""
+        if not self.done():
+            self._session.check_may_wait(blocks=False)
+        _WITH_CALLBACKS.add(self)
+        if getattr(fn, "__module__", "") == asyncio.wait.__module__:
+            self._wakers[fn] = asyncio.get_running_loop()
+        else:
+            super().add_done_callback(fn)
+        if self.done():
+            self._wake_loops()
+
+    def remove_done_callback(self, fn: Callable[[Future[T]], object]) -> int:
+        """For `asyncio.wait`, which removes its own callback. Returns how many were removed."""
+        return int(self._wakers.pop(fn, None) is not None)
+
+    def _wake_loops(self) -> None:
+        _WITH_CALLBACKS.discard(self)
+        for waker in [*self._wakers]:
+            with contextlib.suppress(KeyError, RuntimeError):  # The wait or its loop has ended.
+                self._wakers.pop(waker).call_soon_threadsafe(waker, self)
 
     def __await__(self) -> Generator[object, None, T]:
         """Await the result. If the task is cancelled, so is the job, unless it is detached."""
@@ -177,12 +266,16 @@ class Job(Future[T]):
     def cancel(self) -> bool:
         """End the job, also while it runs. Returns False if it has finished or failed.
 
+        If it has failed in an outage, the call still ends it at the pool, unless it is detached.
         For a detached job the call waits for the pool, and raises a `PoolError` if that refuses.
         """
-        if self.done():
-            return self.cancelled()
-        request = self._session.request(messages.Withdraw(self.id))
-        if self._ticket.is_detached and not self._session.wait_for(request):
+        session, ticket = self._session, self._ticket
+        if not self.done():
+            session.check_may_wait(blocks=False)
+        if not ticket.is_detached:
+            if ticket.final is None and not self.cancelled():
+                session.send(messages.Withdraw(self.id, final=True))
+        elif self.done() or not session.wait_for(session.request(messages.Withdraw(self.id))):
             return self.cancelled()
         return super().cancel()
 
@@ -239,3 +332,4 @@ def _wake_waiters(job: Future[T]) -> None:
     """`wait` and `as_completed` see a cancelled future only after this call."""
     if job.cancelled():
         job.set_running_or_notify_cancel()
+    cast("Job[T]", job)._wake_loops()

@@ -10,40 +10,42 @@ import asyncio
 import contextlib
 import logging
 import math
+import os
+import queue
 import random
 import ssl
+import threading
+import weakref
 from collections import deque
-from collections.abc import Callable, Iterable
-from concurrent.futures import Future, InvalidStateError, ThreadPoolExecutor
+from collections.abc import Callable, Iterable, MutableMapping, Sequence
+from concurrent.futures import Future, InvalidStateError
 from functools import partial
 from typing import NamedTuple, TypeVar
 
-from nonsuch.errors import LocalError, NoProof, PoolUnavailable, check_text
+from nonsuch.errors import JobCancelled, LocalError, NoProof, PoolUnavailable
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import STOPPING, Address
-from nonsuch.live.user_identity import own_account, own_user_secret
 from nonsuch.networks.pool import facts, messages
-from nonsuch.networks.pool.client import Client
-from nonsuch.networks.pool.job_tracker import Decided, JobTracker
+from nonsuch.networks.pool.client import described_question
+from nonsuch.networks.pool.job_tracker import Decided, JobTracker, Leave
 from nonsuch.networks.pool.submitting.job import Job, Ticket, completion_of
-from nonsuch.networks.pool.submitting.requests import error_of
+from nonsuch.networks.pool.submitting.requests import error_of, user_hello, validate_name
 from nonsuch.networks.pool.submitting.verification import proofs_of, verify_answer
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import LOCAL, Received
 from nonsuch.protocols import service_detection
 from nonsuch.search.progress import Progress
 from nonsuch.system.clock import monotonic
-from nonsuch.system.interruptible_waits import result_of
+from nonsuch.system.interruptible_waits import POLL_SECONDS, result_of
 from nonsuch.text.addresses import parse_host_port
 from nonsuch.work.puzzle import Proof
-from nonsuch.work.questions import Subject
 
 T = TypeVar("T")
 
 WITHDRAW_SECONDS = 2.0
 WITHDRAW_SECONDS_MAX = 30.0
 """How long a session that closes waits for a silent pool to withdraw its jobs, and for one that
-replies. A pool limits the rate of requests, so some hundred withdrawals take seconds."""
+replies. Ten thousand withdrawals take some seconds."""
 
 GRACE_SECONDS = 1.0
 """How much longer than the core a caller waits: the core knows why the pool does not answer."""
@@ -53,10 +55,13 @@ OWN_SEARCH_SECONDS_FREE = 0.25
 """The part of its time, and the time at first, that a client spends on searching short jobs again.
 If it searched all of them, a pool would be no faster than the client alone."""
 
+UNUSED_POLL_SECONDS = 0.25
+"""How often a session without a client looks whether the program still has one of its jobs."""
+
 NAMED_JOBS_MAX = 10
 """Ids in the warning about jobs that could not be withdrawn."""
 
-_OPENINGS = messages.Submit, messages.Watch
+_Local = messages.Request | messages.Fetched | Leave
 _CHANGES = messages.Schedule, messages.Withdraw
 
 _log = logging.getLogger("nonsuch.networks.pool.submitting")
@@ -81,8 +86,7 @@ class ClientSession:
 
     def __init__(self, address: str, token: object, tls: object, patience: Patience) -> None:
         self.pool = parse_host_port(str(address), "the pool's address", service_detection.POOL.port)
-        secret = validate_name(token, "a token")
-        hello = messages.Hello("client", token=secret, name=own_account(), person=own_user_secret())
+        hello = user_hello(validate_name(token, "a token"), takes_clear=True)
         core = self._core = JobTracker(
             hello, random.Random(), contact_seconds=patience.contact, outage_seconds=patience.outage
         )
@@ -97,17 +101,22 @@ class ClientSession:
         )
         self._patience = patience
         self.welcomed: Future[object] = Future()
-        self._jobs: dict[str, tuple[Job[object], Ticket]] = {}
-        self._requests: dict[str, deque[tuple[messages.Request, Future[object]]]] = {}
+        self._jobs: MutableMapping[str, Job[object]] = {}
+        self._requests: dict[str, deque[tuple[_Local, Future[object]]]] = {}
         """What waits for the pool's reply, by job; a request for a report has no job."""
-        self._inbox: deque[tuple[messages.Request, Future[object] | None]] = deque()
+        self._inbox: deque[tuple[_Local, Future[object] | None]] = deque()
         self._loop: asyncio.AbstractEventLoop | None = None
+        self._ended: Future[object] = Future()
         self._is_called = False
         self._error: BaseException | None = None
         self._is_closed = False
-        self._verifier = ThreadPoolExecutor(1, thread_name_prefix="nonsuch-answers")
+        self._process = os.getpid()
+        self._work = queue.SimpleQueue[Callable[[], object]]()
+        self._worker: threading.Thread | None = None
+        self._worker_lock = threading.Lock()
         self._search_from = monotonic() - OWN_SEARCH_SECONDS_FREE / OWN_SEARCH_PART
         """When the client may search a job again."""
+        self._why_refused = ""
         self._warned: set[str] = set()
         self._silent_since = monotonic()
 
@@ -118,11 +127,11 @@ class ClientSession:
         self._raise_if_closed()
         jobs = []
         for ticket in tickets:
-            job, stored = self._jobs.setdefault(ticket.submit.job, (Job(self, ticket), ticket))
-            if stored is ticket:
+            job = self._jobs.setdefault(ticket.submit.job, Job(self, ticket))
+            if (stored := job._ticket) is ticket:
                 ticket.accepted = Future() if ticket.is_detached else None
                 self._queue_request(ticket.submit, ticket.accepted)
-            elif (stored.question[1:], stored.count) != (ticket.question[1:], ticket.count):
+            elif not (ticket.adopt(stored.question) and stored.count == ticket.count):
                 raise LocalError(f"another job already has the id {job.id!r}: choose a new one")
             jobs.append(job)
         return jobs
@@ -133,24 +142,43 @@ class ClientSession:
         The result is the report for an `Ask`, and the job for a `Watch`, once the pool has it. For
         a change it is whether the pool has made it.
         """
+        self.check_may_wait(blocks=False)
         reply: Future[object] = Future()
         self._queue_request(request, reply)
         return reply
 
+    def send(self, message: messages.Withdraw | messages.Fetched | Leave) -> None:
+        """The same without a reply. The child of a fork leaves its parent's connection alone."""
+        if os.getpid() == self._process:
+            self._queue_request(message, None)
+
+    def check_may_wait(self, *, blocks: bool) -> None:
+        """Raise `LocalError` if an open job could never end for the caller."""
+        if os.getpid() != self._process:
+            raise LocalError(
+                "this job was submitted before a fork, and belongs to the parent process: get it"
+                " here with Client.job(job.id)"
+            )
+        if blocks and threading.current_thread() is self._worker:
+            raise LocalError("a callback cannot wait for another job: give that one a callback too")
+
     def wait_for(self, reply: Future[T]) -> T:
-        """Raises `PoolUnavailable` if the reply takes too long."""
-        seconds = self._patience.outage
-        try:
-            return result_of(reply, None if seconds == math.inf else seconds + GRACE_SECONDS)
-        except TimeoutError:
-            why = f"no reply within {seconds:g} s; it may be frozen or full, so try again later"
-            raise error_of(self.pool, why, "later") from None
+        """Raises `PoolUnavailable` if the reply takes too long, and no other job moves either."""
+        seconds, steps = self._patience.outage, -1
+        while steps != self._core.steps:
+            steps = self._core.steps
+            with contextlib.suppress(TimeoutError):
+                return result_of(reply, None if seconds == math.inf else seconds + GRACE_SECONDS)
+        why = f"no reply within {seconds:g} s; it may be frozen, so try again later"
+        if self._why_refused:
+            why = f"{self._why_refused}, for {seconds:g} s; try again later, or with fewer jobs"
+        raise error_of(self.pool, why, "later")
 
     def cancel_jobs(self) -> None:
         """Take no further jobs, and cancel those that are not detached. `close` withdraws them."""
         self._is_closed = True
-        for job, ticket in list(self._jobs.values()):
-            if not ticket.is_detached:
+        for job in list(self._jobs.values()):
+            if not job._ticket.is_detached:
                 Future.cancel(job)
 
     def _raise_if_closed(self) -> None:
@@ -159,7 +187,7 @@ class ClientSession:
         if self._error is not None:
             raise self._error
 
-    def _queue_request(self, request: messages.Request, reply: Future[object] | None) -> None:
+    def _queue_request(self, request: _Local, reply: Future[object] | None) -> None:
         self._inbox.append((request, reply))
         if self._error is not None:
             self._fail_all_futures(self._error)
@@ -188,43 +216,53 @@ class ClientSession:
         finally:
             self._error = error
             self._fail_all_futures(error)
-            self._verifier.shutdown(wait=False)
+            self._ended.set_result(None)
 
     async def close(self) -> None:
         """Cancel the jobs that are not detached, and let `run` end."""
         self.cancel_jobs()
-        withdrawals = [self.request(messages.Withdraw(name)) for name in self._cancelled_job_ids()]
+        self.send(Leave())
         if self._core.heard:
-            await self._wait_while_pool_replies(withdrawals)
-            if names := self._cancelled_job_ids():
+            await self._wait_while_pool_replies(self._ended)
+            if names := self._core.attached:
                 ids = " ".join(names) if len(names) <= NAMED_JOBS_MAX else "--all"
                 _log.warning("work may go on; to end it: nonsuch cancel %s %s", self.pool, ids)
         self._node.stop()
 
-    async def _wait_while_pool_replies(self, withdrawals: Iterable[Future[object]]) -> None:
-        self._silent_since = monotonic()
+    async def withdraw(self, tickets: Sequence[Ticket]) -> None:
+        """Their call has failed. An id of the caller's own may name an earlier job, which stays."""
+        replies = [
+            self.request(messages.Withdraw(ticket.submit.job, final=ticket.submit.again))
+            for ticket in reversed(tickets)  # Or the last ones would take the room of the first.
+            if ticket.submit.again or (ticket.accepted and self._why_refused)
+        ]
+        if replies:
+            await self._wait_while_pool_replies(replies[-1])
+
+    async def _wait_while_pool_replies(self, reply: Future[object]) -> None:
+        """Wait for the end of withdrawals, but not for long."""
+        self._silent_since, is_done = monotonic(), completion_of(reply)
         deadline = self._silent_since + WITHDRAW_SECONDS_MAX
-        for withdrawal in withdrawals:
-            while not withdrawal.done():
-                seconds = min(deadline, self._silent_since + WITHDRAW_SECONDS) - monotonic()
-                if seconds <= 0:
-                    return
-                with contextlib.suppress(TimeoutError):
-                    await asyncio.wait_for(completion_of(withdrawal).wait(), seconds)
+        while (seconds := min(deadline, self._silent_since + WITHDRAW_SECONDS) - monotonic()) > 0:
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(is_done.wait(), seconds)
+                return
 
     async def _withdraw_on_new_link(self) -> None:
         """A loop that ends cancels all its tasks at once, so `close` finds no connection."""
-        tickets = [ticket for _, ticket in self._jobs.values() if not ticket.is_detached]
+        core = JobTracker(self._core.link.hello, random.Random())
+        core.attached = self._core.attached
+        core.on_local(Leave())
         with contextlib.suppress(TimeoutError, LocalError):
             async with asyncio.timeout(WITHDRAW_SECONDS if self._core.heard else 0):
-                for ticket in tickets:
-                    request = messages.Withdraw(ticket.submit.job)
-                    core = Client(self._core.link.hello, request, random.Random())
-                    await Node(core, dial=self._dial).run()
-                    self._on_ended(messages.Ended(request.job, "withdrawn", "cancelled"))
+                await Node(core, dial=self._dial).run()
 
-    def _cancelled_job_ids(self) -> list[str]:
-        return [name for name, (job, _) in list(self._jobs.items()) if job.cancelled()]
+    async def call_when_unused(self, close: Callable[[], None]) -> None:
+        """The client is gone. Call `close` in a thread when the program has no open job either."""
+        self._jobs = weakref.WeakValueDictionary(self._jobs)
+        while not all(map(Future.done, self._jobs.values())):  # noqa: ASYNC110
+            await asyncio.sleep(UNUSED_POLL_SECONDS)
+        threading.Thread(target=close, name="nonsuch-close", daemon=False).start()
 
     def _on_ready(self, _node: Node) -> None:
         self._loop = asyncio.get_running_loop()
@@ -234,14 +272,14 @@ class ClientSession:
         self._is_called = False
         self._node.deliver(Received(LOCAL, request) for request in self._drain_inbox())
 
-    def _drain_inbox(self) -> Iterable[messages.Request]:
+    def _drain_inbox(self) -> Iterable[_Local]:
         for _ in range(len(self._inbox)):
             request, reply = self._inbox.popleft()
-            name = "" if isinstance(request, messages.Ask) else request.job
+            name = "" if isinstance(request, messages.Ask | Leave) else request.job
             if reply is not None:
                 self._requests.setdefault(name, deque()).append((request, reply))
             if isinstance(request, messages.Watch) and name in self._jobs:
-                self._resolve_requests(name, messages.Watch, self._jobs[name][0])
+                self._resolve_requests(name, messages.Watch, self._jobs[name])
             else:
                 yield request
 
@@ -259,17 +297,22 @@ class ClientSession:
             case messages.Report():
                 _set_future(self._requests[""].popleft()[1], message.statistics)
             case messages.Welcome():
-                self._warned.clear()
+                self._warned, self._why_refused = set(), ""
                 _set_future(self.welcomed, message)
-            case Decided(job=name, reason=""):
-                self._resolve_requests(name, _CHANGES, name in self._jobs)
-            case Decided(job=name):
-                error = self._exception_for(message)
-                self._resolve_requests(name, (*_CHANGES, messages.Ask), error)
-                if not name:
-                    _set_future(self.welcomed, error)
+            case Decided():
+                self._on_decided(message)
             case _:
                 pass
+
+    def _on_decided(self, decided: Decided) -> None:
+        name = decided.job
+        if not decided.reason:
+            self._resolve_requests(name, _CHANGES, name in self._jobs)
+        elif decided.cause != "done":  # Then the answer follows.
+            error = self._exception_for(decided)
+            self._resolve_requests(name, (*_CHANGES, messages.Ask), error)
+            if not name:
+                _set_future(self.welcomed, error)
 
     def _exception_for(self, failure: messages.Ended | Decided) -> LocalError:
         return error_of(self.pool, failure.reason, failure.cause, was_heard=self._core.heard)
@@ -281,12 +324,18 @@ class ClientSession:
             else:
                 self._requests.setdefault(name, deque()).append((request, reply))
 
+    def _mark_accepted(self, job: Job[object]) -> None:
+        self._resolve_requests(job.id, messages.Submit, None)  # A ticket must not hold its job.
+        self._resolve_requests(job.id, messages.Watch, job)
+
     def _on_status(self, status: messages.Status) -> None:
-        if status.job not in self._jobs:
-            return
-        job, ticket = self._jobs[status.job]
+        if status.is_last or (job := self._jobs.get(status.job)) is None:
+            return  # The answer follows the last one.
+        ticket = job._ticket
+        if ticket.status is None:
+            self._why_refused = ""
         ticket.status, ticket.is_paused, ticket.priority = status, status.paused, status.priority
-        self._resolve_requests(status.job, _OPENINGS, job)
+        self._mark_accepted(job)
         if status.silent + status.unable < status.miners:
             self._warned.discard("waits")
         elif status.seconds >= self._patience.quiet and (
@@ -296,34 +345,42 @@ class ClientSession:
 
     def _on_job_description(self, submit: messages.Submit) -> None:
         try:
-            puzzle = submit.puzzle.puzzle()
-            target = submit.target and messages.target_of(submit.target, puzzle.origin)
-            question = Subject.of(puzzle).ask(target or None, submit.first, submit.last + 1)
+            question = described_question(submit)
         except LocalError as error:
-            self._resolve_requests(submit.job, messages.Watch, error)
-        else:
-            count = submit.count if submit.count > 1 else None
-            ticket = Ticket(question, submit, count, is_detached=True)
-            self._jobs.setdefault(submit.job, (Job(self, ticket), ticket))
+            self._end_job(submit.job, error)
+            return
+        described = Ticket(question, submit, submit.count if submit.count > 1 else None, True)
+        ticket = self._jobs.setdefault(submit.job, Job(self, described))._ticket
+        if not (ticket.adopt(question) and ticket.submit.count == submit.count):
+            self._end_job(submit.job, error_of(self.pool, messages.ID_IN_USE, "refused"))
 
     def _on_answer(self, answer: messages.Answer) -> None:
-        job, ticket = self._jobs.pop(answer.job, (None, None))
-        if job is not None and ticket is not None:
-            self._resolve_requests(answer.job, _OPENINGS, job)
-            self._run_in_thread(lambda: _set_future(job, self._result_or_error(ticket, answer)))
+        if (job := self._jobs.pop(answer.job, None)) is not None:
+            self._mark_accepted(job)
+            self._run_in_thread(
+                lambda: _set_future(job, self._result_or_error(job._ticket, answer))
+            )
         self._resolve_requests(answer.job, _CHANGES, result=False)
 
     def _on_ended(self, ended: messages.Ended) -> None:
-        job, ticket = self._jobs.pop(ended.job, (None, None))
-        error = self._exception_for(ended)
-        if ticket and ticket.status and ended.cause == "later":
+        job, error = self._jobs.get(ended.job), self._exception_for(ended)
+        if job and job._ticket.stamp and ended.reason == messages.ID_IN_USE:
+            # The other job may be an earlier call for the same stamp.
+            watch = Received(LOCAL, messages.Watch(ended.job, describe=True))
+            asyncio.get_running_loop().call_soon(self._node.deliver, [watch])
+            return
+        if job and job._ticket.status and ended.cause == "later":
             error = PoolUnavailable(f"{error}; job {ended.job} goes on when the pool is back")
-        if ended.cause == "cancelled":
-            self._resolve_requests(ended.job, messages.Withdraw, result=True)
+        if ended.cause in ("cancelled", "done", "expired"):
+            self._resolve_requests(ended.job, messages.Withdraw, ended.cause == "cancelled")
             self._resolve_requests(ended.job, messages.Schedule, result=False)
-        self._resolve_requests(ended.job, object, error)
+        self._end_job(ended.job, error)
+
+    def _end_job(self, name: str, error: LocalError) -> None:
+        job = self._jobs.pop(name, None)
+        self._resolve_requests(name, object, error)
         if job is not None and not job.done():
-            cancels = ended.cause == "cancelled"
+            cancels = isinstance(error, JobCancelled)
             self._run_in_thread(lambda: Future.cancel(job) if cancels else _set_future(job, error))
 
     def _fail_all_futures(self, error: BaseException) -> None:
@@ -337,12 +394,13 @@ class ClientSession:
             self._resolve_requests(name, object, error)
         with contextlib.suppress(KeyError):
             while True:
-                _set_future(self._jobs.popitem()[1][0], error)
+                _set_future(self._jobs.popitem()[1], error)
 
     def _on_fact(self, fact: object) -> None:
         if isinstance(fact, facts.ConnectionLost) and fact.why != STOPPING:
             self._warn_once("lost", f"{fact.why}; {fact.then}")
         elif isinstance(fact, facts.PoolRefused):
+            self._why_refused = fact.reason
             self._warn_once("refused", f"{fact.reason}; trying again")
 
     def _warn_once(self, kind: str, text: str) -> None:
@@ -354,10 +412,30 @@ class ClientSession:
     # In the thread for answers.
 
     def _run_in_thread(self, work: Callable[[], object]) -> None:
+        """The thread is no daemon, so that callbacks finish. It ends when it has no work."""
+        with self._worker_lock:
+            self._work.put(work)
+            if self._worker is not None:
+                return
+            self._worker = threading.Thread(
+                target=self._do_work, name="nonsuch-answers", daemon=False
+            )
         try:
-            self._verifier.submit(work)
-        except RuntimeError:  # The main thread has ended, or the system refuses a thread.
-            work()
+            self._worker.start()
+        except RuntimeError:  # Python ends, or the system refuses a thread.
+            self._worker = None
+            self._work.get()()
+
+    def _do_work(self) -> None:
+        while True:
+            # A callback's `sys.exit` must not leave the other jobs without their answers.
+            with contextlib.suppress(BaseException):
+                while True:
+                    self._work.get(timeout=POLL_SECONDS)()
+            with self._worker_lock:
+                if self._work.empty():
+                    self._worker = None
+                    return
 
     def _result_or_error(self, ticket: Ticket, answer: messages.Answer) -> object:
         try:
@@ -376,7 +454,7 @@ class ClientSession:
     def _verified_proofs(self, ticket: Ticket, answer: messages.Answer) -> list[Proof]:
         """Raises `WrongAnswer`."""
         question, count = ticket.question, ticket.count or 1
-        proofs = proofs_of(question, answer, count, self.pool)
+        proofs = proofs_of(question, answer.nonces, count, self.pool)
         began = monotonic()
         may_search = began >= self._search_from
         verdict = verify_answer(question, proofs, self.pool, count=count, may_search=may_search)
@@ -395,15 +473,6 @@ def _set_future(future: Future[object], result: object) -> None:
             future.set_exception(result)
         else:
             future.set_result(result)
-
-
-def validate_name(text: object, what: str, least: int = 0) -> str:
-    """The text, if the pool's messages have room for it. An error does not show a token."""
-    most = messages.NAME_CHARACTERS_MAX
-    if not isinstance(text, str) or not least <= len(text) <= most:
-        raise LocalError(f"{what} must be a text of {least} to {most} characters")
-    check_text(text, what)
-    return text
 
 
 def _tls_context(tls: object) -> ssl.SSLContext | None:

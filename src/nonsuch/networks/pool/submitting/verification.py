@@ -5,12 +5,11 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 from functools import partial
-from itertools import pairwise, zip_longest
+from itertools import pairwise, tee, zip_longest
 from typing import NamedTuple
 
 from nonsuch.errors import WrongAnswer
 from nonsuch.networks.pool.client import answer_fault
-from nonsuch.networks.pool.messages import Answer
 from nonsuch.networks.pool.settings import hash_seconds
 from nonsuch.search.proof_series import Series
 from nonsuch.search.searcher import run_search
@@ -48,16 +47,12 @@ class AnswerVerdict(NamedTuple):
         return AnswerVerdict("each hash meets the target", trusted, self.warning or later.warning)
 
 
-def proofs_of(question: Question, answer: Answer, count: int, pool: HostPort) -> list[Proof]:
+def proofs_of(question: Question, nonces: Sequence[int], count: int, pool: HostPort) -> list[Proof]:
     """Hash the nonces of the answer to a job for `count` proofs. Raises `WrongAnswer`."""
-    fault = answer_fault(answer, question.nonces, count, has_target=question.target is not None)
-    proofs = [] if fault else [question.puzzle.prove(nonce) for nonce in answer.nonces]
-    for proof in proofs:
-        if question.target is not None and not question.target.admits(proof.rank):
-            fault = f"nonce {proof.nonce} does not meet the target"
-    if fault:
+    checked, proofs = tee(map(question.puzzle.prove, nonces))
+    if fault := answer_fault(question, count, nonces, checked):
         raise WrongAnswer(f"the pool at {pool}: the pool's answer is wrong: {fault}")
-    return proofs
+    return [*proofs]
 
 
 def verify_answer(

@@ -17,7 +17,7 @@ from collections import deque
 from nonsuch.basics.token_buckets import Budget
 from nonsuch.errors import LocalError
 from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.client import cause_of
+from nonsuch.networks.pool.job_tracker import cause_of
 from nonsuch.networks.pool.messages import Ended
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.networks.pool.web import rows
