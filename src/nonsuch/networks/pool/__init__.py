@@ -4,8 +4,8 @@ Read three files first. `server/job_lifecycle.py` has the life of a job: cut, le
 merge. `server/job.py` has its nonces and its answer, and `server/fair_share.py` whose turn it is.
 Then `server/shard_size.py` has the size of a shard, and `server/audit_policy.py` the audits.
 
-`pool.py`, `miner.py` and `client.py` are the three cores, and `job_tracker.py` is a client with
-many jobs. `liteminer/` adapts the pool to LiteMiner's programs, and `relay.py` to a pool above it.
+`pool.py`, `miner.py` and `job_tracker.py` are the three cores. `liteminer/` adapts the pool to
+LiteMiner's programs, and `relay.py` to a pool above it.
 """
 
 from nonsuch.registry import Command, Network
@@ -38,6 +38,7 @@ NETWORK = Network(
         "pool": ".scenarios.pool:PoolScenario",
         "relay": ".scenarios.relay:RelayScenario",
         "hashes": ".scenarios.hash_functions:HashesScenario",
+        "batches": ".scenarios.batches:BatchScenario",
     },
     roles={
         "pool": ".check.pool:PoolRole",

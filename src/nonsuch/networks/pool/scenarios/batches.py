@@ -1,0 +1,148 @@
+"""Clients with batches of jobs at a pool with tiny limits, with random faults for a minute.
+
+They submit, pause, rank and cancel jobs, and lose their patience in outages. One of them leaves
+during the faults, and the others afterwards, each with endless jobs. These must hold:
+
+* each request gets its reply, and each job its exact answer or an end with a true cause;
+* after a client has left, the pool has only its detached jobs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from nonsuch.networks.pool import messages
+from nonsuch.networks.pool.job_tracker import Decided, JobTracker, Leave
+from nonsuch.networks.pool.messages import Answer, Ask, Ended, Hello, Schedule, Submit, Withdraw
+from nonsuch.networks.pool.miner import Miner
+from nonsuch.networks.pool.plan import PLAN
+from nonsuch.networks.pool.pool import Pool
+from nonsuch.networks.pool.settings import PoolSettings
+from nonsuch.node import LOCAL, Received
+from nonsuch.scenarios.base import BaseStory, Broken, Scenario
+from nonsuch.work.presets import plain
+
+SETTINGS = PoolSettings(
+    jobs_max=12, jobs_per_client_max=8, job_bytes_max=100_000, requests_max=64, finished_max=5
+)
+
+CLIENTS = {"anna-1": "anna", "anna-2": "anna", "ben": "ben", "cleo": "cleo"}
+"""The user of each client. Cleo leaves early."""
+
+ACTIONS = 30
+OUTAGE_SECONDS = 5.0
+MENDED_SECONDS = 600.0
+"""What the clients do in a run, their patience, and the time for all replies after the faults."""
+
+
+class BatchScenario(Scenario[BaseStory]):
+    """One run. `_open` has the jobs, changes and reports that each client waits for."""
+
+    network = "batches"
+    plan = PLAN
+
+    def __init__(self, seed: int) -> None:
+        super().__init__(seed)
+        world = self.world
+        self._jobs: dict[str, dict[str, Submit]] = {name: {} for name in CLIENTS}
+        self._open: dict[str, set[tuple[type, str]]] = {name: set() for name in CLIENTS}
+        self._cancelled: set[str] = set()
+        """Jobs that were withdrawn, and users who have cancelled all their jobs."""
+        world.add("pool", lambda: Pool(SETTINGS, world.new_rng()), listens=True, hash_rate=500)
+        world.add(
+            "miner", lambda: Miner(Hello("miner"), world.new_rng()), dials="pool", hash_rate=200
+        )
+        for name, user in CLIENTS.items():
+            hello = Hello("client", person=user, takes_clear=True)
+            core = partial(JobTracker, hello, world.new_rng(), outage_seconds=OUTAGE_SECONDS)
+            world.add(name, core, dials="pool", local=partial(self._on_reply, name))
+
+    def play(self) -> BaseStory:
+        """See `Scenario`."""
+        for action in (*[self._act] * ACTIONS, partial(self._leave, "cleo")):
+            self.after(self.rng.uniform(0.1, self.trouble_seconds), action)
+        self.run_faults()
+        self.end_faults(["pool", "miner"])
+        self.after(1.0, self._resume_all_jobs)
+        self.wait_until(lambda: not self.progress(), MENDED_SECONDS, "requests have no reply")
+        for name in [*self._open]:
+            self._leave(name)
+        cores = [self.world.core_of(name, JobTracker) for name in CLIENTS]
+        self.wait_until(lambda: all(core.has_ended for core in cores), MENDED_SECONDS, "no end")
+        self.world.run(self.world.seconds + self.trouble_seconds)  # Old messages may still come.
+        attached = {
+            job.job for jobs in self._jobs.values() for job in jobs.values() if not job.detached
+        }
+        if orphans := attached.intersection(self.world.core_of("pool", Pool).jobs):
+            raise Broken(f"jobs outlive their clients: {sorted(orphans)}")
+        return BaseStory(*self.story_fields())
+
+    def draw_fault(self) -> Callable[[], object]:
+        """See `Scenario`."""
+        seconds, node = self.rng.uniform(0.1, 20), self.rng.choice(["miner", *CLIENTS])
+        crash = partial(self.crash, "pool", seconds, keep_disk=self.rng.random() < 0.8)
+        partition = partial(self.partition, [node], ["pool"], seconds, silent=seconds > 5)
+        return self.rng.choice([crash, partition, partial(self.freeze, "pool", seconds)])
+
+    def _act(self) -> None:
+        rng = self.rng
+        name, kind = rng.choice([*self._open]), rng.random()
+        if kind < 0.3:
+            self._submit_batch(name, rng.choice([0, 3, 60]), detached=kind < 0.1)
+        elif kind < 0.4:
+            self._send(name, Ask(clear=kind < 0.32))
+        else:
+            for job in [*self._jobs[name]][-rng.choice([1, 10]) :]:
+                change = Schedule(job, rng.choice([None, True, False]), rng.choice([None, -1, 1]))
+                self._send(name, Withdraw(job, final=kind < 0.5) if kind < 0.6 else change)
+
+    def _submit_batch(self, name: str, last: int, *, detached: bool = False) -> None:
+        """With 0 as the last nonce, the jobs are invalid."""
+        size, count = self.rng.choice([(9, 1), (9, 10), (9, 60), (60_000, 7)])
+        form = messages.PuzzleForm.of(plain(b"m" * size))
+        for _ in range(count):
+            job = f"{name} {len(self._jobs[name])}"
+            self._jobs[name][job] = Submit(job, form, 1, last, again=True, detached=detached)
+            self._send(name, self._jobs[name][job])
+
+    def _send(self, name: str, request: messages.Request) -> None:
+        job = "" if isinstance(request, Ask) else request.job
+        self._open[name].add((Submit if isinstance(request, Submit) else Decided, job))
+        if isinstance(request, Withdraw) or request == Ask(clear=True):
+            self._cancelled.add(job or CLIENTS[name])
+        self.world.deliver(name, Received(LOCAL, request))
+
+    def _leave(self, name: str) -> None:
+        self._submit_batch(name, 2**60)
+        del self._open[name]
+        leave = partial(self.world.deliver, name, Received(LOCAL, Leave()))
+        self.after(self.rng.choice([0, 0.1, 20]), leave)
+
+    def _resume_all_jobs(self) -> None:
+        """Again and again, because a client on a bad line may still lose its patience."""
+        paused = {job.id for job in self.world.core_of("pool", Pool).jobs.values() if job.paused}
+        for name, waits in self._open.items():
+            for job in self._jobs[name]:
+                if (job in paused or (Submit, job) in waits) and (Decided, job) not in waits:
+                    self._send(name, Schedule(job, paused=False))
+        self.after(self.trouble_seconds, self._resume_all_jobs)
+
+    def _on_reply(self, name: str, reply: object) -> None:
+        waits, job = self._open.get(name, set()), getattr(reply, "job", "")
+        if isinstance(reply, Answer | Ended | Decided | messages.Report):
+            waits.discard((Decided, job))
+        if isinstance(reply, Answer | Ended) and (Submit, job) in waits:
+            waits.remove((Submit, job))
+            if not self._is_right(self._jobs[name][job], reply, CLIENTS[name]):
+                raise Broken(f"{name} got {reply}")
+
+    def _is_right(self, job: Submit, end: Answer | Ended, user: str) -> bool:
+        if isinstance(end, Answer):
+            return end.nonce == min(range(1, job.last + 1), key=job.puzzle.puzzle().digest)
+        is_refused = end.cause == "refused" and not job.last
+        return is_refused or end.cause == "later" or bool({job.job, user} & self._cancelled)
+
+    def progress(self) -> dict[str, set[tuple[type, str]]]:
+        """What the clients wait for."""
+        return {name: waits for name, waits in self._open.items() if waits}
