@@ -93,6 +93,8 @@ class Client:
     60067
     """
 
+    _is_closed = False
+
     def __init__(
         self,
         address: str = LOCAL_POOL,
@@ -105,7 +107,6 @@ class Client:
         patience = Patience(seconds, seconds, QUIET_SECONDS)
         self._new_session = partial(ClientSession, address, token, tls, patience)
         self._connections = {os.getpid(): _Connection(self, self._new_session())}
-        self._is_closed = False
         self.address = str(self._session.pool)
         try:
             self._session.wait_for(self._session.welcomed)
@@ -204,7 +205,7 @@ class Client:
             for accepted in filter(None, (ticket.accepted for ticket in tickets)):
                 session.wait_for(accepted)
         except BaseException:
-            if not self._is_closed:
+            if not self._connection.closing.locked():
                 withdrawing = self._connection.loop.start(session.withdraw(tickets))
                 wait([withdrawing], WITHDRAW_SECONDS_MAX)
             raise
