@@ -12,7 +12,9 @@ from nonsuch.errors import LocalError
 from nonsuch.live import search_effects
 from nonsuch.live.search_effects import Searches
 from nonsuch.node import Advanced, Search, Searched
-from nonsuch.search.engines.local import SEARCHES_MAX
+from nonsuch.search.code_loader import general_code
+from nonsuch.search.engines.local import SEARCHES_MAX, ThreadSearches
+from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.halt import Halt
 from nonsuch.work import presets
 from nonsuch.work.goals import First, Lowest, Shares
@@ -144,3 +146,22 @@ async def test_tiny_searches_need_no_thread_and_can_be_cancelled(count, until) -
     shares = tuple(n for n in range(95, stop) if n == last or puzzle.prove(n).verify(limit))
     assert desk.ended == [Searched(task, stop, shares) for task in (1, 3)]
     desk.searches.close()
+
+
+@pytest.mark.parametrize("lacks_sha", [False, True])
+@pytest.mark.parametrize(("share_work", "count"), [(1000, 99_000), (10**6, 99_000), (100, 1500)])
+async def test_a_search_for_an_easy_target_needs_no_thread(
+    monkeypatch, lacks_sha, share_work, count
+) -> None:
+    monkeypatch.setattr(general_code.load(SHA256), "lacks_sha", lacks_sha)
+    monkeypatch.delattr(ThreadSearches, "start")
+    desk, limit, until = Desk(), Target.from_work(share_work), Target.from_work(2**14)
+    desk.searches.start(Search(1, PUZZLE, range(7, count), Shares(limit, until)))
+    await desk.until(1)
+    desk.searches.close()
+    named = []
+    for proof in map(PUZZLE.prove, range(7, count)):
+        named += [proof.nonce] if max(limit, until).admits(proof.rank) else []
+        if until.admits(proof.rank):
+            break
+    assert desk.ended == [Searched(1, proof.nonce + 1, tuple(named))]

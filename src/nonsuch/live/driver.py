@@ -235,6 +235,8 @@ class Node:
         now = monotonic()
         try:
             for event in events:
+                if isinstance(event, node.Searched):  # `events` may have searched just now.
+                    now = monotonic()
                 effects = self.core.handle(event, now)
                 if self._check:
                     node.check_invariants(self.core)

@@ -11,6 +11,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future
+from functools import partial
+from itertools import islice
 from typing import Protocol
 
 import msgspec
@@ -18,6 +20,7 @@ import msgspec
 from nonsuch.errors import LocalError
 from nonsuch.node import LOCAL, Advanced, Capacity, Event, Received, Search, Searched
 from nonsuch.search.candidates import make_evaluator
+from nonsuch.search.easy_target import easy_hits
 from nonsuch.search.engines.distributed_search import REVIEW_SECONDS, PieceDispatcher
 from nonsuch.search.engines.engine import Engine, PieceEngine
 from nonsuch.search.engines.local import ThreadEngine, ThreadSearch, ThreadSearches
@@ -28,6 +31,9 @@ from nonsuch.search.searcher import run_search
 from nonsuch.system.clock import monotonic
 from nonsuch.tally import Tally
 from nonsuch.work.goals import Shares
+from nonsuch.work.puzzle import Proof
+from nonsuch.work.shares import SHARES_MAX, expected_shares
+from nonsuch.work.target import Target
 
 WANTED_MAX = 2**13
 """Searches that a core may start at once: two for each of 2,048 slots, and as many that were just
@@ -35,14 +41,16 @@ cancelled."""
 
 TINY_NONCES = 1024
 """The event loop searches this many fast hashes itself, in a millisecond at most. To pass them to a
-thread and back would take about as long."""
+thread and back would take about as long. It also searches for the proof of an easy target."""
 
 FEW_NONCES = 256
 FEW_NONCES_STEP = 32
 """`hashlib` hashes this many nonces sooner than a search is set up, in steps of this size."""
 
-TINY_TURN_SECONDS = 0.005
-"""How long it does one such search after the other, before it reads from its peers again."""
+TINY_TURN_SECONDS = 0.05
+TINY_TURN_SEARCHES = 32
+"""How long it does one such search after the other, before it sends and reads again. Results that
+arrive together cost a pool far less. While they travel, the miner has as many leases left."""
 
 ADVANCED_SECONDS = 0.5
 """How often a core gets the progress of a search."""
@@ -75,7 +83,7 @@ class Searches:
         self._fail = fail
         self._tally = tally
         self._running: dict[int, SplitSearch | ThreadSearch] = {}
-        self._tiny: dict[int, Search] = {}
+        self._tiny: dict[int, tuple[Search, Callable[[], Searched]]] = {}
         self._is_tiny_due = False
         self._reported: dict[int, int] = {}
         self._timer: asyncio.TimerHandle | None = None
@@ -100,8 +108,8 @@ class Searches:
         runner = self._one_thread if effect.needs_no_worker else self._runner
         if isinstance(runner, PieceDispatcher) and not runner.serves(effect.puzzle):
             runner = self._one_thread
-        if isinstance(runner, ThreadSearches) and _is_tiny_search(effect):
-            self._tiny[effect.task] = effect
+        if isinstance(runner, ThreadSearches) and (search := _tiny_search(effect)):
+            self._tiny[effect.task] = effect, search
             self._begin_hash_count(effect, lambda: 0)
             if not self._is_tiny_due:
                 self._is_tiny_due = True
@@ -124,7 +132,8 @@ class Searches:
 
     def _run_tiny_searches(self) -> None:
         """The core's messages about all these results leave together."""
-        self._deliver(self._run_tiny_until(monotonic() + TINY_TURN_SECONDS))
+        results = self._run_tiny_until(monotonic() + TINY_TURN_SECONDS)
+        self._deliver(islice(results, TINY_TURN_SEARCHES))
         self._is_tiny_due = bool(self._tiny)
         if self._tiny:
             asyncio.get_running_loop().call_soon(self._run_tiny_searches)
@@ -132,8 +141,8 @@ class Searches:
     def _run_tiny_until(self, until: float) -> Iterator[Searched]:
         """The core may start or cancel searches after each of them."""
         while self._tiny and monotonic() < until:
-            effect = self._tiny.pop(next(iter(self._tiny)))
-            searched = _search_inline(effect)
+            effect, search = self._tiny.pop(next(iter(self._tiny)))
+            searched = search()
             self._end_hash_count(effect.task, searched.stop - effect.nonces.start)
             yield searched
 
@@ -183,9 +192,26 @@ class Searches:
         self._one_thread.close()
 
 
-def _is_tiny_search(effect: Search) -> bool:
-    puzzle, count = effect.puzzle, effect.nonces.stop - effect.nonces.start
-    return not is_costly(puzzle) and count * weight_of(puzzle) <= TINY_NONCES
+def _tiny_search(effect: Search) -> Callable[[], Searched] | None:
+    """A function that does the search, if that is short enough for the event loop."""
+    puzzle, goal, start, stop = effect.puzzle, effect.goal, effect.nonces.start, effect.nonces.stop
+    if not is_costly(puzzle) and (stop - start) * weight_of(puzzle) <= TINY_NONCES:
+        return partial(_search_inline, effect)
+    if not isinstance(goal, Shares) or goal.until is None:
+        return None
+    hits = easy_hits(puzzle, goal.until, max(goal.limit, goal.until), start, stop)
+    if hits is None or expected_shares(stop - start, goal.limit) > SHARES_MAX:
+        return None
+    return partial(_collect_shares, effect, hits, goal.until)
+
+
+def _collect_shares(effect: Search, hits: Iterator[Proof], until: Target) -> Searched:
+    shares: list[int] = []
+    for hit in hits:
+        shares.append(hit.nonce)
+        if until.admits(hit.rank):
+            return Searched(effect.task, hit.nonce + 1, tuple(shares))
+    return Searched(effect.task, effect.nonces.stop, tuple(shares))
 
 
 def _search_inline(effect: Search) -> Searched:

@@ -2,11 +2,13 @@
 
 A `Searcher` prepares for threads, reports, a halt and the best miss, and takes as long for that as
 some hundred hashes by `hashlib`. A caller that only waits for one proof needs none of this. Each
-nonce has the same chance, so the target alone says whether the search is likely to be short.
+nonce has the same chance, so the target alone says whether the search is likely to be short. A
+miner finds the shares before such a proof in the same way.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from math import isqrt
 
 from nonsuch.search.code_loader import general_code
@@ -50,19 +52,15 @@ def easy_proofs(question: Question, threads: int | None) -> list[Proof] | None:
         return None
     if not nonces:
         return []
-    expected, weight = target.work, weight_of(puzzle)
-    algorithm = GeneralCode.serving(puzzle) if is_worth_midstate(puzzle, expected) else None
-    work, code = expected * weight, algorithm and general_code.get(algorithm)
+    expected = target.work
     start, stop = nonces.start, min(nonces.stop, nonces.start + WORK_FACTOR * expected)
-    if code and work <= (BESIDE_SHA_WORK_MAX if code.lacks_sha else WORK_MAX):
-        proof = _search_general_code(code, puzzle, target, start, stop)
-    elif code and work <= WORK_MAX:
-        proof = _search_with_kernels(puzzle, target, start, stop)
-    elif work <= LIBRARY_WORK_MAX and not is_costly(puzzle):
+    if hits := easy_hits(puzzle, target, target, start, stop):
+        proof = next(hits, None)
+    elif expected * weight_of(puzzle) <= LIBRARY_WORK_MAX and not is_costly(puzzle):
         proof = _search_with_hashlib(puzzle, target, range(start, stop))
-        if algorithm:
+        if is_worth_midstate(puzzle, expected) and (algorithm := GeneralCode.serving(puzzle)):
             end = stop if proof is None else proof.nonce + 1
-            general_code.missed(algorithm, weight * (end - start), 0)
+            general_code.missed(algorithm, weight_of(puzzle) * (end - start), 0)
     else:
         return None
     if proof is None:
@@ -70,37 +68,52 @@ def easy_proofs(question: Question, threads: int | None) -> list[Proof] | None:
     return [proof]
 
 
+def easy_hits(
+    puzzle: Puzzle, until: Target, target: Target, start: int, stop: int
+) -> Iterator[Proof] | None:
+    """The proofs of `target`, for a caller that stops at one of `until`; searched on demand.
+
+    None if that may take long, or if no generated code is in memory.
+    """
+    expected, weight = until.work, weight_of(puzzle)
+    algorithm = GeneralCode.serving(puzzle) if is_worth_midstate(puzzle, expected) else None
+    work, code = expected * weight, algorithm and general_code.get(algorithm)
+    if not code or work > WORK_MAX or (stop - start) * weight > WORK_FACTOR * WORK_MAX:
+        return None
+    if code.lacks_sha and work > BESIDE_SHA_WORK_MAX:
+        return _search_with_kernels(puzzle, until, target, start, stop)
+    return _search_general_code(code, puzzle, target, start, stop)
+
+
 def _search_general_code(
     code: GeneralCode, puzzle: Puzzle, target: Target, start: int, stop: int
-) -> Proof | None:
+) -> Iterator[Proof]:
     plans, limit = code.plans(puzzle), leading_word(puzzle, target.value)
     while nonces := code.candidates(plans, start, stop, limit, 1):
         digest = puzzle.digest(nonce := nonces[0])
         if target.admits(puzzle.rank(digest)):
-            return Proof(puzzle, nonce, digest)
+            yield Proof(puzzle, nonce, digest)
         start = nonce + 1
-    return None
 
 
-def _search_with_kernels(puzzle: Puzzle, target: Target, start: int, stop: int) -> Proof | None:
+def _search_with_kernels(
+    puzzle: Puzzle, until: Target, target: Target, start: int, stop: int
+) -> Iterator[Proof]:
     """The general code takes the place of a kernel that is not in memory."""
-    choice = ScannerChoice(puzzle, range(start, stop), target, threads=1, gpus=None)
+    choice = ScannerChoice(puzzle, range(start, stop), until, threads=1, gpus=None)
     halt, limit = Halt(), leading_word(puzzle, target.value)
     while start < stop:
         segment = choice.segments.at(start)
         kind = choice.kind(segment, None)
         if isinstance(kind, GeneralCode):
             if segment.field is not None:
-                choice.missed(kind, segment, range(start, min(segment.stop, start + target.work)))
-            proof = _search_general_code(kind, puzzle, target, start, segment.stop)
+                choice.missed(kind, segment, range(start, min(segment.stop, start + until.work)))
+            yield from _search_general_code(kind, puzzle, target, start, segment.stop)
         else:
             scanner = choice.scanner(kind, segment, halt)
             hashed = map(puzzle.prove, scanner.candidates(start, segment.stop, lambda: limit))
-            proof = next((hit for hit in hashed if target.admits(hit.rank)), None)
-        if proof is not None:
-            return proof
+            yield from (hit for hit in hashed if target.admits(hit.rank))
         start = segment.stop
-    return None
 
 
 def _search_with_hashlib(puzzle: Puzzle, target: Target, nonces: range) -> Proof | None:
