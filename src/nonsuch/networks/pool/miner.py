@@ -53,7 +53,7 @@ LIFE_BITS = 63
 """Random bits by which a pool knows a miner that connects again. No other miner can guess them."""
 
 PUZZLES_MAX = 1024
-"""Puzzles kept at once; a pool has at most this many jobs."""
+"""Puzzles kept at once; a pool counts on half as many (`miner_record.JOBS_KEPT_MAX`)."""
 
 SHARES_ASKED_MAX = SHARES_MAX / 4
 """Shares that a lease may be expected to give: 24 standard deviations below what a result holds."""

@@ -170,7 +170,7 @@ class ConnectedMiners:
     def able_for(self, job: Job) -> int:
         """How many miners can search this job."""
         able = sum(n for version, n in self._versions.items() if version >= job.puzzle_version)
-        return max(0, able - self.declines[job.id])
+        return max(0, able - self.declines.get(job.id, 0))
 
     def why_none_able(self, job: Job) -> str:
         """Why none of the miners can search this job: a key of `CAUSES`, or empty."""
@@ -197,7 +197,7 @@ class ConnectedMiners:
 
     def forget_job(self, job: Job) -> list[MinerRecord]:
         """A job has ended. Returns the miners that know its puzzle."""
-        del self.declines[job.id]
+        self.declines.pop(job.id, None)
         informed: list[MinerRecord] = []
         for miner in self.miners.values():
             miner.credits.pop(job.id, None)
@@ -294,7 +294,7 @@ class ConnectedMiners:
             miner.state = "ready"
         if lease.is_express:
             miner.speed.measure_express(lease.job, count, now - lease.leased_at)
-        elif shows_rate:
+        elif shows_rate or lease.is_tiny:
             self._measure_rate(lease, count, now)
         else:
             miner.speed.skip(now)
@@ -318,7 +318,7 @@ class ConnectedMiners:
     def _measure_rate(self, lease: LeaseRecord, count: int, now: float) -> None:
         speed, function = lease.miner.speed, lease.job.function
         was_measured = speed.measured
-        speed.measure(lease.job, count, lease.leased_at, lease.since, now)
+        speed.measure(lease.job, count, lease.leased_at, lease.since, now, is_tiny=lease.is_tiny)
         rate, slots = speed.slot_rate, speed.slots
         if speed.measured and not was_measured:
             self.measured_slots += slots

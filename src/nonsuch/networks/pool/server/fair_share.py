@@ -20,6 +20,8 @@ next lease is then in turn again, so that a stream of new ones cannot starve the
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right, insort
+from collections import OrderedDict
+from itertools import islice, takewhile
 from operator import attrgetter
 
 from nonsuch.networks.pool.server.job import Job
@@ -34,6 +36,9 @@ COST_MIN = 0.125
 COST_MAX = 8.0
 """Limits for what a lease costs its job, in shard times: its expected time may be wrong."""
 
+NEW_JOBS_MAX = 250
+"""New jobs that are considered for a lease out of turn: thousands may wait for another miner."""
+
 order_of = attrgetter("order")
 
 
@@ -42,15 +47,15 @@ class PriorityTier:
 
     def __init__(self) -> None:
         self.jobs: list[Job] = []
-        self.new: dict[Job, bool] = {}
+        self.new = OrderedDict[Job, bool]()  # A `dict` is slow to give its first after deletions.
         self._latest_turn = 0
 
     def next_job(self, miner: MinerRecord, usage: Usage) -> Job | None:
         """The job whose turn it is at this miner; None if it can search none."""
         if len(self.jobs) == 1:
             return self.jobs[0] if miner.can_search(self.jobs[0]) else None
-        new = None if usage.was_out_of_turn else next(filter(miner.can_search, self.new), None)
-        return new or self._next_job_in_turn(miner, usage)
+        new = islice(self.new, 0 if usage.was_out_of_turn else NEW_JOBS_MAX)
+        return next(filter(miner.can_search, new), None) or self._next_job_in_turn(miner, usage)
 
     def _next_job_in_turn(self, miner: MinerRecord, usage: Usage) -> Job | None:
         """Visit the jobs from newer to older ones: so arrivals cannot make a cycle endless."""
@@ -68,51 +73,80 @@ class PriorityTier:
         return None
 
 
-class FairShare:
-    """The queued jobs: `users` has the tiers of each user by priority, the highest first."""
+class UserQueue:
+    """The `tiers` of one user by their `priorities`, which ascend. `arrivals` numbers the jobs."""
 
     def __init__(self) -> None:
-        self.users: dict[str, dict[int, PriorityTier]] = {}
+        self.tiers: dict[int, PriorityTier] = {}
+        self.priorities: list[int] = []
+        self.arrivals = OrderedDict[Job, int]()
+
+    def next_job(self, miner: MinerRecord, usage: Usage) -> Job | None:
+        """If the miner can search none, `usage.passed` spares it these jobs the next time."""
+        ability, (before, passed) = (miner.reconsidered, miner.has_much_to_read), usage.passed
+        is_known = ability == before
+        later = takewhile(lambda job: self.arrivals[job] > passed, reversed(self.arrivals))
+        able = list(islice(filter(miner.can_search, later), 2)) if is_known else []
+        if len(able) == 1:
+            miner.credits.pop(able[0].id, None)  # A lone job pays nothing.
+            return able[0]
+        if able or not is_known:
+            usage.passed = None, 0
+            for priority in reversed(self.priorities):
+                if job := self.tiers[priority].next_job(miner, usage):
+                    return job
+        if not miner.returned:  # Otherwise the next check of a result may change what it can do.
+            usage.passed = ability, next(reversed(self.arrivals.values()))
+        return None
+
+
+class FairShare:
+    """The queued jobs, by their `users`."""
+
+    def __init__(self) -> None:
+        self.users: dict[str, UserQueue] = {}
+        self._arrivals = 0
 
     def add(self, job: Job) -> None:
         """Queue a job, as a new one."""
-        tiers = self.users.get(job.user, {})
-        if job.priority not in tiers:
-            tiers[job.priority] = PriorityTier()
-            tiers = self.users[job.user] = dict(sorted(tiers.items(), reverse=True))
-        insort(tiers[job.priority].jobs, job, key=order_of)
-        tiers[job.priority].new[job] = True
+        queue = self.users[job.user] = self.users.get(job.user) or UserQueue()
+        queue.arrivals[job] = self._arrivals = self._arrivals + 1
+        if job.priority not in queue.tiers:
+            queue.tiers[job.priority] = PriorityTier()
+            insort(queue.priorities, job.priority)
+        insort(queue.tiers[job.priority].jobs, job, key=order_of)
+        queue.tiers[job.priority].new[job] = True
 
     def remove(self, job: Job) -> None:
         """Take a job out of the queue."""
-        tiers = self.users[job.user]
-        tier = tiers[job.priority]
-        del tier.jobs[bisect_left(tier.jobs, job.order, key=order_of)]
+        queue = self.users[job.user]
+        tier = queue.tiers[job.priority]
+        del tier.jobs[bisect_left(tier.jobs, job.order, key=order_of)], queue.arrivals[job]
         tier.new.pop(job, None)
         if not tier.jobs:
-            del tiers[job.priority]
-        if not tiers:
+            del queue.tiers[job.priority]
+            del queue.priorities[bisect_left(queue.priorities, job.priority)]
+        if not queue.tiers:
             del self.users[job.user]
 
     def count_rivals(self, job: Job) -> int:
         """How many other jobs take turns with this queued one."""
-        return len(self.users[job.user][job.priority].jobs) - 1
+        return len(self.users[job.user].tiers[job.priority].jobs) - 1
 
     def is_outranked(self, job: Job) -> bool:
         """Whether the user of this queued job has one of a higher priority in the queue."""
-        return next(iter(self.users[job.user])) > job.priority
+        return self.users[job.user].priorities[-1] > job.priority
 
     def next_job(self, miner: MinerRecord) -> Job | None:
         """The job of this miner's next lease; None if it can search none."""
         for user, usage in miner.account.in_turn(self.users):
-            for tier in self.users[user].values():
-                if job := tier.next_job(miner, usage):
-                    return job
+            if job := self.users[user].next_job(miner, usage):
+                return job
         return None
 
     def take_turn(self, job: Job, miner: MinerRecord, shards: float) -> None:
         """The miner gets a lease of its `next_job`, for this many shard times."""
-        is_new = self.users[job.user][job.priority].new.pop(job, False)
+        is_new = self.users[job.user].tiers[job.priority].new.pop(job, False)
         has_rivals = self.count_rivals(job) > 0
         miner.account.take_turn(job.user, shards).was_out_of_turn = is_new and has_rivals
         if has_rivals:  # A lone job pays nothing.

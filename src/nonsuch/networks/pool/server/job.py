@@ -72,6 +72,7 @@ class Job:
         self.puzzle: Puzzle = puzzle or opened.puzzle.puzzle()
         target = opened.target
         self.target = None if target is None else target_of(target, self.puzzle.origin)
+        self.work = math.inf if self.target is None else self.target.work
         self.until = self.target if opened.count == 1 else None
         """A search ends at a nonce that meets this. Several proofs are named as shares instead."""
         if self.target is not None and self.until is None:
@@ -175,16 +176,12 @@ class Job:
     @property
     def proof_work(self) -> float:
         """The expected hashes for the missing proofs; infinite without a target."""
-        if self.target is None:
-            return math.inf
-        return self.target.work * max(1, self.opened.count - len(self.proofs))
+        return self.work * max(1, self.opened.count - len(self.proofs))
 
     @property
     def reach(self) -> float:
         """Nonces in which the missing proofs very likely lie."""
-        if self.target is None:
-            return math.inf
-        return 2 * self.proof_work + SPARE_WORKS * self.target.work
+        return 2 * self.proof_work + SPARE_WORKS * self.work
 
     @property
     def wants_leases(self) -> bool:

@@ -200,6 +200,8 @@ class JobLifecycle(Server[PoolSession]):
             number, job, shard, miner, quota, now, start, shard.stop, seconds, audit is not None
         )
         lease.is_express = is_express
+        work = count if job.until is None else job.work
+        lease.likely_seconds = (seconds or math.inf) * min(1, work / count)
         self.active[job.id] = job
         miner.hold(lease)
         self.dispatcher.charge(lease)

@@ -26,6 +26,10 @@ PUZZLE_BYTES_UNREAD_MAX = 2**19
 lease of a job that is new to it. A miner with many slots may get many jobs at once, and would be
 disconnected if too much stayed unread."""
 
+JOBS_KEPT_MAX = 512
+"""The latest jobs of a miner that have a credit, and whose puzzles it is taken to know. Miners of
+all releases keep the latest 1,024 puzzles, among them those of lost leases."""
+
 PASSED_MIN = 0.999
 """Audited pieces that add up to this part of a shard count as a shard: float sums are inexact."""
 
@@ -40,6 +44,9 @@ KINDS_MAX = 8
 
 MEASURE_SECONDS_MIN = 0.05
 """Shortest time over which a miner with many slots is measured: its results arrive in groups."""
+
+TINY_SECONDS = 0.02
+"""A miner may send the results of shorter leases together, so the time of one says nothing."""
 
 SEARCH_NOISE = 1.3
 """The factor by which a search may be slower or faster than its miner's rate says."""
@@ -61,7 +68,8 @@ class LeaseRecord(msgspec.Struct, eq=False):
     `expected_seconds` is how long it should take, estimated when it was given. `tried` is how many
     of its nonces count in `Job.under_way`. `copied_at` is when another miner last got a copy of it
     because it was late. `returned_at` is when its result came, if that waits for its check.
-    `charged` is what it has cost its user in the miner's account.
+    `charged` is what it has cost its user in the miner's account. A proof may end it early, so its
+    `likely_seconds` may be fewer than expected; without a rate they are infinite.
     """
 
     number: int
@@ -81,11 +89,17 @@ class LeaseRecord(msgspec.Struct, eq=False):
     is_reported: bool = False
     returned_at: float | None = None
     charged: float = 0.0
+    likely_seconds: float = math.inf
 
     @property
     def is_as_good_as_done(self) -> bool:
         """Whether its result waits for its check, and is of a miner that has passed one."""
         return self.returned_at is not None and self.miner.standing.slow_drift.observed > 0
+
+    @property
+    def is_tiny(self) -> bool:
+        """Whether it is one of many short leases that its miner holds."""
+        return self.likely_seconds < TINY_SECONDS and self.miner.load > self.miner.leases_max
 
     @property
     def since(self) -> float:
@@ -256,7 +270,16 @@ class Speed(msgspec.Struct, eq=False):
         """Start a new measurement: the miner was idle until now."""
         self._counted_results = 0
 
-    def measure(self, job: Job, count: int, leased_at: float, began_at: float, now: float) -> None:
+    def measure(
+        self,
+        job: Job,
+        count: int,
+        leased_at: float,
+        began_at: float,
+        now: float,
+        *,
+        is_tiny: bool = False,
+    ) -> None:
         """`count` nonces of a lease came back; 0 leaves the rate as it is."""
         if self.delay_seconds:  # A line may be faster at times: half of the time counts at least.
             leased_at += min(self.delay_seconds, (now - leased_at) / 2)
@@ -267,8 +290,10 @@ class Speed(msgspec.Struct, eq=False):
         if self._kind != job.kind and self._switch_puzzle_kind(job):
             # Do not add up leases of different kinds.
             began = max(leased_at, began_at)
-        elif self.slots > 1:
+        elif self.slots > 1 or is_tiny:
+            least = self.slot_rate if is_tiny else 0.0  # The line or the pool may be the limit.
             self._measure_joint_rate(count, began, now)
+            self.slot_rate = max(least, self.slot_rate)
             return
         if now > began and count:
             self._update_slot_rate(count, now - began, has_waited=began > leased_at)
@@ -329,7 +354,7 @@ class Speed(msgspec.Struct, eq=False):
             self.hint = slower * max(1, self.slots)
 
     def _measure_joint_rate(self, count: int, began: float, now: float) -> None:
-        """Measure many slots together, because their results may arrive at the same time."""
+        """Measure many slots or tiny leases together: their results may arrive at once."""
         if not self._counted_results:
             self._counted, self._counted_since = 0, began
         self._counted += count
@@ -381,14 +406,14 @@ class MinerRecord(msgspec.Struct, eq=False):
     express: LeaseRecord | None = None
     load: int = 0
     account: Account = msgspec.field(default_factory=Account)
-    credits: dict[str, float] = {}
+    credits: dict[str, float] = msgspec.field(default_factory=lambda: BoundedDict(JOBS_KEPT_MAX))
     _probe: tuple[int, float] | None = None
     standing: Standing = msgspec.field(default_factory=Standing)
     leases: dict[int, LeaseRecord] = {}
     ahead: dict[int, LeaseRecord] = {}
     returned: dict[int, LeaseRecord] = {}
     _returned_of: Counter[str] = msgspec.field(default_factory=Counter)
-    known_jobs: dict[str, None] = {}
+    known_jobs: dict[str, None] = msgspec.field(default_factory=lambda: BoundedDict(JOBS_KEPT_MAX))
     declined: set[str] = set()
     reconsidered: int = 0
     _unread: list[tuple[int, int]] = []
@@ -421,6 +446,11 @@ class MinerRecord(msgspec.Struct, eq=False):
         """Whether it must return a result before it gets more leases."""
         return self.state == "overdue" and bool(self.leases)
 
+    @property
+    def has_much_to_read(self) -> bool:
+        """Whether it gets no further puzzle now."""
+        return self._unread_bytes >= PUZZLE_BYTES_UNREAD_MAX
+
     def can_search(self, job: Job) -> bool:
         """Whether it understands the job, and the puzzle may be sent if it is new.
 
@@ -430,7 +460,7 @@ class MinerRecord(msgspec.Struct, eq=False):
             return False
         if self.returned and self._returned_of[job.id] >= self.leases_max:
             return False
-        if self._unread_bytes >= PUZZLE_BYTES_UNREAD_MAX and job.id not in self.known_jobs:
+        if self.has_much_to_read and job.id not in self.known_jobs:
             return False
         return job.puzzle_version <= self.puzzle_version
 

@@ -9,7 +9,6 @@ miner can do an audit, the pool does it itself.
 from __future__ import annotations
 
 import heapq
-import math
 from functools import partial
 from itertools import chain, islice
 
@@ -122,11 +121,12 @@ class Scheduler:
         """Give it further leases while all are tiny: otherwise it would mostly wait for them."""
         if miner.load >= miner.stack_max or not (miner.speed.measured and miner.is_able):
             return 0
-        # A lease without an expected time may be long.
-        seconds = sum(lease.expected_seconds or math.inf for lease in miner.leases.values())
+        seconds = sum(lease.likely_seconds for lease in miner.leases.values())
         before = miner.load
-        while seconds < STACK_SECONDS and miner.load < miner.stack_max and self._lease_work(miner):
-            seconds += miner.leases[self._pool.number].expected_seconds or math.inf
+        while seconds < STACK_SECONDS and miner.load < miner.stack_max:
+            if miner.has_much_to_read or not self._lease_work(miner):
+                break
+            seconds += miner.leases[self._pool.number].likely_seconds
         return miner.load - before
 
     def _lease_work(self, miner: MinerRecord) -> bool:

@@ -22,12 +22,13 @@ ABSENT_USERS_MAX = 16
 
 
 class Usage(msgspec.Struct, eq=False):
-    """A user's `seconds` at one miner. `turn` and `was_out_of_turn` are of the user's jobs."""
+    """A user's `seconds` at one miner. The fields from `turn` on are of the user's jobs."""
 
     seconds: float
     is_new: bool = True
     turn: int = 0
     was_out_of_turn: bool = False
+    passed: tuple[object, int] = (None, 0)
 
 
 class Account(msgspec.Struct, eq=False):

@@ -15,13 +15,13 @@ from nonsuch.networks.pool.web.shard_map import SPANS_MAX
 from nonsuch.web.tables import Single, Table
 
 OPEN_ROWS_MAX = 300
-"""Open jobs with a row: more than one client may have."""
+"""Open jobs with a row: more than a person reads."""
 
 JOBS_MAX = OPEN_ROWS_MAX + 50
 """All jobs with a row. Of the older ended jobs, those without an answer are removed first."""
 
-UNLISTED_MAX = 10_000
-"""Open jobs that wait for a row: ten times as many as a pool accepts by default."""
+UNLISTED_MAX = 50_000
+"""Open jobs that wait for a row: as many as a pool accepts by default."""
 
 JOBS_GONE_MAX = 20_000
 """Ids of removed jobs to remember, so that a late fact does not create their rows again. In a flood
