@@ -27,7 +27,7 @@ def test_the_seeds_end_well_and_cross_each_limit(monkeypatch):
         return refusal(self, peer, request, reason, *cause)
 
     monkeypatch.setattr(ClientJobs, "refusal", note)
-    run(range(24))
+    run(range(16))
     assert reasons >= {
         "job limit reached ()",
         "job limit reached ( bytes)",

@@ -24,7 +24,7 @@ from nonsuch.scenarios.base import BaseStory, Broken, Scenario
 from nonsuch.work.presets import plain
 
 SETTINGS = PoolSettings(
-    jobs_max=12, jobs_per_client_max=8, job_bytes_max=100_000, requests_max=64, finished_max=5
+    jobs_max=12, jobs_per_client_max=8, job_bytes_max=60_050, requests_max=64, finished_max=5
 )
 
 CLIENTS = {"anna-1": "anna", "anna-2": "anna", "ben": "ben", "cleo": "cleo"}

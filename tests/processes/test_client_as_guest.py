@@ -1,0 +1,124 @@
+"""A `Client` inside other programs: web servers that fork, event loops and notebooks."""
+
+import asyncio
+import gc
+import queue
+import socket
+import subprocess
+import sys
+import threading
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+
+import psutil
+import pytest
+
+import nonsuch
+from nonsuch import Client
+from tests.processes.conftest import EVENT_SECONDS
+from tests.processes.test_futures import first, until
+
+WEB_APP = """
+import os, nonsuch
+
+client = nonsuch.Client({address!r})
+before = client.submit("of the parent", zeros=15, priority=-1)
+client.jobs()
+
+def app(request, respond):
+    text = request["PATH_INFO"][1:]
+    try:
+        job = before if text == "before" else client.submit(text, zeros=2)
+        body = f"{{job.result().nonce}} {{os.getpid()}}"
+    except nonsuch.LocalError as error:
+        body = str(error)
+    respond("200 OK", [])
+    return [body.encode()]
+"""
+
+
+@pytest.mark.posix
+@pytest.mark.parametrize("options", [("--max-requests", "3"), ("--threads", "4")])
+def test_the_workers_of_gunicorn_use_a_client_of_their_parent(network, tmp_path, options):
+    network.pool("--shard-seconds", "0.1")
+    network.miner()
+    (tmp_path / "web_app.py").write_text(WEB_APP.format(address=network.address))
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+    def get(text):
+        with opener.open(f"http://127.0.0.1:{port}/{text}", timeout=EVENT_SECONDS) as response:
+            return response.read().decode()
+
+    with socket.create_server(("127.0.0.1", 0)) as listener, Client(network.address) as client:
+        port, number = listener.getsockname()[1], listener.fileno()
+        words = "--preload", "--workers", "2", *options, "--bind", f"fd://{number}", "web_app:app"
+        command = sys.executable, "-m", "gunicorn", *words
+        with subprocess.Popen(
+            command, cwd=tmp_path, pass_fds=[number], stderr=subprocess.PIPE
+        ) as server:
+            try:
+                with ThreadPoolExecutor(4) as threads:
+                    nonces = [int(body.split()[0]) for body in threads.map(get, "abcdefghij")]
+                assert nonces == [first(text, 2) for text in "abcdefghij"]
+                assert "belongs to the parent process" in get("before")
+                assert [job.text for job in client.jobs()] == ["of the parent"]
+            finally:
+                server.terminate()
+                errors = server.communicate(timeout=EVENT_SECONDS)[1].decode()
+        assert "nonsuch" not in errors.replace(str(tmp_path), "").partition("Traceback")[2]
+        assert client.jobs() == []
+
+
+async def test_asyncio_waits_for_open_and_for_finished_jobs(network):
+    network.pool()
+    with Client(network.address) as client:
+        jobs, endless = client.map(["a", "b"], zeros=2), client.submit("c", zeros=15)
+        assert await asyncio.wait(jobs, timeout=0.01) == (set(), {*jobs})
+        network.miner()
+        for _ in range(2):
+            assert await asyncio.wait(jobs) == ({*jobs}, set())
+        waited = await asyncio.wait([*jobs, endless], return_when=asyncio.FIRST_COMPLETED)
+        assert waited == ({*jobs}, {endless})
+        threading.Timer(0.05, endless.cancel).start()
+        assert await asyncio.wait([endless]) == ({endless}, set())
+
+
+def test_a_callback_that_waits_for_another_job_gets_an_error(network, caplog):
+    network.pool()
+    with Client(network.address) as client:
+        job, other = client.submit("a", zeros=1), client.submit("b", zeros=15)
+        job.add_done_callback(lambda _: other.result())
+        network.miner()
+        until(lambda: "a callback cannot wait" in caplog.text)
+
+
+def test_a_dropped_client_ends_after_the_jobs_that_are_still_in_use(network):
+    network.pool()
+    before, called = set(threading.enumerate()), queue.SimpleQueue()
+    kept = Client(network.address).submit("a", zeros=2)
+    Client(network.address).submit("b", zeros=2).add_done_callback(called.put)
+    with Client(network.address) as observer:
+        dropped = Client(network.address)
+        dropped.submit("endless", zeros=15)
+        until(lambda: len(observer.jobs()) == 3)
+        del dropped
+        gc.collect()
+        until(lambda: len(observer.jobs()) == 2)
+        network.miner()
+        assert kept.result(EVENT_SECONDS).nonce == first("a", 2)
+        assert called.get(timeout=EVENT_SECONDS).result().nonce == first("b", 2)
+        until(lambda: observer.statistics().connections == 2)
+    until(
+        lambda: not any("nonsuch" in thread.name for thread in set(threading.enumerate()) - before)
+    )
+
+
+def test_a_local_pool_ends_if_its_variable_gets_another_value(caplog):
+    pool = nonsuch.LocalPool(1, threads=1)
+    processes = [psutil.Process(pid) for pid in (pool.pid, pool.miners[0].pid)]
+    with pytest.raises(TimeoutError) as kept_by_a_notebook:
+        pool.submit("hello", zeros=15).result(0.1)
+    pool = None
+    until(lambda: not any(process.is_running() for process in processes))
+    assert kept_by_a_notebook.tb
+    assert "was not closed" in caplog.text
