@@ -11,12 +11,11 @@ can see that it is missing. A peer that is silent for `idle_seconds` is disconne
 
 from __future__ import annotations
 
-import heapq
 import math
 import random
+from bisect import bisect_right
 from collections import Counter
-from collections.abc import Iterable
-from itertools import chain, islice
+from itertools import islice
 from operator import itemgetter
 
 import msgspec
@@ -30,6 +29,7 @@ from nonsuch.networks.pool.liteminer.adapter import adapt_peer
 from nonsuch.networks.pool.server.audit_policy import AuditPolicy
 from nonsuch.networks.pool.server.client_jobs import ClientJob, ClientJobs
 from nonsuch.networks.pool.server.connected_miners import PoolSession
+from nonsuch.networks.pool.server.fair_share import order_of
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.job_lifecycle import JobLifecycle
 from nonsuch.networks.pool.server.lease_reports import finished_statistics
@@ -59,6 +59,9 @@ SLOTS_REPORT_SECONDS = 1.0
 DESCRIBED_MAX = 100
 """Jobs, and miners, that the statistics list one by one."""
 
+TOTALS_SECONDS = 1.0
+"""How long the later pages of a report share their totals, which look at all jobs."""
+
 REPORT_BYTES_MAX = FRAME_BYTES_MAX - 64
 """The longest frame that clients read, without the fields around the report."""
 
@@ -83,6 +86,7 @@ class Pool(JobLifecycle):
         self._answer_pause_seconds = heartbeats.answer_pause_seconds(settings.lease_seconds)
         self._beat_seconds = settings.lease_seconds / BEATS_A_LEASE
         self._began = 0.0
+        self._totals: PoolStatistics | None = None
         self.relays: tuple[int, ...] = ()
         """The numbers of this relay and of those above it; see `messages.Welcome`."""
         self.is_cut_off = False
@@ -355,7 +359,9 @@ class Pool(JobLifecycle):
 
     def _statistics_report(self, peer: PoolSession, ask: messages.Ask) -> messages.Report:
         """With very long names and texts, it describes fewer jobs, to fit a frame."""
-        whole, count = self.statistics(self.now, jobs_max=0), DESCRIBED_MAX
+        whole, count = self._totals, DESCRIBED_MAX
+        if not (ask.after and whole) or self.now - self._began > whole.seconds + TOTALS_SECONDS:
+            whole = self._totals = self.statistics(self.now, jobs_max=0)
         while True:
             jobs, more_after = self._job_statistics_page(self.now, peer, ask, count)
             report = msgspec.json.encode(replace(whole, jobs_described=jobs, more_after=more_after))
@@ -368,11 +374,12 @@ class Pool(JobLifecycle):
     ) -> tuple[tuple[JobStatistics, ...], int]:
         """At most `count` jobs in the order of their arrival, and the `more_after` of these."""
         user = None if peer is None else peer.person or peer.owner
-        answers = self.clients.answers.unfetched(user) if user and ask.answers else ()
-        jobs: Iterable[tuple[int, Job | records.JobClosed]]
-        jobs = chain(((job.order, job) for job in self.jobs.values()), answers)
-        later = (pair for pair in jobs if pair[0] > ask.after)
-        first = heapq.nsmallest(count + 1, later, key=itemgetter(0))
+        answers = self.clients.answers.unfetched(user, ask.after) if user and ask.answers else ()
+        jobs = [*self.jobs.values()]
+        later = jobs[bisect_right(jobs, ask.after, key=order_of) :]
+        first: list[tuple[int, Job | records.JobClosed]] = [*islice(answers, count + 1)]
+        first += ((job.order, job) for job in later[: count + 1])
+        first.sort(key=itemgetter(0))
         described = tuple(self._job_statistics(job, now, user) for _, job in first[:count])
         return described, first[count - 1][0] if len(first) > count > 0 else 0
 

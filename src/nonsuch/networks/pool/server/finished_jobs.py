@@ -7,6 +7,7 @@ the answer has expired, as it knows that a job was cancelled.
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import OrderedDict
 from collections.abc import Iterator
 
@@ -65,11 +66,12 @@ class FinishedJobs:
             self.kept[job] = replace(self.kept[job], fetched=True)
             self._pool.replace(JOB_SUBJECT + job, self.kept[job])
 
-    def unfetched(self, user: str) -> Iterator[tuple[int, JobClosed]]:
-        """The answers that wait for this user, each with the order of its job: O(n)."""
-        for job, order in self._unfetched.items():
+    def unfetched(self, user: str, after: int = 0) -> Iterator[tuple[int, JobClosed]]:
+        """The answers that wait for this user, by the order of their jobs, and with it."""
+        jobs = sorted(self._unfetched, key=self._unfetched.__getitem__)
+        for job in jobs[bisect_right(jobs, after, key=self._unfetched.__getitem__) :]:
             if self.kept[job].opened.user == user:
-                yield order, self.kept[job]
+                yield self._unfetched[job], self.kept[job]
 
     def mark_gone(self, gone: JobGone) -> None:
         """Replace all records of a job by this one."""
