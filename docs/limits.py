@@ -119,7 +119,7 @@ FIXED = {
         "Relays": RELAYS_MAX,
         "Overdue lease": OVERDUE_FACTOR,
         "Shares in a result": SHARES_MAX,
-        "Request rate": WORDS_MAX,
+        "Message rate": WORDS_MAX,
         "First frame": HELLO_BYTES_MAX,
         "Frame of a miner": MINER_BYTES_MAX,
         "Other frames": FRAME_BYTES_MAX,
