@@ -236,6 +236,24 @@ def test_a_folder_that_cannot_be_written_costs_only_a_warning(tmp_path):
     assert "--checkpoint FILE" in done.stderr
 
 
+@pytest.mark.parametrize("room", [0, 10, 100])
+def test_a_full_disk_gets_no_files_without_a_search(searches, room):
+    full = f"import resource; resource.setrlimit(resource.RLIMIT_FSIZE, ({room}, {room}))"
+    command = [sys.executable, "-B", "-c", full + LAUNCHER, "0", "1", "0", *SERIES[:3]]
+    done = subprocess.run(command, capture_output=True, text=True, check=True)
+    assert done.stderr.count("the progress of this search is not saved") == 1
+    assert searches() == []
+
+
+def test_resume_passes_over_newer_files_without_a_search(searches):
+    stopped("SIGKILL", 1000, *LOWEST)
+    (saved,) = searches()
+    header = saved.read_bytes().splitlines(keepends=True)[0]
+    for number, content in enumerate([b"", header] * 20):
+        saved.with_stem(f"{saved.stem}{number}").write_bytes(content)
+    assert run_here("solve", "--resume").facts["nonce"] == str(LOWEST_NONCE)
+
+
 def test_checkpoint_names_the_file_or_turns_it_off(tmp_path, searches, monkeypatch):
     file = tmp_path / "my search"
     errors = stopped("SIGTERM", 1000, *SERIES, "--checkpoint", str(file))[2]

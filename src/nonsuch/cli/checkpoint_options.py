@@ -8,6 +8,7 @@ A short search does not import this file.
 from __future__ import annotations
 
 import contextlib
+import itertools
 import logging
 import secrets
 from collections.abc import Sequence
@@ -79,6 +80,8 @@ def new_checkpoint(typed: TypedQuestion, task: PuzzleTask) -> Checkpoint:
     try:
         checkpoint = open_search(file, typed, task).checkpoint
     except LocalError as error:
+        with contextlib.suppress(OSError):
+            file.unlink()
         raise LocalError(f"{error} (--checkpoint FILE, or --checkpoint off)") from None
     if earlier is not None:
         _log.warning(
@@ -103,7 +106,15 @@ def _newest_checkpoints(key: str = "") -> list[Path]:
         for file in (state_folder() / FOLDER).glob(f"{key[:KEY_CHARACTERS]}*{SUFFIX}"):
             with contextlib.suppress(OSError):  # Its search has just finished.
                 dates[file] = file.stat().st_mtime
-    return sorted(dates, key=dates.__getitem__, reverse=True)[:FILES_READ_MAX]
+    newest = sorted(dates, key=dates.__getitem__, reverse=True)
+    return list(itertools.islice(filter(_has_search, newest), FILES_READ_MAX))
+
+
+def _has_search(file: Path) -> bool:
+    """A full disk or a crash can leave a file without one. A damaged search counts."""
+    with contextlib.suppress(LocalError):
+        return read_search(file) is not None
+    return True
 
 
 def _furthest_checkpoint(typed: TypedQuestion, task: PuzzleTask) -> Path | None:
