@@ -75,7 +75,9 @@ BELOW = set(MAY_IMPORT)
 MAY_IMPORT |= {"web": BELOW, "fleets": BELOW | {"web"}}
 MAY_IMPORT |= {"cli": BELOW | {"web", "fleets"}, "faces": BELOW | {"cli"}, "__main__": {"cli"}}
 MAY_IMPORT[FACADE] |= {"fleets"}  # lazily, for `Simulation`
-MAY_IMPORT |= {"solving": {"drivers", "live", "search", "text", "basics", "work", "errors"}}
+MAY_IMPORT |= {
+    "solving": {"drivers", "live", "search", "system", "text", "basics", "work", "errors"}
+}
 MAY_IMPORT[FACADE] |= {"solving"}
 MAY_IMPORT |= {"samples": BELOW | {"cli"}}
 MAY_IMPORT |= {"play": {"fleets", "web", "study", "scenarios", "registry", "text", "errors"}}

@@ -19,7 +19,15 @@ from nonsuch.search.arguments import OptionsBesideUpto, QuestionOptions, questio
 from nonsuch.search.halt import Halt, SearchStopped, SearchTimeout
 from nonsuch.search.progress import Progress, search_observer
 from nonsuch.search.proof_series import Series
-from nonsuch.search.solver import Solver, Workers, deadline_after, easy_answer, opened_workers
+from nonsuch.search.solver import (
+    Solver,
+    Workers,
+    deadline_after,
+    easy_answer,
+    opened_workers,
+    seconds_until,
+)
+from nonsuch.system import forks  # noqa: F401  # A fork must wait for the imports of a first call.
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Proof, Puzzle, as_bytes
 from nonsuch.work.questions import Question
@@ -214,13 +222,17 @@ async def solve_async(
     >>> asyncio.run(nonsuch.solve_async("hello", zeros=4)).nonce
     60067
     """
-    from nonsuch.live.async_search import run_in_thread
+    from nonsuch.live.async_search import run_in_thread, search_turn
+
+    deadline, own_halt = deadline_after(options.get("timeout")), _linked_halt(options.get("halt"))
 
     def work(progress: ProgressOption, halt: Halt) -> Proof | list[Proof]:
         merged: SolveOptions = {**options, "progress": progress, "halt": halt}
+        merged["timeout"] = seconds_until(deadline)
         return solve(subject, upto, count=count, **merged)
 
-    return await run_in_thread(work, options.get("progress"), _linked_halt(options.get("halt")))
+    async with search_turn(seconds_until(deadline), options.get("halt")):
+        return await run_in_thread(work, options.get("progress"), own_halt)
 
 
 # So that `help` and a notebook show each argument.

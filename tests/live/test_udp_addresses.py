@@ -149,7 +149,7 @@ async def test_a_node_that_stops_while_it_looks_up_a_name_waits_for_no_name_serv
     assert node.addresses == []
     answers.set()
     for each in threading.enumerate():
-        if each.name == "nonsuch-names":
+        if each.name == "nonsuch-call":
             each.join()
 
 

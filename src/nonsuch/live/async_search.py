@@ -8,27 +8,34 @@ waits until the threads have ended, which takes some milliseconds, before it rai
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import functools
 import inspect
-from collections.abc import Callable, Coroutine
+import weakref
+from collections.abc import AsyncIterator, Callable, Coroutine
 from typing import TypeVar
 
 from nonsuch.errors import LocalError
 from nonsuch.search.arguments import first_question, subject_of
+from nonsuch.search.engines.background_loop import call_in_thread
 from nonsuch.search.findings import Outcome
 from nonsuch.search.halt import Halt
 from nonsuch.search.progress import Progress
 from nonsuch.search.searcher import PROGRESS_SECONDS, search
 from nonsuch.search.shortcuts import first_proof
-from nonsuch.subprocesses.refused_threads import refusals_explained
 from nonsuch.work.goals import Goal
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.target import Target
 
+SEARCHES_MAX = 40
+"""Searches of one event loop that run at once. One at a pool has five files; macOS allows 256."""
+
 T = TypeVar("T")
 
 Reporter = Callable[[Progress], None] | bool | None
+
+_turns = weakref.WeakValueDictionary[asyncio.AbstractEventLoop, asyncio.Semaphore]()
 
 
 async def search_async(
@@ -55,7 +62,22 @@ async def search_async(
         bound_search = functools.partial(search, preset=preset, hash=hash, threads=threads)
         return bound_search(puzzle, nonces, goal, progress=reporter, halt=halt)
 
-    return await run_in_thread(work, progress, Halt())
+    async with search_turn():
+        return await run_in_thread(work, progress, Halt())
+
+
+@contextlib.asynccontextmanager
+async def search_turn(
+    seconds: float | None = None, halt: Halt | None = None
+) -> AsyncIterator[None]:
+    """Wait until fewer than `SEARCHES_MAX` run, or until this search would stop at once."""
+    turns = _turns.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(SEARCHES_MAX))
+    async with contextlib.AsyncExitStack() as stack:
+        with contextlib.suppress(TimeoutError, WorkCancelled):
+            async with asyncio.timeout(seconds):
+                is_halted = None if halt is None else halt.__bool__
+                await run_until_due(stack.enter_async_context(turns), is_halted)
+        yield
 
 
 async def run_in_thread(work: Callable[[Reporter, Halt], T], progress: Reporter, halt: Halt) -> T:
@@ -77,7 +99,7 @@ async def run_in_thread(work: Callable[[Reporter, Halt], T], progress: Reporter,
         loop.call_soon_threadsafe(report, snapshot)
 
     reporter = report_in_loop if callable(progress) else progress
-    searching = asyncio.ensure_future(asyncio.to_thread(work, reporter, halt))
+    searching = call_in_thread(lambda: work(reporter, halt))
     try:
         while not searching.done():
             # Jupyter's kernel sees an interrupt only when something else wakes its loop.
@@ -91,8 +113,7 @@ async def run_in_thread(work: Callable[[Reporter, Halt], T], progress: Reporter,
     if callback_errors:
         searching.exception()  # It is only the effect of the halt.
         raise callback_errors[0]
-    with refusals_explained():
-        return searching.result()
+    return searching.result()
 
 
 class WorkCancelled(Exception):
@@ -139,4 +160,6 @@ async def first_async(
     60067
     """
     question = first_question(subject_of(subject, preset, hash), target, start, stop)
-    return await run_in_thread(functools.partial(first_proof, question, threads), progress, Halt())
+    work = functools.partial(first_proof, question, threads)
+    async with search_turn():
+        return await run_in_thread(work, progress, Halt())

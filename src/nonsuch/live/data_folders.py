@@ -22,7 +22,7 @@ from nonsuch.errors import LocalError, as_local_error
 from nonsuch.system import permissions
 from nonsuch.system.durable_files import discard, draft_path
 from nonsuch.system.files import open_file, remove_folder, replace
-from nonsuch.system.fork_descriptors import close_unshared, keep_from_forks
+from nonsuch.system.forks import close_unshared, keep_from_forks
 from nonsuch.system.locks import try_lock, try_lock_file
 
 PREFIX = "nonsuch-"

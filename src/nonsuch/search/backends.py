@@ -46,6 +46,7 @@ from nonsuch.search.generators.vector_assembly import LANES
 from nonsuch.search.generators.word_tables import DERIVED_COLUMNS_MAX, Words, aligned_words
 from nonsuch.system import processors
 from nonsuch.system.clock import thread_ns
+from nonsuch.system.forks import free_in_forks
 
 FEATURES_VARIABLE = "NONSUCH_CPU_FEATURES"
 NO_FEATURES = "none"
@@ -421,7 +422,7 @@ class _Trial(NamedTuple):
 
 
 _calibrations: dict[_Trial, Calibration] = {}
-_calibrating = threading.Lock()
+_calibrating = free_in_forks(threading.Lock())
 
 
 def _candidate_backends(algorithm: Algorithm) -> tuple[Backend, ...]:

@@ -24,6 +24,7 @@ from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.midstates import midstate
 from nonsuch.search.generators.trace import Layout
 from nonsuch.subprocesses.refused_threads import start_if_allowed
+from nonsuch.system.forks import free_in_forks
 
 CODE_WORTH_NONCES = 150_000
 """What `hashlib` hashes in 0.1 s, and what is worth getting faster code."""
@@ -66,8 +67,8 @@ class CodeLoader(Generic[K, T]):
         self._is_daemon = is_daemon
         self._worth_nonces = worth_nonces
         self._entries = BoundedDict[tuple[K, str | None], _CacheEntry[T]](COMPILED_MAX)
-        self._lock = threading.Lock()
-        self._making = threading.Lock()
+        self._lock = free_in_forks(threading.Lock())
+        self._making = free_in_forks(threading.Lock())
 
     def get(self, key: K) -> T | None:
         """The code, if it is in memory.

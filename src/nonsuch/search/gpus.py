@@ -38,7 +38,7 @@ from nonsuch.search.gpu import buffers, webgpu
 from nonsuch.search.gpu.process import DriverFailed, GpuProcess, ProcessGpu, Program
 from nonsuch.search.halt import Halt
 from nonsuch.search.scanners import Scanner
-from nonsuch.system.worker_start import after_fork
+from nonsuch.system.forks import after_fork
 from nonsuch.work.puzzle import Puzzle
 
 SUFFIX_BYTES_MAX = 500
@@ -218,6 +218,9 @@ Gpus = CodeLoader[None, tuple[Gpu, ...]]
 def gpus_of(choice: str = "") -> Gpus:
     """The GPUs of this choice (`chosen_adapters`), opened once for the whole program."""
     return CodeLoader(lambda _key: _open_gpus(choice), OPEN_WORTH_NONCES, is_daemon=True)
+
+
+after_fork(gpus_of.cache_clear)  # A fork opens the GPUs again, with processes of its own.
 
 
 def _open_gpus(choice: str) -> tuple[Gpu, ...]:

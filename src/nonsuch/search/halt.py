@@ -7,7 +7,6 @@ from it, so one call stops every thread of a search, and a thread can be stopped
 
 from __future__ import annotations
 
-import threading
 import weakref
 from array import array
 from collections.abc import Iterable
@@ -27,8 +26,7 @@ class Halt:
 
     def __init__(self, parent: Halt | None = None) -> None:
         self._word = array("I", [0])
-        self._children: weakref.WeakSet[Halt] = weakref.WeakSet()
-        self._lock = threading.RLock()
+        self._children: set[weakref.ref[Halt]] = set()
         if parent is not None:
             parent._add_child(self)
 
@@ -40,17 +38,16 @@ class Halt:
     def set(self) -> None:
         """Stop, as soon as it is noticed: within a row of the kernel, some 0.1 ms."""
         self._word[0] = 1
-        with self._lock:
-            children = list(self._children)
-        for child in children:
-            child.set()
+        # Atomic, without a lock that a fork could inherit.
+        for reference in self._children.copy():
+            if (child := reference()) is not None:
+                child.set()
 
     def __bool__(self) -> bool:
         return self._word[0] != 0
 
     def _add_child(self, child: Halt) -> None:
-        with self._lock:
-            self._children.add(child)
+        self._children.add(weakref.ref(child, self._children.discard))
         if self:
             child.set()
 

@@ -28,7 +28,7 @@ from nonsuch.subprocesses.interpreters import has_python
 from nonsuch.subprocesses.refused_threads import start_if_allowed
 from nonsuch.subprocesses.worker import Worker, WorkerLost
 from nonsuch.system.clock import monotonic
-from nonsuch.system.worker_start import after_fork
+from nonsuch.system.forks import after_fork
 from nonsuch.work.nonce import NonceEncoding
 from nonsuch.work.puzzle import Puzzle
 

@@ -72,6 +72,11 @@ def deadline_after(timeout: object) -> float:
     return monotonic() + float(timeout)
 
 
+def seconds_until(deadline: float) -> float | None:
+    """The timeout that is left."""
+    return None if deadline == math.inf else max(0.0, deadline - monotonic())
+
+
 def easy_answer(question: Question, threads: int | None) -> list[Proof] | None:
     """`easy_proofs`, for a caller that only waits for one proof, if it needs no slow import."""
     return _import_easy_proofs()(question, threads) if has_searcher() else None

@@ -17,13 +17,14 @@ from importlib.machinery import ModuleSpec
 from types import ModuleType
 
 from nonsuch.study.block_schedule import stream
+from nonsuch.system.forks import free_in_forks
 
 NUMPY = "numpy.random"
 
 LOCK_SECONDS = 60.0
 """How long a run waits for that of another thread, which may in turn be waiting for it."""
 
-_generator_lock = threading.RLock()
+_generator_lock = free_in_forks(threading.RLock())
 """Threads share the generators, and the dashboard simulates a history while the study goes on."""
 
 _log = logging.getLogger(__name__)

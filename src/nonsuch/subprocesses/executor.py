@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import os
 import queue
 import threading
 from collections.abc import Callable
@@ -18,6 +19,7 @@ from functools import partial
 from typing import ParamSpec, TypeVar, cast
 
 from nonsuch.subprocesses import refused_threads
+from nonsuch.subprocesses.interpreters import check_python
 from nonsuch.subprocesses.refused_threads import ThreadsRefused
 from nonsuch.subprocesses.worker import Call, CallReply, Worker, WorkerLost
 from nonsuch.system.interruptible_waits import result_of
@@ -44,8 +46,10 @@ class WorkerPool(Executor):
     """
 
     def __init__(self, count: int, prepare: Call = int, repeats_max: int = REPEATS_MAX) -> None:
+        check_python()
         self._prepare, self._repeats_max = partial(prepare), repeats_max
         self._calls = queue.SimpleQueue[tuple[Future[object], partial[object]] | None]()
+        self._owner = os.getpid()
         self._lock = threading.Lock()
         self._closed = threading.Event()
         self._workers: dict[int, Worker] = {}
@@ -87,6 +91,7 @@ class WorkerPool(Executor):
 
         The future fails with `WorkerLost` if the call loses too many workers, or after `close`.
         """
+        refused_threads.refuse_in_fork(self._owner)
         future: Future[object] = Future()
         with self._lock:
             if self._closed.is_set():

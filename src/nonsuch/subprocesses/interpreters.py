@@ -15,7 +15,6 @@ import contextlib
 import importlib.util
 import os
 import sys
-import threading
 from collections.abc import Callable, Iterator
 
 PATH_VARIABLE = "NONSUCH_PATH"
@@ -23,9 +22,6 @@ PATH_VARIABLE = "NONSUCH_PATH"
 
 SAFE_PATH_VARIABLE = "PYTHONSAFEPATH"
 """Has the effect of `-P`, if it is not empty."""
-
-
-_start_lock = threading.RLock()
 
 
 def command_of(module: str) -> tuple[str, ...]:
@@ -44,7 +40,13 @@ def has_python() -> bool:
 def check_python() -> None:
     """Raise `LocalError` if this program cannot start a Python."""
     from nonsuch.errors import LocalError
+    from nonsuch.system.greenlets import has_green_pipes
 
+    if has_green_pipes():
+        raise LocalError(
+            "nonsuch starts no processes under gevent or eventlet: work in this process, or run"
+            " `nonsuch up` beside this program and use a nonsuch.Client"
+        )
     if not has_python():
         raise LocalError(
             "this program is frozen (as by PyInstaller) or embedded, and has no Python for new"
@@ -61,18 +63,17 @@ def environment() -> dict[str, str]:
 
 @contextlib.contextmanager
 def safe_path() -> Iterator[None]:
-    """Start processes of the `multiprocessing` package in this block.
+    """Start processes of the `multiprocessing` package in this block. One thread at a time.
 
     They get the path of this process, but only after they have imported `multiprocessing`.
     """
-    with _start_lock:
-        before = os.environ.get(SAFE_PATH_VARIABLE, "")
-        os.environ[SAFE_PATH_VARIABLE] = before or "nonsuch"
-        try:
-            yield
-        finally:
-            # Not removed: code in C may be reading the variables in another thread.
-            os.environ[SAFE_PATH_VARIABLE] = before
+    before = os.environ.get(SAFE_PATH_VARIABLE, "")
+    os.environ[SAFE_PATH_VARIABLE] = before or "nonsuch"
+    try:
+        yield
+    finally:
+        # Not removed: code in C may be reading the variables in another thread.
+        os.environ[SAFE_PATH_VARIABLE] = before
 
 
 def _run_module() -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import os
 import threading
 from collections.abc import Iterator
 
@@ -45,9 +46,20 @@ def refusals_explained() -> Iterator[None]:
     try:
         yield
     except RuntimeError as error:
+        if str(error).endswith("at interpreter shutdown"):
+            raise ThreadsRefused(
+                "this Python starts no threads after the main thread has ended: let the main"
+                " thread wait for this one, with thread.join()"
+            ) from None
         if not is_thread_refusal(error):
             raise
         raise refusal_error() from None
+
+
+def refuse_in_fork(owner: int) -> None:
+    """Raise `LocalError` unless this is the process that has the threads of an engine."""
+    if os.getpid() != owner:
+        raise LocalError("this engine was made before a fork: make a new one in this process")
 
 
 def start_if_allowed(thread: threading.Thread) -> bool:

@@ -33,6 +33,7 @@ from nonsuch.subprocesses.interpreters import command_of, environment
 from nonsuch.subprocesses.refused_threads import ThreadsRefused, refusal_error, refusals_explained
 from nonsuch.system import worker_start
 from nonsuch.system.console import detach_stdin
+from nonsuch.system.forks import after_fork
 from nonsuch.system.interruptible_waits import wait_readable
 from nonsuch.system.processes import KILLED, describe_exit, wake_when_orphaned
 
@@ -159,7 +160,7 @@ def _close_pipes_in_fork() -> None:
 
 
 _workers: weakref.WeakSet[Worker] = weakref.WeakSet()
-worker_start.after_fork(_close_pipes_in_fork)
+after_fork(_close_pipes_in_fork)
 
 
 # In the worker.

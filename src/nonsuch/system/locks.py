@@ -14,11 +14,13 @@ import contextlib
 import errno
 import os
 import sys
+import weakref
 from collections.abc import Iterator
 from pathlib import Path
 from typing import BinaryIO
 
 from nonsuch.system.files import open_file, replace
+from nonsuch.system.forks import after_fork
 
 NO_LOCKS = (
     "its file system has no file locks, so another process could write there at the same time;"
@@ -146,7 +148,12 @@ def open_locked(path: Path) -> BinaryIO:
         handle = open_file(path, os.O_CREAT, is_private=True, others_may="read")
     elif (handle := try_lock_file(path, is_private=True)) is None:
         raise BlockingIOError
-    return os.fdopen(handle, "r+b", buffering=0)
+    _locked_files.add(file := os.fdopen(handle, "r+b", buffering=0))
+    return file
+
+
+_locked_files = weakref.WeakSet[BinaryIO]()
+after_fork(lambda: [file.close() for file in _locked_files])  # A fork would keep them locked.
 
 
 def replace_locked(source: Path, target: Path, new: BinaryIO, old: BinaryIO | None) -> None:

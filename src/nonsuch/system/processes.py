@@ -32,7 +32,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, TypedDict
 
-from nonsuch.system.fork_descriptors import close_unshared, keep_from_forks
+from nonsuch.system.forks import close_unshared, keep_from_forks
 
 if TYPE_CHECKING:
     import asyncio

@@ -13,10 +13,11 @@ import signal
 import subprocess
 import sys
 import types
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from ctypes.wintypes import BOOL, HANDLE
 from typing import TYPE_CHECKING
 
+from nonsuch.system.forks import no_fork
 from nonsuch.system.processes import start_child
 from nonsuch.system.signals import ENDING, blocked
 from nonsuch.system.win32 import Function
@@ -61,7 +62,7 @@ def start_python(
     from multiprocessing import connection  # A short search does not need it.
 
     pipes: dict[int, Pipe] = {}
-    with contextlib.ExitStack() as their_ends:
+    with no_fork, contextlib.ExitStack() as their_ends:
         while len(pipes) < count:
             ours, theirs = connection.Pipe()
             # If this program has closed its standard streams, a pipe gets one of their numbers.
@@ -130,12 +131,6 @@ def start_fork_server() -> None:
         from multiprocessing import forkserver
 
         forkserver.ensure_running()
-
-
-def after_fork(function: Callable[[], object]) -> None:
-    """Have each copy of this process call a function first. Windows makes no copies."""
-    if sys.platform != "win32":
-        os.register_at_fork(after_in_child=function)
 
 
 def shut_pipe(pipe: Pipe) -> None:

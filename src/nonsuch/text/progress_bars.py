@@ -146,7 +146,8 @@ class _Surface:
 
 def _choose_bar_display() -> _Surface:
     # Workers would draw over each other, and a forked copy of a kernel can display nothing.
-    if "multiprocessing" in sys.modules and sys.modules["multiprocessing"].parent_process():
+    parent = getattr(sys.modules.get("multiprocessing"), "parent_process", None)  # once imported
+    if os.getpid() != _TerminalBar.process or (parent and parent()):
         return _LogBar(_print_if_possible)
     if (cell := _running_cell_number()) is not None:
         return _CellBar(next(_bar_counter(cell)) < CELL_BARS_MAX)
@@ -182,6 +183,7 @@ class _TerminalBar(_Surface):
     _states: ClassVar[dict[_TerminalBar, BarState]] = {}
     _display: ClassVar[Live]
     _lock = threading.Lock()
+    process = os.getpid()
 
     def __init__(self, beginning: str = "") -> None:
         self._beginning = beginning

@@ -25,7 +25,7 @@ import os
 import zlib
 from array import array
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent import futures  # Its executors cannot be imported after the main thread has ended.
 from functools import partial
 from io import BufferedReader, RawIOBase, TextIOWrapper
 from pathlib import Path
@@ -105,7 +105,7 @@ class Recorder:
         self._bytes = 0
         self._over = False
         self._writing: asyncio.Task[None] | None = None
-        self._thread = ThreadPoolExecutor(1, thread_name_prefix="nonsuch-recording")
+        self._thread = futures.ThreadPoolExecutor(1, thread_name_prefix="nonsuch-recording")
         header = RecordingHeader(FORMAT, VERSION, network, title, started, virtual)
         self._file = _create_recording_file(path)
         try:

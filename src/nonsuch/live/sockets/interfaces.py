@@ -14,16 +14,15 @@ question a thread of its own, which ends with the program.
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import re
 import socket
-import threading
 from collections.abc import Callable, Iterable, Sequence
 from ipaddress import ip_address
 from pathlib import Path
 from typing import NamedTuple
 
+from nonsuch.search.engines.background_loop import call_in_thread
 from nonsuch.system.network_interfaces import interfaces
 from nonsuch.text.addresses import ANY_ADDRESS, is_loopback, is_number
 
@@ -125,20 +124,10 @@ async def look_up(host: str, port: int, family: int) -> list[SockAddress]:
     """The addresses of a name, for datagrams; empty if no name service knows it."""
     if is_number(host):
         return []
-    loop = asyncio.get_running_loop()
-    answer: asyncio.Future[list[SockAddress]] = loop.create_future()
-
-    def settle(addresses: list[SockAddress]) -> None:
-        if not answer.done():
-            answer.set_result(addresses)
-
-    def query() -> None:
-        try:
-            infos = socket.getaddrinfo(host, port, family, socket.SOCK_DGRAM)
-        except (OSError, ValueError):
-            infos = []
-        with contextlib.suppress(RuntimeError):  # The loop is closed: the answer comes too late.
-            loop.call_soon_threadsafe(settle, [address for *_, address in infos])
-
-    threading.Thread(target=query, name="nonsuch-names", daemon=True).start()
-    return await answer
+    try:
+        infos = await call_in_thread(
+            lambda: socket.getaddrinfo(host, port, family, socket.SOCK_DGRAM)
+        )
+    except (OSError, ValueError):
+        return []
+    return [address for *_, address in infos]

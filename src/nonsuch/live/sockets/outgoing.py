@@ -18,8 +18,10 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
 from itertools import zip_longest
 
+from nonsuch.errors import LocalError
 from nonsuch.node import Wire
 from nonsuch.protocols.service_detection import HTTP_PROBE, Service, service_of
+from nonsuch.search.engines.background_loop import call_in_thread
 from nonsuch.text.addresses import PORT_MAX, HostPort, is_number, own_host
 
 ATTEMPT_SECONDS = 0.25
@@ -90,10 +92,9 @@ async def resolve_tcp(host: str, port: int) -> Iterable[AddressInfo]:
     """All addresses of a host, as the system orders them. Raises `OSError` if it has no address."""
     if is_number(host):
         raise OSError(f"{host} is a number, not a host")
-    loop = asyncio.get_running_loop()
     try:
-        return await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM)
-    except (RuntimeError, UnicodeError) as error:  # No thread is left, or two dots stand in a row.
+        return await call_in_thread(lambda: socket.getaddrinfo(host, port, type=socket.SOCK_STREAM))
+    except (LocalError, UnicodeError) as error:  # No thread is left, or two dots stand in a row.
         raise OSError(str(error)) from None
 
 

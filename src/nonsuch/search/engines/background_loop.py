@@ -12,15 +12,19 @@ import contextlib
 import contextvars
 import signal
 import threading
+import weakref
 from collections import deque
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
 from functools import partial
 from typing import ParamSpec, TypeVar
 
+from nonsuch.errors import LocalError
 from nonsuch.subprocesses.executor import settle
 from nonsuch.subprocesses.refused_threads import refusals_explained
 from nonsuch.system.event_loop import new_loop, run_in_loop
+from nonsuch.system.forks import after_fork
+from nonsuch.system.greenlets import has_green_threads
 from nonsuch.system.interruptible_waits import Latch, result_of
 from nonsuch.system.signals import blocked
 
@@ -36,17 +40,20 @@ class BackgroundLoop:
     """An event loop in a thread with this name."""
 
     def __init__(self, name: str) -> None:
-        self._loop = new_loop()
+        self._made: Future[asyncio.AbstractEventLoop] = Future()
         self._closed = asyncio.Event()
         self._thread = threading.Thread(target=self._run_until_closed, name=name, daemon=True)
         with refusals_explained():
             self._thread.start()
+        self._loop = self._made.result()
 
     def _run_until_closed(self) -> None:
-        # Ctrl-C is for the main thread. Processes that start here inherit the mask, so their parent
-        # ends them. Dask does that with SIGTERM, which stays allowed.
-        with blocked([signal.SIGINT]):
-            run_in_loop(self._closed.wait(), lambda: self._loop)
+        settle(self._made, _new_sole_loop)  # gevent binds a loop to the thread that makes it.
+        if self._made.exception() is None:
+            # Ctrl-C is for the main thread, whose mask greenlets share. Processes that start here
+            # inherit the mask, so their parent ends them. Dask uses SIGTERM, which stays allowed.
+            with blocked([] if has_green_threads() else [signal.SIGINT]):
+                run_in_loop(self._closed.wait(), self._made.result)
 
     def run(self, work: Coroutine[object, object, T], seconds: float) -> T:
         """Run a coroutine and wait for it. Raises `TimeoutError` if it takes longer."""
@@ -78,6 +85,29 @@ class BackgroundLoop:
         with contextlib.suppress(RuntimeError):
             self._loop.call_soon_threadsafe(self._closed.set)
         self._thread.join()
+
+
+def _new_sole_loop() -> asyncio.AbstractEventLoop:
+    if asyncio._get_running_loop() is not None:
+        raise LocalError(
+            "under gevent or eventlet only one event loop can run, and one runs already: make one"
+            " nonsuch.Client for all greenlets, outside asyncio, and use its `submit`"
+        )
+    loop = new_loop()
+    if has_green_threads():
+        _green_loops[loop] = threading.Event()
+    return loop
+
+
+def _block_green_loops() -> None:
+    """A fork inherits greenlets. That of a loop would read the messages for its parent."""
+    for loop, never_set in _green_loops.items():
+        if not loop.is_closed():
+            loop.call_soon_threadsafe(never_set.wait)
+
+
+_green_loops = weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, threading.Event]()
+after_fork(_block_green_loops)
 
 
 def _cancel_task_of(work: Coroutine[object, object, object]) -> None:

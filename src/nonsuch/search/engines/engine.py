@@ -28,6 +28,7 @@ from nonsuch.search.hash_cost import is_costly
 from nonsuch.search.searcher import run_search
 from nonsuch.subprocesses.interpreters import check_python, safe_path
 from nonsuch.subprocesses.refused_threads import refusals_explained
+from nonsuch.system.forks import free_in_forks
 from nonsuch.system.worker_start import spawned_as_workers, start_tracker
 from nonsuch.work.goals import Goal
 from nonsuch.work.puzzle import Puzzle
@@ -40,6 +41,8 @@ HALTED_MAX = 4096
 
 P = ParamSpec("P")
 T = TypeVar("T")
+
+_start_lock = free_in_forks(threading.RLock())
 
 
 class Piece(NamedTuple):
@@ -126,14 +129,14 @@ def starts_processes(executor: Executor) -> bool:
 @contextmanager
 def spawning() -> Iterator[None]:
     """Let Dask or a user's executor start its processes of `multiprocessing` in this block."""
-    with safe_path(), spawned_as_workers():
+    with _start_lock, safe_path(), spawned_as_workers():
         yield
 
 
 def prepare_spawning() -> None:
     """Start the helper of that package now. Later it would unblock signals, or get a wrong path."""
     check_python()
-    with safe_path():
+    with _start_lock, safe_path():
         start_tracker()
 
 
@@ -171,7 +174,7 @@ def reason_of(error: BaseException) -> str:
 # In the worker.
 
 
-_lock = threading.Lock()
+_lock = free_in_forks(threading.Lock())
 _flags = WeakValueDictionary[str, Halt]()
 """The flag of each job that this process searches a piece of."""
 _halted = BoundedDict[str, Halt](HALTED_MAX)

@@ -26,7 +26,7 @@ import tempfile
 import threading
 from collections import deque
 from collections.abc import Callable
-from concurrent.futures import BrokenExecutor, Executor, Future, ThreadPoolExecutor
+from concurrent.futures import BrokenExecutor, Executor, Future
 from contextlib import suppress
 from pathlib import Path
 from typing import ParamSpec, TypeVar, cast
@@ -37,6 +37,7 @@ from nonsuch.search.engines.engine import SLOTS_MAX, Answer, Piece, PieceEngine,
 from nonsuch.search.engines.resilient_executor import ResilientExecutor, process_killer
 from nonsuch.subprocesses.interpreters import has_python
 from nonsuch.subprocesses.refused_threads import start_if_allowed
+from nonsuch.system.greenlets import has_green_pipes
 
 CLOSE_SECONDS = 5.0
 """How long an executor may take to end after a halt; one of its processes may be frozen."""
@@ -67,7 +68,8 @@ class ExecutorEngine:
         self.name = name
         self._slots = _slots_or_raise(name, first) if slots is None else slots
         real = first.executor if isinstance(first, _BorrowedExecutor) else first
-        self._workers = 0 if isinstance(real, ThreadPoolExecutor) else self._slots
+        module = sys.modules.get("concurrent.futures.thread")  # Its import needs the main thread.
+        self._workers = 0 if module and isinstance(real, module.ThreadPoolExecutor) else self._slots
         self.shares_memory = engine.starts_processes(real)
         self._halts = HaltFolder()
         unused = [first]
@@ -130,6 +132,8 @@ class _BorrowedExecutor(Executor):
 def borrow_executor(source: object) -> ExecutorEngine:
     """An engine of the program's own executor or Dask client. Raises `LocalError` for all else."""
     name, slots = type(source).__name__, None
+    if _has_lost_threads(source):
+        raise LocalError(f"the {name} was shut down, or used before a fork: pass a new one")
     if hasattr(source, "get_executor") and hasattr(source, "nthreads"):
         if getattr(source, "status", "") != "running":
             raise LocalError("the Dask client is not connected: pass one that is open")
@@ -161,6 +165,14 @@ def _finishes_within(seconds: float, work: Callable[[], None]) -> bool:
         return False
     thread.join(seconds)
     return not thread.is_alive()
+
+
+def _has_lost_threads(executor: object) -> bool:
+    """In a fork, a standard executor accepts calls and never answers."""
+    threads = getattr(executor, "_threads", None)
+    if not isinstance(threads, set):
+        threads = {getattr(executor, "_executor_manager_thread", None)}
+    return any(thread and not thread.is_alive() for thread in threads.copy())
 
 
 def _declared_slots(executor: Executor) -> int | None:
@@ -245,7 +257,7 @@ def _import_factory(where: str, module: str, name: str) -> Callable[[], object]:
 
 
 def _call_factory(where: str, make: Callable[[], object]) -> PieceEngine | Executor:
-    if "multiprocessing" in sys.modules and has_python():
+    if "multiprocessing" in sys.modules and has_python() and not has_green_pipes():
         engine.prepare_spawning()
     try:
         created = make()

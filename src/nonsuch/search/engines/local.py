@@ -13,7 +13,8 @@ import os
 import threading
 from collections import OrderedDict
 from collections.abc import Callable
-from concurrent.futures import Executor, Future, ThreadPoolExecutor
+from concurrent import futures
+from concurrent.futures import Executor, Future
 from dataclasses import dataclass, field
 
 from nonsuch.basics.bounded_dict import BoundedDict
@@ -106,8 +107,12 @@ class ThreadSearches:
         self._halt = Halt()
         # A cancelled search leaves nothing here, though the pool still has a call for it.
         self._waiting: OrderedDict[Future[Outcome], Callable[[], Outcome]] = OrderedDict()
-        self._pool = ThreadPoolExecutor(SEARCHES_MAX, thread_name_prefix="nonsuch-node")
         self._has_thread = False
+
+    @functools.cached_property
+    def _pool(self) -> Executor:
+        """A client needs none, and after the end of the main thread Python makes none."""
+        return futures.ThreadPoolExecutor(SEARCHES_MAX, thread_name_prefix="nonsuch-node")
 
     def start(self, puzzle: Puzzle, nonces: range, goal: Goal) -> ThreadSearch:
         """Begin a search. Raises `ThreadsRefused` if the system starts no thread for it."""
@@ -141,7 +146,8 @@ class ThreadSearches:
         """Stop all searches, and wait some milliseconds until their threads have ended."""
         self._waiting.clear()
         self._halt.set()
-        self._pool.shutdown()
+        if self._has_thread:
+            self._pool.shutdown()
 
 
 # Processes.

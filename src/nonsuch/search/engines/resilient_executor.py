@@ -15,6 +15,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import logging
+import os
 import threading
 from collections.abc import Callable, Mapping
 from concurrent.futures import CancelledError, Executor, Future, InvalidStateError
@@ -23,7 +24,7 @@ from typing import Generic, ParamSpec, TypeVar
 
 from nonsuch.errors import LocalError
 from nonsuch.search.engines.engine import submit_to
-from nonsuch.subprocesses.refused_threads import refusal_error, start_if_allowed
+from nonsuch.subprocesses.refused_threads import refusal_error, refuse_in_fork, start_if_allowed
 from nonsuch.system.clock import monotonic
 
 LOSSES_MAX = 10
@@ -70,6 +71,7 @@ class ResilientExecutor(Executor):
         self._lost = lost
         self._again = again
         self._name = name
+        self._owner = os.getpid()
         self._lock = threading.Lock()
         self._calls: dict[_PendingCall[object], None] = {}  # in the order in which they came
         self._losses = 0
@@ -84,6 +86,7 @@ class ResilientExecutor(Executor):
 
         Raises `LocalError` if the executor was given up.
         """
+        refuse_in_fork(self._owner)
         future: Future[T] = Future()
         call = _PendingCall(lambda executor: submit_to(executor, fn, *args, **kwargs), future, None)
         with self._lock:

@@ -18,6 +18,7 @@ from nonsuch.errors import KernelUnavailable
 from nonsuch.search.cache import read_cache, write_cache
 from nonsuch.search.generators.scan_loop import FUNCTION_NAME, ScanJob
 from nonsuch.system import processors
+from nonsuch.system.forks import no_fork
 
 OPTIONS = {"opt": 2, **processors.CODE_MODEL}
 """How LLVM compiles the code."""
@@ -59,7 +60,8 @@ def compiler_version() -> str:
 def host_model() -> str:
     """LLVM's name for the host's processor. Raises `KernelUnavailable`."""
     binding = _load_llvm()
-    return str(binding.get_host_cpu_name()) if processors.can_read_model() else "generic"
+    with no_fork:
+        return str(binding.get_host_cpu_name()) if processors.can_read_model() else "generic"
 
 
 def target_model() -> str:
@@ -75,7 +77,8 @@ def host_features() -> Mapping[str, bool]:
     Raises `KernelUnavailable`.
     """
     binding = _load_llvm()
-    features = processors.reported_features() or binding.get_host_cpu_features()
+    with no_fork:
+        features = processors.reported_features() or binding.get_host_cpu_features()
     return {str(name): bool(has) for name, has in features.items()}
 
 
@@ -88,9 +91,10 @@ def _load_llvm() -> ModuleType:
     except (ImportError, OSError) as error:
         raise KernelUnavailable(f"llvmlite cannot be imported: {error}") from error
     try:
-        binding.initialize_native_target()
-        binding.initialize_native_asmprinter()
-        binding.initialize_native_asmparser()
+        with no_fork:
+            binding.initialize_native_target()
+            binding.initialize_native_asmprinter()
+            binding.initialize_native_asmparser()
     except RuntimeError as error:
         raise KernelUnavailable(f"LLVM has no code generator for this machine: {error}") from error
     return binding  # type: ignore[no-any-return]
@@ -106,15 +110,16 @@ def compile_functions(
 ) -> dict[str, F]:
     """Functions of the module by name, likewise. Each prototype is a function type of `ctypes`."""
     binding = _load_llvm()
-    engine = binding.create_mcjit_compiler(parse(""), _target_machine(processor))
-    engine.add_object_file(binding.ObjectFileRef.from_data(_cached_object_code(ir, processor)))
-    engine.finalize_object()
-    functions = {}
-    for name, prototype in prototypes.items():
-        function = prototype(engine.get_function_address(name))
-        # The engine owns the code and must live as long as this does.
-        function.engine = engine  # type: ignore[attr-defined]
-        functions[name] = cast("F", _notifying_observers(cast("_Function", function)))
+    with no_fork:
+        engine = binding.create_mcjit_compiler(parse(""), _target_machine(processor))
+        engine.add_object_file(binding.ObjectFileRef.from_data(_cached_object_code(ir, processor)))
+        engine.finalize_object()
+        functions = {}
+        for name, prototype in prototypes.items():
+            function = prototype(engine.get_function_address(name))
+            # The engine owns the code and must live as long as this does.
+            function.engine = engine  # type: ignore[attr-defined]
+            functions[name] = cast("F", _notifying_observers(cast("_Function", function)))
     return functions
 
 

@@ -24,7 +24,7 @@ from typing import TYPE_CHECKING, TypeVar, cast
 from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search.gpu import webgpu
 from nonsuch.search.halt import Halt
-from nonsuch.subprocesses.refused_threads import ThreadsRefused, refusals_explained
+from nonsuch.subprocesses.refused_threads import refusals_explained
 from nonsuch.subprocesses.worker import END_SECONDS, Call, CallReply, Worker
 from nonsuch.system.clock import Stopwatch
 from nonsuch.system.interruptible_waits import read_within
@@ -69,7 +69,7 @@ class GpuProcess(Worker):
         webgpu.check_installed()
         try:
             super().__init__(calls_max, output=subprocess.PIPE)
-        except ThreadsRefused as reason:
+        except LocalError as reason:
             raise KernelUnavailable(str(reason)) from None
         self._free: queue.SimpleQueue[int] = queue.SimpleQueue()
         for pipe in range(calls_max):
