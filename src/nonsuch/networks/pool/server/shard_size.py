@@ -123,7 +123,10 @@ class ShardSize:
 
     def _part(self, job: Job, speed: Speed, rate: float, left: float) -> float:
         """The part of `left` nonces for a slot of this rate, but at least its smallest shard."""
-        seconds = left / max(rate * speed.slots, self.rate_of_all(job, speed))
+        total_rate = max(rate * speed.slots, self.rate_of_all(job, speed))
+        if job.opened.count > 1:  # Its client may stop early, and gets only finished shards.
+            left = min(left, max(job.done, total_rate * FIRST_SECONDS))
+        seconds = left / total_rate
         batch = BATCH_NONCES.get(job.puzzle.function.family, 0) * speed.slot_threads
         return max(batch, rate * max(TAIL_PART * seconds, self._tail_seconds(job, speed)))
 
