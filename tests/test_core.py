@@ -380,7 +380,7 @@ IGNORED = {
     "peer.client.PeerClient": {"on_local", "on_searched", "on_advanced"},
     "peer.dialects.peer.DialectPeer": {"on_advanced"},
     "peer.peer.Peer": {"on_advanced"},
-    "pool.client.Client": {"on_local", "on_advanced"},
+    "pool.client.Client": {"on_advanced"},
     "pool.miner.Miner": set(),
     "pool.relay.Relay": {"on_local"},
     "pool.relay.RelayPool": {"on_advanced", "on_stopping"},

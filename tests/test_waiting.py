@@ -8,8 +8,8 @@ from concurrent.futures import Future
 
 import pytest
 
-from nonsuch.networks.pool.client import request_of
 from nonsuch.networks.pool.submitting.job import Job, Ticket
+from nonsuch.networks.pool.submitting.session import ClientSession, Patience
 from nonsuch.search.arguments import question_from
 from nonsuch.search.engines.background_loop import run_beside
 from nonsuch.system import interruptible_waits
@@ -60,8 +60,9 @@ def returns(function, *arguments):
 
 def test_a_job_gets_its_answer_after_ctrl_c():
     question = question_from("hello", {"upto": 9}, has_count=False)
+    session = ClientSession("127.0.0.1:1", "", False, Patience(1, 1))
     for step in STEPS:
-        job = Job(None, Ticket(question, request_of(question, "job", 1, 0)))
+        job = Job(session, Ticket.of(question))
         with ctrl_c(step):
             job.result()
         assert returns(job.set_result, "answer"), step

@@ -36,9 +36,26 @@ def test_a_detached_batch_that_does_not_fit_leaves_no_job(network):
         assert len(client.map(TEXTS[:90], zeros=15, detach=True)) == 90
         with pytest.raises(nonsuch.PoolUnavailable, match="job limit"):
             client.submit("late", zeros=15, job="late")
+        kept = other.jobs()[0].job
+        with Client(network.address) as third:
+            third.map(TEXTS, zeros=15)
+            third.statistics()
+            with pytest.raises(nonsuch.PoolRefused, match="already has this id"):
+                third.submit("another text", zeros=15, job=kept)
+            assert third.submit(TEXTS[0], zeros=15, job=kept).state == "queued"
         assert other.job(other.jobs()[0].job).cancel()
         with pytest.raises(nonsuch.UnknownJob):
             client.job("late")
+
+
+def test_a_client_that_closes_during_a_detached_map_leaves_no_job(network):
+    network.pool("--jobs", "10")
+    with Client(network.address) as other, futures.ThreadPoolExecutor() as threads:
+        with Client(network.address) as client:
+            call = threads.submit(client.map, TEXTS, zeros=15, detach=True)
+            until(other.jobs)
+        assert isinstance(call.exception(), nonsuch.PoolError)
+        assert other.jobs() == []
 
 
 def test_detached_answers_are_listed_until_they_are_read(network):

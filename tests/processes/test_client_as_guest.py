@@ -69,6 +69,28 @@ def test_the_workers_of_gunicorn_use_a_client_of_their_parent(network, tmp_path,
         assert client.jobs() == []
 
 
+FORKING = """
+import multiprocessing, sys, nonsuch
+
+def work():
+    client.map(["a", "b"], zeros=15)
+    print(len(client.jobs()), flush=True)
+
+with nonsuch.Client(sys.argv[1]) as client:
+    worker = multiprocessing.get_context("fork").Process(target=work)
+    worker.start()
+    worker.join()
+    print(len(client.jobs()))
+"""
+
+
+@pytest.mark.linux
+def test_the_jobs_of_a_worker_of_multiprocessing_end_with_it(network):
+    network.pool()
+    command = sys.executable, "-W", "ignore", "-c", FORKING, network.address
+    assert subprocess.check_output(command, timeout=EVENT_SECONDS).split() == [b"2", b"0"]
+
+
 async def test_asyncio_waits_for_open_and_for_finished_jobs(network):
     network.pool()
     with Client(network.address) as client:

@@ -182,7 +182,7 @@ def test_a_client_that_leaves_after_an_outage_withdraws_the_jobs_that_it_has_giv
     }
     network.world.restart("pool")
     network.runs(5)
-    assert open_jobs(network) == ["forgotten", "detached"]
+    assert open_jobs(network) == ["detached", "forgotten"]
     anna.asks(Leave())
     network.runs(1)
     assert (open_jobs(network), anna.core.has_ended) == (["detached"], True)
@@ -325,6 +325,17 @@ def test_proofs_survive_restarts(function, snapshots, monkeypatch):
 
 def _found(network):
     return sum(job.found for job in network.statistics.jobs_described)
+
+
+def test_the_first_of_many_proofs_come_before_a_whole_shard_has_ended():
+    network = pool_of(1, settings=PoolSettings(audit_fraction=0, shard_seconds=10))
+    anna = User(network, "anna")
+    anna.submits("measures the miner", 3000)
+    anna.waits_for("measures the miner")
+    anna.submits("job", target=EASY, count=10_000)
+    network.runs(1.1)
+    status = anna.status["job"]
+    assert [*status.proofs] == hits(PUZZLE, EASY, 0, status.searched - 1) != []
 
 
 def test_several_proofs_need_a_target():

@@ -106,11 +106,9 @@ class Client(JobTracker):
     def _needed_pool_feature(self, request: messages.Request) -> str:
         """The commands make up for a missing description, and for missing proofs if they stay."""
         stays = self._stays and isinstance(request, messages.Submit)
-        return (
-            ""
-            if stays or isinstance(request, messages.Watch)
-            else super()._needed_pool_feature(request)
-        )
+        if stays or isinstance(request, messages.Watch):
+            return ""
+        return super()._needed_pool_feature(request)
 
     def _retry_job_later(self, job: TrackedJob, ended: messages.Ended) -> None:
         """A command does not wait for room."""

@@ -157,7 +157,7 @@ class JobTracker(Caller):
         self._numbers = count()
         self.attached = BoundedDict[str, None](ATTACHED_MAX)
         """The jobs that the pool may have, and that must end with this client."""
-        self._waiting: set[str] = set()
+        self.waiting: set[str] = set()
         self._line: list[tuple[int, str]] = []
         """The ids of the jobs in the line, and a heap of them: a refused job keeps its position."""
         self._offered: set[str] = set()
@@ -206,7 +206,9 @@ class JobTracker(Caller):
         if isinstance(job.opening, Submit):
             return
         job.opening, job.is_accepted = opening, False
-        if isinstance(opening, Submit) and job.change is None:
+        # The pool may already have a job with the user's own id, and then it needs no room.
+        is_new = isinstance(opening, Submit) and (opening.again or not opening.detached)
+        if is_new and job.change is None:
             self._put_in_line(job)
         else:
             self._outbox.append(job)
@@ -218,17 +220,19 @@ class JobTracker(Caller):
             if change.priority is not None:
                 job.opening = replace(job.opening, priority=change.priority)
             self.notify(Decided(job.id))
-        self._waiting.add(job.id)
+        self.waiting.add(job.id)
         heapq.heappush(self._line, (job.number, job.id))
+        if len(self._line) > 2 * len(self._jobs):  # Most entries are of cancelled jobs.
+            self._line = sorted((self._jobs[name].number, name) for name in self.waiting)
 
     def _change_job(self, job: TrackedJob, change: Schedule | Withdraw) -> None:
         job.change, job.is_applied = _merge_job_changes(job.change, change), False
-        if job.id in self._waiting and isinstance(change, Schedule):
+        if job.id in self.waiting and isinstance(change, Schedule):
             self._put_in_line(job)
-        elif job.id in self._waiting and job.sent is None:
+        elif job.id in self.waiting and job.sent is None:
             self._end_job(Ended(job.id, "withdrawn", "cancelled"))
         else:
-            self._waiting.discard(job.id)
+            self.waiting.discard(job.id)
             self._outbox.append(job)
             if job.is_abandoned:
                 self.attached[job.id] = None
@@ -245,7 +249,7 @@ class JobTracker(Caller):
         """Send what the pool and the connection have room for."""
         while self.link.peer and self._unanswered_bytes < WINDOW_BYTES and self._send_next():
             pass
-        expects_news = bool(not self._welcome or self._asks or len(self._jobs) > len(self._waiting))
+        expects_news = bool(not self._welcome or self._asks or len(self._jobs) > len(self.waiting))
         if self.link.peer and expects_news != self._expects_news:
             self._expects_news = expects_news
             self.link.expect_every(ANSWER_SECONDS if expects_news else math.inf)
@@ -260,28 +264,22 @@ class JobTracker(Caller):
             self._take_from_line()
         if self._asks and "" not in self._unanswered:
             ask, due_at = self._asks[0]
-            if not self._outbox or self.now >= due_at:
+            others_wait = self._outbox or (self.waiting and not self._welcome)
+            if not others_wait or self.now >= due_at:
                 return self._try_send("", ask)
         if not self._outbox:
             return False
         job = self._outbox[0]
-        if isinstance(job, Fetched):
-            if not self._try_send(None, job):
-                return False
-        elif (
-            self._jobs.get(job.id) is job
-            and job.id not in self._waiting
-            and not self._try_send_for(job)
-        ):
-            return False
-        self._outbox.popleft()
-        return True
+        is_sent = self._try_send(None, job) if isinstance(job, Fetched) else self._try_send_for(job)
+        if is_sent:
+            self._outbox.popleft()
+        return is_sent
 
     def _take_from_line(self) -> None:
         while self._line and len(self._offered) < self._room and not self._is_leaving:
             _, name = heapq.heappop(self._line)
-            if name in self._waiting and not (job := self._jobs[name]).is_held:
-                self._waiting.remove(name)
+            if name in self.waiting and not (job := self._jobs[name]).is_held:
+                self.waiting.remove(name)
                 self._offered.add(name)
                 self._outbox.append(job)
                 return
@@ -289,7 +287,8 @@ class JobTracker(Caller):
     def _try_send_for(self, job: TrackedJob) -> bool:
         """A job has one request under way at most. Its reply brings it into the outbox again."""
         request = job.change if self._is_leaving else job.request
-        if request is None or job.id in self._unanswered:
+        is_void = self._jobs.get(job.id) is not job or job.id in self.waiting
+        if request is None or is_void or job.id in self._unanswered:
             return True
         if feature := self._needed_pool_feature(request):
             if self._welcome is None:
@@ -345,7 +344,7 @@ class JobTracker(Caller):
         """Send all open requests."""
         super().on_connected(event)
         self._unanswered, self._unanswered_bytes, self._expects_news = {}, 0, True
-        jobs = [job for job in self._jobs.values() if job.id not in self._waiting]
+        jobs = [job for job in self._jobs.values() if job.id not in self.waiting]
         for job in jobs:
             job.is_accepted = False
         self._outbox, self._sent_at = deque(jobs), self.now
@@ -462,7 +461,7 @@ class JobTracker(Caller):
             self._on_ended(job, replace(news, cause=cause_of(news)))
         elif isinstance(news, messages.Answer):
             self._end_job(news)
-        elif job.id not in self._waiting:
+        elif job.id not in self.waiting:
             self._on_status(job, news)
 
     def _on_status(self, job: TrackedJob, status: messages.Status) -> None:
@@ -523,12 +522,12 @@ class JobTracker(Caller):
 
     def _allow_one_more_job(self) -> None:
         self._room = min(self._room + 1, self._room_max)
-        if not self._waiting:
+        if not self.waiting:
             self._backoff.reset()
 
     def _end_job(self, ending: messages.Answer | Ended) -> None:
         del self._jobs[ending.job]
-        self._waiting.discard(ending.job)
+        self.waiting.discard(ending.job)
         self._offered.discard(ending.job)
         if not (isinstance(ending, Ended) and ending.cause in ("later", "aside")):
             self.attached.pop(ending.job, None)
@@ -538,8 +537,8 @@ class JobTracker(Caller):
     def check_invariants(self) -> None:
         """Assert every invariant."""
         assert self._unanswered_bytes == sum(self._unanswered.values())
-        assert self._waiting | self._offered <= self._jobs.keys()
-        outside = self._waiting.difference(name for _, name in self._line)
+        assert self.waiting | self._offered <= self._jobs.keys()
+        outside = self.waiting.difference(name for _, name in self._line)
         assert all(self._jobs[name].is_held for name in outside), "a job has fallen out of the line"
 
 

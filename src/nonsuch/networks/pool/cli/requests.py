@@ -136,7 +136,7 @@ def ask_many(requests: Sequence[Request], access: Access, take: Callable[[object
         core.on_local(request)
 
     def on_message(message: object) -> None:
-        if isinstance(message, messages.Ended) and (core.failure or not core.heard):
+        if isinstance(message, messages.Ended) and (message.cause == "refused" or not core.heard):
             raise error_of(access.place, message.reason, message.cause, was_heard=core.heard)
         if take(message):
             node.stop()

@@ -32,7 +32,7 @@ SHARD_SECONDS = 1.0
 """Seconds for one shard: less than a pool's default, so that people see more of them."""
 
 TASKS_MAX = 100
-"""Jobs to wait for at the same time; a pool takes no more from one client."""
+"""Jobs to wait for at the same time: each has a connection."""
 
 
 def _pool_address(port: int) -> Address:

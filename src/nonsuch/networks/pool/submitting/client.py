@@ -7,6 +7,7 @@ import contextlib
 import math
 import os
 import ssl
+import sys
 import threading
 import weakref
 from collections.abc import Iterable
@@ -57,6 +58,8 @@ class _Connection:
         self.loop = BackgroundLoop("nonsuch-client")
         self._running = self.loop.start(session.run())
         atexit.register(self.close)
+        if workers := sys.modules.get("multiprocessing.util"):  # Its children skip `atexit`.
+            self.resources.callback(workers.Finalize(None, self.close, exitpriority=0).cancel)
         weakref.finalize(client, self._close_when_unused).atexit = False
 
     def _close_when_unused(self) -> None:
@@ -209,6 +212,8 @@ class Client:
                 withdrawing = self._connection.loop.start(session.withdraw(tickets))
                 wait([withdrawing], WITHDRAW_SECONDS_MAX)
             raise
+        for ticket in tickets:
+            ticket.accepted = None
         return jobs
 
     def job(self, job: str) -> Job[Proof]:
@@ -223,7 +228,7 @@ class Client:
     # The pool.
 
     def jobs(self) -> list[JobStatistics]:
-        """The open jobs of all users, and your finished ones whose answer you have not read."""
+        """The open jobs of all users, and your finished ones whose answer you have not fetched."""
         pages = report_pages(self._fetch_report, messages.Ask(answers=True), self._session.pool)
         return [job for page in pages for job in page.jobs_described]
 

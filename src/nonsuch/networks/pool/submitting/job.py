@@ -62,7 +62,8 @@ class Ticket:
     """What a session knows of a job. With a `count`, its result is a list of proofs.
 
     `status` is the pool's latest report, and `final` the progress at the answer. For a detached
-    job, `accepted` is done when the pool has it. `stamp` is the caller's own text of a stamp.
+    job, `accepted` is done when the pool has it, and None once its call has returned. `stamp` is
+    the caller's own text of a stamp.
     """
 
     question: Question
@@ -206,7 +207,7 @@ class Job(Future[T]):
         """
         try:
             if not self._latch.is_open:
-                self._session.check_may_wait(blocks=timeout is None and not self.done())
+                self._session.check_may_wait(blocks=timeout is None)
             if progress or not self._latch.is_open:
                 self._ticket.wait(self._latch, math.inf if timeout is None else timeout, progress)
             if not self.done():
@@ -230,10 +231,10 @@ class Job(Future[T]):
         """Call `fn` with the job when it has ended; for `asyncio.wait`, in the caller's loop."""
         if not self.done():
             self._session.check_may_wait(blocks=False)
-        _WITH_CALLBACKS.add(self)
         if getattr(fn, "__module__", "") == asyncio.wait.__module__:
             self._wakers[fn] = asyncio.get_running_loop()
         else:
+            _WITH_CALLBACKS.add(self)
             super().add_done_callback(fn)
         if self.done():
             self._wake_loops()

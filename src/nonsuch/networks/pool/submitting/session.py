@@ -43,9 +43,10 @@ from nonsuch.work.puzzle import Proof
 T = TypeVar("T")
 
 WITHDRAW_SECONDS = 2.0
+WITHDRAW_BATCH_SECONDS = 10.0
 WITHDRAW_SECONDS_MAX = 30.0
-"""How long a session that closes waits for a silent pool to withdraw its jobs, and for one that
-replies. Ten thousand withdrawals take some seconds."""
+"""How long a session that closes waits for a silent pool to withdraw a few jobs or a batch, and for
+a pool that replies. Ten thousand withdrawals take some seconds."""
 
 GRACE_SECONDS = 1.0
 """How much longer than the core a caller waits: the core knows why the pool does not answer."""
@@ -133,6 +134,7 @@ class ClientSession:
                 self._queue_request(ticket.submit, ticket.accepted)
             elif not (ticket.adopt(stored.question) and stored.count == ticket.count):
                 raise LocalError(f"another job already has the id {job.id!r}: choose a new one")
+            ticket.accepted = stored.accepted
             jobs.append(job)
         return jobs
 
@@ -221,12 +223,18 @@ class ClientSession:
     async def close(self) -> None:
         """Cancel the jobs that are not detached, and let `run` end."""
         self.cancel_jobs()
+        for job in list(self._jobs.values()):
+            if job._ticket.accepted and job._ticket.submit.again:  # Its call has not returned.
+                self.send(messages.Withdraw(job.id, final=True))
         self.send(Leave())
-        if self._core.heard:
+        if self._core.heard or self._core.attached:
             await self._wait_while_pool_replies(self._ended)
             if names := self._core.attached:
                 ids = " ".join(names) if len(names) <= NAMED_JOBS_MAX else "--all"
-                _log.warning("work may go on; to end it: nonsuch cancel %s %s", self.pool, ids)
+                what = f"its {len(names):,} jobs and all your others" if ids == "--all" else "it"
+                _log.warning(
+                    "work may go on; to end %s: nonsuch cancel %s %s", what, self.pool, ids
+                )
         self._node.stop()
 
     async def withdraw(self, tickets: Sequence[Ticket]) -> None:
@@ -234,7 +242,7 @@ class ClientSession:
         replies = [
             self.request(messages.Withdraw(ticket.submit.job, final=ticket.submit.again))
             for ticket in reversed(tickets)  # Or the last ones would take the room of the first.
-            if ticket.submit.again or (ticket.accepted and self._why_refused)
+            if ticket.submit.again or (ticket.accepted and ticket.submit.job in self._core.waiting)
         ]
         if replies:
             await self._wait_while_pool_replies(replies[-1])
@@ -243,7 +251,9 @@ class ClientSession:
         """Wait for the end of withdrawals, but not for long."""
         self._silent_since, is_done = monotonic(), completion_of(reply)
         deadline = self._silent_since + WITHDRAW_SECONDS_MAX
-        while (seconds := min(deadline, self._silent_since + WITHDRAW_SECONDS) - monotonic()) > 0:
+        has_batch = self._core.link.peer and len(self._core.attached) > NAMED_JOBS_MAX
+        patience = WITHDRAW_BATCH_SECONDS if has_batch else WITHDRAW_SECONDS
+        while (seconds := min(deadline, self._silent_since + patience) - monotonic()) > 0:
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(is_done.wait(), seconds)
                 return
@@ -254,7 +264,7 @@ class ClientSession:
         core.attached = self._core.attached
         core.on_local(Leave())
         with contextlib.suppress(TimeoutError, LocalError):
-            async with asyncio.timeout(WITHDRAW_SECONDS if self._core.heard else 0):
+            async with asyncio.timeout(WITHDRAW_SECONDS if core.attached else 0):
                 await Node(core, dial=self._dial).run()
 
     async def call_when_unused(self, close: Callable[[], None]) -> None:
