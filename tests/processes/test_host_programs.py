@@ -107,6 +107,19 @@ def test_a_fork_refuses_the_engines_of_its_parent_which_go_on_working():
 
 
 @pytest.mark.posix
+@pytest.mark.full
+def test_a_fork_refuses_the_dask_client_of_its_parent():
+    pytest.importorskip("distributed")
+    program = """
+    from distributed import Client
+    with Client(processes=False, host="tcp://127.0.0.1", dashboard_address=None) as client:
+        for run in in_fork, show:
+            run(lambda: nonsuch.solve("hello", 999, engine=client).nonce)
+    """
+    assert output_of(SHOW, IN_FORK, program).endswith("before a fork: pass a new one\n227\n")
+
+
+@pytest.mark.posix
 def test_a_fork_does_not_keep_a_checkpoint_locked(tmp_path):
     program = """
     import multiprocessing

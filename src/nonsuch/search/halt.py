@@ -46,6 +46,9 @@ class Halt:
     def __bool__(self) -> bool:
         return self._word[0] != 0
 
+    def __reduce__(self) -> str:
+        raise TypeError("cannot pickle a Halt: it stops only the searches of its own process")
+
     def _add_child(self, child: Halt) -> None:
         self._children.add(weakref.ref(child, self._children.discard))
         if self:

@@ -168,7 +168,10 @@ def _finishes_within(seconds: float, work: Callable[[], None]) -> bool:
 
 
 def _has_lost_threads(executor: object) -> bool:
-    """In a fork, a standard executor accepts calls and never answers."""
+    """In a fork, a standard executor or a Dask client accepts calls and never answers."""
+    loop = getattr(getattr(executor, "loop", None), "asyncio_loop", None)
+    if thread_id := getattr(loop, "_thread_id", None):
+        return all(thread.ident != thread_id for thread in threading.enumerate())
     threads = getattr(executor, "_threads", None)
     if not isinstance(threads, set):
         threads = {getattr(executor, "_executor_manager_thread", None)}
