@@ -60,8 +60,9 @@ class BatchScenario(Scenario[BaseStory]):
 
     def play(self) -> BaseStory:
         """See `Scenario`."""
-        for action in (*[self._act] * ACTIONS, partial(self._leave, "cleo")):
-            self.after(self.rng.uniform(0.1, self.trouble_seconds), action)
+        for _ in range(ACTIONS):
+            self.after(self.rng.uniform(0.1, self.trouble_seconds), self._act)
+        self.after(self.rng.uniform(0.1, self.trouble_seconds), partial(self._leave, "cleo"))
         self.run_faults()
         self.end_faults(["pool", "miner"])
         self.after(1.0, self._resume_all_jobs)
