@@ -99,7 +99,7 @@ def test_a_flood_of_short_jobs_gets_its_part_and_no_more(kind, job, others):
     for number in range(800):
         anna.submits(f"anna {number}", first=100 * number, **job | _shifted(job, number))
     network.runs(12)
-    counts = hashes(network, 36)
+    counts = hashes(network, 72)  # One shard of 2 s must be less than the tolerance.
     assert len(anna.ends) < 800, "the flood has ended too soon"
     for name in ("anna", *others):
         assert part(counts, name) == pytest.approx(1 / (1 + len(others)), abs=0.05)
