@@ -277,18 +277,18 @@ class ClientJobs:
                 pool.replace(JOB_SUBJECT + saved.opened.job, None)
                 continue
             try:
-                validate_job(saved.opened, pool.settings)
+                puzzle = validate_job(saved.opened, pool.settings)
             except LocalError as error:
                 self.aside[saved.opened.job] = saved.opened, str(error)
                 pool.emit(facts.JobSetAside(saved.opened.job, str(error)))
             else:
-                self._restore_job(saved)
+                self._restore_job(saved, puzzle)
         pool.record_and_answer()
         if replay.count:
             pool.emit(facts.Restored(len(pool.jobs), len(self.answers.kept), replay.count))
 
-    def _restore_job(self, saved: records.OpenJob) -> None:
-        job = self.open[saved.opened.job] = ClientJob(self, saved.opened, saved.done)
+    def _restore_job(self, saved: records.OpenJob, puzzle: Puzzle) -> None:
+        job = self.open[saved.opened.job] = ClientJob(self, saved.opened, saved.done, puzzle=puzzle)
         job.written = saved.records
         job.began_at -= saved.seconds
         if saved.scheduled is not None:
