@@ -91,6 +91,35 @@ def test_the_jobs_of_a_worker_of_multiprocessing_end_with_it(network):
     assert subprocess.check_output(command, timeout=EVENT_SECONDS).split() == [b"2", b"0"]
 
 
+ENDING = """
+import sys, time, nonsuch
+
+def submit_another(job):
+    if not job.cancelled():
+        client.submit("a", upto=0).add_done_callback(submit_another)
+        time.sleep(0.2)
+
+client = nonsuch.Client(sys.argv[1])
+job = client.submit("a", zeros=1)
+job.add_done_callback(submit_another)
+job.add_done_callback(lambda _: print("called"))
+print("ready", flush=True)
+job.result()
+"""
+
+
+def test_a_program_ends_after_its_callback_although_further_answers_keep_coming(network):
+    network.pool()
+    command = sys.executable, "-c", ENDING, network.address
+    with subprocess.Popen(command, stdout=subprocess.PIPE, bufsize=0) as program:
+        try:
+            program.stdout.readline()
+            network.miner()
+            assert program.communicate(timeout=EVENT_SECONDS)[0].split() == [b"called"]
+        finally:
+            program.kill()
+
+
 async def test_asyncio_waits_for_open_and_for_finished_jobs(network):
     network.pool()
     with Client(network.address) as client:

@@ -11,7 +11,6 @@ import contextlib
 import logging
 import math
 import os
-import queue
 import random
 import ssl
 import threading
@@ -28,6 +27,7 @@ from nonsuch.live.tcp import STOPPING, Address
 from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.client import described_question
 from nonsuch.networks.pool.job_tracker import Decided, JobTracker, Leave
+from nonsuch.networks.pool.submitting.answer_thread import AnswerThread
 from nonsuch.networks.pool.submitting.job import Job, Ticket, completion_of
 from nonsuch.networks.pool.submitting.requests import error_of, user_hello, validate_name
 from nonsuch.networks.pool.submitting.verification import proofs_of, verify_answer
@@ -36,7 +36,7 @@ from nonsuch.node import LOCAL, Received
 from nonsuch.protocols import service_detection
 from nonsuch.search.progress import Progress
 from nonsuch.system.clock import monotonic
-from nonsuch.system.interruptible_waits import POLL_SECONDS, result_of
+from nonsuch.system.interruptible_waits import result_of
 from nonsuch.text.addresses import parse_host_port
 from nonsuch.work.puzzle import Proof
 
@@ -112,9 +112,7 @@ class ClientSession:
         self._error: BaseException | None = None
         self._is_closed = False
         self._process = os.getpid()
-        self._work = queue.SimpleQueue[Callable[[], object]]()
-        self._worker: threading.Thread | None = None
-        self._worker_lock = threading.Lock()
+        self._answers = AnswerThread()
         self._search_from = monotonic() - OWN_SEARCH_SECONDS_FREE / OWN_SEARCH_PART
         """When the client may search a job again."""
         self._why_refused = ""
@@ -161,7 +159,7 @@ class ClientSession:
                 "this job was submitted before a fork, and belongs to the parent process: get it"
                 " here with Client.job(job.id)"
             )
-        if blocks and threading.current_thread() is self._worker:
+        if blocks and threading.current_thread() is self._answers.thread:
             raise LocalError("a callback cannot wait for another job: give that one a callback too")
 
     def wait_for(self, reply: Future[T]) -> T:
@@ -242,7 +240,8 @@ class ClientSession:
         replies = [
             self.request(messages.Withdraw(ticket.submit.job, final=ticket.submit.again))
             for ticket in reversed(tickets)  # Or the last ones would take the room of the first.
-            if ticket.submit.again or (ticket.accepted and ticket.submit.job in self._core.waiting)
+            if ticket.accepted or (ticket.submit.again and ticket.submit.job in self._jobs)
+            if ticket.submit.again or ticket.submit.job in self._core.waiting
         ]
         if replies:
             await self._wait_while_pool_replies(replies[-1])
@@ -367,9 +366,7 @@ class ClientSession:
     def _on_answer(self, answer: messages.Answer) -> None:
         if (job := self._jobs.pop(answer.job, None)) is not None:
             self._mark_accepted(job)
-            self._run_in_thread(
-                lambda: _set_future(job, self._result_or_error(job._ticket, answer))
-            )
+            self._answers.run(lambda: _set_future(job, self._result_or_error(job._ticket, answer)))
         self._resolve_requests(answer.job, _CHANGES, result=False)
 
     def _on_ended(self, ended: messages.Ended) -> None:
@@ -391,7 +388,7 @@ class ClientSession:
         self._resolve_requests(name, object, error)
         if job is not None and not job.done():
             cancels = isinstance(error, JobCancelled)
-            self._run_in_thread(lambda: Future.cancel(job) if cancels else _set_future(job, error))
+            self._answers.run(lambda: Future.cancel(job) if cancels else _set_future(job, error))
 
     def _fail_all_futures(self, error: BaseException) -> None:
         """The node has ended. Any thread may call this."""
@@ -420,32 +417,6 @@ class ClientSession:
             _log.warning("the pool at %s: %s", self.pool, repr(text)[1:-1])
 
     # In the thread for answers.
-
-    def _run_in_thread(self, work: Callable[[], object]) -> None:
-        """The thread is no daemon, so that callbacks finish. It ends when it has no work."""
-        with self._worker_lock:
-            self._work.put(work)
-            if self._worker is not None:
-                return
-            self._worker = threading.Thread(
-                target=self._do_work, name="nonsuch-answers", daemon=False
-            )
-        try:
-            self._worker.start()
-        except RuntimeError:  # Python ends, or the system refuses a thread.
-            self._worker = None
-            self._work.get()()
-
-    def _do_work(self) -> None:
-        while True:
-            # A callback's `sys.exit` must not leave the other jobs without their answers.
-            with contextlib.suppress(BaseException):
-                while True:
-                    self._work.get(timeout=POLL_SECONDS)()
-            with self._worker_lock:
-                if self._work.empty():
-                    self._worker = None
-                    return
 
     def _result_or_error(self, ticket: Ticket, answer: messages.Answer) -> object:
         try:
