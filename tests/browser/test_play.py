@@ -302,7 +302,7 @@ def test_scenarios_have_the_same_traces_as_here(student):
         exec(TRACES, {})
     student.play.locator("#printed", has_text="the end").wait_for()
     assert student.play.locator("#printed").text_content() == f"{here.getvalue()}the end\n"
-    assert here.getvalue().count("\n") == len(registry.BUILT_IN) + 1
+    assert here.getvalue().count("\n") == len(registry.BUILT_IN) + 2  # `relay` and `batches`
 
 
 def test_a_tab_has_other_hash_functions_and_says_that_it_lacks_scrypt(student):
