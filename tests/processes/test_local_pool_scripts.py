@@ -160,7 +160,11 @@ BUSY = """
         ("pool.close()", 0, []),
         ("with pool: 1 / 0", 1, ["ZeroDivisionError: division by zero"]),
         ("1 / 0", 1, ["ZeroDivisionError: division by zero"]),
-        ("del pool, job", 0, []),
+        (
+            "del pool, job",
+            0,
+            ["a LocalPool was not closed; it ends when no open job of it is in use"],
+        ),
     ],
 )
 def test_nothing_stays_after_a_script_that_ends_by_itself(tmp_path, ending, status, last_error):

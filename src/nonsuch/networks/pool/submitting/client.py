@@ -57,7 +57,10 @@ class _Connection:
         self.closing, self._process = threading.Lock(), os.getpid()
         self.loop = BackgroundLoop("nonsuch-client")
         self._running = self.loop.start(session.run())
-        atexit.register(self.close)
+        atexit.register(self._close_at_exit)
+        self._closed = threading.Event()
+        self.resources.callback(self._closed.set)
+        self.resources.callback(atexit.unregister, self._close_at_exit)
         if workers := sys.modules.get("multiprocessing.util"):  # Its children skip `atexit`.
             self.resources.callback(workers.Finalize(None, self.close, exitpriority=0).cancel)
         weakref.finalize(client, self._close_when_unused).atexit = False
@@ -67,10 +70,14 @@ class _Connection:
         if os.getpid() == self._process and not self.closing.locked():
             self.loop.start(self.session.call_when_unused(self.close))
 
+    def _close_at_exit(self) -> None:
+        self.close()
+        if os.getpid() == self._process:  # Another thread may have begun to close it.
+            self._closed.wait(WITHDRAW_SECONDS_MAX)
+
     def close(self) -> None:
         # The child of a fork has no thread of the session, and the jobs are its parent's.
         if os.getpid() == self._process and self.closing.acquire(blocking=False):
-            atexit.unregister(self.close)
             with self.resources, contextlib.closing(self.loop):
                 self.session.cancel_jobs()  # Here, because a callback may wait for the loop.
                 result_of(self.loop.start(self.session.close()))
