@@ -24,6 +24,7 @@ from nonsuch.networks.pool.messages import (
     Ask,
     Beat,
     Ended,
+    Fetched,
     Hello,
     Lease,
     Message,
@@ -178,6 +179,7 @@ MAKERS: list[Callable[[Random], Message]] = [
     lambda random: Watch(text(random)),
     lambda random: Schedule(text(random), random.choice((None, True)), random.choice((None, -1))),
     lambda random: Withdraw(text(random)),
+    lambda random: Fetched(text(random)),
     lambda _: Ask(),
     lambda random: Welcome(random.random(), text(random)),
     lambda random: Lease(

@@ -23,6 +23,7 @@ from nonsuch.chain.retarget import Asert, Periodic
 from nonsuch.chain.tree import BlockTree
 from nonsuch.core import BaseCore
 from nonsuch.networks.pool import submitting
+from nonsuch.networks.pool.client import request_of
 from nonsuch.sim.network import Conditions
 from nonsuch.sim.world import World
 from nonsuch.study import Network, theory
@@ -51,7 +52,7 @@ def ranges(n):
 
 def job(n):
     question = submitting._validated_question(Subject.of("hello"), None, n(5), n(127))
-    return msgspec.json.encode(submitting.request_of(question, "job"))
+    return msgspec.json.encode(request_of(question, "job"))
 
 
 def retargets(n):
