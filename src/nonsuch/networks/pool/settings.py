@@ -102,7 +102,7 @@ class PoolSettings(Settings, frozen=True):
     """Jobs that run or wait at once; the pool refuses further ones."""
 
     jobs_per_client_max: Annotated[int, COUNT] = 12_500
-    """Jobs that all clients of one user may have at once; at most nine tenths of `jobs_max`."""
+    """Jobs that all clients of one user may have at once; at most nine tenths of all jobs."""
 
     job_bytes_max: Annotated[int, COUNT] = 2**29
     """Bytes of the puzzles and proofs of all unfinished jobs; one user may have a quarter. The
