@@ -415,6 +415,13 @@ class SearchGivenUp(_Search, frozen=True):
     seconds: float
 
 
+class IdleExit(reporting.Fact, frozen=True):
+    """The miner ends, because it had no lease for this long."""
+
+    seconds: float
+    why: str
+
+
 # Of a client.
 
 

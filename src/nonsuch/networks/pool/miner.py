@@ -30,14 +30,14 @@ import msgspec
 from msgspec.structs import replace
 
 from nonsuch.basics.bounded_dict import BoundedDict
-from nonsuch.core import Caller, Unexpected
+from nonsuch.core import PAUSE_SECONDS_MIN, Caller, Unexpected
 from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.networks.pool import facts, heartbeats, messages
 from nonsuch.networks.pool.heartbeats import IDLE_BEAT_SECONDS
 from nonsuch.networks.pool.link import PoolLink
 from nonsuch.networks.pool.liteminer import LITEMINER
 from nonsuch.networks.pool.settings import HashLimits
-from nonsuch.node import Advanced, Cancel, Capacity, Connected, Finish, Search, Searched
+from nonsuch.node import Advanced, Cancel, Capacity, Connected, Finish, Search, Searched, Started
 from nonsuch.work.goals import Goal, Lowest, Shares
 from nonsuch.work.hashes import hash_function
 from nonsuch.work.puzzle import Puzzle
@@ -149,7 +149,7 @@ class Miner(Caller):
     which cuts its leases up again, needs the next one before the last is done. `lease_seconds` is
     the length of the leases that it asks for; 0 for the pool's usual length. If `can_search` is
     false for a lease, the miner declines its job, and goes on with other jobs. It also declines a
-    job above its `limits`.
+    job above its `limits`. After `idle_seconds_max` without a lease, it finishes.
     """
 
     link: PoolLink
@@ -163,6 +163,7 @@ class Miner(Caller):
         lease_seconds: float = 0.0,
         can_search: Callable[[Puzzle, range, Goal], bool] | None = None,
         limits: HashLimits | None = None,
+        idle_seconds_max: float | None = None,
     ) -> None:
         super().__init__()
         life, puzzles = rng.getrandbits(LIFE_BITS), messages.PUZZLE_VERSION
@@ -187,6 +188,10 @@ class Miner(Caller):
         self._number = self._express = 0
         self._beat_seconds = BEAT_SECONDS
         self._idle_beat_seconds = IDLE_BEAT_SECONDS
+        self._idle_seconds_max = idle_seconds_max or math.inf
+        self._idle_since = 0.0
+        self.idle_exit: facts.IdleExit | None = None
+        self.has_connected = False
         self.failure: str | None = None
         self.declined: BoundedDict[str, str] = BoundedDict(PUZZLES_MAX)
         """The open jobs that it cannot search, with the cause of each `Decline`."""
@@ -205,10 +210,30 @@ class Miner(Caller):
         """Whether the pool is connected, and answers."""
         return self.link.peer > 0 and not self.silent_seconds(now)
 
+    def on_started(self, event: Started) -> None:
+        """Connect, and begin to count the time without work."""
+        super().on_started(event)
+        self._idle_since = self.now
+        if self._idle_seconds_max < math.inf:
+            self._exit_if_idle()
+
+    def _exit_if_idle(self) -> None:
+        since = self.now if self._tasks else max(self._idle_since, self.resumed_at)
+        if self.now < (exit_at := since + self._idle_seconds_max):
+            # A core notices its own pause only by a late plan, so one must always be near.
+            self.at_silence(min(exit_at, self.now + PAUSE_SECONDS_MIN), self._exit_if_idle)
+            return
+        why = "no work" if self.hears_the_pool(self.now) else "no answer"
+        self.idle_exit = facts.IdleExit(self._idle_seconds_max, why)
+        self.emit(self.idle_exit)
+        self.link.close("idle")
+        self.finish()
+
     # The connection to the pool.
 
     def on_connected(self, event: Connected) -> None:
         """Say hello."""
+        self.has_connected = True
         self.at(self.now + IDLE_BEAT_SECONDS, self._send_beat)
         # LiteMiner results do not name their lease, so they must be sent in order.
         self._in_order = event.wire == LITEMINER
@@ -221,6 +246,8 @@ class Miner(Caller):
     def forget(self) -> None:
         """End all searches: the pool gives the leases to other miners."""
         self.do(*map(Cancel, self._searches))
+        if self._tasks:
+            self._idle_since = self.now
         for table in (self._tasks, self._waiting, self._searches, self._puzzles, self.declined):
             table.clear()
         self.relays, self._reconsidered, self._last_reason, self._express = (), 0, "", 0
@@ -408,6 +435,7 @@ class Miner(Caller):
         self._waiting.pop(task.lease.lease, None)
         self._searches.pop(task.number, None)
         if not self._tasks:
+            self._idle_since = self.now
             # Counted from the pool's last message, because the next one must not be late.
             self.at(max(self.now, self.link.heard_at + self._idle_beat_seconds), self._send_beat)
 

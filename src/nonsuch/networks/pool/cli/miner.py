@@ -13,10 +13,10 @@ from nonsuch import KernelUnavailable
 from nonsuch.cli import options, serving
 from nonsuch.cli.access import Access
 from nonsuch.cli.logs import Logger, fact_logger
-from nonsuch.cli.options import option
+from nonsuch.cli.options import flag, option
 from nonsuch.cli.serving import Service
-from nonsuch.cli.terminal import live_line
-from nonsuch.errors import check_text
+from nonsuch.cli.terminal import live_line, note
+from nonsuch.errors import LocalError, as_local_error, check_text
 from nonsuch.live.child_processes import end_with_parent
 from nonsuch.live.search_effects import Searching, send_capacity
 from nonsuch.live.sockets.service_calls import OtherService
@@ -31,8 +31,9 @@ from nonsuch.networks.pool.settings import HashLimits
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.protocols import service_detection
 from nonsuch.search.backends import calibration
-from nonsuch.search.engines.factory import THREADS
+from nonsuch.search.engines.factory import GPU, THREADS
 from nonsuch.search.machine import mebibytes_possible, thread_memory_limited
+from nonsuch.system.priority import low_priority
 from nonsuch.text.formatting import format_count, format_rate
 
 RATE_SHARDS = 8
@@ -46,6 +47,10 @@ def miner(
     threads: options.SlotThreads = None,
     engine: options.Engine = None,
     device: options.Device = None,
+    nice: Annotated[bool, flag("Low priority, so that other programs stay fast", "--nice")] = False,
+    idle_exit: Annotated[
+        float | None, option("S", "Seconds without work until the miner exits", least=1)
+    ] = None,
     name: Annotated[
         str | None, option("NAME", "Name of this miner at the pool", usual="name of this machine")
     ] = None,
@@ -75,25 +80,52 @@ def miner(
     log = fact_logger(json=json, verbose=verbose)
     wire = LiteMinerMinerWire if liteminer else lambda: PoolWire(accepts_puzzles=True)
     with thread_memory_limited(limits.mebibytes_max), ExitStack() as stack:
+        if nice:
+            engine = _nice_engine(engine, device)
+            with as_local_error("cannot lower the priority for --nice"):
+                stack.enter_context(low_priority())
         with live_line() as update:
             update(f"opening {engine or THREADS}")
             opened = stack.enter_context(
                 serving.opened_engine(engine, threads, insecure=insecure, device=device)
             )
             update("measuring this machine")
-            core = Miner(_hello_with_rate(hello, opened.slots()), serving.new_rng(), limits=limits)
+            hello = _hello_with_rate(hello, opened.slots())
+        core = Miner(hello, serving.new_rng(), limits=limits, idle_seconds_max=idle_exit)
         display = _StatusLine(log, f"connecting to {access.place}")
         capacity = partial(send_capacity, engine=opened, emit=display)
         line = serving.display_job(lambda now: display.line(core.silent_seconds(now)), live_line)
         service = Service(core, display, capacity, line, dial=access.address(wire), engine=opened)
         try:
-            return service.run(refused=f"the pool at {access.place} refused this miner")
+            code = service.run(refused=f"the pool at {access.place} refused this miner")
         except OtherService as error:
             if error.found is not service_detection.CONTEST:
                 raise
+        else:
+            _report_idle_exit(core, str(access.place))
+            return code
+        if idle_exit is not None:
+            raise LocalError(f"{access.place} is a contest, not a pool: leave out --idle-exit")
         from nonsuch.networks.contest.cli.player import play_contest  # Most miners never need it.
 
         return play_contest(access.place, hello.name, log, opened)
+
+
+def _nice_engine(engine: str | None, device: str | None) -> str:
+    """Without a name, GPUs would search too, and slow the screen down."""
+    if device is not None or engine == GPU or ":" in (engine or ""):
+        chosen = f"--engine {engine}" if device is None else "--device"
+        raise LocalError(f"--nice is only for this machine's processors: remove it, or {chosen}")
+    return engine or THREADS
+
+
+def _report_idle_exit(core: Miner, address: str) -> None:
+    """It is an error if the pool was never reached: the address may be wrong."""
+    if (idle := core.idle_exit) is not None:
+        text = f"{idle.why} from the pool at {address} for {idle.seconds:g} s (--idle-exit)"
+        if not core.has_connected:
+            raise LocalError(f"{text}: check the address, and that the pool runs")
+        note(text)
 
 
 def _hello_with_rate(hello: Hello, slots: int) -> Hello:
