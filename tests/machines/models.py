@@ -13,6 +13,8 @@ from tests.processes import ready
 
 MODEL = Path(__file__).parent / "model"
 
+LIMITING_VARIABLES = (SLURM_VARIABLE, "SLURM_CPUS_ON_NODE", "PYTHON_CPU_COUNT")
+
 NO_QUOTA = pytest.mark.skipif(
     processor_quota() < 2048, reason="the model cannot lift this container's limit on processors"
 )
@@ -34,7 +36,8 @@ class Machine(NamedTuple):
             ready._waiting()  # It serves later tests too, so it must begin on the real machine.
         monkeypatch.setenv("PYTHONPATH", str(MODEL), prepend=os.pathsep)
         monkeypatch.setenv(ready.PROGRAM_VARIABLE, str(MODEL / "machine_command.py"))
-        monkeypatch.delenv(SLURM_VARIABLE, raising=False)
+        for name in LIMITING_VARIABLES:
+            monkeypatch.delenv(name, raising=False)
         for name, value in self._asdict().items():
             if value:
                 monkeypatch.setenv(f"MODEL_{name.upper()}", str(value))

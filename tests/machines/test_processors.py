@@ -1,5 +1,6 @@
 """Each default that follows the number of processors fits its limit. Slurm may lower them."""
 
+import os
 import re
 
 import pytest
@@ -9,7 +10,7 @@ from nonsuch.fleets.processes import NODES_MAX
 from nonsuch.search import machine
 from nonsuch.search.scanner_choice import threads_or_default
 from nonsuch.system.resource_limits import SLURM_VARIABLE, processor_count
-from tests.machines.models import NO_QUOTA, Machine, python
+from tests.machines.models import LIMITING_VARIABLES, NO_QUOTA, Machine, python
 from tests.test_readme import ROOT
 
 COUNTED = "from nonsuch.search.machine import default_threads; print(default_threads())"
@@ -56,6 +57,30 @@ def test_slurm_cannot_add_processors_or_take_all(monkeypatch: pytest.MonkeyPatch
     monkeypatch.delenv(SLURM_VARIABLE, raising=False)
     count = processor_count()
     monkeypatch.setenv(SLURM_VARIABLE, text)
+    assert processor_count() == count
+
+
+@pytest.mark.linux
+@pytest.mark.parametrize(
+    ("variables", "count"),
+    [
+        ("PYTHON_CPU_COUNT=3", 3),
+        ("PYTHON_CPU_COUNT=default", 64),
+        ("PYTHON_CPU_COUNT=100", 64),
+        ("PYTHON_CPU_COUNT=8 SLURM_CPUS_ON_NODE=1", 1),
+        ("SLURM_CPUS_ON_NODE=8 SLURM_CPUS_PER_TASK=2", 2),
+        ("SLURM_CPUS_ON_NODE=8 SLURM_TASKS_PER_NODE=8", 8),  # A batch script.
+        ("SLURM_CPUS_ON_NODE=8 SLURM_STEP_TASKS_PER_NODE=16", 1),
+        ("SLURM_CPUS_ON_NODE=8 SLURM_STEP_TASKS_PER_NODE=4(x3),2 SLURM_NODEID=2", 2),
+        ("SLURM_CPUS_ON_NODE=8 SLURM_STEP_TASKS_PER_NODE=4(x3),2 SLURM_NODEID=3", 4),
+    ],
+)
+def test_variables_limit_the_processors(monkeypatch, variables, count) -> None:
+    monkeypatch.setattr(os, "sched_getaffinity", lambda _: range(64), raising=False)
+    for name in (*LIMITING_VARIABLES, "SLURM_STEP_TASKS_PER_NODE", "SLURM_NODEID"):
+        monkeypatch.delenv(name, raising=False)
+    for variable in variables.split():
+        monkeypatch.setenv(*variable.split("="))
     assert processor_count() == count
 
 

@@ -22,6 +22,8 @@ from nonsuch.system.win32 import Function
 SLURM_VARIABLE = "SLURM_CPUS_PER_TASK"
 """The processors that Slurm has given to a task. Some clusters do not confine the task to them."""
 
+_NUMBER = "[1-9][0-9]{0,5}"
+
 _THIS_PROCESS = -1
 _affinity = Function("GetProcessAffinityMask", BOOL, HANDLE, LPVOID, LPVOID)
 
@@ -51,8 +53,30 @@ def processor_count() -> int:
         count = len(os.sched_getaffinity(0))
     else:
         count = _windows_affinity() or installed_processors()
-    slurm = re.fullmatch(r"[1-9][0-9]{0,5}", os.environ.get(SLURM_VARIABLE, ""))
-    return min(count, int(slurm[0])) if slurm else count
+    # Python reads its variable only since 3.13. Its value "default" sets no limit.
+    limits = _number_in("PYTHON_CPU_COUNT"), _slurm_processors()
+    return min(limit for limit in (count, *limits) if limit)
+
+
+def _slurm_processors() -> int:
+    """Those of this task; 0 without Slurm. Without `-c`, the tasks of a node share its number."""
+    shared = _number_in("SLURM_CPUS_ON_NODE")
+    return _number_in(SLURM_VARIABLE) or math.ceil(shared / _slurm_tasks_here())
+
+
+def _slurm_tasks_here() -> int:
+    """srun(1): "2(x3),1" is three nodes with two tasks, and one with one. A script is alone."""
+    index, text = _number_in("SLURM_NODEID"), os.environ.get("SLURM_STEP_TASKS_PER_NODE", "")
+    for tasks, nodes in re.findall(rf"({_NUMBER})(?:\(x({_NUMBER})\))?", text):
+        index -= int(nodes or 1)
+        if index < 0:
+            return int(tasks)
+    return 1
+
+
+def _number_in(variable: str) -> int:
+    text = os.environ.get(variable, "")
+    return int(text) if re.fullmatch(_NUMBER, text) else 0
 
 
 def installed_processors() -> int:
