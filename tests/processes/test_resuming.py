@@ -288,3 +288,34 @@ def test_ctrl_c_twice_at_once_still_gives_the_report(monkeypatch):
     assert "too short to be saved" in done.errors
     monkeypatch.setattr(solve, "ECHO_SECONDS", 1e-9)
     assert run_here("solve", "x", "--zeros", "30")[:2] == (130, "")
+
+
+@pytest.mark.parametrize("engine", ["threads", "processes"])
+def test_a_short_timeout_saves_the_search_and_the_same_command_continues_it(engine, searches):
+    question = ("solve", "hello", "--zeros", "3", "--count", "5")
+    command = (*question, "--engine", engine, "--threads", "1", "--json", "--timeout")
+    first, second = run_here(*command, "0"), run_here(*command, "0")
+    assert (first.code, second.code, json.loads(first.output)["stopped"]) == (124, 124, True)
+    (file,) = searches()
+    assert f"continuing the search in {file}" in second.errors
+    assert "--timeout" in printed_command(second.errors)
+    assert answer_of(*command, "1e6") == answer_of(*question)
+    assert searches() == []
+
+
+def test_a_timeout_leaves_a_running_search_its_file_and_a_signal_its_exit_code(searches):
+    endless = ("hello", "--zeros", "14", "--threads", "1", "--timeout")
+    with saved_search(0, *endless, "1e6") as (process, go_on):
+        assert run_here("solve", *endless, "0", "--checkpoint", "off").code == 124
+        assert len(searches()) == 1
+        assert run_here("solve", *endless, "0").code == 124
+        assert len(searches()) == 2
+        process.terminate()
+        go_on()
+        assert process.wait() == 143
+
+
+@pytest.mark.parametrize("words", ["-1", "nan", "soon", "1 --pool {}"])
+def test_an_invalid_timeout_is_refused(network, words):
+    done = run_here("solve", *FIRST, "--timeout", *words.format(network.address).split())
+    assert (done.code, "--timeout" in done.errors) == (2, True)

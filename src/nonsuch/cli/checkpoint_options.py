@@ -63,6 +63,14 @@ def resume_search(file: Path | None, typed: TypedQuestion | None) -> OpenSearch:
     return open_search(file, typed, task or typed.task())
 
 
+def earlier_search(typed: TypedQuestion, task: PuzzleTask) -> OpenSearch | None:
+    """Open the furthest saved search for this question, unless another process uses it."""
+    with contextlib.suppress(LocalError):
+        if file := _furthest_checkpoint(typed, task):
+            return open_search(file, typed, task)
+    return None
+
+
 def open_search(file: Path, typed: TypedQuestion, task: PuzzleTask) -> OpenSearch:
     """Open this file for this question, or make it."""
     subject, wanted, start, upto, count = typed

@@ -19,12 +19,15 @@ from nonsuch.cli.terminal import errors, output, printable
 from nonsuch.search.checkpointing import Checkpointer, Store
 from nonsuch.search.progress import describe_search
 from nonsuch.search.proof_series import Series
-from nonsuch.search.solver import Solver, opened_workers
+from nonsuch.search.solver import Solver, deadline_after, opened_workers
 from nonsuch.system.signals import catch_end_signals, catch_hangups
 from nonsuch.text.formatting import plural
 from nonsuch.text.progress_bars import command_bar
 
 OFF = "off"
+
+EXIT_TIMEOUT = 124
+"""As that of the program `timeout`. Code 1 would say that the range has no proof."""
 
 ECHO_SECONDS = 0.1
 """`timeout` sends its signal twice at once. Only a later second signal drops the report."""
@@ -38,7 +41,7 @@ _QUESTION = (
 _POOL_USELESS = dict.fromkeys(
     ("threads", "engine", "device", "insecure", "resume", "checkpoint"),
     "the miners of the pool search; remove it, or --pool",
-)
+) | {"timeout": "the pool keeps the search; leave it there with `nonsuch submit --detach`"}
 _ALONE_USELESS = dict.fromkeys(
     ("token_file", "key", "tls", "tls_ca"), "it is for the connection to a pool; add --pool"
 )
@@ -79,6 +82,9 @@ def solve(
             "FILE", "File that keeps the progress, or 'off'", usual="in the user's state folder"
         ),
     ] = None,
+    timeout: Annotated[
+        float | None, option("S", "Seconds until the search stops and is saved", least=0)
+    ] = None,
     pool: Annotated[
         str | None, option("HOST:PORT", "Pool that searches instead, as with `submit`")
     ] = None,
@@ -95,6 +101,7 @@ def solve(
 
     A long search saves its progress. Ctrl-C prints the best nonce so far, and the command that
     continues the search; the exit code is then 130. After a crash, --resume alone continues it.
+    After --timeout the exit code is 124, and the same command continues the search.
 
     Example: nonsuch solve "Your transaction data" --zeros 5
     """
@@ -123,9 +130,9 @@ def solve(
         access = Access.found(pool, token_file, key=key, tls=tls, authority=tls_ca, what="--pool")
         network = registry.find(registry.USUAL)
         return int(network.load(network.solver, FunctionType)(task, access, json=json))
-    settings = _RunOptions(engine, threads, device, insecure, json)
+    settings = _RunOptions(engine, threads, device, insecure, timeout, json)
     if resume is None and typed is not None and checkpoint in (None, OFF):
-        return _SolveRun(typed, typed.task(), None, settings).run(saves=checkpoint is None)
+        return _run_without_named_file(typed, settings, saves=checkpoint is None)
     from nonsuch.cli.checkpoint_options import open_search, resume_search
 
     if checkpoint is not None and typed is not None:
@@ -140,6 +147,7 @@ class _RunOptions(NamedTuple):
     threads: int | None
     device: str | None
     insecure: bool
+    timeout: float | None
     json: bool
 
     def words(self) -> list[str]:
@@ -151,6 +159,17 @@ class _RunOptions(NamedTuple):
             elif value is not None:
                 words += [f"--{name}", str(value)]
         return words
+
+
+def _run_without_named_file(typed: TypedQuestion, settings: _RunOptions, *, saves: bool) -> int:
+    task = typed.task()
+    if saves and settings.timeout is not None:  # Or each run would search the same nonces.
+        from nonsuch.cli.checkpoint_options import earlier_search
+
+        if earlier := earlier_search(typed, task):
+            _print_notice(f"continuing the search in {earlier.checkpoint.path}")
+            return _SolveRun(*earlier, settings).run()
+    return _SolveRun(typed, task, None, settings).run(saves=saves)
 
 
 @dataclass(eq=False, repr=False)
@@ -166,7 +185,7 @@ class _SolveRun:
         """Returns the exit code."""
         series, halt = Series(self.task.question, self.task.proofs or 1), Halt()
         saver = Checkpointer(series, self.store or self._new_checkpoint) if saves else None
-        engine, threads, device, insecure, json = self.settings
+        engine, threads, device, insecure, timeout, json = self.settings
         with ExitStack() as stack:
             hangups = stack.enter_context(catch_hangups(halt.set))
             if saver is not None:
@@ -177,12 +196,14 @@ class _SolveRun:
             )
             # A signal before the search ends the command: there is no result to print yet.
             endings = stack.enter_context(catch_end_signals(halt.set, echo_seconds=ECHO_SECONDS))
-            solver = Solver(series, workers, halt, saver=saver, rehashes=True)
+            solver = Solver(series, workers, halt, deadline_after(timeout), saver, rehashes=True)
             proofs = stack.enter_context(closing(self._proofs_with_bar(solver)))
             source = partial(self._describe_source, solver)
             code = AnswerPrinter(self.task, series, proofs, source).print(json=json)
             if saver is not None:
                 saver.is_delivered = not (series.stopped or hangups)
+        if series.stopped and timeout is not None and not (endings or hangups):
+            return EXIT_TIMEOUT
         number = next(iter(endings + hangups), signal.SIGINT)
         return EXIT_SIGNAL + number if series.stopped or hangups else code
 
@@ -201,7 +222,8 @@ class _SolveRun:
                     bar.hide()
                 yield proof
         if series.stopped and solver.saver is not None:
-            solver.saver.save_if_long()  # To close an engine takes seconds, and a kill may follow.
+            save = solver.saver.save_if_long if self.settings.timeout is None else solver.saver.save
+            save()  # To close an engine takes seconds, and a kill may follow.
 
     def _describe_source(self, solver: Solver) -> Source:
         engine, function = self.settings.engine or "threads", self.task.puzzle.function
