@@ -10,6 +10,7 @@ import contextlib
 import logging
 import os
 import sys
+import time
 from collections.abc import Iterator
 from ctypes.wintypes import BOOL, DWORD, HANDLE, INT
 from pathlib import Path
@@ -18,6 +19,9 @@ from nonsuch.system.win32 import Function
 
 NICENESS = 10
 """A tenth of a busy processor. With 19, eight busy programs delay heartbeats nearly for a lease."""
+
+RETRY_SECONDS, ATTEMPTS_MAX = 0.1, 20
+"""Linux lets all users together change ten autogroups a second."""
 
 _AUTOGROUP = Path("/proc/self/autogroup")
 _AUTOGROUPS_ENABLED = Path("/proc/sys/kernel/sched_autogroup_enabled")
@@ -45,14 +49,14 @@ def low_priority() -> Iterator[None]:
     finally:
         if before is not None:
             with contextlib.suppress(OSError):
-                _AUTOGROUP.write_bytes(before)
+                _set_session_niceness(before)
 
 
-def _lower_session() -> bytes | None:
+def _lower_session() -> int | None:
     """Returns its earlier niceness. With autogroups, ours counts only inside it: see sched(7)."""
     try:
-        before = _AUTOGROUP.read_bytes().split()[-1]
-        if not int(_AUTOGROUPS_ENABLED.read_bytes()) or int(before) >= NICENESS:
+        before = int(_AUTOGROUP.read_bytes().split()[-1])
+        if not int(_AUTOGROUPS_ENABLED.read_bytes()) or before >= NICENESS:
             return None
     except (OSError, IndexError):  # This process is in no autogroup.
         return None
@@ -60,7 +64,16 @@ def _lower_session() -> bytes | None:
         status = Path("/proc/self/stat").read_bytes().rpartition(b")")[2]
         group, session, _terminal, foreground = map(int, status.split()[2:6])
         if session == os.getpid() or group == foreground > 0:  # Or a person may work in it.
-            _AUTOGROUP.write_bytes(b"%d" % NICENESS)
+            _set_session_niceness(NICENESS)
             return before
     _log.warning("the low priority may count only in this session: put `setsid` before the command")
     return None
+
+
+def _set_session_niceness(niceness: int) -> None:
+    for _ in range(ATTEMPTS_MAX):
+        with contextlib.suppress(BlockingIOError):
+            _AUTOGROUP.write_bytes(b"%d" % niceness)
+            return
+        time.sleep(RETRY_SECONDS)
+    raise BlockingIOError
