@@ -16,6 +16,7 @@ from nonsuch import Target
 from nonsuch.fleets.localhost import LocalHost
 from nonsuch.live.sockets.listeners import open_server
 from nonsuch.system import sockets
+from nonsuch.system.priority import NICENESS, low_priority
 from nonsuch.system.process_activity import Activity
 from nonsuch.text.program_name import PROGRAM_VARIABLE, program, program_elsewhere
 from nonsuch.web.listener import listen
@@ -147,3 +148,12 @@ def test_a_class_is_told_the_name_that_starts_this_python(tmp_path, monkeypatch,
     assert program() == program_elsewhere() == f"{typed} dev.py run"
     monkeypatch.setenv("UV_RUN_RECURSION_DEPTH", "1")
     assert program() == f"uv run {typed} dev.py run"
+
+
+@on_a_mac
+async def test_a_low_priority_is_set_and_a_lower_one_stays(port):
+    with low_priority():
+        assert os.nice(0) >= NICENESS
+    lower = os.nice(1)
+    with low_priority():
+        assert os.nice(0) == lower
