@@ -179,9 +179,15 @@ CONSTRAINING = ("PIP_CONSTRAINT", "PIP_BUILD_CONSTRAINT", "UV_CONSTRAINT", "UV_B
 """Variables that list files of constraints. Unlike options, they reach the build of the package in
 every version of pip."""
 
-OPTIONAL = "llvmlite"
-"""Nonsuch works without this dependency, so it is left out if it has no wheel. No marker in
+OPTIONAL = {
+    "cryptography": "this machine can use invitations, but not make them",
+    "llvmlite": "searches use hashlib, which is slower",
+}
+"""Dependencies that are left out if they have no wheel, and the consequence. No marker in
 pyproject.toml tells Alpine from other Linux systems, or a 32-bit system from its 64-bit kernel."""
+
+NEEDED_BY = {"cffi": "cryptography"}
+"""Packages that an optional one needs. cffi has no wheel for 32-bit Arm, and needs libffi-dev."""
 
 PORTABLE = "py-bitcoinkernel"
 """It loads a library with ctypes and has no compiled module, so its wheels work in newer Pythons
@@ -615,8 +621,8 @@ def install(environment: Environment) -> None:
     if environment.constraints and not versions:
         say(f"no tested versions are listed for {this_system()}: taking the newest")
     try:
-        if lines:  # Compiling these two would need LLVM, or the tools of Bitcoin Core.
-            binary = ["--only-binary", OPTIONAL, "--only-binary", PORTABLE]
+        if lines:  # Compiling these would need Rust, LLVM, or the tools of Bitcoin Core.
+            binary = [f"--only-binary={name}" for name in (*OPTIONAL, PORTABLE)]
             install_wanted([*command, *binary], lines, versions)
         for line in lines:
             install_from_older_python(environment, line)
@@ -643,14 +649,17 @@ def name_checkout_relatively(environment: Environment) -> None:
 
 
 def install_wanted(command: list[str], lines: list[str], versions: dict[str, str]) -> None:
-    """Install these requirements, if need be without the optional one."""
+    """Install these requirements, if need be without the optional ones."""
     try:
         run_step(command + lines, **versions)
     except StepFailed as failure:
-        if failure.package(NO_WHEEL) != OPTIONAL:
+        name = failure.package(NO_WHEEL) or failure.package(NOT_BUILT)
+        name = NEEDED_BY.get(name, name)
+        others = [line for line in lines if not line.startswith(name)]
+        if name not in OPTIONAL or others == lines:
             raise
-        run_step(command + [line for line in lines if not line.startswith(OPTIONAL)], **versions)
-        say(f"{OPTIONAL} has no wheel for {this_system()}: searches use hashlib, which is slower")
+        install_wanted(command, others, versions)
+        say(f"{name} has no wheel for {this_system()}: {OPTIONAL[name]}")
 
 
 def install_from_older_python(environment: Environment, line: str) -> None:

@@ -45,6 +45,9 @@ PI = "Raspberry Pi, 32 bits"
 COMPILED = ("msgspec", "psutil")
 """No version of them has a wheel for 32-bit Arm. They need only a C compiler."""
 
+ON_64_BIT_KERNEL = (*COMPILED, *LEFT_OUT, "cffi")
+"""If cffi cannot be compiled, dev.py leaves cryptography out."""
+
 
 class System(NamedTuple):
     """A row of the page. `parts` are extras and groups; `without_wheel` is what the page admits."""
@@ -83,7 +86,7 @@ SYSTEMS = (
     System("Alpine, x86-64", "linux", "x86_64", musl("x86_64"), ON_ALPINE_X86, LEFT_OUT),
     System("Alpine, arm64", "linux", "aarch64", musl("aarch64"), ON_ALPINE, LEFT_OUT),
     System(PI, "linux", "armv7l", glibc(36, "armv7l"), (), COMPILED),
-    System(PI, "linux", "aarch64", glibc(36, "armv7l"), (), COMPILED + LEFT_OUT),  # 64-bit kernel
+    System(PI, "linux", "aarch64", glibc(36, "armv7l"), (), ON_64_BIT_KERNEL),
 )
 
 

@@ -389,7 +389,7 @@ def test_uv_makes_an_environment_where_there_is_none(fresh: Checkout) -> None:
     assert fresh.dev("run") == (7, "nonsuch\n", "")
 
 
-def depend_on(checkout: Checkout, settings: str, *wheels: str) -> None:
+def depend_on(checkout: Checkout, settings: str, *wheels: str, **needs: str) -> None:
     """Add settings to the project, and make an index of these wheels, each with one module."""
     text = PYPROJECT.replace("[dependency-groups]", f"{settings}\n[dependency-groups]")
     (checkout.folder / "pyproject.toml").write_text(text, encoding="utf-8")
@@ -404,6 +404,7 @@ def depend_on(checkout: Checkout, settings: str, *wheels: str) -> None:
         with zipfile.ZipFile(index / project / f"{each}.whl", "w") as wheel:
             wheel.writestr(f"{name}.py", f"version = {version}")
             metadata = f"Metadata-Version: 2.1\nName: {project}\nVersion: {version}\n"
+            metadata += f"Requires-Dist: {needs[name]}\n" if name in needs else ""
             wheel.writestr(f"{info}/METADATA", metadata)
             wheel.writestr(f"{info}/WHEEL", f"Wheel-Version: 1.0\nTag: {tag}\n")
             wheel.writestr(f"{info}/RECORD", f"{name}.py,,\n")
@@ -453,6 +454,19 @@ def test_a_system_gets_the_packages_that_it_can_use_or_hears_why_not(installer: 
     assert code == 2
     assert "A download has failed" in errors
     assert "has no wheel" not in errors
+
+
+@pytest.mark.parametrize("missing", ["cryptography", "cffi"])
+def test_a_system_without_these_wheels_gets_all_others(installer, missing):
+    wheels = ["llvmlite-1-py3-none-aix_ppc64", "needed-1-py3-none-any"]
+    wheels += [f"cryptography-1-py3-none-{'any' if missing == 'cffi' else 'aix_ppc64'}"]
+    settings = 'dependencies = ["cryptography>=1", "llvmlite>=1", "needed"]'
+    depend_on(installer, settings, *wheels, "cffi-1-py3-none-aix_ppc64", cryptography="cffi")
+    code, _, errors = installer.dev("run")
+    assert code == 7, errors
+    assert "cryptography has no wheel" in errors
+    assert "llvmlite has no wheel" in errors
+    subprocess.run([installer.folder / PYTHON, "-c", "import needed"], check=True)
 
 
 def test_the_tested_versions_are_installed_unless_python_is_newer(installer: Checkout) -> None:
