@@ -133,7 +133,7 @@ class Machine:
         shell = subprocess.Popen(
             [*self._own.entry, "sh", "-c", line],
             cwd=self.folder,
-            env={**os.environ, "PATH": path},
+            env={**os.environ, "PATH": path, "XDG_STATE_HOME": str(self.folder / "state")},
             stdin=subprocess.DEVNULL,
             start_new_session=True,
         )

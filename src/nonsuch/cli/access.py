@@ -21,6 +21,7 @@ from nonsuch.protocols.tokens import strip_token
 from nonsuch.system import quoting
 from nonsuch.system.durable_files import first_bytes
 from nonsuch.system.permissions import hiding_commands
+from nonsuch.text import invitations
 from nonsuch.text.addresses import MINING_PAGE, THIS_MACHINE, HostPort, is_loopback, parse_host_port
 from nonsuch.text.encodings import ansi_guess, decode_text
 
@@ -46,18 +47,19 @@ def check_exposure(
     *,
     insecure: bool,
     switch: str = "--insecure",
+    easier: str = "",
     resolve: Resolve = host_ips,
 ) -> None:
     """Raise `LocalError` if other machines could connect without a token.
 
     `switch` is the option that allows it. If the host is a name that stands for this machine alone,
-    the error says what to type in its place.
+    the error says what to type in its place. Otherwise it ends with the advice `easier`.
     """
     if not (token or insecure or is_loopback(host)):
         _refuse_loopback_name(host, resolve)
         raise LocalError(
             f"other machines can reach {host}: give a token (--token-file, or NONSUCH_TOKEN in the"
-            f" environment), or add {switch} to let everyone in"
+            f" environment), or add {switch} to let everyone in{easier}"
         )
 
 
@@ -99,6 +101,7 @@ def read_token(file: Path | None, variable: str = TOKEN_VARIABLE, name: str = "t
         token = decode_text(_read_secret_file(file, name), str(file), ansi_guess(str(file))).strip()
         if not token:
             raise LocalError(f"the {name} file {file} is empty")
+    invitations.refuse_invitation(token, str(file or variable))
     if "\0" in token:
         raise LocalError(
             f"the {name} in {file or variable} has a zero byte: write it as plain text"
@@ -120,6 +123,7 @@ def chosen_token(key: str | None, token_file: Path | None, variable: str = TOKEN
             "--token-file and a key are two ways to authenticate: type only one of them"
         )
     check_text(key, "the key")
+    invitations.refuse_invitation(key, "--key")
     return key[:TOKEN_CHARACTERS_MAX]
 
 
@@ -183,13 +187,17 @@ def server_tls(certificate: Path | None, key: Path | None) -> ssl.SSLContext | N
 class Access(NamedTuple):
     """What a client needs to connect to a server: its host and port, a token and TLS settings.
 
-    `options` are the options that give another command the same access.
+    `options` give another command the same access. With a `fingerprint`, that command needs
+    `invited_by` as its address. For `may_be_own` see `Address`.
     """
 
     place: HostPort
     token: str = ""
     tls: ssl.SSLContext | None = None
     options: tuple[str, ...] = ()
+    fingerprint: str = ""
+    invited_by: str = ""
+    may_be_own: bool = False
 
     @classmethod
     def found(
@@ -204,21 +212,38 @@ class Access(NamedTuple):
         variable: str = TOKEN_VARIABLE,
     ) -> Access:
         """Make it from options and the environment. Messages call the address `what`."""
-        address, in_address = without_key(address)
-        host_port = parse_address(address, what)
+        pool, file = invitations.read_address(address)
+        if file is not None:
+            _warn_if_others_can_read(file)
+        text, in_address = without_key(pool) if isinstance(pool, str) else (str(pool.address), "")
+        host_port = parse_address(text, what)
         key = strip_token(key or in_address)
-        options = [
+        options = (
             *(("--token-file", str(token_file)) if token_file is not None else ()),
             *(("--key", key) if key else ()),
             *(("--tls",) if tls else ()),
             *(("--tls-ca", str(authority)) if authority is not None else ()),
-        ]
-        token = chosen_token(key, token_file, variable)
-        return cls(host_port, token, client_tls(tls=tls, authority=authority), tuple(options))
+        )
+        if isinstance(pool, str):
+            token = chosen_token(key, token_file, variable)
+            context = client_tls(tls=tls, authority=authority)
+            return cls(host_port, token, context, options, may_be_own=not options)
+        if tls or authority is not None:
+            raise LocalError("an invitation names its certificate: remove the options for TLS")
+        token = chosen_token(key, token_file) if options else pool.key
+        shown = invitations.shown_address(address)
+        return cls(host_port, token, None, options, pool.fingerprint, invited_by=shown)
 
     def address(self, wire: Callable[[], Wire]) -> Address:
         """The address for the driver: host and port, the protocol and the TLS settings."""
-        return Address(*self.place, wire, self.tls, has_token=bool(self.token))
+        return Address(
+            *self.place,
+            wire,
+            self.tls,
+            has_token=bool(self.token),
+            fingerprint=self.fingerprint,
+            may_be_own=self.may_be_own,
+        )
 
 
 def client_tls(*, tls: bool, authority: Path | None) -> ssl.SSLContext | None:

@@ -32,6 +32,10 @@ from nonsuch.text.program_name import as_typed, option_of, program
 WITH_TOKEN = "--host 0.0.0.0 --token-file FILE lets"
 WITHOUT_TOKEN = "--host 0.0.0.0 --insecure lets"
 
+OWN_LINES = "join instructions"
+"""In a context's `meta`: lines that the command has made itself, because an option asks for them.
+They are printed with `--json` too."""
+
 _TYPED = "  "
 """Before a command, in the lines for people."""
 
@@ -80,8 +84,9 @@ class _ClientOptions(NamedTuple):
 
 def print_invitation(addresses: Sequence[tuple[str, int]]) -> None:
     """Print how others take part in what the running command has opened at these addresses."""
-    if is_for_people():
-        for line in invitation(running.get(), addresses):
+    context = running.get(None)
+    if context is not None and (is_for_people() or OWN_LINES in context.meta):
+        for line in invitation(context, addresses):
             errors.print(printable(line))
 
 
@@ -105,6 +110,8 @@ def invitation(
 
     `own` are the addresses of this machine, by default as the system has them.
     """
+    if OWN_LINES in context.meta:
+        return [*context.meta[OWN_LINES]]
     params = context.params
     way: JoinMethod | None = getattr(context.command.callback, "way", None)
     if way is None or not addresses:
@@ -255,6 +262,7 @@ TOKEN_FILE = "pool.token"  # the name of the file, not a secret
 def public_command(context: typer.Context, *, makes_token: bool) -> str:
     """The command for a shell. If it neither has nor `makes_token`, a line before it makes one."""
     words = [*quoting.split(context.command_path), *_retype_used_options(context), *OPEN]
+    makes_token = makes_token or OWN_LINES in context.meta
     if makes_token or context.params.get("token_file") or os.environ.get(TOKEN_VARIABLE):
         return quoting.join_command(words)
     command = quoting.join_command([*words, "--token-file", TOKEN_FILE])

@@ -112,7 +112,8 @@ def detect_service(beginning: bytes) -> Service | None:
 def wrong_service(address: str, found: Service, wanted: Service) -> str:
     """The message for a person if another service than the expected one answers at `address`."""
     if found is TLS and wanted.has_tls:
-        return f"{address} speaks TLS: connect with --tls or --tls-ca (a relay: --upstream-tls)"
+        more = " (a relay: --upstream-tls), or with its invitation" if wanted is POOL else ""
+        return f"{address} speaks TLS: connect with --tls or --tls-ca{more}"
     usual = f"; {wanted.name} listens on {wanted.port}" if wanted.port else ""
     return f"{address} is {found.name}{usual or f', not {wanted.name}'}"
 
@@ -120,6 +121,14 @@ def wrong_service(address: str, found: Service, wanted: Service) -> str:
 def wrong_tls(address: str) -> str:
     """The message for a person who used TLS with a service that does not support it."""
     return f"{address} does not speak TLS: connect without --tls and --tls-ca"
+
+
+def wrong_pool(address: str, why: str) -> str:
+    """The message for a person if the server is not the one that an invitation names."""
+    return (
+        f"{address} is not the pool of this invitation ({why}), so nothing was sent: ask the"
+        " pool's owner for the current invitation"
+    )
 
 
 def unanswered_probe(address: str, fault: str) -> str:

@@ -14,9 +14,12 @@ import base64
 import functools
 import hashlib
 import hmac
-from typing import Literal
+import secrets
+from typing import Literal, Protocol, runtime_checkable
 
 TOKEN_VARIABLE = "NONSUCH_TOKEN"  # the name of the variable, not a secret
+
+TOKEN_BYTES = 16
 
 KEY_BYTES = 5
 """Eight characters, which people can type. Guessing it takes years, even at a thousand attempts a
@@ -32,6 +35,19 @@ _AROUND = " \t\r\n\"'`\u201c\u201d\u201e\u2018\u2019\u201a\u00ab\u00bb\u00a0\u20
 
 Right = Literal["all", "own", ""]
 """What a text allows: everything, everything but to cancel jobs of others, or nothing."""
+
+
+@runtime_checkable
+class SendsToken(Protocol):
+    """A wire whose hello has a token."""
+
+    def use_token(self, token: str) -> None:
+        """Send this token in place of the one in the core's hello."""
+
+
+def random_token() -> str:
+    """A new token for a server."""
+    return secrets.token_hex(TOKEN_BYTES)
 
 
 def strip_token(text: str) -> str:

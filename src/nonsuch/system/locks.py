@@ -44,7 +44,7 @@ if sys.platform == "win32":
     from nonsuch.system import win32
 
     _lock_file = win32.Function("LockFileEx", BOOL, HANDLE, DWORD, DWORD, DWORD, DWORD, LPVOID)
-    _ALONE_AND_AT_ONCE = 3  # LOCKFILE_EXCLUSIVE_LOCK and LOCKFILE_FAIL_IMMEDIATELY
+    _AT_ONCE, _ALONE = 1, 2  # LOCKFILE_FAIL_IMMEDIATELY, LOCKFILE_EXCLUSIVE_LOCK
     _OVERLAPPED = struct.Struct("PPQP")
 else:
     import fcntl
@@ -53,16 +53,16 @@ _HELD = frozenset((errno.EACCES, errno.EAGAIN, errno.EWOULDBLOCK))
 """Errors if another process holds the lock. With any other error, nothing can be locked."""
 
 
-def try_lock(handle: int) -> bool:
+def try_lock(handle: int, *, is_shared: bool = False) -> bool:
     """Lock an open file until it is closed. Returns False if another process holds the lock.
 
     Raises `OSError` if its file system has no locks.
     """
     try:
         if sys.platform == "win32":
-            lock_bytes(handle, _UNUSED_BYTE, 1)
+            lock_bytes(handle, _UNUSED_BYTE, 1, is_shared=is_shared)
         else:
-            fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            fcntl.flock(handle, (fcntl.LOCK_SH if is_shared else fcntl.LOCK_EX) | fcntl.LOCK_NB)
     except OSError as error:
         if error.errno in _HELD:
             return False
@@ -70,14 +70,16 @@ def try_lock(handle: int) -> bool:
     return True
 
 
-def lock_bytes(handle: int, begin: int, count: int) -> None:
+def lock_bytes(handle: int, begin: int, count: int, *, is_shared: bool = False) -> None:
     """Lock a part of an open file as SQLite does. Raises `OSError` if that is not possible now."""
     if sys.platform == "win32":
         buffer = bytearray(_OVERLAPPED.pack(0, 0, begin, 0))
         overlapped = (DWORD * (len(buffer) // 4)).from_buffer(buffer)
-        _lock_file(msvcrt.get_osfhandle(handle), _ALONE_AND_AT_ONCE, 0, count, 0, overlapped)
+        flags = _AT_ONCE if is_shared else _AT_ONCE | _ALONE
+        _lock_file(msvcrt.get_osfhandle(handle), flags, 0, count, 0, overlapped)
     else:
-        fcntl.lockf(handle, fcntl.LOCK_EX | fcntl.LOCK_NB, count, begin)
+        kind = fcntl.LOCK_SH if is_shared else fcntl.LOCK_EX
+        fcntl.lockf(handle, kind | fcntl.LOCK_NB, count, begin)
 
 
 def try_lock_file(lock: Path, *, is_private: bool = False) -> int | None:
@@ -95,6 +97,13 @@ def try_lock_file(lock: Path, *, is_private: bool = False) -> int | None:
             stack.pop_all()
             return handle
     return None
+
+
+def is_locked(lock: Path) -> bool:
+    """Whether a process holds `try_lock_file`. Several processes may ask at the same time."""
+    with contextlib.suppress(OSError), lock.open("rb") as file:
+        return not try_lock(file.fileno(), is_shared=True)
+    return False
 
 
 def has_locks(database: Path) -> bool:

@@ -49,9 +49,10 @@ class _StderrLogHandler(logging.Handler):
 def _format_stderr_text(message: str) -> str:
     """A message may name any command, also if `solve` has started without their list."""
     from nonsuch.cli.commands.command_list import own_networks
+    from nonsuch.text.invitations import hide_keys
 
     command_names.update(*(network.commands for network in own_networks()))
-    return printable(as_typed(message))
+    return printable(as_typed(hide_keys(message)))
 
 
 def run(arguments: Sequence[str] | None = None) -> int:

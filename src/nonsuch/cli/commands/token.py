@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import secrets
 from pathlib import Path
 from typing import Annotated
 
@@ -10,9 +9,8 @@ from nonsuch.cli.access import read_token
 from nonsuch.cli.options import argument
 from nonsuch.cli.terminal import output, printable
 from nonsuch.errors import as_local_error
+from nonsuch.protocols.tokens import random_token
 from nonsuch.system.durable_files import write_private_once
-
-TOKEN_BYTES = 16
 
 
 def token(file: Annotated[Path, argument("FILE", "File for the token")]) -> int:
@@ -21,7 +19,7 @@ def token(file: Annotated[Path, argument("FILE", "File for the token")]) -> int:
     Example: nonsuch token pool.token
     """
     with as_local_error(f"cannot write {file}"):
-        is_new = write_private_once(file, f"{secrets.token_hex(TOKEN_BYTES)}\n".encode())
+        is_new = write_private_once(file, f"{random_token()}\n".encode())
     read_token(file)  # An existing file may be empty, or open to other users.
     output.print(printable(f"wrote {file}" if is_new else f"{file} exists, and stays as it is"))
     return 0

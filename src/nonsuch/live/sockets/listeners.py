@@ -251,7 +251,7 @@ class Listeners:
     def _log_missing_tls(self, host: str) -> None:
         if host not in self._hosts_logged and len(self._hosts_logged) < HOSTS_LOGGED_MAX:
             self._hosts_logged.add(host)
-            advice = "switch TLS on there (--tls or --tls-ca)"
+            advice = "switch TLS on there (--tls, --tls-ca, or a pool's invitation)"
             _log.warning(f"refused {host}, which connects without TLS: {advice}")
 
 

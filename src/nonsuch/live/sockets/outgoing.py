@@ -15,10 +15,11 @@ import asyncio
 import socket
 import ssl
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import zip_longest
 
 from nonsuch.errors import LocalError
+from nonsuch.live.sockets.pinning import FingerprintCheck, WrongFingerprint
 from nonsuch.node import Wire
 from nonsuch.protocols.service_detection import HTTP_PROBE, Service, service_of
 from nonsuch.search.engines.background_loop import call_in_thread
@@ -48,6 +49,8 @@ class Address:
     """Where to call, and with which wire. A node ends if a `needed` service is not there.
 
     If the node never sends a token there, `has_token=False` saves the round trip of `tls_probe.py`.
+    A `fingerprint` takes the place of `tls`: see `pinning.py`. If the address `may_be_own`, and the
+    user's own `pool --invite` listens there, the node uses that pool's fingerprint and token.
     """
 
     host: str
@@ -56,6 +59,8 @@ class Address:
     tls: ssl.SSLContext | None = None
     needed: bool = False
     has_token: bool = True
+    fingerprint: str = ""
+    may_be_own: bool = False
 
     def __str__(self) -> str:
         return str(HostPort(self.host, self.port))
@@ -69,7 +74,14 @@ class Address:
 async def transport_of(
     raw: socket.socket, address: Address, protocol: Callable[[], asyncio.BaseProtocol]
 ) -> asyncio.Transport:
-    """Give a connection to the event loop, with a TLS handshake if the address has `tls`."""
+    """Give a connection to the event loop, with a TLS handshake if the address needs one."""
+    if address.fingerprint:
+        check = FingerprintCheck(address.fingerprint, protocol)
+        encrypted = replace(address, tls=check.tls, fingerprint="")
+        transport = await transport_of(raw, encrypted, lambda: check)
+        if not check.has_passed:
+            raise WrongFingerprint
+        return transport
     name = None if address.tls is None else address.host
     loop = asyncio.get_running_loop()
     transport, _ = await loop.create_connection(

@@ -10,17 +10,24 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import logging
 import socket
 import ssl
 from collections.abc import Callable, Coroutine, Iterable, Mapping
+from contextlib import suppress
+from dataclasses import replace
 
 from nonsuch.errors import LocalError
+from nonsuch.live.pool_credentials import PoolCredentials
 from nonsuch.live.sockets import connections
 from nonsuch.live.sockets.connections import DIAL_SECONDS, Connection, ConnectionHandler, reason_of
 from nonsuch.live.sockets.outgoing import Address, Resolve, connect_host, probe_http, transport_of
+from nonsuch.live.sockets.pinning import WrongFingerprint
 from nonsuch.live.sockets.tls_probe import Unconfirmed, confirm_plaintext, needs_probe
 from nonsuch.node import Disconnected, Event
 from nonsuch.protocols import service_detection
+from nonsuch.protocols.tokens import SendsToken
+from nonsuch.system.locks import is_locked
 from nonsuch.system.timers import timeout
 from nonsuch.text.addresses import is_loopback
 
@@ -32,6 +39,8 @@ ANSWER_SECONDS = 3.0
 
 PROBE_SECONDS = 2 * DIAL_SECONDS
 """How long a probe may take, with a second connection if the server is of an earlier release."""
+
+_log = logging.getLogger("nonsuch")
 
 
 class OtherService(LocalError):
@@ -75,6 +84,7 @@ class Dialer:
         self._fail = fail
         self._resolve = resolve
         self._reached: set[str] = set()
+        self._warned: set[str] = set()
         self._dialling: set[str] = set()
         self._tasks: set[asyncio.Task[None]] = set()
         self._closing = False
@@ -114,6 +124,8 @@ class Dialer:
         try:
             async with timeout(DIAL_SECONDS):
                 raw = await connect_host(address.host, address.port, self._resolve)
+            if address.may_be_own:  # Only now: the pool may have started after this node.
+                address = _as_owner(address, raw)
             if needs_probe(address):
                 silence = service_detection.unanswered_probe(str(address), "it is silent")
                 async with timeout(PROBE_SECONDS):
@@ -168,6 +180,7 @@ class Dialer:
     def on_valid_message(self, name: str) -> None:
         """The right service has answered at this address."""
         self._reached.add(name)
+        self._warned.discard(name)
 
     def _fail_if_required(
         self, name: str, why: str, found: service_detection.Service | None = None
@@ -179,7 +192,24 @@ class Dialer:
         ends = self._book[name].needed and name not in self._reached
         if ends:
             self._fail(LocalError(why) if found is None else OtherService(why, found))
+        elif name in self._reached and name not in self._warned:
+            # A core reports only the first reason of an outage, such as "it hung up".
+            self._warned.add(name)
+            _log.warning(f"{why}; trying again")
         return ends
+
+
+def _as_owner(address: Address, raw: socket.socket) -> Address:
+    """Add the credentials of this user's `pool --invite`, if `raw` is connected to it."""
+    own = PoolCredentials(address.port)
+    with suppress(OSError, LocalError):  # The caller then learns that it needs an invitation.
+        host = raw.getpeername()[0]
+        if (is_loopback(host) or host == raw.getsockname()[0]) and is_locked(own.lock):
+            wire, fingerprint = address.wire(), own.fingerprint()
+            if isinstance(wire, SendsToken):
+                wire.use_token(own.token())
+                return replace(address, wire=lambda: wire, fingerprint=fingerprint)
+    return address
 
 
 def _failed_probe_error(answer: bytes, address: Address) -> _DialFailed:
@@ -219,6 +249,10 @@ def _connect_advice(error: BaseException, address: Address) -> str:
 
 def _tls_advice(error: BaseException, address: Address) -> str:
     """What to do about a handshake that will always fail; empty for other errors."""
+    if isinstance(error, WrongFingerprint):
+        return service_detection.wrong_pool(str(address), "it has another certificate")
+    if address.fingerprint and connections.is_plaintext_peer(error):
+        return service_detection.wrong_pool(str(address), "it does not speak TLS")
     if isinstance(error, ssl.SSLCertVerificationError):
         return service_detection.wrong_certificate(
             str(address), error.verify_message, error.verify_code

@@ -32,7 +32,8 @@ def needs_probe(address: Address) -> bool:
 
     Stratum needs no probe: a miner sends its password only after the pool's first answer.
     """
-    is_exposed = address.has_token and address.tls is None and not is_loopback(address.host)
+    is_plain = address.tls is None and not address.fingerprint
+    is_exposed = address.has_token and is_plain and not is_loopback(address.host)
     return is_exposed and address.service in (POOL, KEEPER)
 
 

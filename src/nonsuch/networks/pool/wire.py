@@ -10,7 +10,7 @@ from __future__ import annotations
 import msgspec
 
 from nonsuch.networks.pool.messages import MESSAGE_BYTES_MAX, Capacity, Hello, Message, leases_max
-from nonsuch.protocols.frames import FrameWire
+from nonsuch.protocols.frames import FrameWire, framed
 from nonsuch.protocols.service_detection import POOL
 from nonsuch.protocols.tls_probe import Plaintext, Probe
 
@@ -34,7 +34,7 @@ _decoder: msgspec.msgpack.Decoder[_Framed] = msgspec.msgpack.Decoder(_Framed)
 class PoolWire(FrameWire[_Framed]):
     """One end of a connection. `accepts_puzzles` is true unless this is the pool's end."""
 
-    __slots__ = ()
+    __slots__ = ("_token",)
 
     name = "nonsuch"
     service = POOL
@@ -42,6 +42,17 @@ class PoolWire(FrameWire[_Framed]):
     def __init__(self, *, accepts_puzzles: bool) -> None:
         frame_bytes_max = FRAME_BYTES_MAX if accepts_puzzles else HELLO_BYTES_MAX
         super().__init__(_decoder, frame_bytes_max, Hello, Capacity)
+        self._token = ""
+
+    def use_token(self, token: str) -> None:
+        """See `SendsToken`."""
+        self._token = token
+
+    def encode(self, message: object) -> bytes:
+        """See `Wire`."""
+        if self._token and isinstance(message, Hello):
+            message = msgspec.structs.replace(message, token=self._token)
+        return framed(message)
 
     def _earned(self, message: _Framed) -> int:
         match message:

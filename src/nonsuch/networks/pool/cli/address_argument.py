@@ -6,6 +6,7 @@ that. Only the ids that Nonsuch makes are known by their form. A command says wh
 
 from __future__ import annotations
 
+import os
 import re
 import threading
 from collections.abc import Callable, Iterator, Sequence
@@ -18,11 +19,12 @@ from nonsuch.cli.inputs import MessageMissing
 from nonsuch.cli.terminal import note
 from nonsuch.errors import LocalError, PoolUnavailable, check_text
 from nonsuch.live.sockets.interfaces import host_ips
-from nonsuch.networks.pool.cli.options import LOCAL_POOL
+from nonsuch.networks.pool.cli.options import default_pool
 from nonsuch.networks.pool.client import SHORT_JOB_BYTES
 from nonsuch.networks.pool.messages import JobId
 from nonsuch.networks.pool.submitting.requests import JOB_BYTES
 from nonsuch.system import quoting
+from nonsuch.text.invitations import has_invitation, source_of
 from nonsuch.text.program_name import program
 from nonsuch.work.questions import Subject
 
@@ -50,7 +52,14 @@ _ADDRESS = re.compile(
 
 def _has_address_form(word: str) -> bool:
     """Whether a word has the form of an address, even with a mistake, and is not a bare name."""
-    return bool(_ADDRESS.fullmatch(word.strip()))
+    return _names_source(word) or has_invitation(word) or bool(_ADDRESS.fullmatch(word.strip()))
+
+
+def _names_source(word: str) -> bool:
+    """A message or an id may also begin with file: or env:, so the source must exist."""
+    if (source := source_of(word)) is None:
+        return False
+    return source in os.environ if isinstance(source, str) else os.access(source, os.F_OK)
 
 
 def _may_be_host_name(word: str) -> bool:
@@ -71,7 +80,7 @@ def split_jobs(words: Sequence[str], *, needs_job: bool) -> tuple[str, list[str]
     if words and _is_pool_argument(words[0], is_job_missing=needs_job and len(words) == 1):
         pool, *jobs = words
     else:
-        pool, jobs = LOCAL_POOL, [*words]
+        pool, jobs = default_pool(), [*words]
     for job in jobs:
         _validate_job_id(job)
     if jobs and len(jobs) == len(words) and not _is_generated_job_id(jobs[0]):
@@ -80,7 +89,7 @@ def split_jobs(words: Sequence[str], *, needs_job: bool) -> tuple[str, list[str]
 
 
 def _is_pool_argument(word: str, *, is_job_missing: bool) -> bool:
-    if _has_address_form(word):
+    if _has_address_form(word) or (source_of(word) and not is_job_missing):
         return True
     if is_job_missing or not _may_be_host_name(word) or _JOB.fullmatch(word):
         return False
@@ -116,7 +125,7 @@ def unknown_host_explained(pool: str, what: str) -> Iterator[None]:
 def how_to_type(word: str, what: str) -> str:
     """Advice for a word that was taken for the address, but may be `what`."""
     taken = f"{_quote(word)} is taken for the pool's address"
-    return f"{taken}; if it is {what}, type an address such as {LOCAL_POOL} before it"
+    return f"{taken}; if it is {what}, type an address such as {default_pool()} before it"
 
 
 def split_submit(
@@ -127,7 +136,7 @@ def split_submit(
     `read` makes the subject of a message; of None it reads that option, or standard input.
     """
     if first is None:
-        return LOCAL_POOL, read(None)
+        return default_pool(), read(None)
     if second is not None or has_source:
         return first, read(second)
     return _split_single_argument(first, read)
@@ -135,7 +144,7 @@ def split_submit(
 
 def _split_single_argument(word: str, read: _Read) -> tuple[str, Subject]:
     if word == "-":
-        return LOCAL_POOL, read(word)
+        return default_pool(), read(word)
     if _has_address_form(word) or _may_be_host_name(word):
         try:
             return word, _read_stdin_message(word, read)
@@ -144,14 +153,14 @@ def _split_single_argument(word: str, read: _Read) -> tuple[str, Subject]:
                 raise LocalError(f"{error}; {how_to_type(word, 'the message')}") from None
     subject = read(word)
     if _may_be_host_name(word) or len(word.split()) == 1:  # Others are no mistyped addresses.
-        note(f"{_quote(word)} is taken for the message, and {LOCAL_POOL} for the pool")
-    return LOCAL_POOL, subject
+        note(f"{_quote(word)} is taken for the message, and {default_pool()} for the pool")
+    return default_pool(), subject
 
 
 def _read_stdin_message(pool: str, read: _Read) -> Subject:
     if not _may_be_host_name(pool):
         return read(None)
-    command = f"{program()} {quoting.join(['submit', LOCAL_POOL, pool])}"
+    command = f"{program()} {quoting.join(['submit', default_pool(), pool])}"
     waiting = f"waiting for a message on standard input; if {_quote(pool)} is the message, type"
     timer = threading.Timer(INPUT_SECONDS, note, [f"{waiting}: {command} …"])
     timer.start()

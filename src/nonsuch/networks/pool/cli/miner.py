@@ -22,7 +22,7 @@ from nonsuch.live.search_effects import Searching, send_capacity
 from nonsuch.live.sockets.service_calls import OtherService
 from nonsuch.live.user_identity import own_name, own_user_secret
 from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.cli.options import LOCAL_POOL, LiteMiner, PoolAddress, Verbose
+from nonsuch.networks.pool.cli.options import LiteMiner, OptionalPool, Verbose, default_pool
 from nonsuch.networks.pool.cli.progress import format_silence
 from nonsuch.networks.pool.liteminer import LiteMinerMinerWire
 from nonsuch.networks.pool.messages import WORKERS_MAX, Hello
@@ -43,7 +43,7 @@ LIMITS = options.options_of(HashLimits())
 
 
 def miner(
-    pool: PoolAddress = LOCAL_POOL,
+    pool: OptionalPool = None,
     threads: options.SlotThreads = None,
     engine: options.Engine = None,
     device: options.Device = None,
@@ -74,6 +74,7 @@ def miner(
     Example: nonsuch miner 192.0.2.7 --threads 4
     """
     end_with_parent()  # Already now: an engine may take long to open, or hang.
+    pool = default_pool() if pool is None else pool
     access = Access.found(pool, token_file, key=key, tls=tls, authority=tls_ca)
     hello = Hello("miner", token=access.token, name=_miner_name(name), person=own_user_secret())
     limits = HashLimits(mebibytes_possible(hash_memory), hash_seconds)

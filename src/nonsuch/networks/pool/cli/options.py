@@ -1,5 +1,6 @@
 """Options that the commands of a pool share."""
 
+import os
 from typing import Annotated
 
 from nonsuch.cli.access import POOL_PORT
@@ -7,16 +8,21 @@ from nonsuch.cli.options import argument, flag, option, verbose
 from nonsuch.networks.pool.messages import PRIORITY_MAX
 
 LOCAL_POOL = f"127.0.0.1:{POOL_PORT}"
-"""The pool of a command without an address."""
+POOL_VARIABLE = "NONSUCH_POOL"
 
-_POOL_HELP = "Address of the pool: HOST:PORT, HOST or PORT"
+_POOL_HELP = "Pool's address (HOST:PORT, HOST, PORT) or invitation (also file:PATH, env:NAME)"
+_USUAL_POOL = f"the variable {POOL_VARIABLE}, or {LOCAL_POOL}"
 
-PoolAddress = Annotated[str, argument("POOL", _POOL_HELP)]
-OptionalPool = Annotated[str | None, argument("POOL", _POOL_HELP, usual=LOCAL_POOL)]
+OptionalPool = Annotated[str | None, argument("POOL", _POOL_HELP, usual=_USUAL_POOL)]
 """Without an address it holds the next argument: see `address_argument.py`."""
 
 LiteMiner = Annotated[bool, flag("LiteMiner's protocol, for a pool of that program", "--liteminer")]
 Verbose = Annotated[bool, verbose("every shard and audit")]
+
+
+def default_pool() -> str:
+    """The pool of a command without an address. Messages may show this text."""
+    return f"env:{POOL_VARIABLE}" if os.environ.get(POOL_VARIABLE, "").strip() else LOCAL_POOL
 
 
 def priority_option(usual: str | bool = True) -> object:

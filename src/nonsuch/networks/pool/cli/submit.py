@@ -208,7 +208,8 @@ def _stop_message(sent: SentRequest, submit: Submit, access: Access, *, litemine
 
 def _status_command(submit: Submit, access: Access) -> str:
     """The command that shows the job again, with all options that it needs."""
-    return f"{program()} {quoting.join(['status', str(access.place), submit.job, *access.options])}"
+    pool = access.invited_by or str(access.place)
+    return f"{program()} {quoting.join(['status', pool, submit.job, *access.options])}"
 
 
 def _validate_for_liteminer(question: Question, *, detach: bool, priority: int) -> None:

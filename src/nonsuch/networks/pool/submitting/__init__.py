@@ -58,7 +58,7 @@ def submit(
 
     `token` is the pool's token or key. `tls` is True for a certificate that the system trusts, or a
     context that trusts another one. `progress=True` shows a bar; a function is called in the
-    calling thread about twice a second, and at the end.
+    calling thread about twice a second, and at the end. `pool` may be an invitation: see `Client`.
 
     The call tries for 30 seconds to reach the pool. After that, it waits for the answer without a
     limit, also while the pool restarts. If it is interrupted, it withdraws the job. But a job with

@@ -37,7 +37,8 @@ from nonsuch.protocols import service_detection
 from nonsuch.search.progress import Progress
 from nonsuch.system.clock import monotonic
 from nonsuch.system.interruptible_waits import result_of
-from nonsuch.text.addresses import parse_host_port
+from nonsuch.text.addresses import HostPort, parse_host_port
+from nonsuch.text.invitations import read_address, refuse_invitation, shown_address
 from nonsuch.work.puzzle import Proof
 
 T = TypeVar("T")
@@ -86,13 +87,13 @@ class ClientSession:
     """
 
     def __init__(self, address: str, token: object, tls: object, patience: Patience) -> None:
-        self.pool = parse_host_port(str(address), "the pool's address", service_detection.POOL.port)
-        hello = user_hello(validate_name(token, "a token"), takes_clear=True)
+        self._dial, token = _address_and_token(str(address), validate_name(token, "a token"), tls)
+        self.pool = HostPort(self._dial.host, self._dial.port)
+        self._shown = shown_address(str(address)) if self._dial.fingerprint else self.pool
+        hello = user_hello(token, takes_clear=True)
         core = self._core = JobTracker(
             hello, random.Random(), contact_seconds=patience.contact, outage_seconds=patience.outage
         )
-        wire = partial(PoolWire, accepts_puzzles=True)
-        self._dial = Address(*self.pool, wire, _tls_context(tls), has_token=bool(token))
         self._node = Node(
             core,
             dial=self._dial,
@@ -231,7 +232,7 @@ class ClientSession:
                 ids = " ".join(names) if len(names) <= NAMED_JOBS_MAX else "--all"
                 what = f"its {len(names):,} jobs and all your others" if ids == "--all" else "it"
                 _log.warning(
-                    "work may go on; to end %s: nonsuch cancel %s %s", what, self.pool, ids
+                    "work may go on; to end %s: nonsuch cancel %s %s", what, self._shown, ids
                 )
         self._node.stop()
 
@@ -454,6 +455,19 @@ def _set_future(future: Future[object], result: object) -> None:
             future.set_exception(result)
         else:
             future.set_result(result)
+
+
+def _address_and_token(typed: str, token: str, tls: object) -> tuple[Address, str]:
+    refuse_invitation(token, "token=")
+    pool, _file = read_address(typed)
+    wire, context = partial(PoolWire, accepts_puzzles=True), _tls_context(tls)
+    if isinstance(pool, str):
+        server = parse_host_port(pool, "the pool's address", service_detection.POOL.port)
+        is_bare = not token and context is None
+        return Address(*server, wire, context, has_token=bool(token), may_be_own=is_bare), token
+    if context is not None:
+        raise LocalError("an invitation names its certificate: remove tls=")
+    return Address(*pool.address, wire, fingerprint=pool.fingerprint), token or pool.key
 
 
 def _tls_context(tls: object) -> ssl.SSLContext | None:

@@ -1,0 +1,95 @@
+"""The token and certificate of `pool --invite`, in the state folder of the pool's owner.
+
+The owner's miners and clients on that machine use them, but only while the pool holds their lock:
+the next pool on that port may have no TLS.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import ssl
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from nonsuch.errors import LocalError, as_local_error
+from nonsuch.live.sockets.pinning import fingerprint_of
+from nonsuch.protocols.tokens import random_token
+from nonsuch.system.durable_files import state_folder, write_private
+from nonsuch.system.locks import try_lock_file
+from nonsuch.system.permissions import ensure_private_folder
+from nonsuch.text.encodings import read_text
+
+FILE_BYTES_MAX = 2**16
+"""A certificate and its private key have some 700 bytes."""
+
+
+class PoolCredentials:
+    """The files of this user's pool on one port. `certificate` has the private key too."""
+
+    def __init__(self, port: int) -> None:
+        self._port = port
+        self.token_file = state_folder() / f"pool-{port}.token"
+        self.certificate = self.token_file.with_suffix(".pem")
+        self.invitation_file = self.token_file.with_suffix(".invitation")
+        self.lock = self.token_file.with_suffix(".lock")
+
+    @contextmanager
+    def in_use(self, *, renew: bool) -> Iterator[None]:
+        """Hold the lock in this block. Missing files are made first, and with `renew` both."""
+        failure = f"cannot keep the invitation in {self.lock.parent} (see XDG_STATE_HOME)"
+        with as_local_error(failure):
+            ensure_private_folder(self.lock.parent)
+            handle = try_lock_file(self.lock, is_private=True)
+        if handle is None:
+            raise LocalError(
+                f"your pool on port {self._port} is already running: stop it, or use another --port"
+            )
+        try:
+            with as_local_error(failure):
+                pem = _new_certificate() if renew or not self.certificate.exists() else b""
+                if renew or not self.token_file.exists():
+                    write_private(self.token_file, f"{random_token()}\n".encode())
+                if pem:
+                    write_private(self.certificate, pem)
+            yield
+        finally:
+            os.close(handle)
+
+    def token(self) -> str:
+        """Raises `LocalError` if its file is unreadable."""
+        return read_text(self.token_file, FILE_BYTES_MAX).strip()
+
+    def fingerprint(self) -> str:
+        """Raises `LocalError` if the certificate's file is unreadable or damaged."""
+        text = read_text(self.certificate, FILE_BYTES_MAX)
+        pem = re.search(f"(?s){ssl.PEM_HEADER}.*?{ssl.PEM_FOOTER}", text)
+        try:
+            return fingerprint_of(ssl.PEM_cert_to_DER_cert(pem[0] if pem else ""))
+        except ValueError:
+            raise LocalError(f"{self.certificate} has no valid certificate") from None
+
+
+def _new_certificate() -> bytes:
+    """A self-signed certificate and its private key, as PEM. It is valid at any time."""
+    from datetime import UTC, datetime
+
+    try:
+        from cryptography import x509
+        from cryptography.hazmat.primitives import hashes, serialization
+        from cryptography.hazmat.primitives.asymmetric import ec
+    except ImportError:
+        raise LocalError(
+            "an invitation needs the package cryptography on the pool's machine: install it with"
+            " `pip install cryptography`, or use --token-file and --tls-cert"
+        ) from None
+    key = ec.generate_private_key(ec.SECP256R1())
+    name = x509.Name.from_rfc4514_string("CN=Nonsuch pool")
+    builder = x509.CertificateBuilder().subject_name(name).issuer_name(name)
+    builder = builder.public_key(key.public_key()).serial_number(x509.random_serial_number())
+    builder = builder.not_valid_before(datetime(1970, 1, 1, tzinfo=UTC))
+    # This date means no end: RFC 5280, section 4.1.2.5.
+    builder = builder.not_valid_after(datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC))
+    pem, form = serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8
+    private = key.private_bytes(pem, form, serialization.NoEncryption())
+    return builder.sign(key, hashes.SHA256()).public_bytes(pem) + private

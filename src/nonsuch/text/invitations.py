@@ -1,0 +1,105 @@
+"""An invitation: one word with a pool's address, its certificate's fingerprint, and its key.
+
+    nonsuch://192.0.2.7:7270/FINGERPRINT/key-KEY
+
+It has no character that bash, zsh, cmd or PowerShell would change, so an IPv6 address has no
+brackets. The key comes last: an error that shows the beginning of a long word leaves it out.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from pathlib import Path
+from typing import NamedTuple
+
+from nonsuch.errors import LocalError
+from nonsuch.text.addresses import HostPort, parse_host_port
+from nonsuch.text.encodings import read_text
+
+FILE_BYTES_MAX = 2**16
+"""Enough for a letter with an invitation in it."""
+
+# The patterns stay texts until they are needed: each start would compile them all.
+_WHOLE = r"(?ai)nonsuch://\[?([\w.:-]+)\]?:([0-9]{1,5})/([0-9a-f]{64})/key-([a-z2-7]{8})(?!\w)"
+_PART = r"(?i)nonsuch:/|[0-9a-f]/key-[a-z2-7]{8}\b"
+_KEY = r"(?i)(?<=[0-9a-f][/\\]key-)[a-z0-9]+"
+_SOURCE = r"(?s)(env|file):(?![0-9]*(?:\Z|\?))(.+)"  # But file:7270 is a host and its port.
+
+
+class PoolInvitation(NamedTuple):
+    """`fingerprint` is the SHA-256 of the pool's certificate, in hex digits."""
+
+    address: HostPort
+    fingerprint: str
+    key: str
+
+    @property
+    def text(self) -> str:
+        """What people paste."""
+        host, port = self.address
+        return f"nonsuch://{host}:{port}/{self.fingerprint}/key-{self.key}"
+
+
+def has_invitation(text: str) -> bool:
+    """Whether a text has an invitation, or its beginning or end."""
+    return bool(re.search(_PART, text))
+
+
+def refuse_invitation(token: str, what: str) -> None:
+    """Raise `LocalError` for an invitation in a token's place: it would be sent without TLS."""
+    if has_invitation(token):
+        raise LocalError(
+            f"{what} has an invitation, not a token: give it as the pool's address, which may also"
+            " be file:PATH or env:NAME"
+        )
+
+
+def hide_keys(message: str) -> str:
+    """A message without the keys of the invitations that it quotes."""
+    return re.sub(_KEY, "...", message)
+
+
+def shown_address(typed: str) -> str:
+    """A pool's address for a command that a message suggests."""
+    return "INVITATION" if has_invitation(typed) else typed
+
+
+def source_of(typed: str) -> Path | str | None:
+    """The file of `file:PATH`, or the name of `env:NAME`; None for all other texts."""
+    if not (match := re.fullmatch(_SOURCE, typed)):
+        return None
+    # No shell expands this ~, and `Path.expanduser` raises for an unknown user.
+    return match[2] if match[1] == "env" else Path(os.path.expanduser(match[2]))  # noqa: PTH111
+
+
+def read_address(typed: str) -> tuple[PoolInvitation | str, Path | None]:
+    """The invitation that a pool's address is or names, or else the address; and the file read."""
+    text, origin = typed, ""
+    if isinstance(name := source_of(typed), str):
+        text, origin = os.environ.get(name, "").strip(), f" in {name}"
+        if not text:
+            raise LocalError(f"the variable {hide_keys(name)} is empty: set it to the invitation")
+    if not has_invitation(text) and isinstance(file := source_of(text), Path):
+        # An invitation is ASCII, so the code page of the text around it does not matter.
+        content = read_text(file, FILE_BYTES_MAX, lambda data: data.decode("latin-1"))
+        if not has_invitation(content):
+            raise LocalError(f"{file} has no invitation: save the line of `pool --invite` in it")
+        return _parse_invitation(content, f" in {file}"), file
+    return _parse_invitation(text, origin) if has_invitation(text) else text, None
+
+
+def _parse_invitation(text: str, origin: str) -> PoolInvitation:
+    """People also copy the quotes or the command around it."""
+    matches = set(re.findall(_WHOLE, text.lower()))
+    if len(matches) > 1:
+        raise LocalError(f"there are {len(matches)} invitations{origin}: keep only the newest")
+    if not matches:
+        raise LocalError(
+            f"the invitation{origin} is cut off or changed: copy it again as one word, from"
+            " nonsuch:// to the 8 characters after key-"
+        )
+    host, port, fingerprint, key = matches.pop()
+    address = HostPort(host, int(port))
+    what = f"the address of the invitation{origin}"
+    return PoolInvitation(parse_host_port(str(address), what, address.port), fingerprint, key)

@@ -1,0 +1,108 @@
+"""The text of an invitation, as people copy, paste and save it."""
+
+import shutil
+import subprocess
+import sys
+
+import pytest
+
+from nonsuch import LocalError
+from nonsuch.cli.access import Access
+from nonsuch.text.addresses import HostPort
+from nonsuch.text.invitations import PoolInvitation, read_address
+from tests.cli.conftest import run_here
+
+KEY = "qxzv2w7m"
+INVITATION = PoolInvitation(HostPort("127.0.0.1", 7270), "0123456789abcdef" * 4, KEY)
+TEXT = INVITATION.text
+
+SHELLS = {
+    "bash": ["-O", "failglob", "-c"],
+    "zsh": ["-f", "-o", "extendedglob", "-c"],
+    "cmd": ["/d", "/c"],
+    "pwsh": ["-NoProfile", "-Command"],
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("shell", SHELLS)
+def test_a_shell_passes_it_on_without_quotes(shell, tmp_path):
+    if not shutil.which(shell) or " " in sys.executable:
+        pytest.skip(f"needs {shell}, and a Python without a space in its path")
+    (tmp_path / "words.py").write_text("import sys; print(*sys.argv[1:])")
+    both = [INVITATION, INVITATION._replace(address=HostPort("2001:db8::7", 443))]
+    line = f"{sys.executable} words.py {both[0].text} {both[1].text}"
+    words = subprocess.check_output([shell, *SHELLS[shell], line], cwd=tmp_path, text=True).split()
+    assert [read_address(word)[0] for word in words] == both
+
+
+@pytest.mark.parametrize("copied", [TEXT, f"“{TEXT}”.", f" <{TEXT}>\r\n", TEXT.upper()])
+def test_what_a_chat_adds_does_not_count(copied):
+    assert read_address(copied) == (INVITATION, None)
+
+
+def test_a_cut_is_noticed_at_every_position():
+    ends = [TEXT[:length] for length in range(len("nonsuch:/"), len(TEXT))]
+    beginnings = [TEXT[length:] for length in range(1, TEXT.index("/key-"))]
+    for damaged in [*ends, *beginnings, TEXT + "a", f"{TEXT[:50]}\n{TEXT[50:]}"]:
+        with pytest.raises(LocalError, match="the invitation is cut off or changed") as error:
+            Access.found(damaged)
+        assert KEY[:3] not in str(error.value)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "cp1252"])
+def test_a_file_may_have_a_whole_letter(encoding, tmp_path, monkeypatch):
+    file = tmp_path / "my pool.txt"
+    file.write_bytes(f"Grüße!\r\n\r\n  nonsuch miner {TEXT}\r\n".encode(encoding))
+    monkeypatch.setenv("LAB", f"file:{file}")
+    assert read_address(f"file:{file}") == read_address("env:LAB") == (INVITATION, file)
+
+
+@pytest.mark.parametrize(
+    ("content", "complaint"),
+    [
+        (KEY, "has no invitation"),
+        (TEXT[:-1], "pool.txt is cut off"),
+        (f"{TEXT}\n{TEXT.replace('7270', '7271')}", "there are 2 invitations"),
+        (TEXT.replace("7270", "72700"), "with a port from 1 to 65535"),
+        (TEXT * 1000, "has more than 65536 bytes"),
+    ],
+    ids=["token", "cut", "two", "port", "long"],
+)
+def test_a_wrong_file_is_named_and_not_quoted(content, complaint, tmp_path):
+    (tmp_path / "pool.txt").write_text(content)
+    with pytest.raises(LocalError, match=complaint) as error:
+        read_address(f"file:{tmp_path / 'pool.txt'}")
+    assert KEY[:3] not in str(error.value)
+
+
+@pytest.mark.parametrize("host", ["nonsuch", "file", "env"])
+def test_hosts_with_these_names_stay_hosts(host):
+    assert Access.found(f"{host}:7000").place == Access.found(f"{host}:7000?key=a").place
+    assert Access.found(f"{host}:7000").place == (host, 7000)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "complaint"),
+    [
+        (["status", "--key", TEXT], "--key has an invitation, not a token"),
+        (["status", "--token-file", TEXT], "cannot read the token"),
+        (["status", TEXT, "--tls"], "remove the options for TLS"),
+        (["status", "env:NO_SUCH_VARIABLE"], "NO_SUCH_VARIABLE is empty"),
+        (["status", "file:no-such-file"], "cannot read no-such-file"),
+        (["miner", TEXT[:60], TEXT[60:]], "extra argument"),
+        (["cancel", TEXT], "no JOB to cancel"),
+        ([TEXT], "nonsuch://"),
+        (["pool", "--invite", "--tls-cert", "own.crt"], "--tls-cert is of no use here"),
+        (["pool", "--invite", "--port", "0"], "the same port after a restart"),
+    ],
+)
+def test_a_mistake_gets_one_line_without_the_key(arguments, complaint):
+    done = run_here(*arguments)
+    assert (done.code, done.errors.count("\n")) == (2, 1)
+    assert complaint in done.errors
+    assert KEY not in done.errors
+
+
+def test_it_is_never_sent_as_a_token():
+    assert "NONSUCH_TOKEN has an invitation" in run_here("status", NONSUCH_TOKEN=TEXT).errors
