@@ -54,8 +54,8 @@ def test_a_cut_is_noticed_at_every_position():
 def test_a_file_may_have_a_whole_letter(encoding, tmp_path, monkeypatch):
     file = tmp_path / "my pool.txt"
     file.write_bytes(f"Grüße!\r\n\r\n  nonsuch miner {TEXT}\r\n".encode(encoding))
-    monkeypatch.setenv("LAB", f"file:{file}")
-    assert read_address(f"file:{file}") == read_address("env:LAB") == (INVITATION, file)
+    monkeypatch.setenv("NONSUCH_POOL", f"file:{file}")
+    assert read_address(f"file:{file}") == read_address("env:NONSUCH_POOL") == (INVITATION, file)
 
 
 @pytest.mark.parametrize(
@@ -85,12 +85,15 @@ def test_hosts_with_these_names_stay_hosts(host):
 @pytest.mark.parametrize(
     ("arguments", "complaint"),
     [
-        (["status", "--key", TEXT], "--key has an invitation, not a token"),
+        (["status", "--key", TEXT], "--key has an invitation"),
         (["status", "--token-file", TEXT], "cannot read the token"),
         (["status", TEXT, "--tls"], "remove the options for TLS"),
-        (["status", "env:NO_SUCH_VARIABLE"], "NO_SUCH_VARIABLE is empty"),
+        (["status", "env:NO_SUCH_VARIABLE"], "NO_SUCH_VARIABLE has no invitation"),
+        (["status", "env:NONSUCH_PROGRAM"], "NONSUCH_PROGRAM has no invitation"),
+        (["cancel", "0123456789abcdef", TEXT], "JOB has an invitation"),
+        (["submit", "7270", TEXT, "--upto", "9"], "MESSAGE has an invitation"),
         (["status", "file:no-such-file"], "cannot read no-such-file"),
-        (["miner", TEXT[:60], TEXT[60:]], "extra argument"),
+        (["miner", TEXT[:-8], KEY], "is cut off"),
         (["cancel", TEXT], "no JOB to cancel"),
         ([TEXT], "nonsuch://"),
         (["pool", "--invite", "--tls-cert", "own.crt"], "--tls-cert is of no use here"),

@@ -7,6 +7,7 @@ import ssl
 import subprocess
 import sys
 from contextlib import suppress
+from pathlib import Path
 from urllib.request import Request, urlopen
 
 import pytest
@@ -82,7 +83,7 @@ def test_the_owner_needs_no_option_and_has_all_rights(network, other_user, tmp_p
     assert nonsuch.submit(network.address, "hello", upto=999).nonce == 227
     assert own.token() not in pool.log
     assert not any(map(hiding_commands, (own.token_file, own.certificate, own.invitation_file)))
-    assert "with its invitation" in run_here("status", network.address, **other_user).errors
+    assert "needs its invitation" in run_here("status", network.address, **other_user).errors
 
     endless = ("submit", invitation, "long", "--zeros", "30", "--detach")
     first, second = (run_here(*endless, **other_user).output.strip() for _ in range(2))
@@ -156,6 +157,13 @@ def test_a_server_gets_bytes_only_with_the_fingerprint_that_openssl_prints(netwo
     assert b"abcdefgh" in received if fits else received == b""
 
 
+def test_the_page_of_a_relay_does_not_show_it(network):
+    upstream = ("--upstream", invite(network)[1])
+    relay = network.start("pool", *upstream, "--port", "0", "--dashboard", "0", "--json")
+    with urlopen(f"{relay.first('dashboard served')['url']}api/link", None, EVENT_SECONDS) as page:
+        assert "--upstream INVITATION " in json.load(page)["command"]
+
+
 def test_its_dashboard_submits_jobs(network):
     pool, _invitation = invite(network, "--dashboard", "0", "--control")
     url, token = pool.first("dashboard served")["url"], PoolCredentials(network.port).token()
@@ -168,9 +176,10 @@ def test_its_dashboard_submits_jobs(network):
 
 
 @pytest.mark.parametrize("name", ["token_file", "certificate"])
-def test_a_damaged_file_is_not_replaced_in_silence(network, name):
+@pytest.mark.parametrize("damage", [Path.unlink, lambda file: file.write_bytes(b"")])
+def test_a_damaged_file_is_not_replaced_in_silence(network, name, damage):
     with (own := PoolCredentials(network.port)).in_use(renew=False):
-        getattr(own, name).write_bytes(b"")
+        damage(getattr(own, name))
     pool = network.start("pool", "--invite", "--port", str(network.port))
     assert pool.wait() == 2
     assert re.search(f"{getattr(own, name).name}.*--new-invitation", pool.errors)

@@ -215,8 +215,10 @@ class Access(NamedTuple):
         pool, file = invitations.read_address(address)
         if file is not None:
             _warn_if_others_can_read(file)
+        elif address.endswith((".txt", ".invitation")):
+            _warn_once("nonsuch: to read the invitation from a file, write file: before its name")
         text, in_address = without_key(pool) if isinstance(pool, str) else (str(pool.address), "")
-        host_port = parse_address(text, what)
+        host_port = parse_address(text, what if pool == address else address)
         key = strip_token(key or in_address)
         options = (
             *(("--token-file", str(token_file)) if token_file is not None else ()),

@@ -15,7 +15,7 @@ import msgspec
 from nonsuch import registry
 from nonsuch.cli import options
 from nonsuch.cli.access import parse_address
-from nonsuch.cli.join_instructions import address_remarks, public_command
+from nonsuch.cli.join_instructions import OWN_LINES, address_remarks, public_command
 from nonsuch.cli.logs import add_nonce_text
 from nonsuch.cli.options import flag, option
 from nonsuch.cli.terminal import errors, output, print_json, printable
@@ -244,7 +244,7 @@ def _remote_open_flags(*, makes_token: bool) -> str:
     A node that lets others in without a token has a dashboard for its own machine.
     """
     context = running.get(None)
-    if makes_token:
+    if makes_token or (context is not None and OWN_LINES in context.meta):
         return "--host 0.0.0.0"
     if context is None or is_loopback(str(context.params.get("host", ""))):
         return "--host 0.0.0.0 --token-file FILE"

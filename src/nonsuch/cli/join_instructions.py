@@ -27,6 +27,7 @@ from nonsuch.protocols.tokens import key_of
 from nonsuch.system import quoting
 from nonsuch.text import program_name
 from nonsuch.text.addresses import ANY_ADDRESS, HostPort, is_loopback
+from nonsuch.text.invitations import shown_address
 from nonsuch.text.program_name import as_typed, option_of, program
 
 WITH_TOKEN = "--host 0.0.0.0 --token-file FILE lets"
@@ -279,11 +280,11 @@ def _retype_used_options(context: typer.Context) -> Iterator[str]:
         if name in REPLACED or not is_typed(context, name):
             continue
         value = context.params[name]
-        option = option_of(name)
+        option = option_of("invite" if name == "new_invitation" else name)  # It is new already.
         if isinstance(value, bool):
             yield option if value else f"--no-{option[2:]}"
         elif option in WITHOUT_VALUE and value == "":
             yield option
         else:
             for item in value if isinstance(value, list | tuple) else (value,):
-                yield from (option, str(item))
+                yield from (option, shown_address(str(item)))

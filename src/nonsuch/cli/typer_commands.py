@@ -26,6 +26,7 @@ from nonsuch import LocalError
 from nonsuch.cli import parameter_types, usage_hints
 from nonsuch.cli.inputs import check_threads
 from nonsuch.cli.options import Context, Declared, refuse_stray
+from nonsuch.text.invitations import has_invitation, read_address
 
 running: ContextVar[typer.Context] = ContextVar("running")
 """The command that runs, with its parameters."""
@@ -227,6 +228,9 @@ def _assign_extra_words(context: typer.Context, values: dict[str, object], names
 
 def _refuse_extra_words(context: typer.Context) -> None:
     if context.args and not context.ignore_unknown_options:
+        for word in context.params.values():
+            if isinstance(word, str) and has_invitation(word):
+                read_address(word)  # If a space has cut it, the extra word may be its key.
         advice = usage_hints.advice_on_words(context.args, context.params)
         advice = advice or f"see {context.command_path} --help"
         raise LocalError(f"extra argument {' '.join(context.args)[:80]!r}: {advice}")

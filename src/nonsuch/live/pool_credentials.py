@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import re
 import ssl
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -36,7 +37,7 @@ class PoolCredentials:
 
     @contextmanager
     def in_use(self, *, renew: bool) -> Iterator[None]:
-        """Hold the lock in this block. Missing files are made first, and with `renew` both."""
+        """Hold the lock in this block. It makes the files if both are missing, or to `renew`."""
         failure = f"cannot keep the invitation in {self.lock.parent} (see XDG_STATE_HOME)"
         with as_local_error(failure):
             ensure_private_folder(self.lock.parent)
@@ -47,10 +48,9 @@ class PoolCredentials:
             )
         try:
             with as_local_error(failure):
-                pem = _new_certificate() if renew or not self.certificate.exists() else b""
-                if renew or not self.token_file.exists():
+                if renew or not (self.certificate.exists() or self.token_file.exists()):
+                    pem = _new_certificate()
                     write_private(self.token_file, f"{random_token()}\n".encode())
-                if pem:
                     write_private(self.certificate, pem)
             yield
         finally:
@@ -80,8 +80,8 @@ def _new_certificate() -> bytes:
         from cryptography.hazmat.primitives.asymmetric import ec
     except ImportError:
         raise LocalError(
-            "an invitation needs the package cryptography on the pool's machine: install it with"
-            " `pip install cryptography`, or use --token-file and --tls-cert"
+            "an invitation needs the package cryptography on the pool's machine: install it into"
+            f" {sys.prefix}, or use --token-file and --tls-cert"
         ) from None
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name.from_rfc4514_string("CN=Nonsuch pool")

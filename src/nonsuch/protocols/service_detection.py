@@ -112,8 +112,8 @@ def detect_service(beginning: bytes) -> Service | None:
 def wrong_service(address: str, found: Service, wanted: Service) -> str:
     """The message for a person if another service than the expected one answers at `address`."""
     if found is TLS and wanted.has_tls:
-        more = " (a relay: --upstream-tls), or with its invitation" if wanted is POOL else ""
-        return f"{address} speaks TLS: connect with --tls or --tls-ca{more}"
+        more = " (a relay: --upstream-tls); a pool with --invite needs its invitation instead"
+        return f"{address} speaks TLS: connect with --tls or --tls-ca{more * (wanted is POOL)}"
     usual = f"; {wanted.name} listens on {wanted.port}" if wanted.port else ""
     return f"{address} is {found.name}{usual or f', not {wanted.name}'}"
 

@@ -17,13 +17,18 @@ from nonsuch.errors import LocalError
 from nonsuch.text.addresses import HostPort, parse_host_port
 from nonsuch.text.encodings import read_text
 
+POOL_VARIABLE = "NONSUCH_POOL"
+"""It may also have a plain address. Another variable may have a token, which errors would show."""
+
 FILE_BYTES_MAX = 2**16
 """Enough for a letter with an invitation in it."""
+
+_SAVE = "put the line of `pool --invite` into it"
 
 # The patterns stay texts until they are needed: each start would compile them all.
 _WHOLE = r"(?ai)nonsuch://\[?([\w.:-]+)\]?:([0-9]{1,5})/([0-9a-f]{64})/key-([a-z2-7]{8})(?!\w)"
 _PART = r"(?i)nonsuch:/|[0-9a-f]/key-[a-z2-7]{8}\b"
-_KEY = r"(?i)(?<=[0-9a-f][/\\]key-)[a-z0-9]+"
+_KEY = r"(?i)(?<=[/\\]key-)[a-z2-7]{8}"
 _SOURCE = r"(?s)(env|file):(?![0-9]*(?:\Z|\?))(.+)"  # But file:7270 is a host and its port.
 
 
@@ -46,12 +51,12 @@ def has_invitation(text: str) -> bool:
     return bool(re.search(_PART, text))
 
 
-def refuse_invitation(token: str, what: str) -> None:
-    """Raise `LocalError` for an invitation in a token's place: it would be sent without TLS."""
-    if has_invitation(token):
+def refuse_invitation(text: str, what: str) -> None:
+    """Raise `LocalError` for one in a token, an id or a message: another pool might get it."""
+    if has_invitation(text):
         raise LocalError(
-            f"{what} has an invitation, not a token: give it as the pool's address, which may also"
-            " be file:PATH or env:NAME"
+            f"{what} has an invitation: give that as the pool's address, in one word, or as"
+            " file:PATH or env:NAME"
         )
 
 
@@ -78,13 +83,13 @@ def read_address(typed: str) -> tuple[PoolInvitation | str, Path | None]:
     text, origin = typed, ""
     if isinstance(name := source_of(typed), str):
         text, origin = os.environ.get(name, "").strip(), f" in {name}"
-        if not text:
-            raise LocalError(f"the variable {hide_keys(name)} is empty: set it to the invitation")
+        if not (has_invitation(text) or (text and name == POOL_VARIABLE)):
+            raise LocalError(f"the variable {hide_keys(name)} has no invitation: {_SAVE}")
     if not has_invitation(text) and isinstance(file := source_of(text), Path):
         # An invitation is ASCII, so the code page of the text around it does not matter.
         content = read_text(file, FILE_BYTES_MAX, lambda data: data.decode("latin-1"))
         if not has_invitation(content):
-            raise LocalError(f"{file} has no invitation: save the line of `pool --invite` in it")
+            raise LocalError(f"{file} has no invitation: {_SAVE}")
         return _parse_invitation(content, f" in {file}"), file
     return _parse_invitation(text, origin) if has_invitation(text) else text, None
 

@@ -24,7 +24,7 @@ from nonsuch.networks.pool.client import SHORT_JOB_BYTES
 from nonsuch.networks.pool.messages import JobId
 from nonsuch.networks.pool.submitting.requests import JOB_BYTES
 from nonsuch.system import quoting
-from nonsuch.text.invitations import has_invitation, source_of
+from nonsuch.text.invitations import has_invitation, refuse_invitation, source_of
 from nonsuch.text.program_name import program
 from nonsuch.work.questions import Subject
 
@@ -104,6 +104,7 @@ def _is_generated_job_id(job: str) -> bool:
 def _validate_job_id(job: str) -> None:
     """The pool would close the connection after an invalid id."""
     check_text(job, "JOB")
+    refuse_invitation(job, "JOB")
     try:
         msgspec.convert(job, JobId)
     except msgspec.ValidationError:
@@ -138,6 +139,7 @@ def split_submit(
     if first is None:
         return default_pool(), read(None)
     if second is not None or has_source:
+        refuse_invitation(second or "", "MESSAGE")
         return first, read(second)
     return _split_single_argument(first, read)
 

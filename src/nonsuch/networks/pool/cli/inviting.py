@@ -39,6 +39,8 @@ def prepare_invitation(host: str, port: int, *, renew: bool) -> tuple[list[str],
     ips = ips or [OwnIp(THIS_MACHINE)]
     own = PoolCredentials(port)
     context.with_resource(own.in_use(renew=renew))
+    if renew:  # Now, because the pool may still fail to start.
+        note("the earlier invitation is now invalid; --invite keeps the new one")
     invitation = _saved_invitation(own, HostPort(ips[0].address, port))
     context.meta[OWN_LINES] = _lines(invitation, own, ips)
     return hosts, own

@@ -6,9 +6,9 @@ from typing import Annotated
 from nonsuch.cli.access import POOL_PORT
 from nonsuch.cli.options import argument, flag, option, verbose
 from nonsuch.networks.pool.messages import PRIORITY_MAX
+from nonsuch.text.invitations import POOL_VARIABLE
 
 LOCAL_POOL = f"127.0.0.1:{POOL_PORT}"
-POOL_VARIABLE = "NONSUCH_POOL"
 
 _POOL_HELP = "Pool's address (HOST:PORT, HOST, PORT) or invitation (also file:PATH, env:NAME)"
 _USUAL_POOL = f"the variable {POOL_VARIABLE}, or {LOCAL_POOL}"
