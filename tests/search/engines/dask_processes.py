@@ -171,11 +171,11 @@ class DaskProcesses:
             variables,
         )
 
-    def worker(self, **variables: str) -> Daemon:
+    def worker(self, *more: str, **variables: str) -> Daemon:
         """A worker of one thread, once the scheduler knows it. Nobody starts it again."""
         where = f"{self.scheme}://{HOST}:{self.port}"
         options = ["--nthreads", "1", "--no-nanny", "--memory-limit", "0"]
-        options += ["--local-directory", str(self.folder)]
+        options += ["--local-directory", str(self.folder), *more]
         return self._start("Registered to:", ["worker", where, *options], variables)
 
     def _start(self, ready: str, command: list[str], variables: dict[str, str]) -> Daemon:

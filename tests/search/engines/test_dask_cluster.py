@@ -2,12 +2,24 @@
 
 from __future__ import annotations
 
+import asyncio
+import hashlib
 import logging
+import time
+from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
 import pytest
 
-from nonsuch import LocalError, Lowest, Puzzle, presets, solve
+from nonsuch import (
+    LocalError,
+    Lowest,
+    Mask,
+    Puzzle,
+    presets,
+    solve,
+    solve_async,
+)
 from nonsuch.search.engines.engine import Piece, perform
 
 if TYPE_CHECKING:
@@ -22,6 +34,9 @@ from distributed import Client, Security
 from nonsuch.search.engines import dask_clusters
 from nonsuch.search.engines.dask import DaskEngine, open_dask
 from nonsuch.search.engines.dask_clusters import connector_for
+from nonsuch.search.engines.distributed_search import search_on
+from nonsuch.search.engines.factory import open_piece_engine
+from tests.ports import free_port
 from tests.search.engines.dask_processes import (
     PATIENCE_SECONDS,
     DaskProcesses,
@@ -196,9 +211,8 @@ def test_a_scheduler_needs_no_nonsuch(
     assert future.result(PATIENCE_SECONDS).best == solve("stock", 1000).nonce
 
 
-def test_a_worker_without_nonsuch_is_said_so(
-    cluster: DaskProcesses, engines: list[DaskEngine], without_nonsuch: dict[str, str]
-) -> None:
+def test_a_worker_without_nonsuch_is_said_so(cluster, engines, without_nonsuch, monkeypatch):
+    monkeypatch.setattr(dask_clusters, "UNUSABLE_POLLS_MAX", 2)
     cluster.scheduler()
     engine = opened(engines, cluster.address)
     cluster.worker(**without_nonsuch)
@@ -207,8 +221,130 @@ def test_a_worker_without_nonsuch_is_said_so(
         open_dask(cluster.address, workers=None, insecure=False)
     # … and to who was there before it.
     future = engine.executor.submit(perform, piece("unfit", presets.plain(b""), 10))
-    with pytest.raises(LocalError, match=r"a worker of the cluster cannot search.*Install"):
+    refusal = r"no usable worker.*tcp://.* cannot search.*nonsuch.*Install"
+    with pytest.raises(LocalError, match=refusal):
         future.result(PATIENCE_SECONDS)
+    with pytest.raises(LocalError, match=refusal):
+        solve("later", 10, engine=engine, timeout=PATIENCE_SECONDS)
+
+
+MASKED = Puzzle(b"masked", Mask(["abcdefghij"] * 7))
+
+DAMAGES = {
+    "Mask": "import nonsuch.work.nonce as module; del module.Mask",
+    "another version": "import nonsuch; nonsuch.Puzzle.rank = lambda *_: 2**255",
+}
+"""What makes a worker like one of an earlier release, by a word of the reason for its refusal."""
+
+
+def client_of(cluster: DaskProcesses) -> Client:
+    return Client(f"{cluster.scheme}://127.0.0.1:{cluster.port}", set_as_default=False)
+
+
+def refusals(caplog: pytest.LogCaptureFixture) -> list[str]:
+    return [message for message in caplog.messages if "cannot search" in message]
+
+
+@pytest.mark.parametrize("reason", DAMAGES)
+def test_a_bad_worker_is_named_once_and_left_out_until_it_restarts(
+    cluster, engines, caplog, reason
+):
+    cluster.scheduler()
+    engine, port = opened(engines, cluster.address), str(free_port())
+    bad, address = cluster.worker("--worker-port", port), f"tcp://127.0.0.1:{port}"
+    with client_of(cluster) as client:
+
+        def tasks_of_bad() -> int:
+            return client.run(lambda dask_worker: dask_worker.state.executed_count)[address]
+
+        client.run(exec, DAMAGES[reason], {})
+        first = engine.executor.submit(perform, piece("first", MASKED, 1000))
+        wait_until(lambda: refusals(caplog), "the refusal")
+        cluster.worker()
+        assert first.result(PATIENCE_SECONDS).best == solve(MASKED, 1000).nonce
+        # The bad worker is idle beside a queue, so Dask would let it steal.
+        queue = [engine.executor.submit(time.sleep, 0.2) for _ in range(8)]
+        outcome = search_on(engine, MASKED, range(10**6), Lowest())
+        assert (outcome.proof, outcome.hashes) == (solve(MASKED, 10**6 - 1), 10**6)
+        assert all(future.result(PATIENCE_SECONDS) is None for future in queue)
+        assert (engine.slots(), tasks_of_bad()) == (1, 1)
+    bad.kill()
+    wait_until(lambda: not engine._current_session().roster.refused, "it has left")
+    cluster.worker("--worker-port", port)
+    wait_until(lambda: engine.slots() == 2, "it is counted again")
+    (line,) = refusals(caplog)
+    assert address in line
+    assert reason in line
+
+
+def test_a_piece_outlives_all_workers_that_it_was_meant_for(
+    cluster, engines, without_nonsuch, tmp_path
+):
+    cluster.scheduler()
+    cluster.worker(**without_nonsuch)
+    good = cluster.worker()
+    engine = opened(engines, cluster.address)
+    assert engine.slots() == 1
+    gate = Gate(tmp_path, engine)
+    gate.runs()
+    good.kill()
+    cluster.worker()
+    assert gate.open() == 0
+
+
+def test_a_worker_with_another_python_is_refused(cluster, engines):
+    cluster.scheduler()
+    cluster.worker()
+    with client_of(cluster) as client:
+        client.run(exec, "import sysconfig; sysconfig.get_python_version = lambda: '3.99'", {})
+    with pytest.raises(LocalError, match=r"it has Python 3\.99"):
+        opened(engines, cluster.address)
+
+
+def faulty_hash(message: bytes) -> bytes:
+    if message == b"own 77":
+        raise ImportError("a mistake of the puzzle")
+    return hashlib.sha256(message).digest()
+
+
+def test_an_error_of_the_puzzle_is_not_blamed_on_a_worker(cluster, engines, caplog):
+    cluster.scheduler()
+    cluster.worker()
+    engine = opened(engines, cluster.address)
+    with pytest.raises(LocalError, match="a mistake of the puzzle") as raised:
+        solve(Puzzle("own ", hash=faulty_hash), 100, engine=engine)
+    assert "worker" not in str(raised.value)
+    assert not refusals(caplog)
+
+
+# The program's own client.
+
+
+def test_a_search_on_a_client_says_that_it_waits_and_uses_a_worker_that_joins(cluster, caplog):
+    cluster.scheduler()
+    with client_of(cluster) as client, ThreadPoolExecutor() as beside:
+        search = beside.submit(solve, "join", 1000, engine=client, timeout=PATIENCE_SECONDS)
+        wait_until(lambda: caplog.messages or search.done(), "the reason")
+        cluster.worker()
+        assert search.result() == solve("join", 1000)
+    assert caplog.messages == ["the cluster has no usable worker; waiting for one to join"]
+    with pytest.raises(LocalError, match="not connected"):
+        solve("closed", 1000, engine=client)
+
+
+def test_a_client_with_certificates_gets_its_worker_back(tmp_path, certificates):
+    with dask_processes(tmp_path, *certificates.options, scheme="tls") as cluster:
+        cluster.scheduler()
+        cluster.worker()
+        with dask.config.set(certificates.settings):  # Later, only the client knows them.
+            client = client_of(cluster)
+        with client:
+            assert asyncio.run(solve_async("tls", 1000, engine=client)) == solve("tls", 1000)
+            with open_piece_engine(client, None, None, insecure=False) as engine:
+                assert isinstance(engine, DaskEngine)
+                engine.executor.submit(perform, piece("endless", Puzzle()))
+                wait_until(lambda: any(client.call_stack().values()), "the piece runs")
+            assert client.submit(abs, -1).result(PATIENCE_SECONDS) == 1
 
 
 # Who is trusted.

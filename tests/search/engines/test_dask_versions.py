@@ -55,8 +55,13 @@ def test_a_dask_without_a_parameter_is_named(address, monkeypatch):
 
 
 def test_a_dask_with_other_fields_is_not_taken_for_an_empty_cluster(address, monkeypatch):
-    monkeypatch.setattr(distributed.Client, "scheduler_info", lambda _client: {"threads": 1})
-    with pytest.raises(LocalError, match=REFUSAL + "total_threads"):
+    nthreads = distributed.Client.nthreads
+
+    async def with_fields(client):
+        return {worker: {"threads": 1} for worker in await nthreads(client)}
+
+    monkeypatch.setattr(distributed.Client, "nthreads", with_fields)
+    with pytest.raises(LocalError, match=REFUSAL + "dict"):
         open_engine(address).close()
 
 

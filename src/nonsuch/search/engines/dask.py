@@ -7,6 +7,9 @@ of the scheduler, used as a standard executor. A session ends when its scheduler
 `ResilientExecutor` makes the next one. If a worker is lost, Dask gives its pieces to another worker
 at once.
 
+A worker that cannot read its piece is *refused*. While the cluster has one, each piece names the
+workers that may take it. Otherwise it names none, because Dask queues only such pieces.
+
 To halt a job, the engine sends each worker a call for its event loop, which is idle while the
 worker's threads search. Pieces that have not begun then end at once. Pieces that are still out a
 second later, because their worker is frozen or got them after the call, are withdrawn from the
@@ -18,24 +21,25 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import hashlib
 import itertools
 import logging
 import pickle
 import threading
 import uuid
 from collections.abc import Callable, Container, Iterator
-from concurrent.futures import Executor, Future, InvalidStateError
-from typing import ParamSpec, TypeVar
+from concurrent.futures import Executor, Future
+from typing import ParamSpec, TypeVar, cast
 
-from distributed import CancelledError, KilledWorker
+from distributed import CancelledError, Client, KilledWorker, get_worker
 from distributed import Future as DaskFuture
 
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import LocalError
 from nonsuch.search.engines import dask_clusters
 from nonsuch.search.engines.background_loop import BackgroundLoop
-from nonsuch.search.engines.dask_clusters import CLOSE_SECONDS, INSTALL, Connect, Size
-from nonsuch.search.engines.engine import HALTED_MAX, SLOTS_MAX, halt_here, job_of
+from nonsuch.search.engines.dask_clusters import CLOSE_SECONDS, OTHER_VERSION, Connect, Size
+from nonsuch.search.engines.engine import HALTED_MAX, SLOTS_MAX, Piece, halt_here, job_of
 from nonsuch.search.engines.resilient_executor import ResilientExecutor
 
 WITHDRAW_SECONDS = 1.0
@@ -56,6 +60,9 @@ QUIET = ("distributed", "distributed.client", "tornado", "tornado.application")
 P = ParamSpec("P")
 T = TypeVar("T")
 
+_Reply = tuple[T] | tuple[str, str]
+"""The result of a call, or the address of a worker and why it cannot read the call."""
+
 _log = logging.getLogger(__name__)
 
 
@@ -70,8 +77,8 @@ class WorkersKilled(LocalError):
 class DaskEngine:
     """A cluster as an engine. `connect` makes clients in `loop`; `where` names it in the log.
 
-    Raises `OSError` if there is no scheduler, and `LocalError` if the scheduler or a worker cannot
-    search. `resources` are closed last.
+    Raises `OSError` if there is no scheduler, and `LocalError` if it has other versions or only
+    refused workers. `resources` are closed last.
     """
 
     name = "dask"
@@ -86,9 +93,14 @@ class DaskEngine:
         make = functools.partial(_DaskSession, loop, connect, self._halted)
         self._resilient = ResilientExecutor(make, (SchedulerLost,), where, (WorkersKilled,))
         self.executor: Executor = self._resilient
+        try:  # Not in later sessions: after a restart of the scheduler, workers join one by one.
+            cast(_DaskSession, self._resilient.executor).roster.check_usable()
+        except LocalError:
+            self.close()
+            raise
 
     def slots(self) -> int:
-        """The threads of all workers, at most `SLOTS_MAX`; the rest stay idle."""
+        """The threads of the usable workers, at most `SLOTS_MAX`; the rest stay idle."""
         return min(self._cluster_size().threads, SLOTS_MAX)
 
     def workers(self) -> int:
@@ -98,7 +110,7 @@ class DaskEngine:
     def _cluster_size(self) -> Size:
         session = self._current_session()
         if session is not None and session.is_connected:
-            return dask_clusters.size_of(session.client)
+            return session.roster.size
         if session is not None:  # Notice the loss even if no piece is in flight.
             self._resilient.report_loss(session, SchedulerLost("its scheduler is gone"))
         return Size(0, 0)
@@ -126,12 +138,15 @@ class _DaskSession(Executor):
 
     def __init__(self, loop: BackgroundLoop, connect: Connect, halted: Container[str]) -> None:
         self._loop = loop
-        self.client = loop.run(connect(), dask_clusters.OPEN_SECONDS)
+        self.roster = loop.run(connect(), dask_clusters.OPEN_SECONDS)
+        self.client = self.roster.client
+        self._following = loop.start(self.roster.follow())
         self._halted = halted
         self._name = uuid.uuid4().hex
         self._numbers = itertools.count()
         self._lock = threading.Lock()
         self._in_flight: dict[Future[object], str] = {}
+        self._fetching: set[asyncio.Task[object]] = set()
         self._halting = 0
         self._to_halt: set[str] = set()
 
@@ -149,53 +164,70 @@ class _DaskSession(Executor):
         if job in self._halted:
             future.cancel()
             return future
-        theirs = self._submit_to_dask(functools.partial(fn, *args, **kwargs))
+        future = self._loop.start(self._call(_pickled_call(functools.partial(fn, *args, **kwargs))))
         with self._lock:
             self._in_flight[future] = job  # type: ignore[index]  # a dict has one T for all
-        future.add_done_callback(functools.partial(self._on_future_done, theirs))
-        self._loop.start(self._forward_result(theirs, future))
+        future.add_done_callback(self._on_future_done)
         return future
 
-    def _submit_to_dask(self, call: Callable[[], T]) -> DaskFuture[T]:
-        if not self.is_connected:
-            raise SchedulerLost("its scheduler is gone")
+    async def _call(self, call: Callable[[], _Reply[T]]) -> T:
+        """The result of the first worker that can read the call."""
+        while self.is_connected:
+            workers = self.roster.usable() if self.roster.refused else None
+            if workers == []:
+                if self.roster.unusable_polls > dask_clusters.UNUSABLE_POLLS_MAX:
+                    self.roster.check_usable()
+                await asyncio.sleep(dask_clusters.POLL_SECONDS)
+            elif reply := await self._call_on(workers, call):
+                if len(reply) == 1:
+                    return reply[0]
+                self.roster.refuse(*reply)
+        raise SchedulerLost("its scheduler is gone")
+
+    async def _call_on(self, workers: list[str] | None, call: Callable[[], T]) -> T | None:
+        """None if all of these workers have left: Dask would wait for them for ever."""
         # One name for the whole package, so that the scheduler learns how long a piece takes. The
         # session's name is in the key too, because an old session may still have pieces there.
         key = ("nonsuch", self._name, next(self._numbers))
+        # With a timeout of 0, pieces keep their order even if their worker is lost.
+        theirs: DaskFuture[T] = self.client.submit(
+            call, key=key, workers=workers, pure=False, retries=RETRIES, fifo_timeout="0 ms"
+        )
+        # This task is never cancelled, because Dask fetches several results in one request.
+        fetching = asyncio.create_task(self._fetch(theirs))
+        self._fetching.add(fetching)
+        fetching.add_done_callback(self._fetching.discard)
+        fetching.add_done_callback(lambda task: task.cancelled() or task.exception())  # Not logged.
         try:
-            # With a timeout of 0, pieces keep their order even if their worker is lost.
-            return self.client.submit(
-                *_pickled_call(call), key=key, pure=False, retries=RETRIES, fifo_timeout="0 ms"
-            )
-        except Exception as error:  # The error of a closed client has no public name.
-            if self.is_connected:
+            while workers is None or any(worker in self.roster.threads for worker in workers):
+                await asyncio.wait([fetching], timeout=dask_clusters.POLL_SECONDS)
+                if fetching.done():
+                    return fetching.result()
+            return None
+        finally:
+            if not theirs.done():
+                theirs.release()
+
+    async def _fetch(self, theirs: DaskFuture[T]) -> T:
+        try:
+            return cast(T, await self.client.gather(theirs))
+        except CancelledError as error:
+            raise SchedulerLost(getattr(error, "reason", None) or "its scheduler is gone") from None
+        except KilledWorker:
+            raise WorkersKilled(
+                "several workers in a row were killed while they searched the same piece; often a"
+                " limit on memory is the reason: see their logs"
+            ) from None
+        except Exception as error:
+            if theirs.status == "error":
                 raise
-            raise SchedulerLost(str(error)) from None
+            raise SchedulerLost(str(error) or type(error).__name__) from None
+        finally:  # Or the scheduler would keep the result, and repeat the search if it lost it.
+            theirs.release()
 
-    async def _forward_result(self, theirs: DaskFuture[T], future: Future[T]) -> None:
-        with contextlib.suppress(InvalidStateError):  # It was cancelled meanwhile.
-            try:
-                result = await self.client.gather(theirs)
-            except CancelledError as error:
-                reason = getattr(error, "reason", None) or "its scheduler is gone"
-                future.set_exception(SchedulerLost(reason))
-            except Exception as error:  # noqa: BLE001  # raised where the future is waited for
-                lost = SchedulerLost(str(error) or type(error).__name__)
-                future.set_exception(_explain_error(error) if theirs.status == "error" else lost)
-            else:
-                future.set_result(result)
-        # Otherwise the scheduler would keep the result, and repeat the search if it lost it.
-        theirs.release()
-
-    def _on_future_done(self, theirs: DaskFuture[T], future: Future[T]) -> None:
+    def _on_future_done(self, future: Future[T]) -> None:
         with self._lock:
             self._in_flight.pop(future, None)  # type: ignore[arg-type]
-        if future.cancelled() and self.is_connected:
-            self._loop.start(self._cancel_at_scheduler(theirs))
-
-    async def _cancel_at_scheduler(self, theirs: DaskFuture[T]) -> None:
-        if self.is_connected:
-            await self.client.cancel([theirs])
 
     # Halting.
 
@@ -233,7 +265,13 @@ class _DaskSession(Executor):
         jobs = tuple(sorted(set(flying.values())))
         self._loop.attempt(self._halt_jobs(jobs, list(flying)), WITHDRAW_SECONDS)
         _cancel_all(list(flying))
-        self._loop.attempt(dask_clusters.close_client(self.client), CLOSE_SECONDS)
+        self._following.cancel()
+        self._loop.attempt(self._disconnect(), CLOSE_SECONDS)
+
+    async def _disconnect(self) -> None:
+        if self._fetching:  # A scheduler logs an error if a client leaves while it fetches.
+            await asyncio.wait(self._fetching, timeout=WITHDRAW_SECONDS)
+        await dask_clusters.close_client(self.client)
 
 
 def _cancel_all(futures: list[Future[object]]) -> None:
@@ -241,50 +279,54 @@ def _cancel_all(futures: list[Future[object]]) -> None:
         future.cancel()
 
 
-def _explain_error(error: Exception) -> Exception:
-    """An error of Dask or a worker, with what to do about it."""
-    if isinstance(error, KilledWorker):
-        return WorkersKilled(
-            "several workers in a row were killed while they searched the same piece; often a limit"
-            " on memory is the reason: see their logs"
-        )
-    if isinstance(error, ImportError):
-        return LocalError(f"a worker of the cluster cannot search: {error}. {INSTALL}")
-    return error
-
-
-def _pickled_call(call: Callable[[], T]) -> tuple[Callable[[bytes], T], bytes]:
-    """A call as a function and its argument, which import nothing before the call.
+def _pickled_call(call: functools.partial[T]) -> Callable[[], _Reply[T]]:
+    """A call as a function that imports nothing before it runs, and checks its worker first.
 
     Python sends a function without a global name as code. So a scheduler can pass it on without
     having this package, and a worker that lacks the package reports that instead of dropping its
     connection. If a later Dask does not know an option of `submit`, it passes it to the function.
     """
 
-    def carried(work: bytes, **_options: object) -> T:
-        result: T = pickle.loads(work)()
-        return result
+    def reading_of(piece: Piece) -> object:
+        """Another release may take it for another puzzle, and would silently miss proofs."""
+        digest = hashlib.shake_128().digest(piece.puzzle.function.size)  # A real one may be slow.
+        return digest, piece.puzzle.rank(digest), piece.puzzle.nonce.encode(piece.start)
 
-    return carried, pickle.dumps(call)
+    work, expected = pickle.dumps(call), reading_of(call.args[0]) if job_of(call.args) else None
+
+    def carried(**_options: object) -> _Reply[T]:
+        try:
+            loaded = pickle.loads(work)
+            if expected is not None and reading_of(loaded.args[0]) != expected:
+                return get_worker().address, OTHER_VERSION
+        except Exception as error:  # noqa: BLE001  # The same steps have worked in the client.
+            return get_worker().address, f"{type(error).__name__}: {error}"
+        return (loaded(),)
+
+    return carried
 
 
-def open_dask(address: str | None, *, workers: int | None, insecure: bool) -> DaskEngine:
-    """Open the engine at `dask://HOST:PORT` or `tls://HOST:PORT`; with None, one on this machine.
+def open_dask(address: object, *, workers: int | None, insecure: bool) -> DaskEngine:
+    """Open the engine of an address or of the program's client; with None, one on this machine.
 
     `workers` is the number of processes on this machine; None for one per processor. With
     `insecure`, other machines may be reached without encryption. Raises `LocalError` if the cluster
     cannot be reached or used.
     """
     with contextlib.ExitStack() as resources:
-        resources.enter_context(_silence_dask_logs())
+        if not isinstance(address, Client):  # A program that uses Dask needs its logs.
+            resources.enter_context(_silence_dask_logs())
         loop = BackgroundLoop("nonsuch-dask")
         resources.callback(loop.close)
         if address is None:
             where = "the cluster of this machine"
             connect = dask_clusters.start_cluster(loop, workers, resources)
-        else:
+        elif isinstance(address, str):
             where = f"the cluster at {address}"
             connect = dask_clusters.connector_for(address, insecure=insecure)
+        else:
+            where = "the cluster of the Dask client"
+            connect = functools.partial(dask_clusters.connect_beside, cast(Client, address))
         owned = contextlib.ExitStack()
         try:
             engine = DaskEngine(loop, connect, where, owned)

@@ -12,6 +12,7 @@ Dask's public names. Each connection tries what a search will read later; if tha
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import functools
 import logging
@@ -22,15 +23,17 @@ import warnings
 from collections.abc import Callable, Coroutine
 from importlib.metadata import version
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from sysconfig import get_python_version
+from typing import NamedTuple
 
 import dask
 from distributed import Client, LocalCluster, Security
 from tornado.iostream import SSLIOStream
 
+from nonsuch.basics.once_log import log_once
 from nonsuch.errors import LocalError, install_advice
 from nonsuch.search.engines.background_loop import BackgroundLoop
-from nonsuch.search.engines.engine import Piece, perform, prepare_spawning, spawning
+from nonsuch.search.engines.engine import Piece, perform, prepare_spawning, reason_of, spawning
 from nonsuch.search.machine import default_threads
 from nonsuch.subprocesses.refused_threads import workers_possible
 from nonsuch.system.timers import timeout
@@ -54,8 +57,11 @@ WORKER_FILES = 24
 CONNECT_SECONDS = 5.0
 """How long a scheduler may take to answer. Dask's own limit of 30 s is long for a wrong address."""
 
-POLL_INTERVAL = "500 ms"
-"""How often the number of workers is updated."""
+POLL_SECONDS = 0.5
+"""How often the list of workers is updated. A worker takes longer to restart."""
+
+UNUSABLE_POLLS_MAX = 60
+"""How long a cluster may have only refused workers (30 s): a good one may be starting too."""
 
 CHECK_SECONDS = 10.0
 """How long all workers together may take to show that they can search. One may be frozen."""
@@ -67,7 +73,7 @@ START_SECONDS = 120.0
 """How long a cluster on this machine may take to start. It takes 1.5 s if the machine is idle."""
 
 CHECKED_MAX = 64
-"""How many workers are checked; the workers of a cluster are usually all the same."""
+"""How many workers are checked at the start. Later, each piece checks its worker."""
 
 CLOSE_SECONDS = 5.0
 """How long a scheduler may take to confirm that a client leaves."""
@@ -91,12 +97,13 @@ IMPORTED = ["distributed", __name__, "llvmlite.binding"]
 imported these modules. So they start ten times faster than a new interpreter, which
 is what Windows starts."""
 
+OTHER_VERSION = "it has another version of nonsuch"
 INSTALL = "Install the same versions of nonsuch and Python there as here"
 
 PROBE = Piece("probe", Puzzle(b"fit to search", hash="sha512"), 0, 10, Lowest())
 """Not SHA-256: a worker of a version that knows no other function would use that for all."""
 
-T = TypeVar("T")
+_log = logging.getLogger(__name__)
 
 
 class Size(NamedTuple):
@@ -104,9 +111,6 @@ class Size(NamedTuple):
 
     threads: int
     workers: int
-
-
-Connect = Callable[[], Coroutine[object, object, Client]]
 
 
 def _close_tls_stream(stream: SSLIOStream) -> None:
@@ -129,30 +133,75 @@ if hasattr(SSLIOStream, "close_fd"):
 # A client.
 
 
-async def _connect_client(address: str | LocalCluster, security: Security) -> Client:
-    """A client whose workers can search.
+class Roster:
+    """A client, and the workers of its cluster by address. Only its event loop changes them."""
 
-    Raises `OSError` if no scheduler answers, and `LocalError` if the scheduler or a worker has
-    other versions.
-    """
-    with dask.config.set({"distributed.client.scheduler-info-interval": POLL_INTERVAL}):
-        client = Client(
-            address,
-            name="nonsuch",
-            security=security,
-            timeout=CONNECT_SECONDS,
-            set_as_default=False,
-            direct_to_workers=False,
-            asynchronous=True,
-        )
+    def __init__(self, client: Client) -> None:
+        self.client = client
+        self.threads: dict[str, int] = {}
+        self.refused: dict[str, str] = {}
+        self.size = Size(0, 0)
+        self.unusable_polls = 0
+
+    def usable(self) -> list[str]:
+        """The workers that are not refused."""
+        return [worker for worker in self.threads if worker not in self.refused]
+
+    def refuse(self, worker: str, reason: str) -> None:
+        """Leave a worker out until it leaves the cluster."""
+        text = f"the worker {worker} cannot search: {reason:.300}. {INSTALL}"
+        log_once(_log.warning, self.refused.setdefault(worker, text))
+
+    def check_usable(self) -> None:
+        """Raise `LocalError` if there are workers, and all are refused."""
+        if (reasons := [*self.refused.values()]) and not self.usable():
+            raise LocalError(f"the cluster has no usable worker; {reasons[0]}")
+
+    async def update(self) -> None:
+        """Ask the scheduler for its workers."""
+        self.threads = threads = await self.client.nthreads()
+        self.refused = {worker: why for worker, why in self.refused.items() if worker in threads}
+        usable = self.usable()
+        self.unusable_polls = self.unusable_polls + 1 if threads and not usable else 0
+        # Without a slot no piece would be sent, and so no search would get the error.
+        counted = threads if self.unusable_polls > UNUSABLE_POLLS_MAX else usable
+        self.size = Size(sum(threads[worker] for worker in counted), len(counted))
+
+    async def follow(self) -> None:
+        """Update the workers until this is cancelled."""
+        while True:
+            await asyncio.sleep(POLL_SECONDS)
+            with contextlib.suppress(OSError):  # The client notices if its scheduler is lost.
+                await self.update()
+
+
+Connect = Callable[[], Coroutine[object, object, Roster]]
+
+
+async def _connect_client(address: str | LocalCluster, security: Security) -> Roster:
+    """Raises `OSError` if no scheduler answers, and `LocalError` if it has other versions."""
+    client = Client(
+        address,
+        name="nonsuch",
+        security=security,
+        timeout=CONNECT_SECONDS,
+        set_as_default=False,
+        direct_to_workers=False,
+        asynchronous=True,
+    )
     try:
         await _wait_for_scheduler(client)
-        size_of(client)  # If Dask has renamed these numbers, fail now and not during a search.
-        await _check_workers(client)
-        return client
+        return await _check_workers(client)
     except BaseException:
         await close_client(client)
         raise
+
+
+async def connect_beside(client: Client) -> Roster:
+    """Connect to the scheduler of the program's own client, with its certificates."""
+    if client.status != "running" or client.scheduler is None:
+        raise LocalError("the Dask client is not connected: pass one that is open")
+    return await _connect_client(str(client.scheduler.address), client.security)
 
 
 async def _wait_for_scheduler(client: Client) -> None:
@@ -166,12 +215,6 @@ async def _wait_for_scheduler(client: Client) -> None:
             raise LocalError(f"the scheduler has other versions: {error}. {INSTALL}") from None
 
 
-def size_of(client: Client) -> Size:
-    """The size of the cluster, for which the client asks its scheduler every `POLL_INTERVAL`."""
-    identity = client.scheduler_info()
-    return Size(identity["total_threads"], identity["n_workers"]) if identity else Size(0, 0)
-
-
 async def close_client(client: Client) -> None:
     """Disconnect from the scheduler, if it is still there."""
     with contextlib.suppress(OSError):
@@ -179,35 +222,27 @@ async def close_client(client: Client) -> None:
             await client.close()
 
 
-async def _check_workers(client: Client) -> None:
-    """Raise `LocalError` if a worker cannot search a piece and find the right nonce.
-
-    Workers that do not answer in time are accepted; they may fail later.
-    """
-    expected = perform(PROBE).best
-    for worker, answer in (await _probe_workers(client)).items():
-        if isinstance(answer, OSError):
-            continue  # The worker is gone, which Dask will notice.
-        if isinstance(answer, Exception):
-            raise _bad_worker_error(worker, answer)
-        if getattr(answer, "best", None) != expected:
-            raise _bad_worker_error(worker, "it has another version of nonsuch")
-
-
-async def _probe_workers(client: Client) -> dict[str, object]:
-    """The answers of up to `CHECKED_MAX` workers to a small piece, by address."""
-    assert client.scheduler is not None  # Until it is closed.
-    identity = await client.scheduler.identity(n_workers=CHECKED_MAX)
-    workers = list(identity["workers"])
+async def _check_workers(client: Client) -> Roster:
+    """Refuse the workers that have another Python or fail at `PROBE`, but not the silent ones."""
+    roster, expected = Roster(client), perform(PROBE).best
+    workers = list(await client.nthreads())[:CHECKED_MAX]
     answers: dict[str, object] = {}
     with contextlib.suppress(TimeoutError):
         async with timeout(CHECK_SECONDS):
+            pythons = await client.run(get_python_version, workers=workers, on_error="ignore")
+            for worker, python in pythons.items():
+                if python != get_python_version():  # A piece has bytecode, which would crash it.
+                    roster.refuse(worker, f"it has Python {python}")
             answers = await client.run(perform, PROBE, workers=workers, on_error="return")
-    return answers
-
-
-def _bad_worker_error(worker: str, why: object) -> LocalError:
-    return LocalError(f"the worker {worker} of the cluster cannot search: {why}. {INSTALL}")
+    for worker, answer in answers.items():
+        if isinstance(answer, OSError):
+            continue  # The worker is gone, which Dask will notice.
+        if isinstance(answer, Exception):
+            roster.refuse(worker, reason_of(answer))
+        elif getattr(answer, "best", None) != expected:
+            roster.refuse(worker, OTHER_VERSION)
+    await roster.update()
+    return roster
 
 
 # A cluster on this machine.

@@ -15,6 +15,7 @@ If the workers share this machine's memory, all pieces in flight must fit into `
 from __future__ import annotations
 
 import functools
+import logging
 import secrets
 import threading
 from collections.abc import Callable
@@ -58,6 +59,8 @@ HALT_SECONDS = 1.0
 
 SPEEDS_MAX = 1024
 """Kinds of puzzles whose speed is kept. Each salt of a function makes another kind."""
+
+_log = logging.getLogger(__name__)
 
 
 class PieceDispatcher:
@@ -126,7 +129,7 @@ class PieceDispatcher:
 
     def review(self) -> None:
         """Send overdue pieces again, and more pieces if there are more slots."""
-        now, overdue_max = self._clock(), OVERDUE_A_SLOT_MAX * self._slot_count()
+        now, overdue_max = self._clock(), OVERDUE_A_SLOT_MAX * self.slot_count()
         with self._lock:
             for search in self._searches.values():
                 for flight in search.flights.values():
@@ -199,12 +202,13 @@ class PieceDispatcher:
             self._memory -= memory
         self._send_pieces()
 
-    def _slot_count(self) -> int:
+    def slot_count(self) -> int:
+        """The slots of the engine that get pieces."""
         return min(self._engine.slots(), SLOTS_MAX)
 
     def _next_piece(self) -> tuple[SplitSearch, Piece] | None:
         """The next piece. Searches take turns."""
-        slots = self._slot_count()
+        slots = self.slot_count()
         with self._lock:
             while self._in_flight < slots * WINDOW and (search := self._pick_search(slots)):
                 del self._ready[search.job]
@@ -338,7 +342,7 @@ def _await_search(
     progress: Callable[[Progress], None] | None,
     halt: Halt,
 ) -> Outcome:
-    review_at, stop_at = 0.0, None
+    review_at, stop_at, had_slots = 0.0, None, True
     while True:
         with suppress(NotYet):
             return search.outcome.result(PROGRESS_SECONDS)
@@ -348,6 +352,10 @@ def _await_search(
         if now >= review_at:
             review_at = now + REVIEW_SECONDS
             dispatcher.review()
+            has_slots = dispatcher.slot_count() > 0
+            if had_slots and not has_slots:
+                _log.warning("the cluster has no usable worker; waiting for one to join")
+            had_slots = has_slots
         if halt and stop_at is None:
             stop_at = now + HALT_SECONDS + 2 * search.puzzle.function.seconds
             dispatcher.halt(search)

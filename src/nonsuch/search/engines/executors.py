@@ -130,22 +130,13 @@ class _BorrowedExecutor(Executor):
 
 
 def borrow_executor(source: object) -> ExecutorEngine:
-    """An engine of the program's own executor or Dask client. Raises `LocalError` for all else."""
-    name, slots = type(source).__name__, None
-    if _has_lost_threads(source):
-        raise LocalError(f"the {name} was shut down, or used before a fork: pass a new one")
-    if hasattr(source, "get_executor") and hasattr(source, "nthreads"):
-        if getattr(source, "status", "") != "running":
-            raise LocalError("the Dask client is not connected: pass one that is open")
-        name, slots = "dask", min(sum(source.nthreads().values()), SLOTS_MAX)
-        if not slots:
-            raise LocalError("the Dask cluster has no workers: call client.wait_for_workers(1)")
-        source = source.get_executor(pure=False)
+    """An engine of the program's own executor. Raises `LocalError` for all else."""
+    name = type(source).__name__
     if not isinstance(source, Executor):
         raise LocalError(
             f'engine must be a name such as "processes", an Executor or a Dask client, not {name}'
         )
-    slots = slots or _declared_slots(source)
+    slots = _declared_slots(source)
     if slots is None:
         raise LocalError(
             f"the executor {name} does not say how many pieces it works on at once: set its"
@@ -167,7 +158,7 @@ def _finishes_within(seconds: float, work: Callable[[], None]) -> bool:
     return not thread.is_alive()
 
 
-def _has_lost_threads(executor: object) -> bool:
+def has_lost_threads(executor: object) -> bool:
     """In a fork, a standard executor or a Dask client accepts calls and never answers."""
     loop = getattr(getattr(executor, "loop", None), "asyncio_loop", None)
     if thread_id := getattr(loop, "_thread_id", None):

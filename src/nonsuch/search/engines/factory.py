@@ -7,7 +7,7 @@ from contextlib import closing, contextmanager
 
 from nonsuch.errors import LocalError, as_local_error, install_advice
 from nonsuch.search.engines.engine import Engine, PieceEngine
-from nonsuch.search.engines.executors import borrow_executor, open_custom_engine
+from nonsuch.search.engines.executors import borrow_executor, has_lost_threads, open_custom_engine
 from nonsuch.search.engines.local import ProcessEngine, ThreadEngine
 from nonsuch.search.gpus import Gpus, gpus_of
 
@@ -64,8 +64,12 @@ def open_piece_engine(
     if isinstance(engine, PieceEngine):
         yield engine
         return
+    if has_lost_threads(engine):
+        name = type(engine).__name__
+        raise LocalError(f"the {name} was shut down, or used before a fork: pass a new one")
+    is_dask = hasattr(engine, "get_executor") and hasattr(engine, "nthreads")
     with as_local_error("cannot use the engine"):
-        own = borrow_executor(engine)
+        own = _open_dask(engine, None, insecure=False) if is_dask else borrow_executor(engine)
     with closing(own):
         yield own
 
@@ -119,7 +123,7 @@ def _refuse_threads(name: str, threads: int | None) -> None:
         raise LocalError(f"--engine {name} has its own workers: leave out --threads")
 
 
-def _open_dask(address: str | None, workers: int | None, *, insecure: bool) -> Engine:
+def _open_dask(address: object, workers: int | None, *, insecure: bool) -> PieceEngine:
     try:
         from nonsuch.search.engines.dask import open_dask
 
