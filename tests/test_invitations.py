@@ -8,6 +8,7 @@ import pytest
 
 from nonsuch import LocalError
 from nonsuch.cli.access import Access
+from nonsuch.networks.pool.cli.address_argument import split_submit
 from nonsuch.text.addresses import HostPort
 from nonsuch.text.invitations import PoolInvitation, read_address
 from tests.cli.conftest import run_here
@@ -105,6 +106,14 @@ def test_a_mistake_gets_one_line_without_the_key(arguments, complaint):
     assert (done.code, done.errors.count("\n")) == (2, 1)
     assert complaint in done.errors
     assert KEY not in done.errors
+
+
+@pytest.mark.parametrize(
+    "message", ["mount nonsuch:/data", "see nonsuch://x", "a file/key-exchange"]
+)
+def test_similar_texts_stay_messages(message):
+    assert split_submit(message, None, str, has_source=False)[1] == message
+    assert split_submit("7270", message, str, has_source=False)[1] == message
 
 
 def test_it_is_never_sent_as_a_token():

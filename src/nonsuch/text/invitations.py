@@ -27,7 +27,8 @@ _SAVE = "put the line of `pool --invite` into it"
 
 # The patterns stay texts until they are needed: each start would compile them all.
 _WHOLE = r"(?ai)nonsuch://\[?([\w.:-]+)\]?:([0-9]{1,5})/([0-9a-f]{64})/key-([a-z2-7]{8})(?!\w)"
-_PART = r"(?i)nonsuch:/|[0-9a-f]/key-[a-z2-7]{8}\b"
+_END = r"(?i)[0-9a-f]{16}/key-[a-z2-7]{8}\b"
+_PART = rf"{_END}|(?:\A\W*|miner\s+)nonsuch:/|\A[0-9a-f]+/key-"
 _KEY = r"(?i)(?<=[/\\]key-)[a-z2-7]{8}"
 _SOURCE = r"(?s)(env|file):(?![0-9]*(?:\Z|\?))(.+)"  # But file:7270 is a host and its port.
 
@@ -53,7 +54,7 @@ def has_invitation(text: str) -> bool:
 
 def refuse_invitation(text: str, what: str) -> None:
     """Raise `LocalError` for one in a token, an id or a message: another pool might get it."""
-    if has_invitation(text):
+    if re.search(_END, text):
         raise LocalError(
             f"{what} has an invitation: give that as the pool's address, in one word, or as"
             " file:PATH or env:NAME"
