@@ -39,7 +39,7 @@ def test_the_function_has_each_option_of_the_command():
     flags = {flag for option in command.params for flag in option.opts if flag.startswith("--")}
     names = {flag.removeprefix("--").replace("-", "_") for flag in flags} - {"json"}
     parameters = inspect.signature(nonsuch.solve).parameters.keys()
-    only_python = {"subject", "timeout", "halt", "progress"}
+    only_python = {"subject", "halt", "progress"}
     assert {OTHER_NAMES.get(name, name) for name in names} == parameters - only_python
     assert SolveOptions.__optional_keys__ == parameters - {"subject", "upto", "count"}
     assert inspect.signature(nonsuch.solve_async).parameters.keys() == parameters

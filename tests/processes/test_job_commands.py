@@ -8,7 +8,7 @@ import pytest
 
 import nonsuch
 from nonsuch import Target
-from nonsuch.networks.pool.cli import address_argument, job_commands, submit
+from nonsuch.networks.pool.cli import job_commands, submit
 from nonsuch.networks.pool.job_tracker import Decided
 from tests.cli.conftest import run_here
 
@@ -36,7 +36,7 @@ main(sys.argv[4:])
 
 @pytest.fixture(autouse=True)
 def _local_pool(network, monkeypatch):
-    monkeypatch.setattr(address_argument, "LOCAL_POOL", network.address)
+    monkeypatch.setattr("nonsuch.networks.pool.cli.options.LOCAL_POOL", network.address)
 
 
 def detached(message, *options, **variables):

@@ -232,7 +232,7 @@ def test_without_json_the_logs_are_for_people(network: Network) -> None:
         process.signal(signal.SIGINT)
         assert process.wait() == 0
         assert "stopped" in process.errors
-    assert "only miners on this machine can connect; --host 0.0.0.0" in pool.errors
+    assert "only miners on this machine can connect; --invite or --host 0.0.0.0" in pool.errors
     assert "job finished" in pool.errors
     assert pool.output == ""
 
