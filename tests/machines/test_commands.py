@@ -78,6 +78,7 @@ STORIES = {
         Line("journal mend new.journal", "not damaged", 2),
         Line("journal", "backup"),
     ],
+    "invitation": [runs("pool --invite --port {0}", "nonsuch://"), Line(f"status {POOL}")],
     "race": [
         runs("race --port {0}", "Node3"),
         runs("race keeper --port {4} --ledger kept.json", ""),

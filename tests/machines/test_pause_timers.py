@@ -20,6 +20,7 @@ from tests.test_layers import MODULES, PACKAGE
 HOUR = 3600.0
 
 OWN_WAITS = {
+    "search/engines/dask.py": "it polls its workers, and waits a moment before it leaves",
     "system/timers.py": "the timers themselves",
     "checking/program.py": "the last output of a killed program",
     "live/notifications.py": "the time of the next message",
