@@ -88,7 +88,7 @@ class Client:
     """A connection to the pool at `address`, "HOST:PORT". Use it with `with`, or call `close`.
 
     The address may also be the invitation of `nonsuch pool --invite`, or say where that is:
-    "file:PATH" or "env:NAME". It then needs no `token` and no `tls`.
+    `file:PATH` or `env:NAME`. It then needs no `token` and no `tls`.
 
     `token` is the pool's token or key. `tls` is True for a certificate that the system trusts, or a
     context that trusts another one.
