@@ -153,6 +153,7 @@ class DashboardServer:
         self._makes_token = makes_token
         self._opens_alone = makes_token or access.is_open
         self._listener: socket.socket | None = None
+        self._context = running.get(None)  # In uvicorn 0.44, a request has no context variables.
 
     @contextmanager
     def port_taken(self) -> Iterator[None]:
@@ -215,7 +216,7 @@ class DashboardServer:
     def _invitation_link(self, served: RunningDashboard, page: str) -> Invitation:
         from nonsuch.web.device_link import link_to
 
-        context = running.get(None)
+        context = self._context
         if not is_loopback(self._access.host) or self._access.names or context is None:
             url, *remarks = self._url_and_remarks(served)
             return link_to(page, url, self._access, *remarks)
