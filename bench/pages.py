@@ -18,19 +18,13 @@ MEASUREMENTS = ROOT / "docs" / "measurements.md"
 README = ROOT / "README.md"
 
 IN_README = {
-    "`sha256`": "SHA-256 of 52 bytes",
-    "`sha256` on Zen 3": "… with SHA instructions (Zen 3, an earlier version)",
-    "a text of 0 to 46 bytes": "SHA-256 of 9 to 55 bytes, the median",
-    "a text of 53 to 55 bytes": "… of 62 to 64 bytes, the worst lengths",
-    "`sha256d`": "Bitcoin headers",
-    "`sha512`": "SHA-512",
-    "`sha3_256`": "SHA3-256",
+    "`sha256` beside a loop": "SHA-256",
+    "a text of 0 to 46 bytes": "SHA-256, texts of up to 46 bytes",
+    "a text of 53 to 55 bytes": "SHA-256, texts of 53 to 55 bytes",
+    "`sha256d`": "Bitcoin's block headers",
     "`scrypt`": "Litecoin's scrypt",
-    "Bitcoin shares, 500 at once": "Bitcoin shares checked per second, if 500 arrive together",
-    "Bitcoin shares, 1 at once": "… if each arrives alone",
-    "`proofs`, nonces per share: 1": "`proofs` in Python, if every nonce is a proof",
 }
-"""The comparisons that the README always shows, and their names there."""
+"""The comparisons that the README shows, and their names there."""
 
 NOISE_FACTOR = 1.15
 """Two runs of a benchmark give ratios that differ by up to this factor."""
@@ -65,7 +59,20 @@ def printed(lines: Iterable[str]) -> list[str]:
 
 def marked(ratio: str) -> str:
     """The cell of a ratio to another program, which says if it is within the noise."""
-    return ratio + LEVEL if 1 / NOISE_FACTOR <= float(ratio) <= NOISE_FACTOR else ratio
+    return ratio + LEVEL if _is_level(float(ratio)) else ratio
+
+
+def verdict(ratio: float) -> str:
+    """A ratio in words. One within the noise is neither a win nor a loss."""
+    if _is_level(ratio):
+        return "about as fast"
+    if ratio < 1:
+        return f"{100 * (1 - ratio):.0f} % slower"
+    return f"{ratio:.{0 if ratio >= 10 else 1}f} times as fast"
+
+
+def _is_level(ratio: float) -> bool:
+    return 1 / NOISE_FACTOR <= ratio <= NOISE_FACTOR
 
 
 def middle_round(own: Sequence[float], other: Sequence[float]) -> int:
@@ -99,45 +106,32 @@ def _replace(page: Path, name: str, lines: Iterable[str]) -> None:
 
 
 def summary(page: str) -> Iterator[str]:
-    """The README's table. It always has the comparison with the lowest ratio."""
+    """The README's table."""
     found = dict(comparisons(page))
-    worst = min(found, key=lambda name: float(found[name].ratio))
-    names = {worst: worst} | IN_README
-    names[worst] += " (**furthest behind**)"
-    shown = {names[name]: found[name] for name in [*IN_README, worst]}
-    rows = ([name, own, other, marked(ratio)] for name, (own, other, ratio) in shown.items())
-    return table(("On one processor", "Nonsuch", "Fastest other program", "Ratio"), rows)
+    shown = {title: found[name] for name, title in IN_README.items()}
+    rows = ([title, row.own, row.other, verdict(float(row.ratio))] for title, row in shown.items())
+    return table(("Search on one thread", "Nonsuch", "Compared with", "Nonsuch is"), rows)
 
 
 def comparisons(page: str) -> Iterator[tuple[str, Comparison]]:
-    """Each ratio of our speed to that of another program or of plain Python, by its name."""
+    """Each of our rates that stands beside that of another program or of a loop, by its name."""
     for row in rows_of(page.replace(LEVEL, "")):
         column, name = next(iter(row.items()))
         if column == "Function":
             yield from _of_function(name, row)
-        elif column == "With SHA instructions":
-            yield name, Comparison("", row["Other program"], row["Ratio"])
         elif "pow-buster" in row:
             other = f"pow-buster, {row['pow-buster']}"
             yield f"a text of {name} bytes", Comparison(row["Nonsuch"], other, row["Ratio"])
         elif "ckpool" in row:
             shares = Comparison(row["Nonsuch"], f"ckpool, {row['ckpool']}", row["Ratio"].split()[0])
             yield f"Bitcoin shares, {name} at once", shares
-        elif time := row.get("Time ÷ that of a line of `hashlib`"):
-            yield f"{column}: {name}", Comparison("", "`hashlib`", f"{1 / float(time):.2f}")
-        for heading, ratio in row.items():
-            if call := heading.endswith(" ÷ loop") and heading.removesuffix(" ÷ loop"):
-                yield f"{call}, {column.lower()}: {name}", Comparison("", "a loop", ratio)
 
 
 def _of_function(name: str, row: Mapping[str, str]) -> Iterator[tuple[str, Comparison]]:
-    own = row["Nonsuch"]
-    yield f"{name} beside a loop", Comparison(own, f"a loop, {row['Loop']}", row["Speed-up"])
+    own, loop = row["Nonsuch"], f"a plain `hashlib` loop, {row['Loop']}"
+    yield f"{name} beside a loop", Comparison(own, loop, row["Speed-up"])
     if row["Ratio"]:
         yield name, Comparison(own, row["Fastest other program"], row["Ratio"])
-    if row["With AVX2 alone"]:
-        ratio, other = row["With AVX2 alone"].split(", ")
-        yield f"{name} with AVX2 alone", Comparison("", other, ratio)
 
 
 def rows_of(page: str) -> Iterator[Mapping[str, str]]:

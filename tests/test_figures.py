@@ -25,19 +25,21 @@ def test_the_readme_has_the_figures_of_the_measurements():
 
 
 def test_each_ratio_is_the_quotient_of_the_two_rates_beside_it():
-    with_rates = {name: row for name, row in pages.comparisons(PAGE) if row.own}
+    with_rates = dict(pages.comparisons(PAGE))
     assert {"`keccak256`", "`sha256` beside a loop", "Bitcoin shares, 1 at once"} <= {*with_rates}
     for name, (own, other, ratio) in with_rates.items():
         decimals = len(ratio.partition(".")[2])
         assert rate(own) / rate(other) == pytest.approx(float(ratio), abs=0.51 / 10**decimals), name
 
 
-def test_a_function_that_falls_furthest_behind_comes_into_the_readme():
-    row = next(row for row in pages.rows_of(PAGE) if row.get("Function") == "`md5`")
-    behind = row | {"With AVX2 alone": "0.001, hashcat"}
-    page = PAGE.replace(" | ".join(row.values()), " | ".join(behind.values()))
-    marked = [line for line in pages.summary(page) if "furthest behind" in line]
-    assert marked == ["| `md5` with AVX2 alone (**furthest behind**) |  | hashcat | 0.001 |"]
+def test_the_readme_shows_a_case_in_which_another_program_is_faster():
+    found = dict(pages.comparisons(PAGE))
+    assert min(float(found[name].ratio) for name in pages.IN_README) < 1 / pages.NOISE_FACTOR
+
+
+def test_a_ratio_within_the_noise_is_neither_a_win_nor_a_loss_in_the_readme():
+    assert pages.verdict(0.9) == pages.verdict(1) == pages.verdict(1.15)
+    assert pages.verdict(1) not in {pages.verdict(0.8), pages.verdict(1.2)}
 
 
 def test_a_ratio_within_the_noise_is_called_level():
