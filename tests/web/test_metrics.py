@@ -96,7 +96,7 @@ def test_a_silent_connection_is_closed(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_the_page_about_metrics_shows_all_that_a_pool_says() -> None:
-    page = (Path(__file__).parents[2] / "docs/howto/metrics.md").read_text(encoding="utf-8")
+    page = (Path(__file__).parents[2] / "docs/howto/services.md").read_text(encoding="utf-8")
     lines = asyncio.run(read_once()).splitlines()
     names = [line.split()[0] for line in lines if not line.startswith("#") and "{" not in line]
     shown = [line.split()[0] for line in page.splitlines() if line.startswith("nonsuch_pool")]
