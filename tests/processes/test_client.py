@@ -242,7 +242,7 @@ def pool_that_answers(nonce):
 
 
 def liteminer_answer(heard: bytes) -> bytes:
-    """Nonce 9898, the lowest up to 9999: the bytes of Go's encoder, in docs/networks/pool.md."""
+    """Nonce 9898, the lowest up to 9999: the bytes of Go's encoder, in networks/third-party.md."""
     proof = "1cff8201060108627261646669747a04f9050b0af9732d6c01fe26aa00"
     descriptor = heard[: heard[0] + 1] if heard else b""  # It is the same in both directions.
     return descriptor + bytes.fromhex(proof) if b"bradfitz" in heard else b""
