@@ -2,7 +2,7 @@
 
     python docs/studies.py [NAME …]
 
-Each page has a command with `--plot`, and three exercises. What an answer has in bold type must
+Each experiment has a command with `--plot`, and three exercises. What an answer has in bold must
 stand in the output of its command. All pages together take some minutes.
 """
 
@@ -55,10 +55,12 @@ def play(command: Command) -> str:
 
 
 def main(names: list[str]) -> int:
-    """Play the named pages, or all. The result is the number of wrong answers."""
+    """Play the named experiments, or all. The result is the number of wrong answers."""
     wrong = 0
     for page in sorted(PAGES.glob("*.md")):
-        for command in commands(page) if not names or page.stem in names else ():
+        for command in commands(page):
+            if names and command.name not in names:
+                continue
             printed = play(command)
             print(f"{page.name}\n\n{printed}")
             for answer in command.answers:

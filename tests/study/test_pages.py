@@ -21,17 +21,23 @@ from tests.test_readme import ROOT
 PAGES = ROOT / "docs" / "study"
 OWN_OPTIONS = ("--seed", "--precision", "--plot")
 commands = runpy.run_path(str(ROOT / "docs" / "studies.py"))["commands"]
+INDEX = (PAGES / "index.md").read_text(encoding="utf-8")
+LINKS = re.findall(r"^\| \[(.+)\]\((\w+\.md)", INDEX, re.MULTILINE)
 
 
-def test_the_index_has_a_page_for_each_experiment():
-    index = (PAGES / "index.md").read_text(encoding="utf-8")
-    assert re.findall(r"^\| \[.+\]\((\w+)\.md\)", index, re.MULTILINE) == list(EXPERIMENTS)
+def test_the_index_links_to_each_experiment():
+    sections = (
+        (PAGES / page).read_text(encoding="utf-8").partition(f"# {title}\n")[2]
+        for title, page in LINKS
+    )
+    assert [re.search(r"nonsuch study (\w+)", text)[1] for text in sections] == list(EXPERIMENTS)
 
 
 @pytest.mark.parametrize("name", EXPERIMENTS)
-def test_a_page_has_a_picture_and_three_exercises_that_agree_with_theory(name):
-    page = PAGES / f"{name}.md"
-    picture, *exercises = commands(page)
+def test_an_experiment_has_a_picture_and_three_exercises_that_agree_with_theory(name):
+    _, file = LINKS[list(EXPERIMENTS).index(name)]
+    page = PAGES / file
+    picture, *exercises = (command for command in commands(page) if command.name == name)
     assert f"](../pictures/study-{picture.options['--plot']})" in page.read_text(encoding="utf-8")
     assert points(picture)
     assert len(exercises) == 3
