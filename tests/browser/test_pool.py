@@ -213,7 +213,7 @@ def test_the_picture_has_the_job_that_runs_with_its_own_rate(stage: Stage, visit
     page = visit()
     expect(page.locator(".message")).to_have_text("“with SHA-256”")
     expect(page.locator(".crew")).to_have_text("3miners, 2.00 kH/s")
-    expect(page.locator(".job-state")).to_contain_text(["running", "waiting"])
+    expect(page.locator(".job-state")).to_contain_text(["running", "queued"])
 
 
 def test_silent_miners_are_told_from_those_that_left(stage: Stage, visit: Visit) -> None:
@@ -223,7 +223,7 @@ def test_silent_miners_are_told_from_those_that_left(stage: Stage, visit: Visit)
     page = visit()
     expect(page.locator(".crew b")).to_have_text("2")
     expect(page.locator(".nodes li", has_text="miner-1")).to_contain_text("silent")
-    waits = page.get_by_text("The job waits, because no miner is connected.")
+    waits = page.get_by_text("The job is queued, because no miner is connected.")
     expect(waits).to_have_count(0)
     miners = {name: row for name, row in tables["nodes"].items() if row["role"] == "miner"}
     dead = {name: {**row, "state": "dead"} for name, row in miners.items()}

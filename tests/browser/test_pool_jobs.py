@@ -110,13 +110,13 @@ def test_a_pool_with_a_token_and_tls_keeps_a_pause_through_a_restart(chromium, n
     with started() as page:
         goal = "--zeros", "15", "--tls-ca", str(certificate)
         client = network.start("submit", network.address, "theirs", *goal, **token)
-        press_each_button(page, "theirs", "waiting")  # This pool has no miner.
+        press_each_button(page, "theirs", "queued")  # This pool has no miner.
         assert client.wait() != 0
         submit_endless(page, "ours")
         press(page, "ours", "Pause", "paused")
     with started() as page:
         expect(line_of(page, "ours")).to_contain_text("dashboardpaused0 % of expected")
-        press(page, "ours", "Resume", "waiting")
+        press(page, "ours", "Resume", "queued")
 
 
 # Pictures.

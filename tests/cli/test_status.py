@@ -82,11 +82,11 @@ def test_a_job_that_no_miner_can_search_says_why_it_waits(
 ) -> None:
     status._print_job(Progressed("job", 5, 1000, 0.0, 2, None, silent=2))
     assert capsys.readouterr().out.splitlines() == [
-        "job      job, running",
+        "job      job, queued",
         "best     none",
         "done     5 of 1,000, 0.5%",
         "rate     0 H/s, 2 miners, 2 silent",
-        "waits    all miners of the pool are silent",
+        "queued   all miners of the pool are silent",
     ]
 
 
@@ -190,13 +190,13 @@ def test_the_table_has_the_state_owner_age_and_text_of_each_job():
     ]
     assert [*table_lines(jobs, 80)] == [
         "job               state      done    age  priority  owner    best nonce  text",
-        "0000000000000001  runs       ~25%  4 min         5  you                  hello",
-        "0000000000000002  waits     12.5%  4 min         0  ben@lab              block 7",
+        "0000000000000001  running    ~25%  4 min         5  you                  hello",
+        "0000000000000002  queued    12.5%  4 min         0  ben@lab              block 7",
         "0000000000000003  paused    12.5%    9 s         0  ben@lab              later",
         "0000000000000004  finished                       0  you               7  ready",
         "~ of the expected work; a job with a target may need more than 100%",
     ]
-    assert [*waiting_lines(jobs)] == ["waits    0000000000000002: other work has its turn"]
+    assert [*waiting_lines(jobs)] == ["queued   0000000000000002: other work has its turn"]
 
 
 @pytest.mark.parametrize(
@@ -211,16 +211,16 @@ def test_200_jobs_with_any_text_fit_a_terminal(text, capsys, monkeypatch):
     assert max(map(cell_len, lines)) <= 80
     assert all(map(str.isprintable, lines))
     assert sum(line.endswith("…") for line in lines) == 200
-    waits = [line for line in lines if line.startswith("waits")]
-    assert waits == ["waits    200 jobs: other work has its turn"]
+    waits = [line for line in lines if line.startswith("queued")]
+    assert waits == ["queued   200 jobs: other work has its turn"]
 
 
 def test_a_long_id_is_shown_whole_and_does_not_widen_the_table():
     lines = [*table_lines([job(job="my own id " * 7), job(job="short")], 80)]
     assert lines[1:] == [
         "my own id " * 7,
-        "       runs   12.5%  4 min   8,000",
-        "short  runs   12.5%  4 min   8,000",
+        "       running  12.5%  4 min   8,000",
+        "short  running  12.5%  4 min   8,000",
     ]
 
 

@@ -219,7 +219,7 @@ def test_a_job_waits_without_miners_and_runs_with_them(monkeypatch) -> None:
         action("miner-1")
         outside.network.run(10)
         states.append(state_of(job_in(outside, "first")))
-    assert states == ["running", "waiting", "running"]
+    assert states == ["running", "queued", "running"]
 
 
 def test_the_summary_names_the_job_that_runs_and_not_a_newer_one_that_waits() -> None:
@@ -235,5 +235,5 @@ def test_the_summary_names_the_job_that_runs_and_not_a_newer_one_that_waits() ->
     story.tells("client", Progressed("urgent", 200, 1000, 50.0, 1, None, why=facts.TURN))
     rows = story.picture.whole()["jobs"].values()
     states = [(state_of(row), row.rate) for row in rows]
-    assert states == [("running", 100), ("waiting", 0), ("waiting", 0)]
+    assert states == [("running", 100), ("queued", 0), ("queued", 0)]
     assert story.picture.part.summary().startswith("Job 'urgent': ")

@@ -127,7 +127,7 @@ def test_a_pool_that_loses_a_miner_finds_the_lowest_hash():
     lowest = nonsuch.solve("<b>$1</b>", upto=1000)
     assert (job["nonce"], job["hash"]) == (lowest.nonce, lowest.digest.hex())
     svg = pool.picture(job["job"]).svg
-    assert {"miner-2 (dead)", f"Job {job['job']}, '<b>$1</b>': done"} <= set(texts(svg))
+    assert {"miner-2 (dead)", f"Job {job['job']}, '<b>$1</b>': finished"} <= set(texts(svg))
     bars = elements(svg, "rect")[1:]
     lost = [bar for bar in bars if bar.get("fill") == "none"]
     assert {bar.get("class") for bar in lost} == {"s1"}

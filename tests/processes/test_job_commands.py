@@ -69,8 +69,8 @@ def test_a_user_lists_pauses_and_cancels_more_jobs_than_a_page_has(network):
         (other, False),
     ]
     table = run_here("status", COLUMNS="80").output
-    assert re.findall(r"^(\w+) +waits .* you .* block \d+$", table, re.MULTILINE) == own
-    assert "waits    121 jobs: the pool has no miners" in table
+    assert re.findall(r"^(\w+) +queued .* you .* block \d+$", table, re.MULTILINE) == own
+    assert "queued   121 jobs: the pool has no miners" in table
 
     assert run_here("pause", "--all").output.splitlines() == [f"paused {job}" for job in own]
     assert [job for job, shown in listed().items() if shown["paused"]] == own

@@ -100,7 +100,7 @@ def test_a_job_waits_for_miners_and_its_client_is_told(network: Network) -> None
     pool = network.pool()
     client = network.submit("patience", SMALL)
     pool.wait_for("job accepted", miners=0)
-    client.wait_for_complaint("the pool has no miners; the job waits for one")
+    client.wait_for_complaint("the pool has no miners; the job is queued")
     network.miner()
     assert answer_of(client).nonce == nonsuch.solve("patience", SMALL).nonce
 

@@ -6,18 +6,26 @@ program that reads its report, so each new field needs a default.
 
 from __future__ import annotations
 
-from typing import Annotated, ClassVar
+from typing import Annotated, ClassVar, Literal
 
 import msgspec
 from msgspec import Meta
 
 from nonsuch.reporting import Counter, Gauge
 
+JobState = Literal["queued", "running", "paused", "finished", "cancelled", "failed"]
+"""The states of a job in Python, and in all texts for people."""
+
+
+def job_state(*, finished: bool = False, paused: bool, queued: bool) -> JobState:
+    """The state of a job that was not cancelled and has not failed."""
+    return "finished" if finished else "paused" if paused else "queued" if queued else "running"
+
 
 class JobStatistics(msgspec.Struct, frozen=True, kw_only=True):
-    """A job that runs or waits. `done` of `total` nonces; `returned` shards wait in its queue.
+    """A job at the pool. `done` of `total` nonces; `returned` shards wait in its queue.
 
-    `function` names its hash function. `why` says why it waits; it is empty if it runs.
+    `function` names its hash function. `why` says why it is not running, or is empty.
     `characters` is the best `nonce` as it stands in the text, if that is not the plain number.
 
     `text` is its message, shortened, and `wanted` its target in words. `owner` is the name of its
@@ -109,7 +117,7 @@ class PoolStatistics(msgspec.Struct, frozen=True, kw_only=True):
     workers: Annotated[int, Gauge("Workers of all miners, without the miners' own threads")] = 0
     rate: Annotated[float, Gauge("Hashes per second of the miners at the fastest hash function")]
     leases: Annotated[int, Gauge("Leases held by miners")]
-    jobs: Annotated[int, Gauge("Jobs running or waiting")]
+    jobs: Annotated[int, Gauge("Jobs that are queued, running or paused")]
     jobs_accepted: Annotated[int, Counter("Jobs accepted")]
     jobs_finished: Annotated[int, Counter("Jobs answered")]
     answers_kept: Annotated[int, Gauge("Answers kept for clients that reconnect")]

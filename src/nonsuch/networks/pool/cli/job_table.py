@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from nonsuch.cli.terminal import printable
 from nonsuch.networks.pool.cli.progress import expected_of, has_end
 from nonsuch.networks.pool.facts import HIGHEST
-from nonsuch.networks.pool.statistics import JobStatistics
+from nonsuch.networks.pool.statistics import JobStatistics, job_state
 from nonsuch.text.formatting import format_age, format_characters, format_count, format_part, plural
 from nonsuch.text.rows import align_columns, shorten_to_width, width_of
 
@@ -28,13 +28,13 @@ Columns = dict[str, list[str]]
 
 
 def waiting_lines(jobs: Sequence[JobStatistics]) -> Iterator[str]:
-    """One line for each reason why jobs wait."""
+    """One line for each reason why jobs are queued."""
     waiting = defaultdict[str, list[str]](list)
     for job in jobs:
-        if _format_state(job) == "waits":
+        if _format_state(job) == "queued":
             waiting[job.why].append(job.job)
     for why, ids in waiting.items():
-        yield printable(f"waits    {ids[0] if len(ids) == 1 else plural(len(ids), 'job')}: {why}")
+        yield printable(f"queued   {ids[0] if len(ids) == 1 else plural(len(ids), 'job')}: {why}")
 
 
 def table_lines(jobs: Sequence[JobStatistics], width: int) -> Iterator[str]:
@@ -99,9 +99,7 @@ def _table_width(columns: Columns) -> int:
 
 
 def _format_state(job: JobStatistics) -> str:
-    if job.finished:
-        return "finished"
-    return "paused" if job.paused else "waits" if job.why else "runs"
+    return job_state(finished=job.finished, paused=job.paused, queued=bool(job.why))
 
 
 def _format_progress(job: JobStatistics) -> str:

@@ -89,9 +89,8 @@ def _job_bar_state(progress: Progressed, expected: int | None) -> BarState:
     if progress.count > 1:
         details.insert(0, f"{progress.found:,} of {progress.count:,} proofs")
     state = _bar_state_with_eta(progress, expected, details)
-    if why := progress.why_waiting:
-        return BarState(state.part, f"{printable(why)}; the job waits for one")
-    return state
+    why = printable(progress.why_waiting)
+    return BarState(state.part, f"{why}; the job is queued") if why else state
 
 
 def _bar_state_with_eta(progress: Progressed, expected: int | None, details: list[str]) -> BarState:

@@ -24,7 +24,7 @@ from nonsuch.networks.pool.cli.report_pages import fetch_report
 from nonsuch.networks.pool.cli.requests import ask_pool
 from nonsuch.networks.pool.client import Client, described_question
 from nonsuch.networks.pool.messages import Answer, Ask, Submit, Watch
-from nonsuch.networks.pool.statistics import JobStatistics, PoolStatistics
+from nonsuch.networks.pool.statistics import JobStatistics, PoolStatistics, job_state
 from nonsuch.networks.pool.submitting.verification import proofs_of, verify_answer
 from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.text.addresses import HostPort
@@ -214,18 +214,19 @@ def _proof_as_json(proof: _Proof) -> dict[str, object]:
 
 
 def _print_job(latest: facts.Progressed, proofs: Sequence[_Proof] = ()) -> None:
-    state = "finished" if latest.finished else "paused" if latest.paused else "running"
+    why = latest.why_waiting or latest.why
+    state = job_state(finished=latest.finished, paused=latest.paused, queued=bool(why))
     priority = f", priority {latest.priority}" if latest.priority else ""
     output.print(f"job      {printable(latest.job)}, {state}{priority}")
     output.print("\n".join(_nonce_lines(latest, proofs)))
     if latest.count > 1:
         output.print(f"found    {latest.found:,} of {latest.count:,} proofs")
     output.print(f"done     {_format_progress(latest)}")
-    if state == "running":
+    if state in ("queued", "running"):
         miners = format_miners(latest.miners, latest.silent, latest.unable)
         output.print(f"rate     {format_rate(latest.rate)}, {miners}")
-        if why := latest.why_waiting or latest.why:
-            output.print(f"waits    {printable(why)}")
+    if state == "queued":
+        output.print(f"queued   {printable(why)}")
 
 
 def _nonce_lines(latest: facts.Progressed, proofs: Sequence[_Proof]) -> Iterator[str]:

@@ -8,7 +8,7 @@ import math
 from collections.abc import Callable, Generator
 from concurrent.futures import CancelledError, Future
 from dataclasses import dataclass
-from typing import Literal, Protocol, TypeVar, cast
+from typing import Protocol, TypeVar, cast
 
 from msgspec.structs import replace
 
@@ -16,6 +16,7 @@ from nonsuch.basics.plain_numbers import whole_number_within
 from nonsuch.errors import JobCancelled, LocalError, PoolUnavailable
 from nonsuch.networks.pool import messages
 from nonsuch.networks.pool.client import request_of
+from nonsuch.networks.pool.statistics import JobState, job_state
 from nonsuch.networks.pool.submitting.requests import new_job_id, validate_name
 from nonsuch.search.progress import Progress, search_observer
 from nonsuch.system.clock import monotonic
@@ -25,8 +26,6 @@ from nonsuch.work.puzzle import Proof
 from nonsuch.work.questions import Question
 
 T = TypeVar("T")
-
-JobState = Literal["queued", "running", "paused", "finished", "cancelled", "failed"]
 
 _WITH_CALLBACKS: set[object] = set()
 """Open jobs with a callback. Their program waits for them, also without a reference to them."""
@@ -169,11 +168,10 @@ class Job(Future[T]):
         """Its state. It is "queued" until a miner has got a shard of it."""
         if self.done():
             return "cancelled" if self.cancelled() else "failed" if self.exception() else "finished"
-        if self._ticket.is_paused:
-            return "paused"
         status = self._ticket.status
         # The pool hashes one nonce itself.
-        return "running" if status and (status.leases or status.done > 1) else "queued"
+        has_begun = status and (status.leases or status.done > 1)
+        return job_state(paused=self._ticket.is_paused, queued=not has_begun)
 
     @property
     def progress(self) -> Progress:

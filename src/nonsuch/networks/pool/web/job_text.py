@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
+from nonsuch.networks.pool.statistics import JobState, job_state
 from nonsuch.networks.pool.web.rows import Job
 from nonsuch.text.formatting import format_hashes, format_part
 
 
-def state_of(job: Job) -> str:
-    """One word: running, waiting, paused, done, cancelled or ended."""
-    if job.paused or job.waiting:
-        return "paused" if job.paused else "waiting"
-    return "cancelled" if job.cancelled else job.state
+def state_of(job: Job) -> JobState:
+    """The word for people. The row's own `state` has the words of the API."""
+    state = job_state(finished=job.state == "done", paused=job.paused, queued=job.waiting)
+    return "cancelled" if job.state == "ended" else state
 
 
 def progress_of(job: Job, verb: str) -> str:

@@ -298,7 +298,7 @@ class PoolPart(Part):
         row.done = whole(min(job.total, fact.hashes) if job.total else fact.hashes)
         after = f"after {plural(fact.hashes, 'nonce')} in {fact.seconds:.1f} s"
         if fact.nonce is None:
-            text = f"Job {row.message[:40]!r} is over {after}: no nonce meets its target."
+            text = f"Job {row.message[:40]!r} has finished {after}: no nonce meets its target."
         else:
             row.characters = _quote_characters(fact.characters)
             nonce = row.characters or f"{fact.nonce:,}"

@@ -76,10 +76,10 @@ function adviceOf(store, job) {
   if (!job) return `No job yet. The command \`${program} submit\` gives the pool one.`;
   if (job.paused) return "The job is paused, and keeps its progress.";
   if (job.cancelled) return "The job was cancelled.";
-  if (isOpen(job) && job.why && job.waiting !== false) return `The job waits: ${job.why}.`;
+  if (isOpen(job) && job.why && job.waiting !== false) return `The job is queued: ${job.why}.`;
   if (!isOpen(job) || workingMiners(store).length) return "";
   const how = store.about.reporter ? ` The command \`${program} miner\` starts one.` : "";
-  return `The job waits, because no miner is connected.${how}`;
+  return `The job is queued, because no miner is connected.${how}`;
 }
 
 /** The words for the hash that is shown. @param {Store} store @param {Row | undefined} job */
@@ -104,7 +104,7 @@ function progressWords(job) {
   const { of } = progressOf(job);
   if (of === "expected") return "of the expected work";
   const what = of === "hashes" ? "hashes" : "searched";
-  if (job.state === "ended" && !job.cancelled) return "ended before it was done";
+  if (job.state === "ended" && !job.cancelled) return "cancelled before it was finished";
   if (job.state === "done" && job.submitted != null) return `${what} in ${seconds(job.finished - job.submitted)}`;
   return job.seconds_left ? `${what}, about ${seconds(job.seconds_left)} left` : what;
 }

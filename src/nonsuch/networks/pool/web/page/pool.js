@@ -65,7 +65,7 @@ function jobNow(store, chosen) {
   if (jobs.has(chosen)) return jobs.get(chosen);
   const rows = [...jobs.values()].sort((left, right) => right.submitted - left.submitted);
   const newest = (/** @type {string} */ state) => rows.find((row) => stateOf(row) === state);
-  return newest("running") ?? newest("waiting") ?? newest("paused") ?? latestAnswer(store) ?? rows[0];
+  return newest("running") ?? newest("queued") ?? newest("paused") ?? latestAnswer(store) ?? rows[0];
 }
 
 /** The job that got its answer last. @param {import("nonsuch/store.js").Store} store @param {string} [but] a job to leave out */

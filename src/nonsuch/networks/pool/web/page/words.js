@@ -5,12 +5,14 @@ import { amount, count, percent } from "nonsuch/format.js";
 
 /** @typedef {import("nonsuch/store.js").Row} Row */
 
-/** Whether it runs, waits or is paused. @param {Row} job */
+const ENDS = new Map([["done", "finished"], ["ended", "cancelled"]]);
+
+/** Whether it is queued, running or paused. @param {Row} job */
 export const isOpen = (job) => job.state === "running";
 
-/** One word. @param {Row} job @returns {string} */
+/** The word for people, as `job_state` in statistics.py chooses it. @param {Row} job @returns {string} */
 export const stateOf = (job) =>
-  job.paused ? "paused" : job.waiting ? "waiting" : job.cancelled ? "cancelled" : job.state;
+  ENDS.get(job.state) ?? (job.paused ? "paused" : job.waiting ? "queued" : "running");
 
 /** The answer, or else the best nonce, as it stands in the text. @param {Row} job */
 export const nonceOf = (job) => job.characters || count(job.nonce ?? job.best_nonce);
