@@ -28,12 +28,13 @@ from pathlib import Path
 from typing import Any, NamedTuple
 from unittest import mock
 
+import click
 import limits
 import msgspec
-from typer.core import TyperGroup
-from typer.main import get_command
 
 from nonsuch import registry
+from nonsuch.cli.click_commands import FunctionCommand
+from nonsuch.cli.click_parameters import Parameter
 from nonsuch.cli.commands import app
 from nonsuch.settings import declared_settings
 from nonsuch.text.program_name import program
@@ -75,15 +76,21 @@ def number(value: float) -> str:
     return f"{int(value):,}" if value == int(value) and abs(value) < 1e16 else f"{value:g}"
 
 
-def quantity(name: str, value: float) -> str:
-    """A number with the unit that its name has."""
+def quantity(name: str, value: float, unit: str, *, has_option: bool) -> str:
+    """A number with the unit that its name has, or else with `unit`. Options take no minutes."""
     words = name.lower().split("_")
-    if "bytes" in words:
-        units = (("MiB", 2**20), ("KiB", 2**10), ("bytes", 1))
-        return next(f"{number(value // size)} {unit}" for unit, size in units if value % size == 0)
+    sizes = {unit: 1}
     if "mebibytes" in words:
-        return f"{number(value)} MiB"
-    return f"{number(value)} s" if "seconds" in words else number(value)
+        sizes = {"MiB": 1}
+    elif "bytes" in words:
+        sizes = {"MiB": 2**20, "KiB": 2**10, "bytes": 1}
+    elif unit == "bytes per second":
+        sizes = {"MiB per second": 2**20, unit: 1}
+    elif "seconds" in words:
+        sizes = {"s": 1} if has_option else {"h": 3600, "min": 60, "s": 1}
+    unit = next(unit for unit, size in sizes.items() if size == 1 or value % size == 0)
+    digits = f"{value / sizes[unit]:,.9f}".rstrip("0").rstrip(".")
+    return f"{digits} {unit}".strip()
 
 
 def bounds(least: float | None, most: float | None) -> str:
@@ -168,23 +175,23 @@ def members(found: Definition) -> dict[str, Definition]:
     return definitions(found.module, found.statement.body) if is_class else {}
 
 
-# Commands. Typer does not publish the classes of contexts and parameters.
+# Commands.
 
 
 class Command(NamedTuple):
-    """A command as it is typed after `nonsuch`, its section of the help, and Typer's objects."""
+    """A command as it is typed after `nonsuch`, its section of the help, and Click's objects."""
 
     name: str
     section: str
     summary: str
-    parser: Any
-    context: Any
+    parser: FunctionCommand
+    context: click.Context
 
 
 @functools.cache
 def all_commands() -> dict[str, Command]:
     """The commands in the order of the help, without those of installed plug-ins."""
-    top = get_command(app())
+    top = app()
     with mock.patch.object(registry, "plug_ins", dict):
         context = top.make_context("nonsuch", [], resilient_parsing=True)
         return {command.name: command for command in commands_below(top, context)}
@@ -199,13 +206,13 @@ def commands_below(group: Any, context: Any, above: Command | None = None) -> It
             name = f"{above.name} {word}" if above else word
             command = Command(name, above.section if above else section, summary, parser, inner)
             yield command
-            if isinstance(parser, TyperGroup):
+            if isinstance(parser, click.Group):
                 yield from commands_below(parser, inner, command)
 
 
-def command_link(name: str, page: str = "") -> str:
+def command_link(name: str) -> str:
     """A link to the part about a command."""
-    return f"[`nonsuch {name}`]({page}#nonsuch-{name.replace(' ', '-')})"
+    return f"[`nonsuch {name}`](#nonsuch-{name.replace(' ', '-')})"
 
 
 def overview() -> Iterator[str]:
@@ -222,22 +229,23 @@ def commands() -> Iterator[str]:
         yield f"## nonsuch {command.name}"
         yield f"```text\nnonsuch {command.name} {usage}\n```"
         yield f"{command.summary}."
-        # Typer's text has the name of the program and the paths of this machine.
-        for paragraph in inspect.getdoc(inspect.unwrap(command.parser.callback)).split("\n\n"):
+        # Click's text has the name of the program and the paths of this machine.
+        for paragraph in inspect.getdoc(command.parser.callback).split("\n\n"):
             example = re.fullmatch(r"Example: (.+)", one_line(paragraph))
             yield f"```sh\n{example[1]}\n```" if example else escaped(one_line(paragraph))
-        yield from parameter_tables(command.parser.get_params(command.context))
-        if epilog := one_line((command.parser.epilog or "").replace("\b", "")):
+        yield from parameter_tables(command.parser)
+        if command.parser.ending:
+            epilog = one_line(command.parser.ending([]).replace("\b", ""))
             yield "The presets are [above](#presets)." if epilog.startswith("Presets") else epilog
 
 
-def parameter_tables(parameters: Sequence[Any]) -> Iterator[str]:
-    """The arguments and the options that the help shows."""
+def parameter_tables(command: FunctionCommand) -> Iterator[str]:
+    """The arguments and the options, without `--help`."""
     for kind in ("argument", "option"):
         rows = [
-            (spelling(parameter), meaning(parameter), default(parameter))
-            for parameter in parameters
-            if parameter.param_type_name == kind and not parameter.hidden
+            (spelling(param), meaning(parameter), default(parameter))
+            for param, parameter in zip(command.params, command.parameters.values(), strict=True)
+            if param.param_type_name == kind
         ]
         if rows:
             yield table((kind.title(), "Meaning", "Default"), rows)
@@ -251,75 +259,79 @@ def spelling(parameter: Any) -> str:
     return f"`{flags}`" if parameter.is_flag else f"`{flags}` {escaped(parameter.metavar)}"
 
 
-def meaning(parameter: Any) -> str:
+def meaning(parameter: Parameter) -> str:
     """The help of a parameter, with its range."""
-    limit = bounds(getattr(parameter, "min", None), getattr(parameter, "max", None))
-    text = (parameter.help or "").replace(f"`{program()} ", "`nonsuch ")
+    limit = bounds(parameter.declared.least, parameter.declared.most)
+    text = parameter.declared.help.replace(f"`{program()} ", "`nonsuch ")
     return escaped(text) + (f" ({limit})" if limit else "")
 
 
-def default(parameter: Any) -> str:
+def default(parameter: Parameter) -> str:
     """What counts if a parameter is left out."""
-    value = parameter.default
-    if parameter.required:
+    if parameter.declared.default is ...:
         return "required"
-    if isinstance(parameter.show_default, str):
-        return escaped(parameter.show_default)
-    if parameter.secondary_opts:
-        return f"`{(parameter.opts if value else parameter.secondary_opts)[0]}`"
-    if not parameter.show_default or value is None or value is False or value in ("", (), []):
-        return ""
-    if isinstance(value, int | float):
-        return f"`{value:g}`" if value >= 1e16 else f"`{str(value).removesuffix('.0')}`"
-    return f"`{value}`"
+    is_value = parameter.usual and parameter.declared.usual is True
+    return f"`{parameter.usual}`" if is_value else escaped(parameter.usual)
 
 
 # Limits.
 
 
 def limit_tables(name: str) -> Iterator[str]:
-    """The settings of a network's nodes, and its constants."""
-    for command, settings in limits.SETTINGS.get(name, {}).items():
-        title = f"Setting of {command_link(command, '../reference/commands.md')}"
-        yield table((title, "Default", "Meaning"), setting_rows(command, settings))
-    yield table(("Fixed limit", "Value", "Explanation"), constant_rows(name))
+    """The rows that `limits.ROWS` has under a name."""
+    if missing := ", ".join(settings_without_row()):
+        sys.exit(f"docs/limits.py needs a row for {missing}")
+    blocks = definitions("limits", parsed(DOCS / "limits.py").body)["ROWS"].statement.value
+    chosen = blocks.values[list(limits.ROWS).index(name)]
+    yield table(("Limit", "Value", "Explanation"), map(limit_row, limits.ROWS[name], chosen.values))
 
 
-def setting_rows(command: str, settings: type) -> Iterator[tuple[str, str, str]]:
-    """The documented numbers of a class, each under the name of its option if it has one."""
-    fields = members(definition(settings.__module__, settings.__name__))
-    parameters = all_commands()[command].parser.params
-    options = {option.help: option.opts for option in parameters if option.help}
-    numbers = [
-        field
-        for field in msgspec.structs.fields(settings)
-        if type(field.default) in (int, float) and field.name not in limits.NOT_LIMITS
-        if field.name in fields and fields[field.name].docstring
-    ]
-    for text, group in itertools.groupby(numbers, lambda field: fields[field.name].docstring):
-        names, values = [], []
-        for field in group:
-            setting = declared_settings(settings).get(field.name)
-            names.append(max(options.get(setting and setting.help, [field.name]), key=len))
-            values.append(quantity(field.name, field.default))
-        yield " and ".join(f"`{name}`" for name in names), " and ".join(values), escaped(text)
+def settings_without_row() -> Iterator[str]:
+    """The documented numbers among the settings that `limits.py` does not mention."""
+    listed = {
+        (getattr(limits, node.value.id), node.attr)
+        for node in ast.walk(parsed(DOCS / "limits.py"))
+        if isinstance(node, ast.Attribute)
+    }
+    for settings in limits.COMMANDS:
+        fields = members(definition(settings.__module__, settings.__name__))
+        wanted = {name for name in fields if fields[name].docstring} - limits.WITHOUT_ROW
+        for field in msgspec.structs.fields(settings):
+            is_limit = type(field.default) in (int, float) and field.name in wanted
+            if is_limit and (settings, field.name) not in listed:
+                yield f"{settings.__name__}.{field.name}"
 
 
-def constant_rows(name: str) -> Iterator[tuple[str, str, str]]:
-    """The constants that `limits.FIXED` has under a name."""
-    tree = parsed(DOCS / "limits.py")
-    blocks = definitions("limits", tree.body)["FIXED"].statement.value
-    chosen = blocks.values[list(limits.FIXED).index(name)]
-    for label, written in zip(limits.FIXED[name], chosen.values, strict=True):
-        aliases = [node.id for node in ast.walk(written) if isinstance(node, ast.Name)]
-        found = [definition(*imports(tree)[alias]) for alias in aliases]
-        values = [
-            quantity(constant.name, getattr(limits, alias))
-            for constant, alias in zip(found, aliases, strict=True)
-        ]
-        if not found[0].docstring:
-            sys.exit(f"{found[0].module}.{found[0].name} needs a docstring for the reference")
-        yield label, " and ".join(values), escaped(found[0].docstring)
+def limit_row(label: str, written: ast.expr) -> tuple[str, str, str]:
+    """The cells for a row of `limits.ROWS`. Its first number has the explanation."""
+    parts = [*written.elts] if isinstance(written, ast.Tuple) else [written]
+    unit = parts.pop().value if isinstance(parts[-1], ast.Constant) else ""
+    (found, *_), values = zip(*(limit_value(part, unit) for part in parts), strict=True)
+    if not found.docstring:
+        sys.exit(f"{found.module}.{found.name} needs a docstring for the reference")
+    return label, " and ".join(values), escaped(found.docstring)
+
+
+def limit_value(written: ast.expr, unit: str) -> tuple[Definition, str]:
+    """A constant or a setting, and its value with its option, if it has one."""
+    alias, _, name = ast.unparse(written).partition(".")
+    found = definition(*imports(parsed(DOCS / "limits.py"))[alias])
+    value, option = getattr(limits, alias), ""
+    if name:
+        found, option = members(found)[name], option_link(value, name)
+        value = next(field.default for field in msgspec.structs.fields(value) if field.name == name)
+    text = quantity(found.name, value, unit, has_option=bool(option))
+    return found, f"{text} ({option})" if option else text
+
+
+def option_link(settings: type, name: str) -> str:
+    """A link to the option that has the help of a setting, or an empty text."""
+    command, setting = limits.COMMANDS[settings], declared_settings(settings).get(name)
+    for option in all_commands()[command].parser.params:
+        if setting and setting.help and option.help == setting.help:
+            anchor = command.replace(" ", "-")
+            return f"[`{max(option.opts, key=len)}`](commands.md#nonsuch-{anchor})"
+    return ""
 
 
 # Routes.
@@ -420,7 +432,7 @@ def paragraphs(page: Path, block: re.Match[str]) -> Iterator[str]:
             return overview()
         case ["commands"]:
             return commands()
-        case ["limits", name] if name in limits.FIXED:
+        case ["limits", name] if name in limits.ROWS:
             return limit_tables(name)
         case ["routes"]:
             return routes()

@@ -1,8 +1,9 @@
-"""The limits that users meet, by the block of the documentation that shows them.
+"""The limits that users meet, by their table in `reference/limits.md`.
 
-`generate.py` takes their values and explanations from the code. It also reads the source of `FIXED`
-to learn their names, so write there only imported constants, or tuples of them. Import no module
-that needs an extra: the test of the reference runs without extras too.
+`generate.py` takes their values and explanations from the code, so users must understand these
+docstrings without the code. It also reads the source of `ROWS` to learn the names, so write no
+expressions there. Import no module that needs an extra: the test of the reference runs without
+extras too.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from __future__ import annotations
 from nonsuch.chain.tree import SIBLINGS_MAX
 from nonsuch.chain.validation import AHEAD_SECONDS_MAX, MEDIAN_BLOCKS
 from nonsuch.live.sockets.connections import DIAL_SECONDS, KEEP_ALIVE_SECONDS, WRITE_BYTES_MAX
-from nonsuch.live.sockets.listeners import BACKLOG, HANDSHAKES_MAX
+from nonsuch.live.sockets.listeners import BACKLOG, HANDSHAKE_SECONDS, HANDSHAKES_MAX
 from nonsuch.networks.bitcoin.bitcoind.follower import REFRESH_SECONDS, SUBMIT_SECONDS
 from nonsuch.networks.bitcoin.bitcoind.rpc_client import ANSWER_SECONDS as NODE_ANSWER_SECONDS
 from nonsuch.networks.bitcoin.bitcoind.rpc_client import STUCK_SECONDS
@@ -75,7 +76,7 @@ from nonsuch.networks.pool.messages import (
     WORDS_MAX,
 )
 from nonsuch.networks.pool.pool import DESCRIBED_MAX
-from nonsuch.networks.pool.server.finished_jobs import ANSWERS_BYTES_MAX, GONE_MAX
+from nonsuch.networks.pool.server.finished_jobs import ANSWERS_BYTES_MAX, ANSWERS_MIN, GONE_MAX
 from nonsuch.networks.pool.server.job_lifecycle import OVERDUE_FACTOR
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.submitting.client import MAPPED_MAX
@@ -91,131 +92,207 @@ from nonsuch.study.real_attacker import LEAD_BLOCKS_MAX, PRIVATE_BLOCKS_MAX
 from nonsuch.web.access_control import BODY_BYTES_MAX, BODY_SECONDS
 from nonsuch.work.shares import SHARES_MAX
 
-SETTINGS = {
-    "pool": {"pool": PoolSettings},
-    "race": {"race node": RaceSettings, "race keeper": KeeperSettings},
-    "peer": {"peer": PeerSettings},
-    "gossip": {"gossip": GossipSettings},
-    "coordinator": {"coordinator": CoordinatorSettings, "agent": AgentSettings},
-    "bitcoin": {"bitcoin pool": BitcoinSettings},
-    "contest": {"contest": ContestSettings},
+COMMANDS = {
+    PoolSettings: "pool",
+    RaceSettings: "race node",
+    KeeperSettings: "race keeper",
+    PeerSettings: "peer",
+    GossipSettings: "gossip",
+    CoordinatorSettings: "coordinator",
+    AgentSettings: "agent",
+    BitcoinSettings: "bitcoin pool",
+    ContestSettings: "contest",
 }
-"""Commands, and the settings of their nodes."""
+"""The command that has the options for a class of settings."""
 
-NOT_LIMITS = {"difficulty", "first_nonce", "share_window", "task", "version", "zero_bits"}
-"""Numbers among the settings that the tables leave out."""
+WITHOUT_ROW = {
+    "difficulty",
+    "difficulty_min",
+    "first_nonce",
+    "share_window",
+    "task",
+    "version",
+    "zero_bits",
+}
+"""All other documented numbers among the settings must have a row."""
 
-FIXED = {
+ROWS = {
     "pool": {
         "Message": MESSAGE_BYTES_MAX,
         "Message for LiteMiner": LITEMINER_BYTES_MAX,
-        "Name": NAME_CHARACTERS_MAX,
-        "Proofs": PROOFS_MAX,
+        "Name": (NAME_CHARACTERS_MAX, "characters"),
+        "Proofs of a job": (PROOFS_MAX, "proofs"),
         "Priority": PRIORITY_MAX,
-        "`Client.map`": MAPPED_MAX,
-        "Kept answers": ANSWERS_BYTES_MAX,
-        "Ended jobs": GONE_MAX,
-        "Rows of `status`": DESCRIBED_MAX,
-        "Slots": SLOTS_MAX,
-        "Relays": RELAYS_MAX,
-        "Overdue lease": OVERDUE_FACTOR,
-        "Shares in a result": SHARES_MAX,
-        "Message rate": WORDS_MAX,
+        "Memory of a hash": PoolSettings.hash_mebibytes_max,
+        "Time of a hash": PoolSettings.hash_seconds_max,
+        "Open jobs": (PoolSettings.jobs_max, "jobs"),
+        "Open jobs of a user": (PoolSettings.jobs_per_client_max, "jobs"),
+        "Size of all open jobs": PoolSettings.job_bytes_max,
+        "`Client.map`": (MAPPED_MAX, "jobs"),
+        "Kept answers": (PoolSettings.finished_max, "answers"),
+        "Size of kept answers": (ANSWERS_BYTES_MAX, ANSWERS_MIN, "answers"),
+        "Remembered ids": (GONE_MAX, "ids"),
+        "Rows of a report": (DESCRIBED_MAX, "rows"),
+        "Shard": PoolSettings.shard_seconds,
+        "Silent miner": PoolSettings.lease_seconds,
+        "Overdue lease": (OVERDUE_FACTOR, "times"),
+        "Leases of a miner": (SLOTS_MAX, "leases"),
+        "Shares in a result": (SHARES_MAX, "shares"),
+        "Audits": (PoolSettings.audit_fraction, "of the shards"),
+        "Audits for LiteMiner": (PoolSettings.blind_audit_fraction, "of the shards"),
+        "Levels of relays": (RELAYS_MAX, "relays"),
+        "Connections": (PoolSettings.connections_max, "connections"),
+        "Time for a hello": PoolSettings.hello_seconds,
+        "Idle connection": PoolSettings.idle_seconds,
+        "Requests of a client": (PoolSettings.requests_max, "per second"),
+        "Messages of a miner": (WORDS_MAX, "per second"),
+        "Error budget": (PoolSettings.error_budget, "points"),
         "First frame": HELLO_BYTES_MAX,
         "Frame of a miner": MINER_BYTES_MAX,
-        "Other frames": FRAME_BYTES_MAX,
+        "Frame of a client or pool": FRAME_BYTES_MAX,
     },
     "race": {
         "Transaction": TRANSACTION_BYTES_MAX,
+        "Silent client": RaceSettings.silent_seconds,
+        "Time for a transaction": RaceSettings.transaction_seconds,
         "Pause after a line": PAUSE_SECONDS,
         "Pause within a line": UNFINISHED_PAUSE_SECONDS,
-        "Searches of a node": SEARCHES_MAX,
-        "Open races": RACES_MAX,
+        "Clients of a node": (RaceSettings.connections_max, "clients"),
+        "Open races of a node": (RaceSettings.open_max, "races"),
+        "Searches of a node": (SEARCHES_MAX, "searches"),
         "Ledger": LEDGER_BYTES_MAX,
         "Lock of the ledger": LOCK_SECONDS,
+        "Outage of the ledger": RaceSettings.outage_seconds,
         "Silent ledger server": ANSWER_SECONDS,
+        "Nodes of a ledger server": (KeeperSettings.connections_max, "nodes"),
+        "Races at a ledger server": (RACES_MAX, "races"),
+        "Time for a hello": KeeperSettings.hello_seconds,
+        "Error budget": (KeeperSettings.error_budget, "points"),
         "Frame of a node": QUESTION_BYTES_MAX,
         "Hello or answer": ANSWER_BYTES_MAX,
     },
     "peer": {
-        "Neighbours": NEIGHBOURS_MAX,
-        "Mempool": WAITING_BYTES_MAX,
-        "Transaction rate": TRANSACTIONS_RATE,
-        "Request rate": QUESTIONS_RATE,
-        "Templates": TEMPLATES_MAX,
-        "Headers": HEADERS_MAX,
-        "Blocks": BLOCKS_MAX,
-        "Transactions": TRANSACTIONS_MAX,
+        "Neighbours": (NEIGHBOURS_MAX, "peers"),
+        "Connections": (PeerSettings.connections_max, "connections"),
+        "Heartbeat": PeerSettings.heartbeat_seconds,
+        "Time for a hello": PeerSettings.hello_seconds,
+        "Silent peer": PeerSettings.silent_seconds,
+        "Silent client": PeerSettings.client_seconds,
+        "Time to send blocks": PeerSettings.sync_seconds,
+        "Error budget": (PeerSettings.error_budget, "points"),
+        "Mempool": (PeerSettings.waiting_max, "transactions"),
+        "Size of the mempool": WAITING_BYTES_MAX,
+        "Transaction rate": (TRANSACTIONS_RATE, "per second"),
+        "Request rate": (QUESTIONS_RATE, "per second"),
+        "Block templates": (TEMPLATES_MAX, "templates"),
+        "Headers in a message": (HEADERS_MAX, "headers"),
+        "Blocks in a message": (BLOCKS_MAX, "blocks"),
+        "Transactions in a message": (TRANSACTIONS_MAX, "transactions"),
         "Frame of a client": CLIENT_BYTES_MAX,
         "Frame of a peer": PEER_FRAME_BYTES_MAX,
-        "Request in a dialect": DIALECT_BYTES_MAX,
-        "Chain in a dialect": DIALECT_BLOCKS_MAX,
+        "Request with `--dialect`": DIALECT_BYTES_MAX,
+        "Chain with `--dialect`": (DIALECT_BLOCKS_MAX, "blocks"),
     },
     "gossip": {
-        "Data": DATA_BYTES_MAX,
+        "Data of a block": DATA_BYTES_MAX,
         "Datagram": DATAGRAM_BYTES_MAX,
-        "Payloads": (PAYLOADS_MAX, PAYLOAD_BYTES_MAX),
-        "Peers": PEERS_MAX,
-        "TCP to peers": CALLS_MAX,
-        "TCP from peers": (CALLERS_MAX, CALLERS_PER_HOST_MAX),
-        "Forwarding rate": FORWARD_RATE,
-        "Rate of missing blocks": ANSWER_RATE,
-        "Lead of a strategy": LEAD_BLOCKS_MAX,
-        "Private blocks": PRIVATE_BLOCKS_MAX,
+        "Waiting payloads": (PAYLOADS_MAX, PAYLOAD_BYTES_MAX, "payloads"),
+        "Time between blocks": GossipSettings.block_seconds,
+        "Peers": (PEERS_MAX, "peers"),
+        "TCP to peers": (CALLS_MAX, "connections"),
+        "TCP from peers": (CALLERS_MAX, CALLERS_PER_HOST_MAX, "connections"),
+        "Echo of the tip": GossipSettings.echo_seconds,
+        "Forwarding rate": (FORWARD_RATE, "blocks per second"),
+        "Rate of missing blocks": (ANSWER_RATE, "bytes per second"),
+        "Repeat of missing blocks": GossipSettings.answer_seconds,
+        "Lead with `--strategy`": (LEAD_BLOCKS_MAX, "blocks"),
+        "Memory of `--strategy`": (PRIVATE_BLOCKS_MAX, "blocks"),
     },
     "coordinator": {
-        "Agents with one Merkle root": STRIDES_MAX,
-        "Listed agents": AGENTS_DESCRIBED_MAX,
+        "New header": CoordinatorSettings.block_seconds,
+        "Block interval": CoordinatorSettings.spacing_seconds,
+        "Retarget period": (CoordinatorSettings.period_blocks, "blocks"),
+        "Half-life": CoordinatorSettings.half_life_seconds,
+        "Agents": (CoordinatorSettings.agents_max, "agents"),
+        "Agents with one Merkle root": (STRIDES_MAX, "agents"),
+        "Listed agents": (AGENTS_DESCRIBED_MAX, "agents"),
+        "Time to send a header": CoordinatorSettings.half_seconds,
+        "Timestamp of an answer": CoordinatorSettings.ahead_seconds_max,
+        "Timestamp of our agent": AgentSettings.roll_seconds_max,
+        "Error budget": (CoordinatorSettings.error_budget, "points"),
+        "Reconnection of an agent": (
+            AgentSettings.retry_seconds_min,
+            AgentSettings.retry_seconds_max,
+        ),
     },
     "bitcoin": {
-        "Workers with statistics": WORKERS_MAX,
-        "User name": TEXT_MAX,
+        "Connections": (BitcoinSettings.connections_max, "connections"),
+        "Time to log in": BitcoinSettings.hello_seconds,
+        "Silent miner": BitcoinSettings.idle_seconds,
+        "Error budget": (BitcoinSettings.error_budget, "points"),
+        "Workers with statistics": (WORKERS_MAX, "workers"),
+        "User name": (TEXT_MAX, "characters"),
         "Line of a miner": REQUEST_BYTES_MAX,
         "Line of a pool": JOB_BYTES_MAX,
-        "Share difficulty": LEAST_DIFFICULTY,
-        "Shares per second": FLOOD_SHARES_PER_SECOND,
-        "Seconds that a share is dated ahead": TIMESTAMP_AHEAD_MAX,
-        "Block templates in use": WORKS_MAX,
+        "Lowest share difficulty": LEAST_DIFFICULTY,
+        "Time between shares": BitcoinSettings.share_seconds,
+        "Share rate": (FLOOD_SHARES_PER_SECOND, "per second"),
+        "Timestamp of a share": (TIMESTAMP_AHEAD_MAX, "s"),
+        "New job": BitcoinSettings.job_seconds,
+        "Block templates in use": (WORKS_MAX, "templates"),
         "Age of a template": REFRESH_SECONDS,
-        "`--tag`": TAG_BYTES_MAX,
-        "Addresses with `--share`": ADDRESSES_MAX,
-        "Payout with `--share`": OUTPUT_MIN,
-        "Found blocks": BLOCKS_KEPT_MAX,
+        "Block interval": BitcoinSettings.block_seconds,
+        "Length of `--tag`": TAG_BYTES_MAX,
+        "Addresses with `--share`": (ADDRESSES_MAX, "addresses"),
+        "Payout with `--share`": (OUTPUT_MIN, "satoshis"),
+        "Found blocks": (BLOCKS_KEPT_MAX, "blocks"),
         "Answer of the node": NODE_ANSWER_SECONDS,
         "Submission of a block": SUBMIT_SECONDS,
+        "Outage of the node": BitcoinSettings.outage_seconds,
         "Age of the node's last block": STUCK_SECONDS,
         "Silent pool": SILENCE_SECONDS,
         "Reconnection of a miner": (RETRY_SECONDS_MIN, RETRY_SECONDS_MAX),
     },
     "stratum2": {
-        "Channels": CHANNELS_MAX,
+        "Channels": (CHANNELS_MAX, "channels"),
         "`UpdateChannel`": UPDATE_SECONDS,
         "Unread data": UNREAD_BYTES_MAX,
         "Clocks": CLOCK_SECONDS,
     },
     "contest": {
+        "Block interval": ContestSettings.block_seconds,
+        "Fewest zero bits": (BITS_MIN, "bits"),
+        "Most zero bits": (ZERO_BITS_MAX, "bits"),
+        "Players": (ContestSettings.people_max, "players"),
+        "Connections": (ContestSettings.connections_max, "connections"),
+        "Connections of a player": (ContestSettings.connections_each, "connections"),
+        "Connections before a hello": (ContestSettings.strangers_each, "connections"),
+        "Time for a hello": ContestSettings.hello_seconds,
+        "Wrong codes": (ContestSettings.wrong_codes_minute, "per minute"),
+        "Lines of a player": (ContestSettings.lines_second, "per second"),
+        "Error budget": (ContestSettings.error_budget, "points"),
         "Line": LINE_BYTES_MAX,
-        "Characters of a nonce": NONCE_CHARACTERS_MAX,
-        "Fewest zero bits": BITS_MIN,
-        "Most zero bits": ZERO_BITS_MAX,
-        "Parents of a share": PARENTS_MAX,
-        "Answers": ANSWERS_MAX,
+        "Block": (ContestSettings.block_characters_max, "characters"),
+        "Nonce": (NONCE_CHARACTERS_MAX, "characters"),
+        "Parents of a share": (PARENTS_MAX, "blocks"),
+        "Answers": (ANSWERS_MAX, "answers"),
     },
     "chains": {
-        "Forks of one block": SIBLINGS_MAX,
+        "Forks of one block": (SIBLINGS_MAX, "blocks"),
         "Timestamp ahead": AHEAD_SECONDS_MAX,
-        "Blocks for the median time": MEDIAN_BLOCKS,
+        "Median time": (MEDIAN_BLOCKS, "blocks"),
     },
     "connections": {
         "Connecting": DIAL_SECONDS,
         "TCP keep-alive": KEEP_ALIVE_SECONDS,
         "Unread data": WRITE_BYTES_MAX,
-        "Backlog": BACKLOG,
-        "TLS handshakes": HANDSHAKES_MAX,
+        "Backlog": (BACKLOG, "connections"),
+        "TLS handshakes": (HANDSHAKES_MAX, "handshakes"),
+        "TLS handshake at a full server": HANDSHAKE_SECONDS,
     },
     "dashboard": {
-        "Size of a body": BODY_BYTES_MAX,
-        "Time for a body": BODY_SECONDS,
+        "Size of a request": BODY_BYTES_MAX,
+        "Time for a request": BODY_SECONDS,
     },
 }
-"""Constants, each with a few words that say what it limits."""
+"""Each row has a label, constants or settings, and a unit unless their names have one."""

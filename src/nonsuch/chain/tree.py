@@ -59,8 +59,8 @@ __all__ = [
 B = TypeVar("B", bound=Block)
 
 SIBLINGS_MAX = 64
-"""Children of one parent. Honest miners rarely make more than three; more are a sign of an
-attack."""
+"""Blocks with the same parent that a node keeps. Honest miners rarely make more than three; more
+are a sign of an attack."""
 
 EVICTED_MAX = 2**16
 """Ids of evicted blocks that are remembered. They take some megabytes, and each cost a proof of

@@ -50,10 +50,10 @@ __all__ = [
 ]
 
 MEDIAN_BLOCKS = 11
-"""As in Bitcoin Core (nMedianTimeSpan): to move this median, six of eleven miners must lie."""
+"""A block must be dated after the median of this many before it: Bitcoin Core's nMedianTimeSpan."""
 
 AHEAD_SECONDS_MAX = 2 * 60 * 60
-"""As in Bitcoin Core (MAX_FUTURE_BLOCK_TIME): how far a miner's clock may be ahead of ours."""
+"""How far a block may be dated ahead of a node's clock: Bitcoin Core's MAX_FUTURE_BLOCK_TIME."""
 
 LEAF = b"\x00"
 NODE = b"\x01"

@@ -33,8 +33,8 @@ LEAD_BLOCKS_MAX = 100
 rate, a selfish miner would hide it for ever."""
 
 PRIVATE_BLOCKS_MAX = 4096
-"""Blocks that a strategy may know beyond the number in the miner's tree: hidden and abandoned ones,
-and those of others that the tree has evicted."""
+"""Blocks that a strategy may remember besides the miner's public ones: hidden and abandoned blocks,
+and those of other miners that this miner has dropped."""
 
 
 class RealAttacker(StrategicMiner):

@@ -42,10 +42,10 @@ from nonsuch.system.timers import timeout
 from nonsuch.web.access_settings import CONTROL, Access, host_name
 
 BODY_BYTES_MAX = 512 * 1024
-"""Enough for a message of 64 KiB in which each byte is written as \\u00ff."""
+"""Longest body of a request: enough for a message of 64 KiB with each byte escaped in JSON."""
 
 BODY_SECONDS = 10.0
-"""Longest time for a request body."""
+"""A client must send the body of its request within this time."""
 
 COOKIE_SECONDS = 30 * 86_400
 

@@ -20,7 +20,7 @@ from nonsuch.system.sockets import keep_alive, pending_error, reason
 from nonsuch.text.addresses import unmap_ipv4
 
 WRITE_BYTES_MAX = 2**20
-"""Bytes that a peer may leave unread, unless a listener sets another limit: 10,000 leases."""
+"""Bytes that a peer may leave unread, unless its network has another limit: 10,000 leases fit."""
 
 DIAL_SECONDS = 10.0
 """How long connecting may take, and how long a TLS handshake may take."""

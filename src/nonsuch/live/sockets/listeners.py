@@ -36,13 +36,12 @@ BACKLOG = 4096
 """Connections that the system keeps until they are accepted: thousands may come at once."""
 
 HANDSHAKES_MAX = 256
-"""TLS handshakes at once: 75 MB, because asyncio's loop holds 295 KB for each. An honest handshake
-takes two round trips. If a client connects while this limit is reached, the oldest handshake is
-closed if it has lasted for `HANDSHAKE_SECONDS`; otherwise the new client is disconnected, and may
-try again."""
+"""TLS handshakes at once. They take 75 MB, because asyncio holds 295 KB for each. If one more
+client connects, the server closes the oldest handshake if that is slow. Otherwise it disconnects
+the new client, which may try again."""
 
 HANDSHAKE_SECONDS = 1.0
-"""How long a handshake may last while other clients wait for room."""
+"""How long a handshake may last while other clients wait for room. It needs two round trips."""
 
 HOSTS_LOGGED_MAX = 100
 """How many hosts that connect without TLS are named in the log."""

@@ -26,7 +26,7 @@ ROOT = bytes(32)
 """The hash that the first block names as the one before it."""
 
 NONCE_CHARACTERS_MAX = 64
-"""A nonce is any word of ASCII; programs use decimal numbers."""
+"""Longest nonce. It may be any word of ASCII; programs use decimal numbers."""
 
 _PARTS = re.compile(r"(\S+) (\S+) (\S+)")
 _ASCII = re.compile(r"[ -~]*")

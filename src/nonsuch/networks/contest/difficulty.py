@@ -29,7 +29,7 @@ LONG = 5
 """A wait is long after this many intended times. At the right level, one in 150 waits is."""
 
 BITS_MIN = 12
-"""A loop in a shell finds such a nonce within some seconds."""
+"""The easiest target that the contest chooses by itself. A shell loop meets it within seconds."""
 
 BITS_MAX = 64
 

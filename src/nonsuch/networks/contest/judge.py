@@ -23,7 +23,7 @@ from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.networks.contest.tasks import Tasks
 
 ANSWERS_MAX = 2**18
-"""Answers that a chain keeps. A class of fifty people sends some 60,000 an hour in *fast*."""
+"""A contest refuses further answers. Fifty people send about 60,000 an hour in the task *fast*."""
 
 PAUSED = Refused("pause", "the lecturer has paused the contest; wait for the next WORK")
 ENDED = Refused("end", "the lecturer has finished the contest; SCORE shows the points")

@@ -47,7 +47,7 @@ TEXTS = 5
 """Texts of the task *find*."""
 
 PARENTS_MAX = 3
-"""In *fast*, a share may follow one of the last blocks: the newest may still be on its way."""
+"""Latest blocks that a share may follow in the task *fast*: the newest may still be on its way."""
 
 
 class Standing(msgspec.Struct, eq=False):

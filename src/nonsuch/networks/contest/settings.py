@@ -7,14 +7,14 @@ from typing import Annotated
 from nonsuch.settings import COUNT, SECONDS, Setting, Settings
 
 ZERO_BITS_MAX = 64
-"""2**64 hashes take all computers of a university some years."""
+"""The hardest target that a lecturer can set. All computers of a university would need years."""
 
 
 class ContestSettings(Settings, frozen=True):
     """The settings of a contest. Times are in seconds."""
 
     block_seconds: Annotated[float, SECONDS.with_help("Intended block interval, in seconds")] = 10.0
-    """The zero bits that a block needs follow the speed of the class, see `difficulty.py`."""
+    """The contest adjusts the zero bits so that the class finds a block about this often."""
 
     zero_bits: Annotated[
         int,
@@ -42,7 +42,7 @@ class ContestSettings(Settings, frozen=True):
     """Whether the contest first adds a random block, so that students cannot mine before it."""
 
     people_max: Annotated[int, COUNT] = 1000
-    """People with a free name; the contest refuses further ones."""
+    """Players that choose their own name, without a list; the contest refuses further ones."""
 
     connections_max: Annotated[int, COUNT] = 2000
     """Connections at once; the contest refuses further ones."""
@@ -66,4 +66,4 @@ class ContestSettings(Settings, frozen=True):
     """A connection must say hello within this time. Students type it by hand."""
 
     error_budget: Annotated[int, COUNT] = 1000
-    """What invalid bytes may cost before a connection ends."""
+    """The contest closes a connection whose invalid bytes cost more."""

@@ -58,15 +58,15 @@ class CoordinatorSettings(Settings, frozen=True):
     spacing_seconds: Annotated[
         int, Setting("Block interval in seconds that --retarget aims at", "S")
     ] = 15
-    """The intended time between two blocks if the target changes."""
+    """The time between two blocks that `--retarget` aims at."""
 
     period_blocks: Annotated[int, Setting("Blocks between two adjustments by Bitcoin's rule")] = (
         2016
     )
-    """After how many blocks Bitcoin's rule changes the target. Bitcoin's value."""
+    """Bitcoin's rule changes the target after this many blocks. The default is Bitcoin's."""
 
     half_life_seconds: Annotated[int, Setting("Half-life of aserti in seconds", "S")] = 288 * 15
-    """How late a chain must be for aserti to halve the work: 288 blocks, as its authors chose."""
+    """The rule aserti halves the work if the chain is this late: 288 blocks, as published."""
 
     ahead_seconds_max: int = 2 * ROLL_SECONDS_MAX
     """How far ahead of the coordinator's clock an answer may be dated."""
@@ -78,7 +78,7 @@ class CoordinatorSettings(Settings, frozen=True):
     """After its first byte, a header must be complete within this time."""
 
     error_budget: Annotated[int, COUNT] = 1000
-    """What an agent's errors may cost before it is disconnected. It refills in an hour."""
+    """An agent whose errors cost more is disconnected. The budget refills in an hour."""
 
     rounds: Annotated[bool, Setting("At most one block in each --block-seconds")] = False
     """Whether agents get a new header only every `block_seconds`, also after a block."""
@@ -106,11 +106,11 @@ class AgentSettings(Settings, frozen=True):
     """The settings of an agent."""
 
     roll_seconds_max: Annotated[int, Setting(least=0, most=ROLL_SECONDS_MAX)] = ROLL_SECONDS_MAX
-    """How far ahead of the coordinator's clock it may date a header after trying all nonces."""
+    """How far past the coordinator's clock an agent dates a header if it runs out of nonces."""
 
     retry_seconds_min: Annotated[float, SECONDS] = 0.1
     retry_seconds_max: Annotated[float, SECONDS] = 5.0
-    """The wait before the agent connects again doubles from the first of these to the second."""
+    """First and longest wait before an agent connects again. It doubles with each attempt."""
 
     def __post_init__(self) -> None:
         super().__post_init__()

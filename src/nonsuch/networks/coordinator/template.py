@@ -32,7 +32,7 @@ from nonsuch.networks.coordinator.settings import CoordinatorSettings
 from nonsuch.work.puzzle import sha256d
 
 STRIDES_MAX = 2048
-"""Most agents that share a root: at the stock target their strides have the minimum length."""
+"""Agents that divide the nonces of one root at the default target. Others get another root."""
 
 STRIDE_WORKS = 64
 """Length of a stride, in units of the expected work."""

@@ -65,7 +65,7 @@ from nonsuch.work.presets import gossip
 
 PAYLOADS_MAX = 10_000
 PAYLOAD_BYTES_MAX = 2**24
-"""Limits for payloads that wait to be mined."""
+"""Number and total size of the texts that wait at a miner to become the data of its blocks."""
 
 REPORT_SECONDS = 10.0
 """Least time between two reports about the same misbehaving peer."""

@@ -76,16 +76,14 @@ SILENT_ECHOES = 3
 """A peer that was silent for this many echoes may have no chain, and also gets the genesis."""
 
 ANSWER_RATE, ANSWER_BURST = 2.0**20, 4 * BATCH_BYTES
-"""Bytes a second that one peer is sent because it seems to lack them: some five thousand blocks.
-
-An attacker that forges the peer's address can cause that much traffic to it, which is harmless.
-"""
+"""How fast a miner sends a peer the blocks that it seems to lack: about 5,000 blocks a second. An
+attacker that forges the peer's address can cause that much traffic to it, which is harmless."""
 
 STRANGER_RATE, STRANGER_BURST = 2.0**16, 2 * BATCH_BYTES
 """The same for each peer, if a stranger's block was the reason."""
 
 FORWARD_RATE, FORWARD_BURST = 100.0, 32
-"""New blocks a second that are forwarded one by one. If more come, only the last one is."""
+"""A miner forwards each new block up to this rate. If more come, it forwards only the last one."""
 
 FORWARD_SECONDS = 0.05
 """Delay before the last block of a burst is forwarded."""

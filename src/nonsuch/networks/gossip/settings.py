@@ -59,11 +59,11 @@ class GossipSettings(Settings, frozen=True):
     block_seconds: Annotated[float, Setting("Seconds to wait between own blocks", "S", least=0)] = (
         0.0
     )
-    """Least time between two blocks of its own; 0 means no limit."""
+    """Least time between two blocks that this miner mines; 0 means no limit."""
 
     echo_seconds: Annotated[float, SECONDS] = 1.0
-    """Pause between two echoes of the tip to peers that echo too, and first pause for all
-    others."""
+    """How often a miner repeats its latest block to peers that do so too. For other peers, this is
+    only the first pause."""
 
     uniform: bool = False
     """All peers run this program, so they get repeated blocks from the start. Third-party miners of
@@ -74,8 +74,8 @@ class GossipSettings(Settings, frozen=True):
     each peer by its address."""
 
     answer_seconds: Annotated[float, SECONDS] = 0.25
-    """For this long after an answer, a block before the answer's last one is not answered: the
-    answer may still be on its way."""
+    """After a miner has sent a peer its missing blocks, it does not send them again for this long:
+    they may still be on their way."""
 
     def __post_init__(self) -> None:
         super().__post_init__()

@@ -40,7 +40,7 @@ from nonsuch.reporting import Fact
 from nonsuch.text.addresses import host_of
 
 PEERS_MAX = 1024
-"""Configured peers."""
+"""Most peers that a miner can be given."""
 
 CALLS_MAX = 8
 """Outgoing connections at once. One that answers is enough to get the chain; more of them make it

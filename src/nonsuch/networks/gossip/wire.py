@@ -20,8 +20,8 @@ from nonsuch.networks.gossip.messages import DATA_BYTES_MAX, NONCE_SIZE, Announc
 from nonsuch.work.presets import PARENT_SIZE
 
 DATAGRAM_BYTES_MAX = 8192
-"""The longest block takes 5,670 bytes with both names of the parent's field, and 5,585 with one.
-The rest is for other field names and white space."""
+"""Longest datagram. The longest block takes 5,585 bytes, or 5,670 with both names of the field for
+its parent. The rest is room for other field names and white space."""
 
 PARENT_FIELDS = {
     "previous": ("previous",),

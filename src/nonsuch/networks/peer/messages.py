@@ -32,16 +32,16 @@ RULE = "committed"
 """The rule of proof that this wire uses."""
 
 HEADERS_MAX = 2000
-"""Headers in one message: 180 KB. Bitcoin's limit."""
+"""Headers in one message, as in Bitcoin. They take 180 KB."""
 
 BLOCKS_MAX = 64
-"""Blocks in one message: 110 KB if all contents have the greatest length."""
+"""Blocks in one message. They take 110 KB if all their transactions have the greatest length."""
 
 LOCATOR_MAX = 33
 """Ids in one locator: those of the tree, and the last block of the previous answer."""
 
 TRANSACTIONS_MAX = 256
-"""Transactions in one message: 80 KB if all have the greatest length."""
+"""Transactions in one message. They take 80 KB if all have the greatest length."""
 
 KNOWN_MAX = 20_000
 """Transactions that one request can name; a mempool holds 5000 by default."""

@@ -62,7 +62,7 @@ class PeerSettings(Settings, frozen=True):
     """A peer that is silent for this long is disconnected: six heartbeats."""
 
     client_seconds: Annotated[float, SECONDS] = 600.0
-    """The same for a client, which has no heartbeat."""
+    """A client that is silent for this long is disconnected. Clients send no heartbeats."""
 
     sync_seconds: Annotated[float, SECONDS] = 10.0
     """A peer that was asked for headers or blocks must send them within this time."""
@@ -74,7 +74,7 @@ class PeerSettings(Settings, frozen=True):
     """Transactions in the mempool; the peer refuses further ones."""
 
     error_budget: Annotated[int, COUNT] = 1000
-    """What errors may cost a connection before it is ended. This much is forgiven in an hour."""
+    """The peer closes a connection whose errors cost more. The budget refills in an hour."""
 
     def __post_init__(self) -> None:
         super().__post_init__()

@@ -40,7 +40,7 @@ TRANSACTIONS_RATE, TRANSACTIONS_BURST = 2000.0, 10_000.0
 """Transactions a second that are accepted from one connection; further ones are ignored."""
 
 QUESTIONS_RATE, QUESTIONS_BURST = 20.0, 200.0
-"""Requests a second that are answered: those of a client, and a peer's for the mempool."""
+"""Requests that a peer answers on one connection. Of a peer, only those for the mempool count."""
 
 SHOWN_RATE = SHOWN_BURST = 4.0 * 2**20
 """Bytes of the chain that one client is sent, a second and at once. The longest chain of a dialect

@@ -14,10 +14,10 @@ from nonsuch.protocols.frames import FrameWire, framed
 from nonsuch.protocols.service_detection import PEER
 
 CLIENT_BYTES_MAX = 4096
-"""Four times the length of a hello or a transaction with the longest texts."""
+"""Longest frame that a client may send: four times the longest hello or transaction."""
 
 FRAME_BYTES_MAX = 2**18
-"""2,000 headers or 20,000 short keys take three quarters of it."""
+"""Longest frame of a peer. 2,000 headers, or 20,000 transactions' short keys, fill 75 % of it."""
 
 _decoder: msgspec.msgpack.Decoder[Message] = msgspec.msgpack.Decoder(Message)
 _framed = EncodedOnce(framed)

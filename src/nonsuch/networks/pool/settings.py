@@ -76,10 +76,10 @@ class PoolSettings(Settings, frozen=True):
     lease_seconds: Annotated[
         float, SECONDS.with_help("Seconds of silence after which a miner loses its shards")
     ] = 3.0
-    """A miner that is silent for this long loses its leases. LiteMiner's value."""
+    """A miner that is silent for this long loses its leases, as in LiteMiner."""
 
     hello_seconds: Annotated[float, SECONDS] = 5.0
-    """A peer must say hello within this time after it has connected."""
+    """A miner or client must say hello within this time after it has connected."""
 
     idle_seconds: Annotated[float, SECONDS] = 60.0
     """A connection without messages is closed after this time: four heartbeats of an idle miner of
@@ -93,30 +93,30 @@ class PoolSettings(Settings, frozen=True):
     blind_audit_fraction: Annotated[
         float, PART.with_help("The same fraction for LiteMiner miners")
     ] = 0.05
-    """The same for miners whose protocol cannot carry shares."""
+    """The fraction that is audited for miners whose protocol cannot carry shares."""
 
     connections_max: Annotated[int, COUNT.with_help("Maximum number of connections")] = 20_000
     """Connections at once; the pool refuses further ones."""
 
     jobs_max: Annotated[int, COUNT.with_help("Maximum number of unfinished jobs")] = 50_000
-    """Jobs that run or wait at once; the pool refuses further ones."""
+    """Jobs that are queued, running or paused at once; the pool refuses further ones."""
 
     jobs_per_client_max: Annotated[int, COUNT] = 12_500
-    """Jobs that all clients of one user may have at once; at most nine tenths of all jobs."""
+    """Jobs of one user: this or 25 % of `--jobs`, whichever is more, but never over 90 %."""
 
     job_bytes_max: Annotated[int, COUNT] = 2**29
-    """Bytes of the puzzles and proofs of all unfinished jobs; one user may have a quarter. The
-    unfetched answers may have as many."""
+    """Bytes of the puzzles and proofs of all open jobs; one user may have a quarter. The answers
+    that no client has fetched have a separate limit of the same size."""
 
     requests_max: Annotated[int, Setting(least=2 * ASK_WORDS)] = 8192
-    """Requests that a client may send a second, and at once."""
+    """Requests that a client may send in a second. It may send them all at once."""
 
     finished_max: Annotated[int, Setting(least=0)] = 20_000
-    """Answers kept for clients that come back; those already sent to one are deleted first.
-    `nonsuch pool` keeps at least as many answers as it accepts jobs."""
+    """Answers that the pool keeps for clients that come back, or `--jobs` if that is more. It first
+    deletes those that a client has fetched."""
 
     error_budget: Annotated[int, COUNT] = 1000
-    """What a peer's errors may cost before it is disconnected. This much is forgiven in an hour."""
+    """The pool closes a connection whose errors cost more. The budget refills in an hour."""
 
     refuses_jobs: str = ""
     """The reason why this pool refuses jobs from clients; empty if it accepts them."""
@@ -128,7 +128,7 @@ class PoolSettings(Settings, frozen=True):
     """Memory for one hash; the pool refuses a job that needs more."""
 
     hash_seconds_max: Seconds = HashLimits().seconds_max
-    """The same for the time of one hash, estimated from its parameters."""
+    """Time for one hash, estimated from its parameters; the pool refuses a slower function."""
 
     @property
     def hash_limits(self) -> HashLimits:

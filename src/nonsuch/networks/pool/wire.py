@@ -15,17 +15,17 @@ from nonsuch.protocols.service_detection import POOL
 from nonsuch.protocols.tls_probe import Plaintext, Probe
 
 HELLO_BYTES_MAX = 4096
-"""Four times the length of a hello with the longest token and name."""
+"""Longest first frame of a connection: four times a hello with the longest token and name."""
 
 MINER_BYTES_MAX = 8192
-"""Three times the length of a result with 256 shares of nine bytes."""
+"""Longest frame that a miner may send: three times a result with 256 shares of nine bytes."""
 
 BEAT_BYTES = 32
 NUMBER_BYTES = 9
 """Longest heartbeat without leases, and what each lease in it adds."""
 
 FRAME_BYTES_MAX = 3 * MESSAGE_BYTES_MAX
-"""A prefix and a suffix of the greatest length, and room for the other fields."""
+"""Enough for a puzzle with the longest text before and after its nonce, and the other fields."""
 
 _Framed = Message | Probe | Plaintext
 _decoder: msgspec.msgpack.Decoder[_Framed] = msgspec.msgpack.Decoder(_Framed)

@@ -37,10 +37,10 @@ from nonsuch.networks.race.races import Races
 from nonsuch.text.encodings import decode_text
 
 PAUSE_SECONDS = 0.2
-"""Pause that ends a transaction after a newline, with which people and `echo` end a text."""
+"""A transaction is complete if its client pauses this long after a newline, as `echo` sends it."""
 
 UNFINISHED_PAUSE_SECONDS = 1.0
-"""The same after any other character. A lost segment usually arrives again within a second."""
+"""This pause completes a transaction without a newline. TCP usually resends lost data sooner."""
 
 HELD_SECONDS = 5.0
 """How long a transaction may wait until the ledger has been read. A file takes milliseconds."""

@@ -36,7 +36,7 @@ from nonsuch.work.goals import First
 from nonsuch.work.presets import race
 
 SEARCHES_MAX = 3
-"""Searches at once: one fewer than a driver runs, because a cancelled one takes a moment to end."""
+"""Races that a node searches at once. One more slot stays free for a cancelled search to end."""
 
 CLAIMS_MAX = 6
 """Claims under way at once: with the longest texts, half of what a driver may keep unsent.

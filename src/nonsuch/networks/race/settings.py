@@ -91,10 +91,10 @@ class KeeperSettings(_Settings, frozen=True):
     """The ledger server's name, as its nodes see it."""
 
     hello_seconds: Annotated[float, SECONDS] = 5.0
-    """A node must say hello within this time after it has connected."""
+    """A node must say hello within this time after it has connected to a ledger server."""
 
     connections_max: Annotated[int, COUNT] = 256
     """Nodes at once; the ledger server refuses further ones."""
 
     error_budget: Annotated[int, COUNT] = 1000
-    """What a node's errors may cost before it is disconnected. This much is forgiven in an hour."""
+    """The ledger server disconnects a node whose errors cost more. The budget refills hourly."""

@@ -15,10 +15,10 @@ from nonsuch.protocols.service_detection import KEEPER
 from nonsuch.protocols.tls_probe import Plaintext, Probe
 
 ANSWER_BYTES_MAX = 4096
-"""Four times the length of a hello or an answer with the longest texts."""
+"""Longest hello of a node, or answer of a ledger server: four times what the longest texts need."""
 
 QUESTION_BYTES_MAX = messages.TRANSACTION_BYTES_MAX + 4096
-"""Longest question of a node: it may contain a transaction."""
+"""Longest request of a node to a ledger server: it may contain a transaction."""
 
 _Framed = Message | Probe | Plaintext
 _decoder: msgspec.msgpack.Decoder[_Framed] = msgspec.msgpack.Decoder(_Framed)

@@ -31,7 +31,7 @@ REFRESH_SECONDS = 30.0
 is silent for one or two minutes."""
 
 SUBMIT_SECONDS = 600.0
-"""How long to try to reach the node with a block. A node starts again in some minutes."""
+"""How long the pool tries to send a found block to its node, which needs minutes to restart."""
 
 
 async def follow(

@@ -49,7 +49,7 @@ from nonsuch.work.puzzle import sha256d
 CONNECT_SECONDS = 5.0
 
 ANSWER_SECONDS = 60.0
-"""Bitcoin Core answers in milliseconds. A Raspberry Pi may take half a minute for a template."""
+"""How long the pool waits for its node. A Raspberry Pi may take half a minute for a template."""
 
 RESEND_SECONDS = (10.0, 20.0)
 """After this time without an answer, a found block is sent again: the connection may be lost, and a
@@ -71,8 +71,8 @@ BLOCKS_BEHIND_MAX = 3
 """With more headers than blocks, a node is still catching up. One or two are usual for a moment."""
 
 STUCK_SECONDS = 3 * 3600
-"""A node whose last block of mainnet is older is stuck. With a block every ten minutes, an honest
-gap is this long once in a thousand years. Test chains may rest for any time."""
+"""On mainnet, a node counts as stuck if its last block is older. With a block every ten minutes, a
+real gap is this long once in a thousand years. Test chains have no such limit."""
 
 TEXT_CHARACTERS_MAX = 200
 

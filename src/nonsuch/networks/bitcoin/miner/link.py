@@ -42,8 +42,8 @@ a job at least once a minute."""
 
 RETRY_SECONDS_MIN = 0.5
 RETRY_SECONDS_MAX = 30.0
-"""The wait before the next connection doubles from the first of these to the second. Public pools
-lock out miners that connect more often."""
+"""First and longest wait before a miner connects again. It doubles with each attempt, because
+public pools lock out miners that connect more often."""
 
 NO_ANSWER = "the pool does not answer"
 

@@ -49,7 +49,7 @@ TIMESTAMP = slice(68, 72)
 """Where a header has its time; see `block`."""
 
 BLOCKS_KEPT_MAX = 100
-"""Blocks on disk, with their verdicts. A block that was refused or not sent has up to 8 MB."""
+"""Found blocks kept on disk, with the node's verdicts. A refused or unsent one has up to 8 MB."""
 
 RECHECKED = 10
 """Blocks that the pool asks about after a restart. Longer reorganisations are hardly known."""

@@ -42,7 +42,7 @@ SERIAL_BITS = 20
 FIRST_BITS = 24
 
 WORKS_MAX = 16
-"""Works that shares may belong to. They last eight minutes; devices use a job for two at most."""
+"""Latest templates whose shares count. They cover eight minutes; devices use a job for two."""
 
 SCRIPTS_MAX = 20_000
 """Output scripts whose coinbases a work remembers; it can make them again."""

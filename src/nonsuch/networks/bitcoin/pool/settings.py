@@ -16,8 +16,8 @@ JOB_SECONDS_MAX = 30.0
 CONNECTIONS_MAX = 10_000
 
 TAG_BYTES_MAX = 60
-"""The script of a coinbase has at most 100 bytes. The height takes 5, the extranonces 17, the mark
-of the pool 5, and the length of the tag 1. The others are for what a node may add (BIP 22)."""
+"""The tag must fit into the 100 bytes of the coinbase's script, beside its own length (1), the
+height (5), the extranonces (17), the pool's mark (5) and what a node may add (BIP 22)."""
 
 LEAST_DIFFICULTY = 1e-6
 """The lowest share difficulty of a pool. A device with 1 kH/s meets it every four seconds."""
@@ -51,7 +51,7 @@ class PoolSettings(Settings, frozen=True):
     """The lowest share difficulty that a miner can get."""
 
     share_seconds: Annotated[float, SECONDS] = 5.0
-    """The time between two shares of a miner that the variable difficulty aims at."""
+    """The pool adjusts a miner's difficulty so that it sends a share about this often."""
 
     job_seconds: Annotated[float, Setting(above=0, most=JOB_SECONDS_MAX)] = JOB_SECONDS_MAX
     """How often miners get a new job if the chain does not grow."""
@@ -59,7 +59,7 @@ class PoolSettings(Settings, frozen=True):
     block_seconds: Annotated[
         float, Setting("Seconds between two blocks on regtest", "S", least=0)
     ] = 10.0
-    """Regtest only: the time between two blocks. With 0, the next share becomes one."""
+    """Regtest only: the time between two blocks. With 0, the next share becomes a block."""
 
     connections_max: Annotated[int, COUNT.with_help("Maximum number of connections")] = (
         CONNECTIONS_MAX
@@ -77,7 +77,7 @@ class PoolSettings(Settings, frozen=True):
     node on a small computer needs a few minutes to restart."""
 
     error_budget: Annotated[int, COUNT] = 1000
-    """Requests and refused shares of a connection that are forgiven in an hour."""
+    """A miner is disconnected if its requests and refused shares cost more in an hour."""
 
     def __post_init__(self) -> None:
         super().__post_init__()

@@ -46,8 +46,8 @@ SLICE_RECORDS_MAX = 1000
 """After this many shares, one record replaces those of a slice that is not complete."""
 
 ADDRESSES_MAX = 2000
-"""Addresses in a slice, and in the work that a block pays for. If there are more, a lottery keeps
-half this number. An address with at least 1/1000 of the work never takes part in that draw."""
+"""Addresses whose work the pool counts for a block's reward. If there are more, a lottery keeps
+half this number. An address with at least 1/1000 of the work always stays."""
 
 
 class _Slice(msgspec.Struct, eq=False):

@@ -26,7 +26,7 @@ from nonsuch.networks.bitcoin.stratum2.messages import Error
 from nonsuch.work.puzzle import sha256d
 
 TIMESTAMP_AHEAD_MAX = 7000
-"""Some devices count through timestamps too. Nodes refuse a block that is two hours ahead."""
+"""How far after its job a device may date a share. Nodes refuse a block two hours ahead."""
 
 
 Share: TypeAlias = Submit | v2.StandardShare | v2.ExtendedShare

@@ -35,7 +35,7 @@ Chance causes this once in 55, and once in 22,000 times."""
 SILENT_FACTOR = 8.0
 
 FLOOD_SHARES_PER_SECOND = 10.0
-"""Even a fixed difficulty is raised for a miner that sends more."""
+"""If a miner sends more shares, the pool raises its difficulty, even a fixed one."""
 
 
 class Vardiff(msgspec.Struct, eq=False):

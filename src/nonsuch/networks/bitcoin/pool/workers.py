@@ -32,7 +32,7 @@ from nonsuch.networks.bitcoin.pool.statistics import PoolWeek, WorkerStatistics
 from nonsuch.networks.bitcoin.pool.work_history import HOUR_SECONDS, SLOT_SECONDS, WorkHistory
 
 WORKERS_MAX = 20_000
-"""Twice as many as connections by default. With two times this number, the pool forgets half."""
+"""The pool keeps the workers with the most work. It forgets the others at twice this number."""
 
 RECORDS_MIN = 4096
 RECORDS_PER_WORKER = 4

@@ -34,7 +34,7 @@ FUTURE_JOBS_MAX = 16
 """Jobs that wait for their `SetNewPrevHash`. Pools send one or two; a Bitaxe keeps eight."""
 
 CLOCK_SECONDS = 600.0
-"""How far the clocks of a pool and a miner may differ. Some pools sign anew for each connection."""
+"""A miner accepts a certificate with this clock error. Some pools sign one for each connection."""
 
 RATE = 1e6
 RATE_MAX = 1e30

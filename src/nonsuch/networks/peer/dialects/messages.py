@@ -32,7 +32,7 @@ from nonsuch.networks.peer.block import CONTENT_CHARACTERS_MAX
 from nonsuch.networks.peer.consensus_rules import transaction_fault
 
 REQUEST_BYTES_MAX = 512
-"""The longest transaction has 292 bytes in UTF-8, and a pickle adds some 20."""
+"""Longest request. A transaction has at most 292 bytes in UTF-8, and a pickle adds about 20."""
 
 ANSWER_BYTES_MAX = 4 * 2**20
 """A kibibyte for each of `BLOCKS_MAX` blocks; one with five long transactions in ASCII has 800."""

@@ -37,9 +37,9 @@ import msgspec
 from nonsuch.errors import LocalError, RemoteProtocolError
 
 DATA_BYTES_MAX = 64 * 1024 - 1
-"""Bytes of Data, in UTF-8. For every reported nonce the pool hashes all of Data, and it sends Data
-with every shard: with 64 KiB both take less than a millisecond. With the space after it, Data is as
-long as the longest message of a pool."""
+"""Longest message (LiteMiner's `Data`), in UTF-8. With the space after it, it is as long as the
+longest message of a pool. The pool hashes it for every reported nonce, and sends it with every
+shard; both take less than a millisecond."""
 
 MESSAGE_BYTES_MAX = 128 * 1024
 """Bytes of one gob message, and so the memory that a silent peer can occupy. Our own fields need 68

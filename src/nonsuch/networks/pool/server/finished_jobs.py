@@ -18,8 +18,8 @@ from nonsuch.networks.pool.server.job_lifecycle import JobLifecycle
 
 ANSWERS_BYTES_MAX = 2**26
 ANSWERS_MIN = 1000
-"""Bytes of puzzles and proofs above which the pool deletes fetched answers, and the answers that it
-keeps whatever their size."""
+"""If the kept answers, with their puzzles, exceed both this size and this number, the pool deletes
+those that a client has fetched."""
 
 PROOF_BYTES = 40
 """The memory for one proof: a number of Python, and its slot in a tuple."""

@@ -31,7 +31,7 @@ from nonsuch.system.locks import NO_LOCKS, has_locks, holder_lookup_tool
 from nonsuch.system.permissions import create_private, is_ours
 
 LOCK_SECONDS = 10.0
-"""How long to wait for the lock: a process that appends holds it for some milliseconds."""
+"""How long a node waits for the ledger file's lock. A writer holds it for some milliseconds."""
 
 TRY_SECONDS = 0.002
 """How often to try the lock."""
