@@ -1,4 +1,4 @@
-"""Five ways to write one number, and the one predicate that compares with it."""
+"""Five ways to write one number, and the predicate that compares with it."""
 
 import json
 import pickle
