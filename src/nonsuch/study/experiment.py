@@ -140,13 +140,13 @@ class Experiment(ABC):
     Objects are sent to worker processes by cloudpickle. One with a lock runs in a single process.
     """
 
-    name: str = ""
-    """What tables and plots call it. Without one it is the name of the class."""
-
     question: str = ""
+    name: str = ""
+    """Its question in words, and its name in tables and plots (by default that of the class)."""
+
     parameters: tuple[Parameter, ...] = ()
     measures: tuple[Measure, ...] = ()
-    """What `run` measures. The first decides when a point is precise enough."""
+    """What a study can vary, and what `run` measures. `precision` applies to the first measure."""
 
     precision: float = 0.002
     """Half-width of the 95 % confidence interval at which a point is done, in its unit."""
