@@ -11,6 +11,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import psutil
 import pytest
 
 from tests.controls import python_path
@@ -31,8 +32,7 @@ pytestmark = [
 
 def workers_of(process: Process) -> list[int]:
     """The processes that one has started."""
-    tasks = Path(f"/proc/{process.process.pid}/task")
-    return [int(n) for task in tasks.iterdir() for n in (task / "children").read_text().split()]
+    return [child.pid for child in psutil.Process(process.process.pid).children()]
 
 
 def processor_seconds(number: int) -> float:
