@@ -42,9 +42,10 @@
                                    build the sdist and the wheel in dist, check them, and try the
                                    wheel in an empty environment
     python3 dev.py systems         check that each system of the installation page gets wheels
-    python3 dev.py constraints [--keep]
+    python3 dev.py constraints [--keep | --lift-caps]
                                    write the newest versions of all packages into constraints.txt;
-                                   --keep changes only what pyproject.toml makes necessary
+                                   --keep changes only what pyproject.toml makes necessary;
+                                   --lift-caps first lifts the upper bounds in pyproject.toml
     python3 dev.py setup           only make the environment
 
 Each command first makes the environment that it needs, if that is missing:
@@ -1063,15 +1064,29 @@ def systems(arguments: list[str]) -> int:
     return become([str(RELEASE.python), str(ROOT / ".ci" / "systems.py")])
 
 
+def lift_caps(project: str) -> str:
+    """The text of pyproject.toml, with upper bounds and pins that allow each later version.
+
+    A bound is raised and not removed, because a test demands one. The bounds for Intel Macs stay:
+    later versions have no wheels for them.
+    """
+    project = re.sub(r'("[\w-]+)==', r"\1>=", project)
+    return re.sub(r'("[\w-]+(>=[\w.]+,)?<)[\w.]+(?=[";])(?!.*== \'darwin\')', r"\g<1>9999", project)
+
+
 def constraints(arguments: list[str]) -> int:
     """Choose the versions that dev.py installs, for all systems and Pythons at once."""
-    if arguments not in ([], ["--keep"]):
-        say("constraints takes no arguments except --keep")
+    if arguments not in ([], ["--keep"], ["--lift-caps"]):
+        say("constraints takes no arguments except --keep or --lift-caps")
         return CANNOT_SET_UP
+    if "--lift-caps" in arguments:
+        file = ROOT / "pyproject.toml"
+        file.write_bytes(lift_caps(file.read_bytes().decode()).encode())
     ensure(RELEASE._replace(constraints=""))  # The old versions may no longer fit pyproject.toml.
     project = read_project()
     command = [str(RELEASE.program("uv")), "pip", "compile", "--universal", "--no-annotate"]
-    command += ["--python-version", project.pythons[0], *([] if arguments else ["--upgrade"])]
+    command += ["--python-version", project.pythons[0]]
+    command += [] if "--keep" in arguments else ["--upgrade"]
     command += ["--custom-compile-command", "python3 dev.py constraints"]
     wanted = RELEASE.folder / "requirements.in"
     for environment in (DEVELOPER._replace(groups=tuple(project.groups)), LOWEST):

@@ -16,6 +16,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import tomllib
 import zipfile
 from pathlib import Path
 
@@ -524,6 +525,21 @@ def test_each_requirement_has_a_tested_version_and_no_address(name: str) -> None
     for each in map(Requirement, wanted):
         versions = [version for package, version in tested if package == each.name]
         assert any(each.specifier.filter(versions)), f"{each}: run `dev.py constraints --keep`"
+
+
+def test_the_weekly_workflow_lifts_all_caps_except_those_for_intel_macs() -> None:
+    def capped(text):
+        tables = tomllib.loads(text)
+        lists = [tables["project"]["dependencies"], *tables["dependency-groups"].values()]
+        lists += tables["project"]["optional-dependencies"].values()
+        return [
+            line for lines in lists for line in lines if "9000" not in Requirement(line).specifier
+        ]
+
+    text = (DEV.parent / "pyproject.toml").read_text(encoding="utf-8")
+    lifted = runpy.run_path(str(DEV))["lift_caps"](text)
+    assert capped(lifted) == [line for line in capped(text) if "== 'darwin'" in line]
+    assert "constraints --lift-caps" in (DEV.parent / ".github/workflows/checks.yml").read_text()
 
 
 def test_an_unfinished_environment_stays_until_there_is_a_new_one(tmp_path: Path) -> None:

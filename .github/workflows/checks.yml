@@ -13,7 +13,7 @@ on:
         type: boolean
         default: false
       newest:
-        description: The newest versions of all packages, in place of the tested ones
+        description: The newest versions of all packages, also above our upper bounds
         type: boolean
         default: false
 
@@ -36,7 +36,7 @@ jobs:
         with:
           persist-credentials: false
       - if: ${{ inputs.newest }}
-        run: python3 dev.py constraints && git -c safe.directory='*' diff
+        run: python3 dev.py constraints --lift-caps && git -c safe.directory='*' diff
       - name: micromamba, which gets the Python for Wine
         if: ${{ env.FULL }}
         uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0

@@ -1,5 +1,6 @@
 # pip and pipx install the newest versions, and not those of constraints.txt. No change waits for
-# this workflow. If it passes, renew the file: `python3 dev.py constraints`.
+# this workflow. It also lifts the upper bounds of pyproject.toml. If it passes, raise each bound
+# above the version that it has tried, and renew the file: `python3 dev.py constraints`.
 name: Newest packages
 
 on:
