@@ -34,8 +34,9 @@ import msgspec
 
 from nonsuch import registry
 from nonsuch.cli.click_commands import FunctionCommand
-from nonsuch.cli.click_parameters import Parameter
+from nonsuch.cli.click_parameters import shown_default
 from nonsuch.cli.commands import app
+from nonsuch.cli.parameter_types import Parameter
 from nonsuch.settings import declared_settings
 from nonsuch.text.program_name import program
 from nonsuch.web.actions import ACTIONS
@@ -234,19 +235,21 @@ def commands() -> Iterator[str]:
             example = re.fullmatch(r"Example: (.+)", one_line(paragraph))
             yield f"```sh\n{example[1]}\n```" if example else escaped(one_line(paragraph))
         yield from parameter_tables(command.parser)
-        if command.parser.ending:
-            epilog = one_line(command.parser.ending([]).replace("\b", ""))
+        ending = command.parser.ending([]) if command.parser.ending else ""
+        if epilog := one_line(ending.replace("\b", "")):
             yield "The presets are [above](#presets)." if epilog.startswith("Presets") else epilog
 
 
 def parameter_tables(command: FunctionCommand) -> Iterator[str]:
-    """The arguments and the options, without `--help`."""
+    """The arguments and the options that the help shows."""
     for kind in ("argument", "option"):
         rows = [
             (spelling(param), meaning(parameter), default(parameter))
             for param, parameter in zip(command.params, command.parameters.values(), strict=True)
             if param.param_type_name == kind
         ]
+        if kind == "option":
+            rows.append(("`-h, --help`", "Show this message and exit.", ""))
         if rows:
             yield table((kind.title(), "Meaning", "Default"), rows)
 
@@ -254,7 +257,7 @@ def parameter_tables(command: FunctionCommand) -> Iterator[str]:
 def spelling(parameter: Any) -> str:
     """A parameter as it is typed."""
     if parameter.param_type_name == "argument":
-        return f"`{parameter.metavar}`"
+        return f"`{parameter.metavar.strip('[]')}`"
     flags = ", ".join([*sorted(parameter.opts, key=len), *parameter.secondary_opts])
     return f"`{flags}`" if parameter.is_flag else f"`{flags}` {escaped(parameter.metavar)}"
 
@@ -270,8 +273,8 @@ def default(parameter: Parameter) -> str:
     """What counts if a parameter is left out."""
     if parameter.declared.default is ...:
         return "required"
-    is_value = parameter.usual and parameter.declared.usual is True
-    return f"`{parameter.usual}`" if is_value else escaped(parameter.usual)
+    shown = shown_default(parameter)
+    return f"`{shown}`" if shown and parameter.declared.usual is True else escaped(shown)
 
 
 # Limits.
@@ -328,7 +331,7 @@ def option_link(settings: type, name: str) -> str:
     """A link to the option that has the help of a setting, or an empty text."""
     command, setting = limits.COMMANDS[settings], declared_settings(settings).get(name)
     for option in all_commands()[command].parser.params:
-        if setting and setting.help and option.help == setting.help:
+        if setting and setting.help and option.help.partition("  [")[0] == setting.help:
             anchor = command.replace(" ", "-")
             return f"[`{max(option.opts, key=len)}`](commands.md#nonsuch-{anchor})"
     return ""

@@ -204,7 +204,6 @@ def test_every_arrow_of_the_package_points_down() -> None:
 
 INSIDES = {
     "coincurve": "noise.py",
-    "typer": "typer_commands.py",
     "uvicorn": "httpserver.py",
 }
 """Packages whose modules we import though they are not documented, and the file that does it."""

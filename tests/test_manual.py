@@ -21,9 +21,8 @@ from pathlib import Path
 from typing import get_args
 from xml.etree import ElementTree
 
+import click
 import pytest
-from typer.core import TyperGroup
-from typer.main import get_command
 
 import nonsuch
 from nonsuch.cli.commands import app
@@ -83,10 +82,10 @@ def test_the_documentation_has_commands_of_many_kinds() -> None:
 
 @pytest.mark.parametrize(("page", "arguments"), ASKED, ids=lambda each: str(each))
 def test_a_command_parses(page: str, arguments: list[str]) -> None:
-    group = get_command(app())
+    group = app()
     context = group.make_context("nonsuch", [], resilient_parsing=True)
     name, *rest = arguments
-    assert isinstance(group, TyperGroup)
+    assert isinstance(group, click.Group)
     found = group.get_command(context, name)
     assert found, f"{page}: there is no command {name}"
     with found.make_context(name, rest, parent=context):
@@ -108,7 +107,7 @@ PORTABLE = re.compile(rf"(nonsuch|python3?|echo)( +({WORD}))*")
 WITH_ANOTHER_WAY = {
     "alias nonsuch=": "`py dev.py run`",
     "nc 192.168.1.20 7272": "`py talk.py 192.168.1.20 7272`",
-    "sudo install -m 600": "windows.md#start-the-home-pool",
+    "sudo install -m 600": "(#as-a-scheduled-task-on-windows)",
     "#!/bin/sh": "Gradescope",
     "podman volume create": "container",
 }

@@ -9,7 +9,6 @@ import sys
 from pathlib import Path
 
 import pytest
-from typer.main import get_command
 
 from nonsuch.cli.commands import app
 from nonsuch.text.program_name import (
@@ -93,4 +92,4 @@ def test_a_path_is_no_command(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture(autouse=True)
 def _with_commands() -> None:
-    get_command(app())
+    app()

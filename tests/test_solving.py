@@ -12,7 +12,6 @@ import threading
 from concurrent.futures import Executor, ProcessPoolExecutor, ThreadPoolExecutor
 
 import pytest
-from typer.main import get_command
 
 import nonsuch
 from nonsuch import Halt, LocalError, NoProof, SearchStopped, SearchTimeout
@@ -35,7 +34,7 @@ def plain_proofs(message, zeros, nonces):
 
 
 def test_the_function_has_each_option_of_the_command():
-    command = get_command(app()).commands["solve"]
+    command = app().commands["solve"]
     flags = {flag for option in command.params for flag in option.opts if flag.startswith("--")}
     names = {flag.removeprefix("--").replace("-", "_") for flag in flags} - {"json"}
     parameters = inspect.signature(nonsuch.solve).parameters.keys()

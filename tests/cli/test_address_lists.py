@@ -4,7 +4,7 @@ import pytest
 
 from nonsuch.cli.access import without_key
 from nonsuch.cli.dashboards import Aliases
-from nonsuch.cli.parameter_types import parse_value
+from nonsuch.cli.parameter_types import Parameter
 from nonsuch.errors import LocalError
 from nonsuch.text.addresses import parse_url
 from tests.ports import free_ports
@@ -36,7 +36,7 @@ def test_keys_and_paths_may_have_commas():
 
 
 def test_a_dashboard_takes_a_list_of_aliases():
-    assert parse_value(["a,b", "c"], "alias", *Aliases.__metadata__, list) == ["a", "b", "c"]
+    assert Parameter("alias", (list,), *Aliases.__metadata__).read(("a,b", "c")) == ["a", "b", "c"]
 
 
 def test_race_send_tries_each_node_of_a_list(run):

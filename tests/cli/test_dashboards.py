@@ -6,16 +6,13 @@ import ipaddress
 import re
 import shlex
 
+import click
 import pytest
-import typer
-from typer.core import TyperGroup
-from typer.main import get_command
 
 from nonsuch.cli import join_instructions
 from nonsuch.cli.commands import app
 from nonsuch.cli.dashboards import DashboardServer
 from nonsuch.cli.parameter_types import fill_optional_values
-from nonsuch.cli.typer_commands import running
 from nonsuch.live.tcp import Address
 from nonsuch.networks.pool.web.browser_miners import PoolMining
 from nonsuch.networks.pool.wire import PoolWire
@@ -68,13 +65,10 @@ async def test_one_for_this_machine_says_how_to_let_others_in() -> None:
 async def test_only_the_options_that_are_missing_are_named(
     params: dict[str, str], options: str
 ) -> None:
-    context = typer.Context(get_command(app()))
+    context = click.Context(app())
     context.params = dict(params)
-    before = running.set(context)
-    try:
+    with context:
         _address, remark = await told(Access())
-    finally:
-        running.reset(before)
     assert remark.strip() == f"only this machine can open it; {options} lets others in"
 
 
@@ -95,9 +89,9 @@ def test_the_command_that_lets_others_in_has_all_options_of_this_one(
     typed: str, command: str
 ) -> None:
     name, *arguments = shlex.split(typed)
-    group = get_command(app())
-    assert isinstance(group, TyperGroup)
-    above = typer.Context(group, info_name="nonsuch")
+    group = app()
+    assert isinstance(group, click.Group)
+    above = click.Context(group, info_name="nonsuch")
     found = group.get_command(above, name)
     assert found is not None
     context = found.make_context(name, fill_optional_values(arguments), parent=above)

@@ -1,4 +1,4 @@
-"""`solve` gets the same arguments from a plain command line, with Typer and without it."""
+"""`solve` gets the same arguments from a plain command line, with Click and without it."""
 
 import functools
 import inspect
@@ -9,10 +9,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from nonsuch import LocalError
+from nonsuch.cli.click_commands import FunctionCommand
 from nonsuch.cli.commands.solve import solve
 from nonsuch.cli.fast_parser import direct_call
 from nonsuch.cli.options import is_typed
-from nonsuch.cli.typer_commands import command_of
 
 DEFAULTS = {
     name: parameter.default for name, parameter in inspect.signature(solve).parameters.items()
@@ -25,16 +25,16 @@ def received(context, **arguments):
     return DEFAULTS | arguments, [name for name in DEFAULTS if is_typed(context, name)]
 
 
-COMMAND = command_of("solve", "", received, None, takes_unknown=False)
+COMMAND = FunctionCommand("solve", received, "")
 FLAGS = [flag for parameter in COMMAND.params for flag in parameter.opts if flag.startswith("-")]
 VALUES = "2", "0", "7,270", "2**40", "0.5", "hello", "é", "", "-", "~/x"
 
 
-def by_typer(words):
+def by_click(words):
     return COMMAND.main([*words], "nonsuch", standalone_mode=False)
 
 
-def without_typer(words):
+def without_click(words):
     call = direct_call(received, words)
     return call and call()
 
@@ -47,35 +47,35 @@ def result_of(read, words):
 
 
 @pytest.mark.parametrize("flag", FLAGS)
-def test_each_option_is_read_as_typer_reads_it(flag):
+def test_each_option_is_read_as_click_reads_it(flag):
     for value in VALUES:
-        assert result_of(without_typer, [flag, value]) == result_of(by_typer, [flag, value])
+        assert result_of(without_click, [flag, value]) == result_of(by_click, [flag, value])
 
 
 @settings(max_examples=200)
 @given(
     st.lists(st.tuples(st.sampled_from([*FLAGS, "--", "-5"]), st.sampled_from(VALUES))), st.data()
 )
-def test_a_line_is_left_to_typer_or_read_as_typer_reads_it(pairs, data):
+def test_a_line_is_left_to_click_or_read_as_click_reads_it(pairs, data):
     words = [word for pair in pairs for word in pair]
     words.insert(data.draw(st.integers(0, len(words))), "message")
-    if (result := result_of(without_typer, words)) is not None:
-        assert result == result_of(by_typer, words)
+    if (result := result_of(without_click, words)) is not None:
+        assert result == result_of(by_click, words)
 
 
 @pytest.mark.parametrize(
     "line",
     ["-h", "a --help", "a b", "--zero 1", "--zeros", "--zeros=1", "-n 1 -n 2", "-n -1", "-- -a"],
 )
-def test_typer_gets_the_help_and_each_unusual_line(line):
+def test_click_gets_the_help_and_each_unusual_line(line):
     assert direct_call(solve, line.split()) is None
 
 
-def test_solve_has_no_parameter_that_only_typer_can_read():
+def test_solve_has_no_parameter_that_only_click_can_read():
     hints = get_type_hints(solve, include_extras=True)
     for name, default in DEFAULTS.items():
         kind, declared = get_args(hints[name])
         assert default is not inspect.Parameter.empty
         assert declared.check is None
         assert "list" not in str(kind)
-        assert kind is not bool or declared.flags, "Typer would add --no-…"
+        assert kind is not bool or declared.flags, "Click would add --no-…"

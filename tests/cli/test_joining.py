@@ -7,9 +7,8 @@ import socket
 import subprocess
 from pathlib import Path
 
+import click
 import pytest
-from typer.core import TyperGroup
-from typer.main import get_command
 
 from nonsuch.cli.commands import app
 from nonsuch.cli.join_instructions import invitation
@@ -27,9 +26,9 @@ def told(
     more: tuple[int, ...] = (),
 ) -> list[str]:
     """The lines of a command that listens on this host and port, and on `more` ports."""
-    command, rest = get_command(app()), [*arguments]
+    command, rest = app(), [*arguments]
     context = command.make_context("nonsuch", [], resilient_parsing=True)
-    while isinstance(command, TyperGroup) and rest and rest[0] in command.commands:
+    while isinstance(command, click.Group) and rest and rest[0] in command.commands:
         name = rest.pop(0)
         command = command.commands[name]
         context = command.make_context(name, [*rest], parent=context)

@@ -7,9 +7,8 @@ import re
 from pathlib import Path
 from typing import get_args, get_type_hints
 
+import click
 import pytest
-from typer.core import TyperGroup
-from typer.main import get_command
 
 import nonsuch
 from nonsuch import LocalError
@@ -79,10 +78,10 @@ def test_a_difficulty_with_a_decimal_comma_gives_the_same_target(run) -> None:
 
 def parameters():
     """Each parameter of each command, with that command and the types that its function names."""
-    groups = [get_command(app())]
+    groups = [app()]
     while groups:
         for command in groups.pop().commands.values():
-            groups += [command] if isinstance(command, TyperGroup) else []
+            groups += [command] if isinstance(command, click.Group) else []
             hints = get_type_hints(inspect.unwrap(command.callback))
             for each in command.params:
                 yield command, each, {hints.get(each.name), *get_args(hints.get(each.name))}
@@ -105,7 +104,7 @@ def test_each_numeric_parameter_of_each_command_uses_the_one_reader() -> None:
     numeric = [each for each in parameters() if each[2] & {int, float}]
     assert len(numeric) > 80
     for command, parameter, kinds in numeric:
-        least = max(1, round(getattr(parameter, "min", None) or 1))
+        least = max(1, round(command.parameters[parameter.name].declared.least or 1))
         assert value_of(command, parameter, f"{least:#x}") == least
         for text in ("1,5", "0,001")[: 1 + (int in kinds)]:
             with pytest.raises(LocalError) as refusal:

@@ -33,7 +33,7 @@ FOR_DRAWING = {"starlette", "pydantic", "rich"}
 
 
 NOT_FOR_A_TINY_SEARCH = SLOW | {
-    *("datetime", "decimal", "json", "pickle", "shutil", "subprocess", "typer"),
+    *("datetime", "decimal", "json", "pickle", "shutil", "subprocess", "click"),
     *(() if sys.platform == "win32" else ("ctypes",)),
     *("nonsuch.registry", "nonsuch.search.generators", "nonsuch.search.gpus"),
 }
@@ -103,12 +103,11 @@ NODE_COMMANDS = (
 
 def test_nodes_log_into_a_pipe_without_rich_and_without_a_dashboard():
     story = f"""
-import typer.main
 import nonsuch.networks.pool.fleets.processes
 from nonsuch.cli import commands, facts, logs, terminal
 
 for name in {NODE_COMMANDS}:
-    command = typer.main.get_command(commands.app()).commands[name]
+    command = commands.app().commands[name]
     for below in {{"race": ["node"], "bitcoin": ["pool", "miner"]}}.get(name, []):
         command.commands[below]
 

@@ -8,10 +8,9 @@ import socket
 from collections.abc import AsyncIterator
 from pathlib import Path
 
+import click
 import msgspec
 import pytest
-from typer.core import TyperGroup
-from typer.main import get_command
 
 from nonsuch.cli.commands import app
 from nonsuch.errors import LocalError
@@ -27,8 +26,8 @@ NETWORKS: list[str] = ["pool", "gossip", "peer", "race", "coordinator", "bitcoin
 
 def parse(arguments: tuple[str, ...]) -> dict[str, object]:
     """What the command line makes of arguments. Raises what it would complain of."""
-    command, rest = get_command(app()), list(arguments)
-    while isinstance(command, TyperGroup) and rest and rest[0] in command.commands:
+    command, rest = app(), list(arguments)
+    while isinstance(command, click.Group) and rest and rest[0] in command.commands:
         command = command.commands[rest.pop(0)]
     with command.make_context("nonsuch", rest) as context:
         parsed: dict[str, object] = context.params

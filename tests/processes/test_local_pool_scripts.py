@@ -122,7 +122,7 @@ def test_the_script_imports_no_compiler_no_command_and_no_dashboard():
     story = "import sys, nonsuch\nwith nonsuch.LocalPool(1): print(*sys.modules)"
     imported = set(python("-c", story).stdout.split())
     assert "nonsuch.fleets.processes" in imported
-    slow = {"llvmlite", "nonsuch.web.picture", "starlette", "typer"}
+    slow = {"llvmlite", "nonsuch.web.picture", "starlette", "click"}
     assert imported & slow == set()
 
 

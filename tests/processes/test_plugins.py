@@ -122,6 +122,64 @@ def package(site, name, code, network=None):
     (about / "entry_points.txt").write_text(f"[nonsuch.networks]\n{entry}\n")
 
 
+PLAIN = """
+def greet(name: str, times: int = 1, loud: bool = False, also: list[str] | None = None):
+    print(name, times, loud, also)
+    return 3
+"""
+
+WITH_TYPER = """
+from typing import Annotated
+import typer
+
+def greet(
+    ctx: typer.Context,
+    name: str = typer.Argument(help="Person to greet"),
+    times: int = typer.Option(1, "--times", "-n", max=2000, envvar="TIMES"),
+    is_loud: Annotated[bool, typer.Option("--loud")] = False,
+    also: Annotated[list[str] | None, typer.Option(help="Others")] = None,
+):
+    if name == ctx.info_name:
+        raise typer.BadParameter("not a name")
+    print(name, times, is_loud, also)
+    raise typer.Exit(3)
+"""
+
+
+def greeter(site, code):
+    package(site, "hi", code + "NETWORK = Network('hi', {'greet': Command('hi:greet', 'Greet')})")
+
+    def greet(*words):
+        done = nonsuch("greet", *words, sites=[site])
+        return done.returncode, (done.stdout + done.stderr).strip()
+
+    assert greet("ann") == (3, "ann 1 False None")
+    assert greet("ann", "--times", "1,000", "--loud", "--also", "b") == (3, "ann 1000 True ['b']")
+    return greet
+
+
+def test_plain_parameters_are_arguments_and_options(tmp_path):
+    assert greeter(tmp_path, PLAIN)() == (2, "nonsuch: Missing argument 'NAME'.")
+
+
+def test_a_command_may_declare_its_options_with_typer(tmp_path, monkeypatch):
+    pytest.importorskip("typer")
+    greet = greeter(tmp_path, WITH_TYPER)
+    assert "Person to greet" in greet("-h")[1]
+    assert greet("ann", "-n", "2001")[0] == 2
+    assert greet("greet") == (2, "nonsuch: Invalid value: not a name")
+    monkeypatch.setenv("TIMES", "7")
+    assert greet("ann") == (3, "ann 7 False None")
+
+
+@pytest.mark.parametrize("line", ["nonsuch ti", "nonsuch up --network ti"])
+def test_a_shell_completes_its_names(installed, monkeypatch, line):
+    monkeypatch.setenv("_NONSUCH_COMPLETE", "bash_complete")
+    monkeypatch.setenv("COMP_WORDS", line)
+    monkeypatch.setenv("COMP_CWORD", str(line.count(" ")))
+    assert nonsuch(sites=[installed]).stdout == "plain,tiny\n"
+
+
 BROKEN = {
     "raises": ("1 / 0", "ZeroDivisionError"),
     "exits": ("raise SystemExit(3)", "SystemExit"),

@@ -418,7 +418,7 @@ def run_python(code: str) -> subprocess.CompletedProcess[str]:
 def test_importing_the_package_loads_neither_compiler_nor_event_loop() -> None:
     shown = run_python(
         "import nonsuch, sys\n"
-        "print([m for m in ('llvmlite', 'asyncio', 'typer') if m in sys.modules])"
+        "print([m for m in ('llvmlite', 'asyncio', 'click') if m in sys.modules])"
     )
     assert shown.stdout.strip() == "[]"
 

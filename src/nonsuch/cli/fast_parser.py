@@ -1,24 +1,17 @@
-"""A plain command line, read without Typer: to import it takes a quarter of a short command's time.
+"""A plain command line, read without Click: its import is a large part of a short search's time.
 
 In a plain line, each option is known, stands alone in its word, comes once and has its value, and
-no word is left over. Typer gets all other lines, so it writes all help and all errors of syntax.
+no word is left over. Click gets all other lines, so it writes all help and all errors of syntax.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Sequence
 from enum import Enum
 from functools import partial
 from types import FunctionType
-from typing import get_args, get_type_hints
 
-from nonsuch.cli import parameter_types
-from nonsuch.cli.inputs import check_threads
-from nonsuch.cli.options import Declared
-from nonsuch.text.program_name import option_of
-
-Parameters = Mapping[str, tuple[object, Declared]]
-"""The type and the declaration of each parameter, by its name."""
+from nonsuch.cli.parameter_types import Parameter, parameters_of
 
 
 class _Source(Enum):
@@ -36,44 +29,32 @@ class _Context:
 def direct_call(command: FunctionType, words: Sequence[str]) -> Callable[[], object] | None:
     """The call that these words ask for; None unless they are plain. Raises `LocalError`.
 
-    The command takes a `context`. Its other parameters are `Declared` without a `check`, have a
-    default, and take at most one value.
+    The command takes a `context`. Its other parameters have a default, and take at most one value.
     """
-    hints = get_type_hints(command, include_extras=True)
-    parameters = {name: marked for name, hint in hints.items() if (marked := get_args(hint))}
-    if (typed := _parse_words(parameters, words)) is None:
+    if (typed := _parse_words([*parameters_of(command)], words)) is None:
         return None
-    arguments = {}
-    for name, value in typed.items():
-        kind, declared = parameters[name]
-        arguments[name] = parameter_types.parse_value(value, name, declared, kind)
-    check_threads(arguments.get("threads"))
-    return partial(command, _Context(typed), **arguments)
+    arguments = {parameter.name: parameter.read(value) for parameter, value in typed.items()}
+    return partial(command, _Context(arguments), **arguments)
 
 
-def _parse_words(parameters: Parameters, words: Sequence[str]) -> dict[str, str | bool] | None:
-    """The texts of the parameters by name, in the order in which Typer reads them."""
-    free = [name for name, (_, declared) in parameters.items() if declared.is_argument]
-    names = {
-        flag: name
-        for name, (_, declared) in parameters.items()
-        if not declared.is_argument
-        for flag in declared.flags or [option_of(name)]
-    }
-    typed: dict[str, str | bool] = {}
+def _parse_words(known: list[Parameter], words: Sequence[str]) -> dict[Parameter, object] | None:
+    """The texts of the parameters, in the order in which Click reads them."""
+    free = [parameter for parameter in known if parameter.declared.is_argument]
+    options = {flag: option for option in known if option not in free for flag in option.flags}
+    typed: dict[Parameter, object] = {}
     arguments, rest = [], iter(words)
     for word in rest:
         if not _is_option(word):
             arguments.append(word)
             continue
-        if (name := names.get(word)) is None or name in typed:
+        if (option := options.get(word)) is None or option in typed:
             return None
-        if parameters[name][0] is bool:
-            typed[name] = True
+        if bool in option.kinds:
+            typed[option] = True
         elif (value := next(rest, None)) is None or _is_option(value):
             return None
         else:
-            typed[name] = value
+            typed[option] = value
     return typed | dict(zip(free, arguments, strict=False)) if len(arguments) <= len(free) else None
 
 

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import inspect
 import os
 import re
+from collections.abc import Callable, Iterator
 from itertools import pairwise
 from pathlib import Path
-from typing import get_args
+from typing import Annotated, NamedTuple, get_args, get_origin, get_type_hints
 
 from nonsuch import LocalError
-from nonsuch.cli import usage_hints
+from nonsuch.cli import typer_plug_ins, usage_hints
+from nonsuch.cli.inputs import check_threads
 from nonsuch.cli.options import Declared
 from nonsuch.cli.terminal import warn
 from nonsuch.system.quoting import typed_path
@@ -35,8 +38,8 @@ WITHOUT_FILE = frozenset({"--resume"})
 def fill_optional_values(arguments: list[str]) -> list[str]:
     """Add an empty value to each option that has none but may have one: `--dashboard=`.
 
-    The next word is its value if it is a number, or for a file if it is not an option. Typer only
-    knows options that always have a value, and options that never have one.
+    The next word is its value if it is a number, or for a file if it is not an option. Click's own
+    optional values would take any word, also an argument.
     """
     end = arguments.index("--") if "--" in arguments else len(arguments)
     whole = [
@@ -52,30 +55,62 @@ def _lacks_optional_value(word: str, after: str) -> bool:
     return word in WITHOUT_VALUE and not usage_hints.is_number(after)
 
 
-def parse_value(value: object, name: str, declared: Declared, kind: object) -> object:
-    """Read a value that was typed, as a parameter of this type has it. Other values are defaults.
+class Parameter(NamedTuple):
+    """A parameter of a command's function. `kinds` has its type, and the types in it."""
 
-    Raises `LocalError` for an invalid number or name.
-    """
-    if isinstance(value, list | tuple):
-        if declared.metavar in LIST_METAVARS:
-            value = [item for word in value for item in split_commas(word) or [word]]
-        return [parse_value(word, name, declared, str) for word in value]
-    if not isinstance(value, str):
-        return value
-    kinds = get_args(kind) or (kind,)
-    if int in kinds or float in kinds:
+    name: str
+    kinds: tuple[object, ...]
+    declared: Declared
+
+    @property
+    def flags(self) -> tuple[str, ...]:
+        """The spellings of an option, as Click takes them."""
+        negation = f"/{option_of(f'no_{self.name}')}" if bool in self.kinds else ""
+        return self.declared.flags or (option_of(self.name) + negation,)
+
+    def read(self, typed: object) -> object:
+        """The value for the function. Raises `LocalError` for an invalid number or name."""
+        if isinstance(typed, tuple):
+            if self.declared.metavar in LIST_METAVARS:
+                typed = tuple(item for word in typed for item in split_commas(word) or [word])
+            return [self.read(word) for word in typed] or self.declared.default
+        value = self._parse(typed) if isinstance(typed, str) else typed
+        return self.declared.check(value) if self.declared.check else value  # type: ignore[arg-type]
+
+    def _parse(self, text: str) -> object:
+        name, kinds, declared = self
+        if Path in kinds:
+            return Path(_expand_home(text))
+        if int not in kinds and float not in kinds:
+            return (_expand_home if declared.metavar in FILE_METAVARS else _argument_as_utf_8)(text)
         what = f"{declared.metavar}" if declared.is_argument else option_of(name)
-        number = (parse_number if int in kinds else parse_decimal)(value, what)
+        number = (parse_number if int in kinds else parse_decimal)(text, what)
         check_bounds(number, what, declared.least, declared.most)
-        if name == "zeros" and re.fullmatch("00+", value):
-            warn(
-                f"{what} {value} is the number 0: for {len(value)} zeros, write {what} {len(value)}"
-            )
+        if name == "threads":
+            check_threads(number)
+        if name == "zeros" and re.fullmatch("00+", text):
+            warn(f"{what} {text} is the number 0: for {len(text)} zeros, write {what} {len(text)}")
         return number
-    if Path in kinds:
-        return Path(_expand_home(value))
-    return _expand_home(value) if declared.metavar in FILE_METAVARS else _argument_as_utf_8(value)
+
+
+def parameters_of(function: Callable[[], object]) -> Iterator[Parameter]:
+    """All parameters of a function, except the one for its `Context`."""
+    hints = get_type_hints(function, include_extras=True)
+    for name, parameter in inspect.signature(function).parameters.items():
+        hint = hints.get(name, str)
+        kind, *marks = get_args(hint) if get_origin(hint) is Annotated else (hint,)
+        default = ... if parameter.default is parameter.empty else parameter.default
+        if getattr(kind, "__name__", "") != "Context":  # ours, Click's or Typer's
+            yield Parameter(name, (kind, *get_args(kind)), _declaration(name, marks, default))
+
+
+def _declaration(name: str, marks: list[object], default: object) -> Declared:
+    """It is the default or in the annotation. Without one, a required parameter is an argument."""
+    for mark in (default, *marks):
+        declared = typer_plug_ins.translate(name, mark, is_default=mark is default)
+        if isinstance(declared, Declared):
+            return declared if mark is default else declared._replace(default=default)
+    return Declared(name.upper(), is_argument=default is ..., default=default)
 
 
 def _argument_as_utf_8(value: str) -> str:

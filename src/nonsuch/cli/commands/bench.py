@@ -20,7 +20,14 @@ ROUNDS_MAX = 1000
 def bench(
     preset: Annotated[
         str | None,
-        option("NAME", "Only preset to measure", "--preset", "-p", usual="all; plain with --hash"),
+        option(
+            "NAME",
+            "Only preset to measure",
+            "--preset",
+            "-p",
+            usual="all; plain with --hash",
+            choices=CASES.keys,
+        ),
     ] = None,
     function: options.HashName = None,
     seconds: Annotated[float, option("S", "Duration of each run in seconds")] = 0.3,

@@ -59,7 +59,8 @@ SIMILARITY_MIN = 0.75
 
 def files(
     name: Annotated[
-        str | None, argument("NAME", "File to write; without it, a list of all")
+        str | None,
+        argument("NAME", "File to write; without it, a list of all", choices=SAMPLES.keys),
     ] = None,
     to: Annotated[Path, option("FOLDER", "Folder for the file", usual="this folder")] = Path(),
     force: Annotated[bool, flag("Permission to replace a changed file", "--force")] = False,

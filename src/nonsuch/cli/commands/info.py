@@ -70,8 +70,7 @@ class _Info(msgspec.Struct):
 
 def info(
     function: Annotated[
-        str | None,
-        options.option("NAME", "Hash function to show", "--hash", usual="sha256 and sha256d"),
+        str | None, options.hash_function("Hash function to show", usual="sha256 and sha256d")
     ] = None,
     json: options.Json = False,
 ) -> int:

@@ -43,20 +43,22 @@ def scenario(name: str) -> ScenarioClass:
             if getattr(kind, "network", "") != name:  # A failure names the command that repeats it.
                 raise LocalError(f"{network.scenarios[name]} needs the line network = {name!r}")
             return kind
-    raise LocalError(f"there is no network {name[:80]!r}; choose from {_scenario_names()}")
+    raise LocalError(f"there is no network {name[:80]!r}; choose from {', '.join(_scenarios())}")
 
 
-def _scenario_names() -> str:
-    return ", ".join(name for _, network in registry.networks() for name in network.scenarios)
+def _scenarios() -> list[str]:
+    return [name for _, network in registry.networks() for name in network.scenarios]
 
 
 def names(_words: Sequence[str]) -> str:
     """The end of the help."""
-    return f"Scenarios: {_scenario_names()}"
+    return f"Scenarios: {', '.join(_scenarios())}"
 
 
 def simulate(
-    network: Annotated[str, option("NAME", "Scenario, from the list below")] = registry.USUAL,
+    network: Annotated[
+        str, option("NAME", "Scenario, from the list below", choices=_scenarios)
+    ] = registry.USUAL,
     seeds: Annotated[
         int, option("N", "Number of seeds", "--seeds", "-n", least=1, most=SEEDS_MAX)
     ] = 100,

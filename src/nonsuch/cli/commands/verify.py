@@ -39,7 +39,9 @@ def verify(
     ] = None,
     hashes: Annotated[
         list[str] | None,
-        option("NAME|HEX", "Hash function, or the expected hash; twice for both", "--hash"),
+        options.hash_function(
+            "Hash function, or the expected hash; twice for both", metavar="NAME|HEX"
+        ),
     ] = None,
     zeros: options.Zeros = None,
     zero_bits: options.ZeroBits = None,

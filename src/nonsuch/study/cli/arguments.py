@@ -45,7 +45,7 @@ class StudyPlan(NamedTuple):
 
 
 def split_words(words: Sequence[str]) -> tuple[str | None, dict[str, Given]]:
-    """Find the experiment and the values of its parameters among words that Typer does not know."""
+    """Find the experiment and the values of its parameters among words that Click does not know."""
     options: dict[str, Given] = {}
     values: dict[str, list[str]] = {}
     names: list[str] = []

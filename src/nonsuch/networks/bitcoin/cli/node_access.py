@@ -74,7 +74,7 @@ def nodes_at(
     The first cookie is for the first node without a user in its URL, and so on. All others have the
     password. Raises `LocalError` if the options do not fit each other.
     """
-    left = [Path(path) for path in cookies or ()]  # Typer leaves the items of a list as text.
+    left = [Path(path) for path in cookies or ()]  # The items of this list arrive as text.
     if len(urls) == 1 and len(left) <= 1:
         return [node_at(urls[0], left[0] if left else None, password_file)]
     nodes = []

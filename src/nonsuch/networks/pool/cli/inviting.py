@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import os
 
+import click
+
 from nonsuch.cli import options
 from nonsuch.cli.access import TOKEN_VARIABLE, read_token, server_tls
 from nonsuch.cli.join_instructions import OWN_LINES, address_remarks
 from nonsuch.cli.terminal import note
-from nonsuch.cli.typer_commands import running
 from nonsuch.errors import LocalError, as_local_error
 from nonsuch.live.pool_credentials import PoolCredentials
 from nonsuch.live.sockets.interfaces import OwnIp, host_ips, own_addresses
@@ -26,7 +27,7 @@ _USELESS = dict.fromkeys(
 
 def prepare_invitation(host: str, port: int, *, renew: bool) -> tuple[list[str], PoolCredentials]:
     """The hosts to listen on, and the credentials, which are in use until the command ends."""
-    context = running.get()
+    context = click.get_current_context()
     options.refuse_useless(context, _USELESS)
     if not port:
         raise LocalError("an invitation needs the same port after a restart: choose one above 0")
