@@ -16,13 +16,13 @@ import re
 import shlex
 import subprocess
 import sys
+import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
+import click
 import pytest
-from typer.core import TyperGroup
-from typer.main import get_command
 
 import nonsuch
 from nonsuch.cli.commands import app
@@ -85,6 +85,19 @@ TYPED = re.findall(r"python3 dev\.py run ([^`\n]+)", README) + re.findall(
 )
 """The arguments of all commands of the README, also in its sentences and tables."""
 
+FIRST_COMMANDS = [
+    "bitcoin --host 0.0.0.0",
+    "check miner -- python3 src/nonsuch/samples/pool_miner.py",
+    "contest",
+    *TYPED,
+]
+"""With those of three guides, for the tests of other systems."""
+
+
+def test_the_summary_of_the_package_is_the_first_sentence() -> None:
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
+    assert README.replace("**", "").startswith(f"# Nonsuch\n\n{project['description']} ")
+
 
 # The README's code.
 
@@ -139,8 +152,8 @@ SAID_ELSEWHERE = {"pool"}
 
 def options_by_command() -> dict[str, set[str]]:
     """Every option of every command, as the program itself has them."""
-    top = get_command(app())
-    assert isinstance(top, TyperGroup)
+    top = app()
+    assert isinstance(top, click.Group)
     found: dict[str, set[str]] = {}
     groups = [("", top, top.make_context("nonsuch", [], resilient_parsing=True))]
     for prefix, group, above in groups:
@@ -150,7 +163,7 @@ def options_by_command() -> dict[str, set[str]]:
             parameters = command.get_params(context)
             words = {word for each in parameters for word in (*each.opts, *each.secondary_opts)}
             found[prefix + name] = {word for word in words if word[0] == "-"}
-            if isinstance(command, TyperGroup) and name not in SAID_ELSEWHERE:
+            if isinstance(command, click.Group) and name not in SAID_ELSEWHERE:
                 groups.append((f"{name} ", command, context))
     return found
 

@@ -78,6 +78,11 @@ STORIES = {
         Line("journal mend new.journal", "not damaged", 2),
         Line("journal", "backup"),
     ],
+    "three terminals": [
+        runs("pool --port {0}", "listening"),
+        runs("miner", ""),
+        Line('submit "Alice pays Bob 44" --upto 199_999_999', "8573337"),
+    ],
     "invitation": [runs("pool --invite --port {0}", "nonsuch://"), Line(f"status {POOL}")],
     "race": [
         runs("race --port {0}", "Node3"),
@@ -125,6 +130,7 @@ def typed(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.Mo
     (tmp_path / "neighbours.txt").write_text("0\n")
     (tmp_path / "names.csv").write_text("Name\nAda Lovelace\nAlan Turing\n")
     ports, started = free_ports(6), []
+    monkeypatch.setenv("NONSUCH_POOL", POOL.format(*ports))
 
     def start(line: str) -> Command:
         started.append(Command(tmp_path, *shlex.split(line.format(*ports))))

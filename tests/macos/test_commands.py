@@ -21,7 +21,7 @@ from tests.macos.conftest import MODEL
 from tests.needs import IPV6
 from tests.ports import free_port
 from tests.processes.test_up import ALIVE, HAPPENS_SECONDS, QUICK_WORK, Command, with_blocks_of
-from tests.test_readme import COMMANDS, ROOT, TYPED, stable
+from tests.test_readme import COMMANDS, FIRST_COMMANDS, ROOT, stable
 
 pytestmark = [pytest.mark.posix, IPV6]  # Each Mac has the address ::1.
 
@@ -55,7 +55,7 @@ def typed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setenv("TMPDIR", str(tmp_path))
 
     def type_line(beginning: str, *more: object) -> Terminal:
-        line = next(each for each in TYPED if each.startswith(beginning))
+        line = next(each for each in FIRST_COMMANDS if each.startswith(beginning))
         if not dev.is_ready(dev.REGTEST if dev.needs_regtest(line.split()) else dev.USER):
             pytest.skip("dev.py would have to install packages")
         return terminals.enter_context(contextlib.closing(Terminal(ROOT, f"{RUN} {line}", *more)))

@@ -35,7 +35,7 @@ from tests.processes.test_up import (
     wait_until_dead,
     with_blocks_of,
 )
-from tests.test_readme import COMMANDS, ROOT, TYPED, stable
+from tests.test_readme import COMMANDS, FIRST_COMMANDS, ROOT, stable
 from tests.windows import consoles
 
 pytestmark = [
@@ -49,7 +49,7 @@ RUN = "py dev.py run"
 
 def in_readme(name: str) -> str:
     """The README's line with this command, as it is typed on Windows."""
-    line = next(each for each in TYPED if each.startswith(name))
+    line = next(each for each in FIRST_COMMANDS if each.startswith(name))
     return f"{RUN} {line}".replace("python3 ", "py ")
 
 
