@@ -116,10 +116,10 @@ CLIENT = 1
 
 MESSAGE = b"scale "
 
-RESULT_MICROSECONDS = 72
-"""Processor time for a result, its record and the next lease, by `bench pool results`."""
+RESULT_MICROSECONDS = 188
+"""Processor time for a result, its record and the next lease: two messages of `bench speedup`."""
 
-BEAT_MICROSECONDS = 34
+BEAT_MICROSECONDS = 79
 """Processor time for a heartbeat and the search for silent miners, by `bench pool beats`."""
 
 MINER_BYTES = 11 * 1024
