@@ -123,8 +123,8 @@ def package(site, name, code, network=None):
 
 
 PLAIN = """
-def greet(name: str, times: int = 1, loud: bool = False, also: list[str] | None = None):
-    print(name, times, loud, also)
+def greet(Name: str, times: int = 1, loud=False, also: list[str] | None = None):
+    print(Name, times, loud, also)
     return 3
 """
 
@@ -134,11 +134,14 @@ import typer
 
 def greet(
     ctx: typer.Context,
-    name: str = typer.Argument(help="Person to greet"),
+    name: str = typer.Argument(help="Person to greet", callback=lambda ctx, value: value.lower()),
     times: int = typer.Option(1, "--times", "-n", max=2000, envvar="TIMES"),
     is_loud: Annotated[bool, typer.Option("--loud")] = False,
     also: Annotated[list[str] | None, typer.Option(help="Others")] = None,
+    more: int = typer.Option(0, "-m", count=True, hidden=True),
+    pair: tuple[str, str] = typer.Option(default_factory=lambda: ("", "")),
 ):
+    name, times = name.join(pair), times + more
     if name == ctx.info_name:
         raise typer.BadParameter("not a name")
     print(name, times, is_loud, also)
@@ -167,6 +170,7 @@ def test_a_command_may_declare_its_options_with_typer(tmp_path, monkeypatch):
     greet = greeter(tmp_path, WITH_TYPER)
     assert "Person to greet" in greet("-h")[1]
     assert greet("ann", "-n", "2001")[0] == 2
+    assert greet("ANN", "-mm", "--pair", "<", ">") == (3, "<ann> 3 False None")
     assert greet("greet") == (2, "nonsuch: Invalid value: not a name")
     monkeypatch.setenv("TIMES", "7")
     assert greet("ann") == (3, "ann 7 False None")

@@ -26,16 +26,19 @@ def click_parameter(parameter: Parameter) -> click.Parameter:
         return [word for word in declared.choices() if word.startswith(begun)]
 
     is_list, is_required = list in map(get_origin, kinds), declared.default is ...
-    settings: dict[str, object] = {"help": _help(parameter), "envvar": declared.variable}
+    count = len(kinds) - 1 if get_origin(kinds[0]) is tuple else 1
+    settings = dict(declared.for_click, callback=read, shell_complete=complete)
+    settings["help"] = _help(parameter)
     settings |= {"required": True} if is_required else {"default": declared.default}
-    settings |= {"callback": read, "shell_complete": complete}
-    if declared.is_argument:
-        metavar = declared.metavar if is_required else f"[{declared.metavar}]"
-        settings |= {"metavar": metavar, "type": click.UNPROCESSED}
-        return click.Argument([name], nargs=-1 if is_list else 1, **settings)  # type: ignore[arg-type]
-    with_value = {"metavar": declared.metavar, "type": click.UNPROCESSED, "multiple": is_list}
-    settings |= {"is_flag": True} if bool in kinds else with_value
-    return click.Option([name, *parameter.flags], **settings)  # type: ignore[arg-type]
+    is_flag = bool in kinds and not declared.is_argument
+    settings |= {"is_flag": True} if is_flag else {"type": click.UNPROCESSED}
+    if not declared.is_argument:
+        settings |= {"metavar": None if is_flag else declared.metavar, "multiple": is_list}
+        return click.Option([name, *parameter.flags], nargs=count, **settings)  # type: ignore[arg-type]
+    settings["metavar"] = declared.metavar if is_required else f"[{declared.metavar}]"
+    argument = click.Argument([name], nargs=-1 if is_list else count, **settings)  # type: ignore[arg-type]
+    argument.name = name  # Click has put it in lower case.
+    return argument
 
 
 def shown_default(parameter: Parameter) -> str:
@@ -48,7 +51,7 @@ def shown_default(parameter: Parameter) -> str:
         return on if default else off
     if isinstance(default, float):
         return f"{default}".removesuffix(".0")
-    return "" if default in (..., None) else f"{default}"
+    return "" if default in (..., None) else f"{getattr(default, 'value', default)}"
 
 
 def _help(parameter: Parameter) -> str:

@@ -70,11 +70,11 @@ class Parameter(NamedTuple):
 
     def read(self, typed: object) -> object:
         """The value for the function. Raises `LocalError` for an invalid number or name."""
+        value = self._parse(typed) if isinstance(typed, str) else typed
         if isinstance(typed, tuple):
             if self.declared.metavar in LIST_METAVARS:
                 typed = tuple(item for word in typed for item in split_commas(word) or [word])
-            return [self.read(word) for word in typed] or self.declared.default
-        value = self._parse(typed) if isinstance(typed, str) else typed
+            value = [self._parse(f"{word}") for word in typed] or self.declared.default
         return self.declared.check(value) if self.declared.check else value  # type: ignore[arg-type]
 
     def _parse(self, text: str) -> object:
@@ -97,7 +97,7 @@ def parameters_of(function: Callable[[], object]) -> Iterator[Parameter]:
     """All parameters of a function, except the one for its `Context`."""
     hints = get_type_hints(function, include_extras=True)
     for name, parameter in inspect.signature(function).parameters.items():
-        hint = hints.get(name, str)
+        hint = hints.get(name, bool if isinstance(parameter.default, bool) else str)
         kind, *marks = get_args(hint) if get_origin(hint) is Annotated else (hint,)
         default = ... if parameter.default is parameter.empty else parameter.default
         if getattr(kind, "__name__", "") != "Context":  # ours, Click's or Typer's
@@ -107,9 +107,10 @@ def parameters_of(function: Callable[[], object]) -> Iterator[Parameter]:
 def _declaration(name: str, marks: list[object], default: object) -> Declared:
     """It is the default or in the annotation. Without one, a required parameter is an argument."""
     for mark in (default, *marks):
-        declared = typer_plug_ins.translate(name, mark, is_default=mark is default)
-        if isinstance(declared, Declared):
-            return declared if mark is default else declared._replace(default=default)
+        if isinstance(mark, Declared):
+            return mark if mark is default else mark._replace(default=default)
+        if declared := typer_plug_ins.translate(name, mark, default):
+            return declared
     return Declared(name.upper(), is_argument=default is ..., default=default)
 
 
