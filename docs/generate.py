@@ -330,10 +330,10 @@ def limit_value(written: ast.expr, unit: str) -> tuple[Definition, str]:
 def option_link(settings: type, name: str) -> str:
     """A link to the option that has the help of a setting, or an empty text."""
     command, setting = limits.COMMANDS[settings], declared_settings(settings).get(name)
-    for option in all_commands()[command].parser.params:
-        if setting and setting.help and option.help.partition("  [")[0] == setting.help:
+    for option in all_commands()[command].parser.parameters.values():
+        if setting and setting.help and option.declared.help == setting.help:
             anchor = command.replace(" ", "-")
-            return f"[`{max(option.opts, key=len)}`](commands.md#nonsuch-{anchor})"
+            return f"[`{max(option.flags, key=len)}`](commands.md#nonsuch-{anchor})"
     return ""
 
 
