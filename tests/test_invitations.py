@@ -1,5 +1,6 @@
 """The text of an invitation, as people copy, paste and save it."""
 
+import os
 import shutil
 import subprocess
 import sys
@@ -8,7 +9,8 @@ import pytest
 
 from nonsuch import LocalError
 from nonsuch.cli.access import Access
-from nonsuch.networks.pool.cli.address_argument import split_submit
+from nonsuch.networks.pool.cli.address_argument import split_jobs, split_submit
+from nonsuch.networks.pool.cli.options import LOCAL_POOL
 from nonsuch.text.addresses import HostPort
 from nonsuch.text.invitations import PoolInvitation, read_address
 from tests.cli.conftest import run_here
@@ -89,11 +91,18 @@ def test_hosts_with_these_names_stay_hosts(host):
         (["status", "--key", TEXT], "--key has an invitation"),
         (["status", "--token-file", TEXT], "cannot read the token"),
         (["status", TEXT, "--tls"], "remove the options for TLS"),
-        (["status", "env:NO_SUCH_VARIABLE"], "NO_SUCH_VARIABLE has no invitation"),
-        (["status", "env:NONSUCH_PROGRAM"], "NONSUCH_PROGRAM has no invitation"),
+        (["miner", "env:NO_SUCH_VARIABLE"], "NO_SUCH_VARIABLE has no invitation"),
+        (["miner", "env:NONSUCH_PROGRAM"], "NONSUCH_PROGRAM has no invitation"),
         (["cancel", "0123456789abcdef", TEXT], "JOB has an invitation"),
         (["submit", "7270", TEXT, "--upto", "9"], "MESSAGE has an invitation"),
-        (["status", "file:no-such-file"], "cannot read no-such-file"),
+        (["miner", "file:no-such-file"], "cannot read no-such-file"),
+        (["status", "file:/no-such-file"], "cannot read "),
+        (["cancel", "7270", TEXT[-60:]], "JOB has an invitation"),
+        (["status", TEXT[-60:]], "is cut off"),
+        (["submit", "7270", f"{TEXT[:80]}\n{TEXT[80:]}", "--upto", "9"], "has an invitation"),
+        (["submit", f"join {TEXT[:-1]}", "hello", "--upto", "9"], "is cut off"),
+        (["solve", "db/key-1", "more", "--upto", "9"], "extra argument 'more'"),
+        (["status", "--token-file", "2026/key-rotation"], "key-rotation"),
         (["miner", TEXT[:-8], KEY], "is cut off"),
         (["cancel", TEXT], "no JOB to cancel"),
         ([TEXT], "nonsuch://"),
@@ -114,6 +123,62 @@ def test_a_mistake_gets_one_line_without_the_key(arguments, complaint):
 def test_similar_texts_stay_messages(message):
     assert split_submit(message, None, str, has_source=False)[1] == message
     assert split_submit("7270", message, str, has_source=False)[1] == message
+
+
+@pytest.fixture
+def _files(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("STAGE", "test")
+    monkeypatch.setenv("INVITED", TEXT)
+    for name, content in {"a.txt": "a list", "cut.txt": TEXT[:-1], "pool.txt": TEXT}.items():
+        (tmp_path / name).write_text(content)
+    (tmp_path / "folder").mkdir()
+
+
+@pytest.mark.usefixtures("_files")
+@pytest.mark.parametrize(
+    "word",
+    [
+        *("file:a.txt", "file:cut.txt", "file:missing.txt", "file:folder", "env:STAGE", "env:none"),
+        *("env:NONSUCH_POOL", "db/key-1", "2026/key-rotation", "2026/key-rotation notes"),
+        *(f"{'5e' * 20}/key-rotation", "miner nonsuch://x", "nonsuch:// is a scheme"),
+    ],
+)
+def test_a_word_without_a_whole_invitation_stays_an_id_or_a_message(word):
+    assert split_jobs([word], needs_job=False) == (LOCAL_POOL, [word])
+    assert split_jobs([word, "b"], needs_job=True) == (LOCAL_POOL, [word, "b"])
+    assert split_jobs(["7000", word], needs_job=True) == ("7000", [word])
+    assert split_submit(word, None, str, has_source=False) == (LOCAL_POOL, word)
+    assert split_submit("7000", word, str, has_source=False) == ("7000", word)
+    assert Access.found("lab", key=word).token == Access.found("lab", key=word).options[1] == word
+
+
+def test_a_message_may_be_too_long_for_the_name_of_a_file():
+    assert split_submit("file:" + "x" * 5000, None, len, has_source=False) == (LOCAL_POOL, 5005)
+
+
+def test_a_token_before_the_host_may_have_key_in_it():
+    assert Access.found("db/key-rotation@lab").token == "db/key-rotation"
+
+
+@pytest.mark.usefixtures("_files")
+def test_a_command_says_why_a_file_is_not_its_pool(capsys):
+    split_jobs(["file:cut.txt"], needs_job=False)
+    assert "names no whole invitation, so it is taken for a job" in capsys.readouterr().err
+
+
+@pytest.mark.usefixtures("_files")
+@pytest.mark.parametrize("word", [TEXT, f"“{TEXT}”", "file:pool.txt", "env:INVITED"])
+def test_a_word_with_a_whole_invitation_is_the_address(word):
+    assert split_jobs([word], needs_job=False) == split_jobs([word], needs_job=True) == (word, [])
+    assert split_submit(word, None, lambda _: "piped", has_source=False) == (word, "piped")
+
+
+@pytest.mark.posix
+@pytest.mark.usefixtures("_files")
+def test_a_pipe_is_the_address_without_being_read():
+    os.mkfifo("pipe")
+    assert split_jobs(["file:pipe"], needs_job=False) == ("file:pipe", [])
 
 
 def test_it_is_never_sent_as_a_token():

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import os
 import re
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -27,9 +28,10 @@ _SAVE = "put the line of `pool --invite` into it"
 
 # The patterns stay texts until they are needed: each start would compile them all.
 _WHOLE = r"(?ai)nonsuch://\[?([\w.:-]+)\]?:([0-9]{1,5})/([0-9a-f]{64})/key-([a-z2-7]{8})(?!\w)"
-_END = r"(?i)[0-9a-f]{16}/key-[a-z2-7]{8}\b"
-_PART = rf"{_END}|(?:\A\W*|miner\s+)nonsuch:/|\A[0-9a-f]+/key-"
-_KEY = r"(?i)(?<=[/\\]key-)[a-z2-7]{8}"
+_PART = r"(?i)(?:\A[0-9a-f]+|[0-9a-f]{16})/key-[a-z2-7]{8}(?![\w@])|(?:\A\W*|miner\s+)nonsuch:/"
+# An id such as COMMIT/key-rotation looks like an invitation's end, with up to 40 hex digits.
+_SECRET = r"(?i)[0-9a-f]{41}/key-[a-z2-7]{8}\b|nonsuch://[^/\s]+:[0-9]+/[0-9a-f\s]+/key-"
+_KEY = r"(?i)(?<=[0-9a-f]{8}[/\\]key-)[a-z2-7]{8}"
 _SOURCE = r"(?s)(env|file):(?![0-9]*(?:\Z|\?))(.+)"  # But file:7270 is a host and its port.
 
 
@@ -48,13 +50,18 @@ class PoolInvitation(NamedTuple):
 
 
 def has_invitation(text: str) -> bool:
-    """Whether a text has an invitation, or its beginning or end."""
-    return bool(re.search(_PART, text))
+    """Whether a text that must be an address has an invitation, or its beginning or end."""
+    return bool(re.search(_PART, text)) or has_key(text)
+
+
+def has_key(text: str) -> bool:
+    """Whether a text that may be an id or a message clearly has the key of an invitation."""
+    return bool(re.search(_SECRET, text))
 
 
 def refuse_invitation(text: str, what: str) -> None:
     """Raise `LocalError` for one in a token, an id or a message: another pool might get it."""
-    if re.search(_END, text):
+    if has_key(text):
         raise LocalError(
             f"{what} has an invitation: give that as the pool's address, in one word, or as"
             " file:PATH or env:NAME"
@@ -77,6 +84,18 @@ def source_of(typed: str) -> Path | str | None:
         return None
     # No shell expands this ~, and `Path.expanduser` raises for an unknown user.
     return match[2] if match[1] == "env" else Path(os.path.expanduser(match[2]))  # noqa: PTH111
+
+
+def gives_address(word: str) -> bool:
+    """Whether a word is `file:PATH` or `env:NAME`, and that has a whole invitation or address."""
+    source = source_of(word)
+    with suppress(LocalError, OSError):
+        if isinstance(source, Path) and not source.is_file():
+            return source.is_fifo()  # A pipe can be read only once.
+        if source == POOL_VARIABLE:  # It has the default pool, which may be a pipe too.
+            return bool(os.environ.get(POOL_VARIABLE, "").strip())
+        return source is not None and bool(read_address(word))
+    return False
 
 
 def read_address(typed: str) -> tuple[PoolInvitation | str, Path | None]:

@@ -2,11 +2,11 @@
 
 If a word can be the address and leaves the command complete, it is the address: scripts rely on
 that. Only the ids that Nonsuch makes are known by their form. A command says what it has guessed.
+An id or a message may also begin with file: or env:, or have /key- in it.
 """
 
 from __future__ import annotations
 
-import os
 import re
 import threading
 from collections.abc import Callable, Iterator, Sequence
@@ -24,7 +24,7 @@ from nonsuch.networks.pool.client import SHORT_JOB_BYTES
 from nonsuch.networks.pool.messages import JobId
 from nonsuch.networks.pool.submitting.requests import JOB_BYTES
 from nonsuch.system import quoting
-from nonsuch.text.invitations import has_invitation, refuse_invitation, source_of
+from nonsuch.text.invitations import gives_address, has_key, hide_keys, refuse_invitation, source_of
 from nonsuch.text.program_name import program
 from nonsuch.work.questions import Subject
 
@@ -52,14 +52,7 @@ _ADDRESS = re.compile(
 
 def _has_address_form(word: str) -> bool:
     """Whether a word has the form of an address, even with a mistake, and is not a bare name."""
-    return _names_source(word) or has_invitation(word) or bool(_ADDRESS.fullmatch(word.strip()))
-
-
-def _names_source(word: str) -> bool:
-    """A message or an id may also begin with file: or env:, so the source must exist."""
-    if (source := source_of(word)) is None:
-        return False
-    return source in os.environ if isinstance(source, str) else os.access(source, os.F_OK)
+    return bool(_ADDRESS.fullmatch(word.strip())) or has_key(word) or gives_address(word)
 
 
 def _may_be_host_name(word: str) -> bool:
@@ -84,12 +77,12 @@ def split_jobs(words: Sequence[str], *, needs_job: bool) -> tuple[str, list[str]
     for job in jobs:
         _validate_job_id(job)
     if jobs and len(jobs) == len(words) and not _is_generated_job_id(jobs[0]):
-        note(f"{_quote(jobs[0])} is taken for a job of the pool at {pool}")
+        _note_guess(jobs[0], f"a job of the pool at {pool}")
     return pool, jobs
 
 
 def _is_pool_argument(word: str, *, is_job_missing: bool) -> bool:
-    if _has_address_form(word) or (source_of(word) and not is_job_missing):
+    if _has_address_form(word):
         return True
     if is_job_missing or not _may_be_host_name(word) or _JOB.fullmatch(word):
         return False
@@ -155,7 +148,7 @@ def _split_single_argument(word: str, read: _Read) -> tuple[str, Subject]:
                 raise LocalError(f"{error}; {how_to_type(word, 'the message')}") from None
     subject = read(word)
     if _may_be_host_name(word) or len(word.split()) == 1:  # Others are no mistyped addresses.
-        note(f"{_quote(word)} is taken for the message, and {default_pool()} for the pool")
+        _note_guess(word, f"the message, and {default_pool()} for the pool")
     return default_pool(), subject
 
 
@@ -174,5 +167,10 @@ def _read_stdin_message(pool: str, read: _Read) -> Subject:
     return subject
 
 
+def _note_guess(word: str, meaning: str) -> None:
+    why = " names no whole invitation, so it" if source_of(word) else ""
+    note(f"{_quote(word)}{why} is taken for {meaning}")
+
+
 def _quote(word: str) -> str:
-    return repr(word[:WORD_CHARACTERS_SHOWN])
+    return repr(hide_keys(word)[:WORD_CHARACTERS_SHOWN])
