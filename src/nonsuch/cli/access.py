@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import os
 import ssl
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import parse_qs
@@ -196,7 +196,7 @@ class Access(NamedTuple):
     """What a client needs to connect to a server: its host and port, a token and TLS settings.
 
     `options` give another command the same access. With a `fingerprint`, that command needs
-    `invited_by` as its address. For `may_be_own` see `Address`.
+    `invited_by` as its address. For `may_be_own` and `invitation_file` see `Address`.
     """
 
     place: HostPort
@@ -206,6 +206,7 @@ class Access(NamedTuple):
     fingerprint: str = ""
     invited_by: str = ""
     may_be_own: bool = False
+    invitation_file: Path | None = None
 
     @classmethod
     def found(
@@ -241,8 +242,13 @@ class Access(NamedTuple):
         if tls or authority is not None:
             raise LocalError("an invitation names its certificate: remove the options for TLS")
         token = chosen_token(key, token_file) if options else pool.key
-        shown = invitations.shown_address(address)
-        return cls(host_port, token, None, options, pool.fingerprint, invited_by=shown)
+        shown, file = invitations.shown_address(address), invitations.file_to_follow(file)
+        return cls(host_port, token, None, options, pool.fingerprint, shown, invitation_file=file)
+
+    @property
+    def shown(self) -> str:
+        """The server in a message that may come much later, when its file has another address."""
+        return self.invited_by if self.invitation_file else str(self.place)
 
     def address(self, wire: Callable[[], Wire]) -> Address:
         """The address for the driver: host and port, the protocol and the TLS settings."""
@@ -253,7 +259,13 @@ class Access(NamedTuple):
             has_token=bool(self.token),
             fingerprint=self.fingerprint,
             may_be_own=self.may_be_own,
+            invitation_file=self.invitation_file,
+            sends_key=not self.options,
         )
+
+    def miner_dial(self, wire: Callable[[], Wire]) -> Address | Mapping[str, Address]:
+        """The `dial` of a `Service` that does not end if its file has an outdated invitation."""
+        return {"": self.address(wire)} if self.invitation_file else self.address(wire)
 
 
 def client_tls(*, tls: bool, authority: Path | None) -> ssl.SSLContext | None:

@@ -106,12 +106,22 @@ def read_address(typed: str) -> tuple[PoolInvitation | str, Path | None]:
         if not (has_invitation(text) or (text and name == POOL_VARIABLE)):
             raise LocalError(f"the variable {hide_keys(name)} has no invitation: {_SAVE}")
     if not has_invitation(text) and isinstance(file := source_of(text), Path):
-        # An invitation is ASCII, so the code page of the text around it does not matter.
-        content = read_text(file, FILE_BYTES_MAX, lambda data: data.decode("latin-1"))
-        if not has_invitation(content):
-            raise LocalError(f"{file} has no invitation: {_SAVE}")
-        return _parse_invitation(content, f" in {file}"), file
+        return read_invitation(file), file
     return _parse_invitation(text, origin) if has_invitation(text) else text, None
+
+
+def read_invitation(file: Path) -> PoolInvitation:
+    """Raises `LocalError` unless the file has one whole invitation."""
+    # An invitation is ASCII, so the code page of the text around it does not matter.
+    content = read_text(file, FILE_BYTES_MAX, lambda data: data.decode("latin-1"))
+    if not has_invitation(content):
+        raise LocalError(f"{file} has no invitation: {_SAVE}")
+    return _parse_invitation(content, f" in {file}")
+
+
+def file_to_follow(file: Path | None) -> Path | None:
+    """The path at which to read a file again, from any working folder; None for a pipe."""
+    return file.absolute() if file is not None and file.is_file() else None
 
 
 def _parse_invitation(text: str, origin: str) -> PoolInvitation:

@@ -17,6 +17,7 @@ import ssl
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from itertools import zip_longest
+from pathlib import Path
 
 from nonsuch.errors import LocalError
 from nonsuch.live.sockets.pinning import FingerprintCheck, WrongFingerprint
@@ -51,6 +52,8 @@ class Address:
     If the node never sends a token there, `has_token=False` saves the round trip of `tls_probe.py`.
     A `fingerprint` takes the place of `tls`: see `pinning.py`. If the address `may_be_own`, and the
     user's own `pool --invite` listens there, the node uses that pool's fingerprint and token.
+    Before each call, the node reads host, port and fingerprint from the `invitation_file` again,
+    and also the key if it `sends_key`.
     """
 
     host: str
@@ -61,6 +64,8 @@ class Address:
     has_token: bool = True
     fingerprint: str = ""
     may_be_own: bool = False
+    invitation_file: Path | None = None
+    sends_key: bool = False
 
     def __str__(self) -> str:
         return str(HostPort(self.host, self.port))

@@ -16,6 +16,7 @@ import ssl
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 
 from nonsuch.errors import LocalError
 from nonsuch.live.pool_credentials import PoolCredentials
@@ -24,12 +25,13 @@ from nonsuch.live.sockets.connections import DIAL_SECONDS, Connection, Connectio
 from nonsuch.live.sockets.outgoing import Address, Resolve, connect_host, probe_http, transport_of
 from nonsuch.live.sockets.pinning import WrongFingerprint
 from nonsuch.live.sockets.tls_probe import Unconfirmed, confirm_plaintext, needs_probe
-from nonsuch.node import Disconnected, Event
+from nonsuch.node import Disconnected, Event, Wire
 from nonsuch.protocols import service_detection
 from nonsuch.protocols.tokens import SendsToken
 from nonsuch.system.locks import is_locked
 from nonsuch.system.timers import timeout
 from nonsuch.text.addresses import is_loopback
+from nonsuch.text.invitations import read_invitation
 
 SILENT_SECONDS = 3.0
 """How long a server may be silent before it is asked what it is."""
@@ -84,7 +86,8 @@ class Dialer:
         self._fail = fail
         self._resolve = resolve
         self._reached: set[str] = set()
-        self._warned: set[str] = set()
+        self._followed: dict[str, Address] = {}
+        self._warnings: dict[str, set[str]] = {}
         self._dialling: set[str] = set()
         self._tasks: set[asyncio.Task[None]] = set()
         self._closing = False
@@ -102,7 +105,24 @@ class Dialer:
         assert address is not None, f"the core dials {name!r}, which has no address"
         if name not in self._dialling and not self._closing:
             self._dialling.add(name)
-            self._start_task(self._dial_or_report_failure(name, address))
+            self._follow_invitation(name, address)
+            self._start_task(self._dial_or_report_failure(name, self._address(name)))
+
+    def _follow_invitation(self, name: str, address: Address) -> None:
+        """Read its file. If another program is writing it, the last whole invitation counts."""
+        if address.invitation_file is None:
+            return
+        try:
+            (host, port), fingerprint, key = read_invitation(address.invitation_file)
+        except LocalError as error:
+            self._warn_once(name, f"{error}; using the earlier invitation")
+        else:
+            wire = partial(_wire_with_token, address.wire, key if address.sends_key else "")
+            address = replace(address, host=host, port=port, fingerprint=fingerprint, wire=wire)
+            self._followed[name] = address
+
+    def _address(self, name: str) -> Address:
+        return self._followed.get(name) or self._book[name]
 
     def _start_task(self, call: Coroutine[None, None, None]) -> None:
         task = asyncio.create_task(call)
@@ -120,6 +140,7 @@ class Dialer:
 
     async def _connect(self, name: str, address: Address) -> None:
         """Make the connection, or raise `_DialFailed`."""
+        typed = address
         silence = f"no answer from {address}: {_connect_advice(TimeoutError(), address)}"
         try:
             async with timeout(DIAL_SECONDS):
@@ -141,8 +162,11 @@ class Dialer:
             raise _failed_probe_error(error.answer, address) from None
         except (OSError, OverflowError) as error:
             advice = _tls_advice(error, address)
-            why = advice or _describe_unreachable(error, address)
-            raise _DialFailed(why, is_final=bool(advice)) from None
+            if not advice or address is typed:
+                why = advice or _describe_unreachable(error, address)
+                raise _DialFailed(why, is_final=bool(advice)) from None
+            # The user's own pool runs on another machine with the same home folder.
+            await self._connect(name, replace(typed, may_be_own=False))
 
     # Is it the right service?
 
@@ -154,7 +178,7 @@ class Dialer:
         """See that the server answers, if it is one that greets its callers."""
         service = connection.service
         if service is not None and service.greets and name not in self._reached:
-            self._start_task(self._probe_if_silent(connection, self._book[name]))
+            self._start_task(self._probe_if_silent(connection, self._address(name)))
 
     async def _probe_if_silent(self, connection: Connection, address: Address) -> None:
         """If the server stays silent, ask what it is: perhaps it waits for another protocol."""
@@ -172,7 +196,7 @@ class Dialer:
             found = service_detection.detect_service(beginning)
         if name is None or wanted is None or found in (None, wanted):
             return False
-        why = service_detection.wrong_service(str(self._book[name]), found, wanted)
+        why = service_detection.wrong_service(str(self._address(name)), found, wanted)
         if not self._fail_if_required(name, why, found):
             self._handler.hang_up(connection.number, why)
         return True
@@ -180,7 +204,7 @@ class Dialer:
     def on_valid_message(self, name: str) -> None:
         """The right service has answered at this address."""
         self._reached.add(name)
-        self._warned.discard(name)
+        self._warnings.pop(name, None)
 
     def _fail_if_required(
         self, name: str, why: str, found: service_detection.Service | None = None
@@ -192,23 +216,33 @@ class Dialer:
         ends = self._book[name].needed and name not in self._reached
         if ends:
             self._fail(LocalError(why) if found is None else OtherService(why, found))
-        elif name in self._reached and name not in self._warned:
-            # A core reports only the first reason of an outage, such as "it hung up".
-            self._warned.add(name)
-            _log.warning(f"{why}; trying again")
+        elif name in self._reached or name in self._followed:
+            self._warn_once(name, f"{why}; trying again")
         return ends
+
+    def _warn_once(self, name: str, text: str) -> None:
+        """A core reports only the first reason of an outage, such as "it hung up"."""
+        if text not in (logged := self._warnings.setdefault(name, set())):
+            logged.add(text)
+            _log.warning(text)
+
+
+def _wire_with_token(make_wire: Callable[[], Wire], token: str) -> Wire:
+    """Without a token, the wire sends that of the core."""
+    wire = make_wire()
+    if isinstance(wire, SendsToken):
+        wire.use_token(token)
+    return wire
 
 
 def _as_owner(address: Address, raw: socket.socket) -> Address:
     """Add the credentials of this user's `pool --invite`, if `raw` is connected to it."""
-    own = PoolCredentials(address.port)
     with suppress(OSError, LocalError):  # The caller then learns that it needs an invitation.
-        host = raw.getpeername()[0]
-        if (is_loopback(host) or host == raw.getsockname()[0]) and is_locked(own.lock):
-            wire, fingerprint = address.wire(), own.fingerprint()
-            if isinstance(wire, SendsToken):
-                wire.use_token(own.token())
-                return replace(address, wire=lambda: wire, fingerprint=fingerprint)
+        own, host = PoolCredentials(address.port), raw.getpeername()[0]
+        is_here = is_loopback(host) or host == raw.getsockname()[0]
+        if is_here and isinstance(address.wire(), SendsToken) and is_locked(own.lock):
+            wire = partial(_wire_with_token, address.wire, own.token())
+            return replace(address, wire=wire, fingerprint=own.fingerprint())
     return address
 
 

@@ -96,14 +96,15 @@ def miner(
         display = _StatusLine(log, f"connecting to {access.place}")
         capacity = partial(send_capacity, engine=opened, emit=display)
         line = serving.display_job(lambda now: display.line(core.silent_seconds(now)), live_line)
-        service = Service(core, display, capacity, line, dial=access.address(wire), engine=opened)
+        dial = access.miner_dial(wire)
+        service = Service(core, display, capacity, line, dial=dial, engine=opened)
         try:
-            code = service.run(refused=f"the pool at {access.place} refused this miner")
+            code = service.run(refused=f"the pool at {access.shown} refused this miner")
         except OtherService as error:
             if error.found is not service_detection.CONTEST:
                 raise
         else:
-            _report_idle_exit(core, str(access.place))
+            _report_idle_exit(core, access.shown)
             return code
         if idle_exit is not None:
             raise LocalError(f"{access.place} is a contest, not a pool: leave out --idle-exit")
