@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 import socket
 import ssl
 import subprocess
@@ -110,6 +111,74 @@ def test_it_survives_a_restart_until_the_owner_replaces_it(network):
     assert run_here("status", new).code == 0
     assert "is not the pool of this invitation" in run_here("status", first).errors
     assert "the token is wrong" in run_here("status", new[:-8] + first[-8:]).errors
+
+
+@pytest.mark.parametrize("caller", [("miner", "-t", "1"), ("pool", "--port", "0", "--upstream")])
+def test_a_miner_follows_its_file_to_a_new_invitation_and_a_new_address(network, tmp_path, caller):
+    pool, first = invite(network)
+    file = tmp_path / "pool.txt"
+    file.write_text(first)
+    miner = network.start(*caller, f"file:{file}", "--json")
+    pool.first("miner joined")
+    file.unlink()
+    pool.kill()
+    miner.wait_for_complaint(f"cannot read {file}")
+    pool, second = invite(network, "--new-invitation")
+    miner.wait_for_complaint("is not the pool of this invitation")
+    file.write_text(second[:-3])
+    miner.wait_for_complaint("is cut off or changed")
+    file.write_text(second)
+    pool.first("miner joined")
+
+    network.port = free_port()
+    moved, third = invite(network, "--journal", "off")
+    file.write_text(third)
+    pool.kill()
+    moved.first("miner joined")
+    file.write_text("")
+    moved.kill()
+    invite(network)[0].first("miner joined")
+    assert not any(text[-8:] in miner.output + miner.errors for text in (first, second, third))
+
+
+def test_a_miner_waits_if_its_file_is_outdated_at_the_start_and_a_client_does_not(network):
+    pool, first = invite(network)
+    pool.kill()
+    pool, second = invite(network, "--new-invitation")
+    file = network.folder / "pool.txt"
+    file.write_text(first)
+    assert "is not the pool of this invitation" in run_here("status", f"file:{file}").errors
+    network.start("miner", f"file:{file}", "-t", "1").wait_for_complaint("; trying again")
+    file.write_text(second)
+    pool.first("miner joined")
+
+
+def test_the_key_in_a_file_does_not_replace_the_token_of_an_option(network, other_user):
+    _pool, invitation = invite(network)
+    own = PoolCredentials(network.port)
+    job = run_here("submit", invitation, "long", "--zeros", "30", "--detach").output.strip()
+    cancel = ("cancel", f"file:{own.invitation_file}", job)
+    assert run_here(*cancel, **other_user).code == 2
+    assert run_here(*cancel, "--token-file", str(own.token_file), **other_user).code == 0
+
+
+def test_it_keeps_the_name_of_the_host(network):
+    invitation = invite(network, "--host", "localhost")[1]
+    assert invitation.startswith(f"nonsuch://localhost:{network.port}/")
+    assert run_here("status", invitation).code == 0
+
+
+def test_a_journal_without_its_secrets_gets_a_warning(network, tmp_path):
+    pool, first = invite(network)
+    pool.kill()
+    assert "warning" not in pool.errors
+    (tmp_path / "mine").rename(tmp_path / "backup")
+    pool, second = invite(network)
+    pool.kill()
+    assert re.search(rf"warning: .*pool-{network.port}.pem.* its invitation is new", pool.errors)
+    shutil.copytree(tmp_path / "backup", tmp_path / "mine", dirs_exist_ok=True)
+    pool, third = invite(network)
+    assert (first == third != second, "warning" in pool.errors) == (True, False)
 
 
 @pytest.mark.parametrize("why", ["it has another certificate", "it does not speak TLS"])

@@ -2,6 +2,10 @@
 
 The owner's miners and clients on that machine use them, but only while the pool holds their lock:
 the next pool on that port may have no TLS.
+
+Machines may share a home folder. The files of a port do not have a machine's name, because a laptop
+or a container changes its name, and a folder may be copied. Only if a pool on another machine is
+using them, a pool makes separate files with its machine's name, and keeps to these from then on.
 """
 
 from __future__ import annotations
@@ -11,10 +15,12 @@ import re
 import ssl
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
 
 from nonsuch.errors import LocalError, as_local_error
 from nonsuch.live.sockets.pinning import fingerprint_of
+from nonsuch.live.user_identity import own_name
 from nonsuch.protocols.tokens import random_token
 from nonsuch.system.durable_files import state_folder, write_private
 from nonsuch.system.locks import try_lock_file
@@ -24,16 +30,45 @@ from nonsuch.text.encodings import read_text
 FILE_BYTES_MAX = 2**16
 """A certificate and its private key have some 700 bytes."""
 
+MACHINE_CHARACTERS_MAX = 53
+"""With `pool-PORT-` before them, they fit into the name of a journal."""
+
+_KEPT = (".journal", ".token", ".pem")
+
 
 class PoolCredentials:
     """The files of this user's pool on one port. `certificate` has the private key too."""
 
-    def __init__(self, port: int) -> None:
+    def __init__(self, port: int, *, is_separate: bool = False) -> None:
         self._port = port
-        self.token_file = state_folder() / f"pool-{port}.token"
-        self.certificate = self.token_file.with_suffix(".pem")
-        self.invitation_file = self.token_file.with_suffix(".invitation")
-        self.lock = self.token_file.with_suffix(".lock")
+        usual = state_folder() / f"pool-{port}"
+        machine = re.sub(r"[^a-z0-9]", "-", own_name().lower())[:MACHINE_CHARACTERS_MAX]
+        separate = usual.with_name(f"{usual.name}-{machine}")
+        is_separate |= any(os.access(separate.with_suffix(end), os.F_OK) for end in _KEPT)
+        self.stem = separate if is_separate else usual
+        self.token_file = self.stem.with_suffix(".token")
+        self.certificate = self.stem.with_suffix(".pem")
+        self.invitation_file = self.stem.with_suffix(".invitation")
+        self.lock = self.stem.with_suffix(".lock")
+        # A running pool holds both. They are one file if its files are separate.
+        self._machine_claim = separate.with_suffix(".claim")
+        self._files_claim = self.stem.with_suffix(".claim")
+
+    def claim(self, locks: ExitStack) -> bool:
+        """Take the files for this machine until `locks` closes; False if another one has them.
+
+        A second pool on this machine gets its error later, as does an unusable folder.
+        """
+        with suppress(OSError):
+            ensure_private_folder(self.stem.parent)
+            if _hold(self._machine_claim, locks) and self._files_claim != self._machine_claim:
+                return _hold(self._files_claim, locks)
+        return True
+
+    @property
+    def is_missing(self) -> bool:
+        """Whether neither secret is there."""
+        return not any(os.access(file, os.F_OK) for file in (self.certificate, self.token_file))
 
     @contextmanager
     def in_use(self, *, renew: bool) -> Iterator[None]:
@@ -49,7 +84,7 @@ class PoolCredentials:
             )
         try:
             with as_local_error(failure, advice=advice):
-                if renew or not (self.certificate.exists() or self.token_file.exists()):
+                if renew or self.is_missing:
                     pem = _new_certificate()
                     write_private(self.token_file, f"{random_token()}\n".encode())
                     write_private(self.certificate, pem)
@@ -69,6 +104,12 @@ class PoolCredentials:
             return fingerprint_of(ssl.PEM_cert_to_DER_cert(pem[0] if pem else ""))
         except ValueError:
             raise LocalError(f"{self.certificate} has no valid certificate") from None
+
+
+def _hold(lock: Path, locks: ExitStack) -> bool:
+    if (handle := try_lock_file(lock, is_private=True)) is not None:
+        locks.callback(os.close, handle)
+    return handle is not None
 
 
 def _new_certificate() -> bytes:

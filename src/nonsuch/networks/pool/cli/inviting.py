@@ -1,20 +1,24 @@
-"""`pool --invite`: the pool's own token and certificate, and the line for other machines."""
+"""A pool's files in the state folder, and for `--invite` the line for other machines."""
 
 from __future__ import annotations
 
 import os
+import re
+from contextlib import ExitStack
+from pathlib import Path
 
 import click
 
 from nonsuch.cli import options
 from nonsuch.cli.access import TOKEN_VARIABLE, read_token, server_tls
 from nonsuch.cli.join_instructions import OWN_LINES, address_remarks
-from nonsuch.cli.terminal import note
+from nonsuch.cli.terminal import note, warn
 from nonsuch.errors import LocalError, as_local_error
 from nonsuch.live.pool_credentials import PoolCredentials
-from nonsuch.live.sockets.interfaces import OwnIp, host_ips, own_addresses
+from nonsuch.live.sockets.interfaces import OwnIp, host_ips, own_addresses, own_name_advice
+from nonsuch.live.user_identity import own_name
 from nonsuch.protocols.tokens import key_of
-from nonsuch.system.durable_files import write_private
+from nonsuch.system.durable_files import has_content, write_private
 from nonsuch.text.addresses import ANY_ADDRESS, THIS_MACHINE, HostPort, is_loopback
 from nonsuch.text.invitations import PoolInvitation
 from nonsuch.text.program_name import program_elsewhere, python_elsewhere
@@ -25,8 +29,23 @@ _USELESS = dict.fromkeys(
 )
 
 
-def prepare_invitation(host: str, port: int, *, renew: bool) -> tuple[list[str], PoolCredentials]:
-    """The hosts to listen on, and the credentials, which are in use until the command ends."""
+def claim_files(port: int) -> PoolCredentials:
+    """The files of this machine's pool, which no other machine takes until the command ends."""
+    own = PoolCredentials(port)
+    if own.claim(click.get_current_context().with_resource(ExitStack())):
+        return own
+    separate = PoolCredentials(port, is_separate=True)
+    warn(
+        f"a pool on another machine uses {own.stem}.*, so the pool on this machine has its own jobs"
+        f" and invitation from now on, in {separate.stem.name}.*"
+    )
+    return separate
+
+
+def prepare_invitation(
+    own: PoolCredentials, host: str, port: int, journal: Path | None, *, renew: bool
+) -> list[str]:
+    """The hosts to listen on. The credentials are in use until the command ends."""
     context = click.get_current_context()
     options.refuse_useless(context, _USELESS)
     if not port:
@@ -34,17 +53,27 @@ def prepare_invitation(host: str, port: int, *, renew: bool) -> tuple[list[str],
     if os.environ.get(TOKEN_VARIABLE):
         note(f"{TOKEN_VARIABLE} is ignored: a pool with an invitation has its own token")
     host = host if options.is_typed(context, "host") else "0.0.0.0"
+    name = host if host not in ANY_ADDRESS and re.fullmatch(r"(?a)[\w.-]+", host) else ""
+    if name.partition(".")[0].lower() == own_name().partition(".")[0].lower():
+        # Debian gives its own name a loopback address. Other machines find the real one.
+        host = "0.0.0.0" if own_name_advice(name) else host
     ips = own_addresses(host) if host in ANY_ADDRESS else [*map(OwnIp, host_ips(host))]
     # The owner's commands without an address call 127.0.0.1.
     hosts = [host] if host in ANY_ADDRESS or OwnIp(THIS_MACHINE) in ips else [host, THIS_MACHINE]
     ips = ips or [OwnIp(THIS_MACHINE)]
-    own = PoolCredentials(port)
+    was_missing = own.is_missing
     context.with_resource(own.in_use(renew=renew))
     if renew:  # Now, because the pool may still fail to start.
         note("the earlier invitation is now invalid; --invite keeps the new one")
-    invitation = _saved_invitation(own, HostPort(ips[0].address, port))
-    context.meta[OWN_LINES] = _lines(invitation, own, ips)
-    return hosts, own
+    elif was_missing and any(f and os.access(f, os.F_OK) for f in (journal, own.invitation_file)):
+        warn(
+            f"this pool has run before, but {own.token_file} and {own.certificate.name} were"
+            " missing, so its invitation is new. If miners have an earlier invitation, stop the"
+            " pool and restore the whole state folder"
+        )
+    invitation = _saved_invitation(own, HostPort(name or ips[0].address, port))
+    context.meta[OWN_LINES] = _lines(invitation, own, ips[:1] if name else ips)
+    return hosts
 
 
 def _saved_invitation(own: PoolCredentials, address: HostPort) -> PoolInvitation:
@@ -53,8 +82,10 @@ def _saved_invitation(own: PoolCredentials, address: HostPort) -> PoolInvitation
         invitation = PoolInvitation(address, own.fingerprint(), key_of(read_token(own.token_file)))
     except LocalError as error:
         raise LocalError(f"{error}; restore the file, or use --new-invitation") from None
+    line = f"{invitation.text}\n".encode()
     with as_local_error(f"cannot write {own.invitation_file}"):
-        write_private(own.invitation_file, f"{invitation.text}\n".encode())
+        if not has_content(own.invitation_file, line):  # The disk may be full.
+            write_private(own.invitation_file, line)
     return invitation
 
 
@@ -63,7 +94,7 @@ def _lines(invitation: PoolInvitation, own: PoolCredentials, ips: list[OwnIp]) -
     alone = f"only this machine can reach {host}: check its network, and --host"
     remarks = [
         python_elsewhere(),
-        *([alone] if is_loopback(host) else address_remarks(ips, port)),
+        *([alone] if is_loopback(ips[0].address) else address_remarks(ips, port)),
         f"the invitation is in {own.invitation_file}, and the token in {own.token_file.name}",
     ]
     line = f"On each other machine:  {program_elsewhere()} miner {invitation.text}"
