@@ -26,12 +26,13 @@ def click_parameter(parameter: Parameter) -> click.Parameter:
         return [word for word in declared.choices() if word.startswith(begun)]
 
     is_list, is_required = list in map(get_origin, kinds), declared.default is ...
-    count = len(kinds) - 1 if get_origin(kinds[0]) is tuple else 1
+    count, is_flag = len(parameter.tuple_kinds) or 1, parameter.is_flag
     settings = dict(declared.for_click, callback=read, shell_complete=complete)
     settings["help"] = _help(parameter)
     settings |= {"required": True} if is_required else {"default": declared.default}
-    is_flag = bool in kinds and not declared.is_argument
-    settings |= {"is_flag": True} if is_flag else {"type": click.UNPROCESSED}
+    # This type checks nothing either, but splits a variable as the system splits PATH.
+    words = click.Path(readable=False) if list[Path] in kinds else click.UNPROCESSED
+    settings |= {"is_flag": True} if is_flag else {"type": words}
     if not declared.is_argument:
         settings |= {"metavar": None if is_flag else declared.metavar, "multiple": is_list}
         return click.Option([name, *parameter.flags], nargs=count, **settings)  # type: ignore[arg-type]

@@ -49,7 +49,7 @@ def _parse_words(known: list[Parameter], words: Sequence[str]) -> dict[Parameter
             continue
         if (option := options.get(word)) is None or option in typed:
             return None
-        if bool in option.kinds:
+        if option.is_flag:
             typed[option] = True
         elif (value := next(rest, None)) is None or _is_option(value):
             return None

@@ -6,8 +6,9 @@ import inspect
 import os
 import re
 from collections.abc import Callable, Iterator
-from itertools import pairwise
+from itertools import pairwise, repeat
 from pathlib import Path
+from types import GenericAlias
 from typing import Annotated, NamedTuple, get_args, get_origin, get_type_hints
 
 from nonsuch import LocalError
@@ -63,22 +64,38 @@ class Parameter(NamedTuple):
     declared: Declared
 
     @property
+    def is_flag(self) -> bool:
+        """Whether it is an option without a value."""
+        is_switch = self.kinds[0] in (bool, bool | None) or "/" in "".join(self.declared.flags)
+        return is_switch and not self.declared.is_argument
+
+    @property
+    def tuple_kinds(self) -> tuple[object, ...]:
+        """The types of the values of a tuple, also of an optional one; empty for other types."""
+        kinds = () if get_origin(self.kinds[0]) is list else self.kinds
+        return next((get_args(kind) for kind in kinds if get_origin(kind) is tuple), ())
+
+    @property
     def flags(self) -> tuple[str, ...]:
         """The spellings of an option, as Click takes them."""
-        negation = f"/{option_of(f'no_{self.name}')}" if bool in self.kinds else ""
+        negation = f"/{option_of(f'no_{self.name}')}" if self.is_flag else ""
         return self.declared.flags or (option_of(self.name) + negation,)
 
     def read(self, typed: object) -> object:
         """The value for the function. Raises `LocalError` for an invalid number or name."""
-        value = self._parse(typed) if isinstance(typed, str) else typed
+        value = self._parse(typed)
         if isinstance(typed, tuple):
             if self.declared.metavar in LIST_METAVARS:
                 typed = tuple(item for word in typed for item in split_commas(word) or [word])
-            value = [self._parse(f"{word}") for word in typed] or self.declared.default
+            value = [*map(self._parse, typed, self.tuple_kinds or repeat(...))]
+            value = value or self.declared.default
         return self.declared.check(value) if self.declared.check else value  # type: ignore[arg-type]
 
-    def _parse(self, text: str) -> object:
-        name, kinds, declared = self
+    def _parse(self, text: object, kind: object = ...) -> object:
+        """`kind` is the type of this position in a tuple."""
+        if not isinstance(text, str):  # A default, or the state of a flag.
+            return text
+        name, kinds, declared = self if kind is ... else self._replace(kinds=_kinds_of(kind))
         if Path in kinds:
             return Path(_expand_home(text))
         if int not in kinds and float not in kinds:
@@ -97,11 +114,26 @@ def parameters_of(function: Callable[[], object]) -> Iterator[Parameter]:
     """All parameters of a function, except the one for its `Context`."""
     hints = get_type_hints(function, include_extras=True)
     for name, parameter in inspect.signature(function).parameters.items():
-        hint = hints.get(name, bool if isinstance(parameter.default, bool) else str)
-        kind, *marks = get_args(hint) if get_origin(hint) is Annotated else (hint,)
+        kind, *marks = _split_annotated(hints.get(name))
         default = ... if parameter.default is parameter.empty else parameter.default
         if getattr(kind, "__name__", "") != "Context":  # ours, Click's or Typer's
-            yield Parameter(name, (kind, *get_args(kind)), _declaration(name, marks, default))
+            declared = _declaration(name, marks, default)
+            yield Parameter(name, _kinds_of(kind or _kind_by_default(declared.default)), declared)
+
+
+def _split_annotated(hint: object) -> tuple[object, ...]:
+    return get_args(hint) if get_origin(hint) is Annotated else (hint,)
+
+
+def _kinds_of(kind: object) -> tuple[object, ...]:
+    return kind, *(_split_annotated(inner)[0] for inner in get_args(kind))
+
+
+def _kind_by_default(default: object) -> object:
+    """The type of a parameter without an annotation."""
+    if isinstance(default, tuple):
+        return GenericAlias(tuple, (str,) * len(default))
+    return bool if isinstance(default, bool) else str
 
 
 def _declaration(name: str, marks: list[object], default: object) -> Declared:

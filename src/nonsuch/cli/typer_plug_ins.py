@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import inspect
 import sys
 from functools import partial
-from types import FunctionType
 
 from nonsuch import LocalError
 from nonsuch.cli.options import Declared
 
-_AS_IN_CLICK = ("envvar", "prompt", "confirmation_prompt", "hide_input", "count", "is_eager")
+_AS_IN_CLICK = ("envvar", "is_eager")
+_OF_OPTIONS = ("prompt", "prompt_required", "confirmation_prompt", "hide_input", "count", "hidden")
 
 
 def translate(name: str, mark: object, default: object) -> Declared | None:
@@ -23,7 +22,8 @@ def translate(name: str, mark: object, default: object) -> Declared | None:
         (None, given["default"]) if mark is default else (given["default"], default)
     )
     is_argument = type(mark).__name__ == "ArgumentInfo"
-    keywords = _AS_IN_CLICK if is_argument else (*_AS_IN_CLICK, "hidden")
+    keywords = _AS_IN_CLICK if is_argument else _AS_IN_CLICK + _OF_OPTIONS
+    default = given["default_factory"]() if given["default_factory"] else default
     return Declared(
         given["metavar"] or name.upper(),
         given["help"] or "",
@@ -34,24 +34,32 @@ def translate(name: str, mark: object, default: object) -> Declared | None:
         least=given["min"],
         most=given["max"],
         is_argument=is_argument,
-        check=given["callback"] and partial(_call_back, given["callback"]),
-        default=given["default_factory"]() if given["default_factory"] else default,
-        for_click=tuple((key, given[key]) for key in keywords if given.get(key)),
+        check=partial(
+            _call_back, given["callback"], name, ... if given["expose_value"] else default
+        ),
+        default=default,
+        for_click=tuple((key, given[key]) for key in keywords),
     )
 
 
-def _call_back(callback: FunctionType, value: object) -> object:
-    """A callback may take the context before the value; it gets None for Typer's parameter."""
+def _call_back(callback: object, name: str, fixed: object, value: object) -> object:
+    """The callback's result, unless the command gets a `fixed` value."""
     import click  # A plain `solve` imports this file, and starts without Click.
 
-    count = len(inspect.signature(callback).parameters)
-    arguments = [click.get_current_context(), None][: count - 1]
-    return callback(*arguments, value)
+    # Typer itself decides, by types and positions, which of the three arguments a callback gets.
+    if adapted := sys.modules["typer.main"].get_param_callback(callback=callback):
+        context = click.get_current_context()
+        parameter = next(known for known in context.command.params if known.name == name)
+        value = adapted(context, parameter, value)
+    return value if fixed is ... else fixed
 
 
 def exit_code(error: Exception) -> object:
-    """The code of a `typer.Exit`, or None. Raises a `typer.BadParameter` as `LocalError`."""
+    """The code of a `typer.Exit`, or None. Raises Typer's other errors as `LocalError`."""
     typer = sys.modules.get("typer")
-    if typer and isinstance(error, typer.BadParameter):
+    if typer and isinstance(error, getattr(typer, "TyperException", typer.BadParameter)):
+        # Typer cannot name a parameter of Click, which a callback may have put into the error.
+        if (parameter := getattr(error, "param", None)) and not error.param_hint:
+            error.param_hint = parameter.get_error_hint(error.ctx)
         raise LocalError(error.format_message())
     return error.exit_code if typer and isinstance(error, typer.Exit) else None
