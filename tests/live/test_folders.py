@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import itertools
 import os
 import subprocess
 import sys
@@ -13,6 +14,8 @@ import pytest
 from nonsuch.errors import LocalError
 from nonsuch.live import data_folders
 from nonsuch.live.data_folders import LOCK, kept_folder, remove_abandoned, temporary_folder
+from nonsuch.system.files import ensure_folder
+from nonsuch.system.permissions import ensure_private_folder
 
 
 @pytest.fixture
@@ -51,6 +54,28 @@ def test_a_folder_that_may_be_used_or_is_not_ours_stays(
     (abandoned / LOCK).symlink_to(abandoned / "pool.journal")
     remove_abandoned(abandoned.parent)
     assert (abandoned / "pool.journal").exists()
+
+
+@pytest.mark.parametrize("ensure", [ensure_folder, ensure_private_folder])
+@pytest.mark.parametrize("looks", range(1, 8))
+def test_another_process_may_make_the_folder_at_any_moment(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ensure, looks: int
+) -> None:
+    folder, counter = tmp_path / "state" / "nonsuch", itertools.count(1)
+
+    def then_the_other_process(look):
+        def looked(path, **keywords):
+            answer = look(path, **keywords)
+            if next(counter) == looks:
+                os.makedirs(folder, exist_ok=True)  # noqa: PTH103
+            return answer
+
+        return looked
+
+    for name in ("exists", "is_dir"):
+        monkeypatch.setattr(Path, name, then_the_other_process(getattr(Path, name)))
+    ensure(folder)
+    assert os.path.isdir(folder)  # noqa: PTH112
 
 
 def test_a_folder_that_cannot_be_used_is_refused(tmp_path: Path) -> None:

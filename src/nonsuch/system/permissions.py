@@ -49,9 +49,9 @@ def ensure_private_folder(folder: Path) -> None:
 
     A folder that exists stays as it is.
     """
-    if folder.is_dir():
-        return
-    if folder.exists():
+    if folder.exists():  # In this order: another process may make it between the two questions.
+        if folder.is_dir():
+            return
         raise NotADirectoryError(errno.ENOTDIR, os.strerror(errno.ENOTDIR), str(folder))
     if folder.parent != folder:
         ensure_private_folder(folder.parent)
