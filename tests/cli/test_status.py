@@ -12,7 +12,7 @@ from rich.cells import cell_len
 from nonsuch import LocalError
 from nonsuch.cli.access import HostPort
 from nonsuch.networks.pool.cli import pool, status
-from nonsuch.networks.pool.cli.job_table import table_lines, waiting_lines
+from nonsuch.networks.pool.cli.job_table import JOBS_LISTED_MAX, table_lines, waiting_lines
 from nonsuch.networks.pool.cli.progress import _job_bar_state
 from nonsuch.networks.pool.cli.report_pages import PagedReport
 from nonsuch.networks.pool.facts import Progressed
@@ -202,7 +202,7 @@ def test_the_table_has_the_state_owner_age_and_text_of_each_job():
 @pytest.mark.parametrize(
     "text", ["x" * 200, "王小明🍕" * 50, "\x1b[2J\n\t\u202e" * 30, "e\u0301" * 99]
 )
-def test_200_jobs_with_any_text_fit_a_terminal(text, capsys, monkeypatch):
+def test_jobs_with_any_text_fit_a_terminal(text, capsys, monkeypatch):
     monkeypatch.setenv("COLUMNS", "80")
     fields = {"text": text, "owner": text, "nonce": 2**63, "function": "argon2id", **RARE}
     jobs = [job(n, why="other work has its turn", priority=-n, **fields) for n in range(200)]
@@ -210,9 +210,39 @@ def test_200_jobs_with_any_text_fit_a_terminal(text, capsys, monkeypatch):
     lines = capsys.readouterr().out.split("\n")
     assert max(map(cell_len, lines)) <= 80
     assert all(map(str.isprintable, lines))
-    assert sum(line.endswith("…") for line in lines) == 200
+    assert sum(line.endswith("…") for line in lines) == JOBS_LISTED_MAX
     waits = [line for line in lines if line.startswith("queued")]
     assert waits == ["queued   200 jobs: other work has its turn"]
+
+
+def test_a_full_pool_has_a_short_table_in_which_a_batch_hides_nothing_else(capsys):
+    waits = {"why": "other work has its turn"}
+    jobs = [job(number, owner="batch@lab", **waits) for number in range(5000)]
+    rare = [
+        job(job="runs", owner="batch@lab"),
+        job(job="urgent", owner="batch@lab", priority=5, **waits),
+        job(job="of-ben", owner="ben@lab", **waits),
+        job(job="my-answer", mine=True, finished=True),
+    ]
+    status._print_pool(PLACE, IDLE, jobs + rare)
+    lines = capsys.readouterr().out.splitlines()
+    assert len(lines) < 65
+    assert "queued   5,002 jobs: other work has its turn" in lines
+    assert [line.split()[0] for line in lines[-5:-1]] == ["runs", "urgent", "of-ben", "my-answer"]
+    assert lines[-1] == "not listed: 4,954 of 5,004 jobs; --json lists them all"
+
+
+def test_many_owners_and_reasons_do_not_hide_my_job(capsys):
+    jobs = [job(number, owner=f"{number}", why=f"reason {number}") for number in range(1000)]
+    status._print_pool(PLACE, IDLE, [*jobs, job(job="my-job", mine=True, why="it waits")])
+    lines = capsys.readouterr().out.splitlines()
+    assert len(lines) < 2 * JOBS_LISTED_MAX + 15
+    assert lines[-2].startswith("my-job")
+
+
+def test_a_table_with_all_jobs_has_no_note(capsys):
+    status._print_pool(PLACE, IDLE, [*map(job, range(JOBS_LISTED_MAX))])
+    assert "listed" not in capsys.readouterr().out
 
 
 def test_a_long_id_is_shown_whole_and_does_not_widen_the_table():
@@ -231,7 +261,7 @@ def test_status_says_what_an_earlier_pool_leaves_out(capsys):
     jobs = [job(number, total=2**64) for number in range(100)]
     status._print_pool(PLACE, replace(table.statistics, jobs=120), jobs, is_earlier=True)
     text = capsys.readouterr().out
-    assert "100 of 120 jobs are listed" in text
+    assert "the pool reports 100 of 120 jobs; update it" in text
     assert "100 of 103 miners are listed" in text
     assert "%" not in text, "it does not say which work it expects"
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
+from itertools import islice
 
 from nonsuch.cli.terminal import printable
 from nonsuch.networks.pool.cli.progress import expected_of, has_end
@@ -11,6 +12,9 @@ from nonsuch.networks.pool.facts import HIGHEST
 from nonsuch.networks.pool.statistics import JobStatistics, job_state
 from nonsuch.text.formatting import format_age, format_characters, format_count, format_part, plural
 from nonsuch.text.rows import align_columns, shorten_to_width, width_of
+
+JOBS_LISTED_MAX = 50
+"""About one screen. A full pool has 50,000 jobs."""
 
 JOB_WIDTH_MAX = 16
 """That of the ids of `submit`. People copy ids, so a longer one is never shortened: if the table is
@@ -33,8 +37,18 @@ def waiting_lines(jobs: Sequence[JobStatistics]) -> Iterator[str]:
     for job in jobs:
         if _format_state(job) == "queued":
             waiting[job.why].append(job.job)
-    for why, ids in waiting.items():
+    for why, ids in islice(waiting.items(), JOBS_LISTED_MAX):
         yield printable(f"queued   {ids[0] if len(ids) == 1 else plural(len(ids), 'job')}: {why}")
+
+
+def listed_jobs(jobs: Sequence[JobStatistics]) -> list[JobStatistics]:
+    """The jobs for a short table, in their order. A large batch hides no other owner or state."""
+    seen, ranks = Counter[tuple[bool, str, str]](), []
+    for index, job in sorted(enumerate(jobs), key=lambda pair: -pair[1].priority):
+        state = _format_state(job)
+        seen[group := (job.mine, job.owner, state)] += 1
+        ranks.append((seen[group], not job.mine, state != "running", index))
+    return [jobs[index] for index in sorted(rank[-1] for rank in sorted(ranks)[:JOBS_LISTED_MAX])]
 
 
 def table_lines(jobs: Sequence[JobStatistics], width: int) -> Iterator[str]:

@@ -17,7 +17,7 @@ from nonsuch.cli.options import argument, flag
 from nonsuch.cli.terminal import output, print_result, printable, warn
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.cli.address_argument import split_jobs, unknown_host_explained
-from nonsuch.networks.pool.cli.job_table import table_lines, waiting_lines
+from nonsuch.networks.pool.cli.job_table import listed_jobs, table_lines, waiting_lines
 from nonsuch.networks.pool.cli.options import OptionalPool
 from nonsuch.networks.pool.cli.progress import expected_of, format_done, format_miners, has_end
 from nonsuch.networks.pool.cli.report_pages import fetch_report
@@ -103,10 +103,12 @@ def _print_pool(
     output.print(f"shards   {lines['shards']}")
     output.print(f"lost     {printable(lost) or 'nothing'}")
     output.print(f"audits   {lines['audits']}")
-    if jobs:
-        output.print("\n".join(["", *table_lines(jobs, shutil.get_terminal_size().columns)]))
+    if listed := listed_jobs(jobs):
+        output.print("\n".join(["", *table_lines(listed, shutil.get_terminal_size().columns)]))
     if is_earlier and len(jobs) < now.jobs:
-        output.print(f"{len(jobs)} of {now.jobs:,} jobs are listed; update the pool to see all")
+        output.print(f"the pool reports {len(jobs)} of {now.jobs:,} jobs; update it to see all")
+    if left_out := len(jobs) - len(listed):
+        output.print(f"not listed: {left_out:,} of {len(jobs):,} jobs; --json lists them all")
     if now.miners_described:
         output.print("\n" * bool(jobs) + _miners_table(now))
     if len(now.miners_described) < now.miners:
