@@ -1,4 +1,4 @@
-"""What some tests need of the machine: a browser, emulators, `nc`, `hashcash`, systemd, a GPU.
+"""What some tests need of the machine, such as a browser, a GPU or network namespaces.
 
 Where it is missing, these tests are skipped. `.ci/run` lists what must be there in the variable
 `NONSUCH_TESTS_NEED`: then they fail.

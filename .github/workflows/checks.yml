@@ -30,7 +30,8 @@ jobs:
     container:
       image: python:3.11-bookworm
       # Tests kill nodes and look for processes that remain: process 1 must collect the orphans.
-      options: --init --shm-size 1g
+      # tests/lab makes network and mount namespaces, which Docker forbids without --privileged.
+      options: --init --shm-size 1g --privileged
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:

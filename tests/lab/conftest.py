@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab.machines import Lab, why_unavailable
+from tests.needs import lacks
 from tests.processes.conftest import hash_count
 
 __all__ = ["hash_count"]
@@ -17,7 +18,7 @@ __all__ = ["hash_count"]
 def lab(tmp_path: Path) -> Iterator[Lab]:
     """A lab without machines. Nothing of it is left after the test."""
     if why := why_unavailable():
-        pytest.skip(why)
+        lacks("namespaces", why)
     made = Lab(tmp_path)
     yield made
     made.close()

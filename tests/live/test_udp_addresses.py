@@ -26,7 +26,7 @@ from tests.live.datagrams import (
     words_of,
 )
 from tests.live.nodes import HOST, Scripted, running
-from tests.needs import IPV6
+from tests.needs import IPV6, lacks
 from tests.ports import free_port
 
 
@@ -201,7 +201,7 @@ def test_a_machine_whose_address_changes_goes_on_talking() -> None:
     private = ["unshare", "--map-root-user", "--net"]
     up = "ip link set lo up"
     if shutil.which("unshare") is None or subprocess.run([*private, "sh", "-c", up]).returncode:
-        pytest.skip("no network of its own can be made here")
+        lacks("namespaces", "no network of its own can be made here")
     command = [*private, "sh", "-c", f'{up} && exec "$0" -c "$1"', sys.executable, MOVE]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr

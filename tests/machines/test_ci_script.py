@@ -141,6 +141,19 @@ def test_in_ci_on_linux_only_arm64_may_lack_wine(tmp_path: Path, machine, lackin
     assert not_run(done) == ([] if code else [lacking])
 
 
+@pytest.mark.parametrize(
+    ("options", "is_root_in_ci", "is_needed"),
+    [(("--full",), True, True), (("--full",), False, False), ((), True, False), ((), False, False)],
+)
+def test_only_the_full_run_of_ci_fails_without_namespaces(
+    tmp_path, options, is_root_in_ci, is_needed
+):
+    steps = '*"dev.py test --rest"* | *--ci*) echo "needs $NONSUCH_TESTS_NEED" ;;'
+    done = ci_run(tmp_path, "Linux", "x86_64", steps, is_root_in_ci=is_root_in_ci, options=options)
+    needs = re.findall("(?m)^needs .*", done.stdout)
+    assert {"namespaces" in line.split() for line in needs} == {is_needed}
+
+
 def test_it_has_nothing_that_the_bash_of_macos_lacks() -> None:
     """That is bash 3.2. With `set -u`, it also ends at an empty array."""
     code = re.sub(r"(?m)^\s*#.*", "", SCRIPT.read_text(encoding="utf-8"))
