@@ -25,7 +25,9 @@ from pathlib import Path
 NOT_APPLIED = {
     # They are for the service manager.
     *("Description", "After", "Wants", "WantedBy", "StartLimitIntervalSec"),
-    *("KillSignal", "Restart", "RestartSec"),
+    *("KillSignal", "Restart", "RestartSec", "Slice", "CPUWeight"),
+    # Here a forbidden call kills, so that a test notices it.
+    "SystemCallErrorNumber",
     # They follow from the user without rights, the read-only files, or the filter.
     *("CapabilityBoundingSet", "NoNewPrivileges", "PrivateDevices", "ProtectClock"),
     *("ProtectControlGroups", "ProtectHostname", "ProtectKernelLogs", "ProtectKernelModules"),
@@ -60,7 +62,8 @@ class Unit:
         self.left: defaultdict[str, list[str]] = defaultdict(list)
         for name, value in re.findall(r"^(\w+)=(.*)", text.replace("\\\n", " "), re.MULTILINE):
             if name not in NOT_APPLIED:
-                self.left[name].append(value)
+                # An empty value, as in a drop-in file, removes the earlier ones.
+                self.left[name] = [*self.left[name], value] if value else []
 
     def lines(self, name: str) -> list[str]:
         return self.left.pop(name, [])

@@ -47,6 +47,7 @@ SAMPLES = {
     "setup.sh": Sample("The installation of Nonsuch, for Gradescope"),
     "run_autograder": Sample("The check of one submission, for Gradescope"),
     "nonsuch-pool.service": Sample("A pool as a systemd service"),
+    "nonsuch-miner.service": Sample("A pool's miner as a systemd service"),
     "nonsuch-bitcoin.service": Sample("A Bitcoin pool as a systemd service"),
     "nonsuch-bitcoin.xml": Sample("A Bitcoin pool as a scheduled task of Windows"),
     "nonsuch-alarms.yaml": Sample("Alerting rules for Prometheus"),
