@@ -11,9 +11,11 @@ import contextlib
 import functools
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
+import sysconfig
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -51,12 +53,28 @@ def patient() -> Iterator[None]:
         pytest.skip("Dask waits for `time.time` to stand still, as on Windows; in Wine it does not")
     from nonsuch.search.engines import dask, dask_clusters
 
-    limits = ("CONNECT_SECONDS", "CHECK_SECONDS", "OPEN_SECONDS", "CLOSE_SECONDS")
+    limits = ("CONNECT_SECONDS", "OPEN_SECONDS", "CLOSE_SECONDS", "SILENT_SECONDS")
     with pytest.MonkeyPatch.context() as patched:
         for name in limits:
             patched.setattr(dask_clusters, name, PATIENCE_SECONDS)
         patched.setattr(dask, "CLOSE_SECONDS", PATIENCE_SECONDS)
         yield
+
+
+def other_python(folder: Path) -> dict[str, str]:
+    """What starts a scheduler or a worker with another Python, which borrows our Dask."""
+    # These optional packages of Dask are compiled for one Python.
+    hiding = "import sys\nsys.modules.update(numpy=None, pandas=None, cryptography=None)\n"
+    (folder / "sitecustomize.py").write_text(hiding)
+    paths = os.pathsep.join([str(folder), sysconfig.get_path("purelib")])
+    variables = {"PYTHONPATH": paths, "PYTHONDONTWRITEBYTECODE": "1"}
+    for minor in sorted({11, 12, 13, 14} - {sys.version_info.minor}):
+        of_pyenv = Path.home().glob(f".pyenv/versions/3.{minor}.*/bin/python")
+        for python in filter(None, [shutil.which(f"python3.{minor}"), *of_pyenv]):
+            line, all_variables = [python, "-c", "import distributed"], os.environ | variables
+            if not subprocess.run(line, env=all_variables, capture_output=True).returncode:
+                return {"python": str(python), **variables}
+    pytest.skip("no other Python from 3.11 on, on the PATH or of pyenv, can import this Dask")
 
 
 FORKS = """
@@ -121,12 +139,14 @@ class Daemon:
     def __init__(
         self, log: Path, ready: str, command: list[str], variables: dict[str, str]
     ) -> None:
+        self.log = log
         self.process: Copy | subprocess.Popen[bytes]
         with log.open("wb") as file:
             if sys.platform == "linux" and not variables:
                 self.process = Copy(log, command)
             else:
-                line = [sys.executable, "-m", f"distributed.cli.dask_{command[0]}", *command[1:]]
+                python = variables.pop("python", sys.executable)
+                line = [python, "-m", f"distributed.cli.dask_{command[0]}", *command[1:]]
                 self.process = subprocess.Popen(
                     line, stdout=file, stderr=file, env={**os.environ, **variables}
                 )

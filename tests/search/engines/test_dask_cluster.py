@@ -31,9 +31,9 @@ pytest.importorskip("distributed", reason="the extra `dask` is not installed")
 import dask
 from distributed import Client, Security
 
-from nonsuch.search.engines import dask_clusters
+from nonsuch.search.engines import dask_clusters, pieces
 from nonsuch.search.engines.dask import DaskEngine, open_dask
-from nonsuch.search.engines.dask_clusters import connector_for
+from nonsuch.search.engines.dask_clusters import SILENT_SECONDS, connector_for
 from nonsuch.search.engines.distributed_search import search_on
 from nonsuch.search.engines.factory import open_piece_engine
 from tests.ports import free_port
@@ -42,8 +42,11 @@ from tests.search.engines.dask_processes import (
     DaskProcesses,
     Gate,
     dask_processes,
+    freeze,
     kill,
+    other_python,
     patient,
+    thaw,
     wait_until,
 )
 
@@ -211,15 +214,22 @@ def test_a_scheduler_needs_no_nonsuch(
     assert future.result(PATIENCE_SECONDS).best == solve("stock", 1000).nonce
 
 
+def test_a_cluster_that_has_no_usable_worker_from_the_start_is_not_waited_for(
+    cluster, without_nonsuch, monkeypatch
+):
+    monkeypatch.setattr(dask_clusters, "UNUSABLE_POLLS_MAX", ENDLESS)
+    cluster.scheduler()
+    cluster.worker(**without_nonsuch)
+    cluster.worker(**without_nonsuch)
+    with pytest.raises(LocalError, match=r"the worker tcp://.* cannot search.*nonsuch.*Install"):
+        solve("unfit", 10, engine=cluster.address, timeout=PATIENCE_SECONDS)
+
+
 def test_a_worker_without_nonsuch_is_said_so(cluster, engines, without_nonsuch, monkeypatch):
     monkeypatch.setattr(dask_clusters, "UNUSABLE_POLLS_MAX", 2)
     cluster.scheduler()
     engine = opened(engines, cluster.address)
     cluster.worker(**without_nonsuch)
-    # Now that one is there …
-    with pytest.raises(LocalError, match=r"the worker tcp://.* cannot search.*Install"):
-        open_dask(cluster.address, workers=None, insecure=False)
-    # … and to who was there before it.
     future = engine.executor.submit(perform, piece("unfit", presets.plain(b""), 10))
     refusal = r"no usable worker.*tcp://.* cannot search.*nonsuch.*Install"
     with pytest.raises(LocalError, match=refusal):
@@ -233,8 +243,10 @@ MASKED = Puzzle(b"masked", Mask(["abcdefghij"] * 7))
 DAMAGES = {
     "Mask": "import nonsuch.work.nonce as module; del module.Mask",
     "another version": "import nonsuch; nonsuch.Puzzle.rank = lambda *_: 2**255",
+    "NoneType": "from nonsuch.search.engines import engine; engine.run_search = None",
+    "Python 3.99": "import sysconfig; sysconfig.get_python_version = lambda: '3.99'",
 }
-"""What makes a worker like one of an earlier release, by a word of the reason for its refusal."""
+"""What makes a worker like one with other versions, by a word of the reason for its refusal."""
 
 
 def client_of(cluster: DaskProcesses) -> Client:
@@ -278,12 +290,15 @@ def test_a_bad_worker_is_named_once_and_left_out_until_it_restarts(
 
 
 def test_a_piece_outlives_all_workers_that_it_was_meant_for(
-    cluster, engines, without_nonsuch, tmp_path
+    cluster, engines, without_nonsuch, tmp_path, caplog
 ):
     cluster.scheduler()
-    cluster.worker(**without_nonsuch)
-    good = cluster.worker()
     engine = opened(engines, cluster.address)
+    cluster.worker(**without_nonsuch)
+    first = engine.executor.submit(perform, piece("first", MASKED, 10))
+    wait_until(lambda: refusals(caplog), "the refusal")
+    good = cluster.worker()
+    first.result(PATIENCE_SECONDS)
     assert engine.slots() == 1
     gate = Gate(tmp_path, engine)
     gate.runs()
@@ -292,13 +307,97 @@ def test_a_piece_outlives_all_workers_that_it_was_meant_for(
     assert gate.open() == 0
 
 
-def test_a_worker_with_another_python_is_refused(cluster, engines):
+WATCH_BYTECODE = """
+import sys
+sys.loaded = []
+sys.addaudithook(lambda event, values: event == "code.__new__" and sys.loaded.append(values[2]))
+"""
+"""Pickles make their code objects with this event, whose third value is the function's name."""
+
+LOADED = "__import__('sys').loaded"
+
+
+def own_puzzle() -> Puzzle:
+    """No worker can import its class, so that is sent as bytecode, like one of `__main__`."""
+
+    class OwnPuzzle(Puzzle):
+        def rank(self, digest):
+            return super().rank(digest)
+
+    return OwnPuzzle("own")
+
+
+@pytest.mark.parametrize("puzzle", [Puzzle("own"), own_puzzle()], ids=["plain", "own class"])
+def test_only_a_worker_with_our_python_loads_bytecode(cluster, engines, caplog, puzzle):
     cluster.scheduler()
+    engine = opened(engines, cluster.address)
     cluster.worker()
     with client_of(cluster) as client:
-        client.run(exec, "import sysconfig; sysconfig.get_python_version = lambda: '3.99'", {})
-    with pytest.raises(LocalError, match=r"it has Python 3\.99"):
-        opened(engines, cluster.address)
+        (other,) = client.run(exec, DAMAGES["Python 3.99"] + WATCH_BYTECODE, {})
+        client.run_on_scheduler(exec, WATCH_BYTECODE, {})
+        first = engine.executor.submit(perform, piece("first", puzzle, 1000))
+        wait_until(lambda: refusals(caplog) or first.done(), "the refusal")
+        cluster.worker()
+        assert first.result(PATIENCE_SECONDS).best == solve("own", 1000).nonce
+        assert solve(puzzle, zeros=5, engine=client).nonce == solve("own", zeros=5).nonce
+        assert client.run_on_scheduler(eval, LOADED, {}) == []
+        assert client.run(eval, LOADED, {}, workers=[other]) == {other: []}
+        client.run_on_scheduler(lambda: None)  # The watch does see bytecode.
+        assert "<lambda>" in client.run_on_scheduler(eval, LOADED, {})
+
+
+def test_a_scheduler_may_have_another_python(cluster, tmp_path):
+    scheduler, worker = cluster.scheduler(**other_python(tmp_path)), cluster.worker()
+    for puzzle in (Puzzle("own"), own_puzzle()):
+        proof = solve(puzzle, 1000, engine=cluster.address, timeout=PATIENCE_SECONDS)
+        assert proof.nonce == solve("own", 1000).nonce
+    assert (scheduler.process.poll(), worker.process.poll()) == (None, None)
+
+
+def test_a_late_worker_with_another_python_is_named_and_lives(cluster, engines, tmp_path, caplog):
+    python = other_python(tmp_path)
+    cluster.scheduler()
+    engine = opened(engines, cluster.address)
+    first = engine.executor.submit(perform, piece("late", MASKED, 1000))
+    other = cluster.worker(**python)
+    wait_until(lambda: refusals(caplog) or other.process.poll() is not None, "the refusal")
+    cluster.worker()
+    assert first.result(PATIENCE_SECONDS).best == solve(MASKED, 1000).nonce
+    assert other.process.poll() is None
+    assert "it has Python 3." in refusals(caplog)[0]
+
+
+def test_opening_calls_no_worker(cluster, engines):
+    cluster.scheduler()
+    worker = cluster.worker()
+    assert opened(engines, cluster.address).slots() == 1
+    assert "Run out-of-band function" not in worker.log.read_text()
+
+
+def test_a_silent_worker_gets_no_piece_until_it_is_back(cluster, engines, monkeypatch):
+    monkeypatch.setattr(dask_clusters, "SILENT_SECONDS", SILENT_SECONDS)
+    monkeypatch.setattr(pieces, "OVERDUE_SECONDS", ENDLESS)  # A lost piece would stay lost.
+    cluster.scheduler()
+    port = str(free_port())
+    good, silent = cluster.worker("--worker-port", port), cluster.worker()
+    freeze(silent.process.pid)
+    with client_of(cluster) as client:
+
+        def silence_seconds() -> float:
+            workers = client.scheduler_info()["workers"].values()
+            earlier, later = sorted(worker["last_seen"] for worker in workers)
+            return later - earlier
+
+        wait_until(lambda: silence_seconds() > 2 * SILENT_SECONDS, "missed heartbeats")
+        for upto in (10, 100, 1000, 10**7):  # Dask gives tasks to idle workers in turn.
+            proof = solve("silent", upto, engine=client, timeout=PATIENCE_SECONDS)
+            assert proof == solve("silent", upto)
+    engine = opened(engines, cluster.address)
+    roster = engine._current_session().roster
+    thaw(silent.process.pid)
+    freeze(good.process.pid)
+    wait_until(lambda: roster.silent == {f"tcp://127.0.0.1:{port}"}, "the other one is silent")
+    assert engine.executor.submit(abs, -1).result(PATIENCE_SECONDS) == 1
 
 
 def faulty_hash(message: bytes) -> bytes:

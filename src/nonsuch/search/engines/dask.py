@@ -7,13 +7,13 @@ of the scheduler, used as a standard executor. A session ends when its scheduler
 `ResilientExecutor` makes the next one. If a worker is lost, Dask gives its pieces to another worker
 at once.
 
-A worker that cannot read its piece is *refused*. While the cluster has one, each piece names the
-workers that may take it. Otherwise it names none, because Dask queues only such pieces.
+Each piece checks its worker first, so opening waits for no worker. A worker that fails the check is
+*refused*. While the cluster has a refused or a silent worker, each piece names the workers that may
+take it. Otherwise it names none, because Dask queues only such pieces.
 
-To halt a job, the engine sends each worker a call for its event loop, which is idle while the
-worker's threads search. Pieces that have not begun then end at once. Pieces that are still out a
-second later, because their worker is frozen or got them after the call, are withdrawn from the
-scheduler.
+To halt a job, the engine sends these workers a call for their event loop, which is idle while their
+threads search. Pieces that have not begun then end at once. Pieces that are still out a second
+later, because their worker is frozen or got them after the call, are withdrawn from the scheduler.
 """
 
 from __future__ import annotations
@@ -24,23 +24,28 @@ import functools
 import hashlib
 import itertools
 import logging
-import pickle
 import threading
 import uuid
 from collections.abc import Callable, Container, Iterator
 from concurrent.futures import Executor, Future
+from operator import attrgetter
+from sysconfig import get_python_version
 from typing import ParamSpec, TypeVar, cast
 
-from distributed import CancelledError, Client, KilledWorker, get_worker
+import cloudpickle
+from distributed import CancelledError, Client, KilledWorker
 from distributed import Future as DaskFuture
+from toolz import compose  # type: ignore[import-untyped]
 
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import LocalError
 from nonsuch.search.engines import dask_clusters
 from nonsuch.search.engines.background_loop import BackgroundLoop
-from nonsuch.search.engines.dask_clusters import CLOSE_SECONDS, OTHER_VERSION, Connect, Size
-from nonsuch.search.engines.engine import HALTED_MAX, SLOTS_MAX, Piece, halt_here, job_of
+from nonsuch.search.engines.dask_clusters import CLOSE_SECONDS, Connect, Size
+from nonsuch.search.engines.engine import HALTED_MAX, SLOTS_MAX, Piece, halt_here, job_of, perform
 from nonsuch.search.engines.resilient_executor import ResilientExecutor
+from nonsuch.work.goals import Lowest
+from nonsuch.work.puzzle import Puzzle
 
 WITHDRAW_SECONDS = 1.0
 """How long after a halt a piece may come back by itself; it usually takes about 20 ms."""
@@ -56,6 +61,27 @@ RETRIES = 3
 
 QUIET = ("distributed", "distributed.client", "tornado", "tornado.application")
 """Loggers that are turned off. They repeat that a peer was lost, which is logged here once."""
+
+PROBE = Piece("probe", Puzzle(b"fit to search", hash="sha512"), 0, 10, Lowest())
+"""Not SHA-256: a worker of a version that knows no other function would use that for all."""
+
+_CHECKED_CALL = """
+def reply():
+    import distributed, pickle, sysconfig
+    worker = distributed.get_worker().address
+    if sysconfig.get_python_version() != python:
+        return worker, f"it has Python {sysconfig.get_python_version()}, not {python}"
+    try:
+        call, checks, expected = pickle.loads(work)
+        if [check() for check in checks] != expected:
+            return worker, "it has another version of nonsuch"
+    except Exception as error:
+        return worker, f"{type(error).__name__}: {error}"
+    return (call(),)
+"""
+"""What a worker runs for each call. It is source text, because the scheduler loads each task too,
+and bytecode crashes another Python. It needs only Dask, so a worker can report a missing package.
+`work` may have bytecode, such as that of a class in `__main__`."""
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -77,8 +103,8 @@ class WorkersKilled(LocalError):
 class DaskEngine:
     """A cluster as an engine. `connect` makes clients in `loop`; `where` names it in the log.
 
-    Raises `OSError` if there is no scheduler, and `LocalError` if it has other versions or only
-    refused workers. `resources` are closed last.
+    Raises `OSError` if there is no scheduler, and `LocalError` if it has other versions.
+    `resources` are closed last.
     """
 
     name = "dask"
@@ -93,11 +119,8 @@ class DaskEngine:
         make = functools.partial(_DaskSession, loop, connect, self._halted)
         self._resilient = ResilientExecutor(make, (SchedulerLost,), where, (WorkersKilled,))
         self.executor: Executor = self._resilient
-        try:  # Not in later sessions: after a restart of the scheduler, workers join one by one.
-            cast(_DaskSession, self._resilient.executor).roster.check_usable()
-        except LocalError:
-            self.close()
-            raise
+        # Not in later sessions: after a restart of the scheduler, workers join one by one.
+        cast(_DaskSession, self._resilient.executor).roster.patience_polls = 0
 
     def slots(self) -> int:
         """The threads of the usable workers, at most `SLOTS_MAX`; the rest stay idle."""
@@ -173,10 +196,8 @@ class _DaskSession(Executor):
     async def _call(self, call: Callable[[], _Reply[T]]) -> T:
         """The result of the first worker that can read the call."""
         while self.is_connected:
-            workers = self.roster.usable() if self.roster.refused else None
-            if workers == []:
-                if self.roster.unusable_polls > dask_clusters.UNUSABLE_POLLS_MAX:
-                    self.roster.check_usable()
+            if (workers := self.roster.candidates()) == []:
+                self.roster.check_usable()
                 await asyncio.sleep(dask_clusters.POLL_SECONDS)
             elif reply := await self._call_on(workers, call):
                 if len(reply) == 1:
@@ -249,8 +270,9 @@ class _DaskSession(Executor):
         if not (jobs and self.is_connected) or self._halting >= HALTS_MAX:
             return
         self._halting += 1
+        workers = self.roster.candidates()
         try:
-            await self.client.run(halt_here, *jobs, on_error="ignore")
+            await self.client.run(halt_here, *jobs, workers=workers, on_error="ignore")
         except OSError as error:
             _log.debug("a halt did not arrive: %s", error)
         finally:
@@ -280,30 +302,21 @@ def _cancel_all(futures: list[Future[object]]) -> None:
 
 
 def _pickled_call(call: functools.partial[T]) -> Callable[[], _Reply[T]]:
-    """A call as a function that imports nothing before it runs, and checks its worker first.
+    """A call that checks its worker first, made of functions that every Python with Dask has."""
+    checks = [*_checks_for(call.args[0])] if job_of(call.args) else []
+    work = cloudpickle.dumps((call, checks, [check() for check in checks]))
+    # If a later Dask does not know an option of `submit`, it passes it on, and `dict` takes it.
+    names = functools.partial(dict, source=_CHECKED_CALL, python=get_python_version(), work=work)
+    run = functools.partial(eval, "exec(source) or reply()")
+    return cast("Callable[[], _Reply[T]]", compose(run, names))
 
-    Python sends a function without a global name as code. So a scheduler can pass it on without
-    having this package, and a worker that lacks the package reports that instead of dropping its
-    connection. If a later Dask does not know an option of `submit`, it passes it to the function.
-    """
 
-    def reading_of(piece: Piece) -> object:
-        """Another release may take it for another puzzle, and would silently miss proofs."""
-        digest = hashlib.shake_128().digest(piece.puzzle.function.size)  # A real one may be slow.
-        return digest, piece.puzzle.rank(digest), piece.puzzle.nonce.encode(piece.start)
-
-    work, expected = pickle.dumps(call), reading_of(call.args[0]) if job_of(call.args) else None
-
-    def carried(**_options: object) -> _Reply[T]:
-        try:
-            loaded = pickle.loads(work)
-            if expected is not None and reading_of(loaded.args[0]) != expected:
-                return get_worker().address, OTHER_VERSION
-        except Exception as error:  # noqa: BLE001  # The same steps have worked in the client.
-            return get_worker().address, f"{type(error).__name__}: {error}"
-        return (loaded(),)
-
-    return carried
+def _checks_for(piece: Piece) -> Iterator[Callable[[], object]]:
+    """Calls whose results differ in a release that misreads this piece, and would miss proofs."""
+    digest = hashlib.shake_128().digest(piece.puzzle.function.size)  # A real one may be slow.
+    yield functools.partial(piece.puzzle.rank, digest)
+    yield functools.partial(piece.puzzle.nonce.encode, piece.start)
+    yield compose(attrgetter("best"), functools.partial(perform, PROBE))
 
 
 def open_dask(address: object, *, workers: int | None, insecure: bool) -> DaskEngine:

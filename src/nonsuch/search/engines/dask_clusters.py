@@ -1,4 +1,4 @@
-"""Connecting to Dask schedulers, and checking that their workers can search.
+"""Connecting to Dask schedulers, and following which of their workers can search.
 
 **A program that reaches a Dask scheduler can run code on it, on its workers and on its clients.**
 So connections to other machines are encrypted and both sides show certificates, unless the user
@@ -23,7 +23,6 @@ import warnings
 from collections.abc import Callable, Coroutine
 from importlib.metadata import version
 from pathlib import Path
-from sysconfig import get_python_version
 from typing import NamedTuple
 
 import dask
@@ -33,14 +32,12 @@ from tornado.iostream import SSLIOStream
 from nonsuch.basics.once_log import log_once
 from nonsuch.errors import LocalError, install_advice
 from nonsuch.search.engines.background_loop import BackgroundLoop
-from nonsuch.search.engines.engine import Piece, perform, prepare_spawning, reason_of, spawning
+from nonsuch.search.engines.engine import halt_here, prepare_spawning, spawning
 from nonsuch.search.machine import default_threads
 from nonsuch.subprocesses.refused_threads import workers_possible
 from nonsuch.system.timers import timeout
 from nonsuch.system.worker_start import can_serve_forks, ignore_ctrl_c, start_fork_server
 from nonsuch.text.addresses import is_loopback, parse_url
-from nonsuch.work.goals import Lowest
-from nonsuch.work.puzzle import Puzzle
 
 SCHEDULER_PORT = 8786
 """The default port of a Dask scheduler."""
@@ -60,20 +57,20 @@ CONNECT_SECONDS = 5.0
 POLL_SECONDS = 0.5
 """How often the list of workers is updated. A worker takes longer to restart."""
 
+POLL_WORKERS_MAX = 100
+"""With more workers, updates are rarer: they would cost the scheduler more than its heartbeats."""
+
+SILENT_SECONDS = 0.75
+"""Times the square root of the number of workers, this is two of Dask's heartbeats or more."""
+
 UNUSABLE_POLLS_MAX = 60
-"""How long a cluster may have only refused workers (30 s): a good one may be starting too."""
+"""How long to wait for a usable worker after others came or left (30 s): one may be starting."""
 
-CHECK_SECONDS = 10.0
-"""How long all workers together may take to show that they can search. One may be frozen."""
-
-OPEN_SECONDS = 3 * CONNECT_SECONDS + CHECK_SECONDS
-"""How long connecting, checking the workers, and leaving again may take."""
+OPEN_SECONDS = 5 * CONNECT_SECONDS
+"""How long connecting, listing the workers, and leaving again may take."""
 
 START_SECONDS = 120.0
 """How long a cluster on this machine may take to start. It takes 1.5 s if the machine is idle."""
-
-CHECKED_MAX = 64
-"""How many workers are checked at the start. Later, each piece checks its worker."""
 
 CLOSE_SECONDS = 5.0
 """How long a scheduler may take to confirm that a client leaves."""
@@ -97,11 +94,7 @@ IMPORTED = ["distributed", __name__, "llvmlite.binding"]
 imported these modules. So they start ten times faster than a new interpreter, which
 is what Windows starts."""
 
-OTHER_VERSION = "it has another version of nonsuch"
 INSTALL = "Install the same versions of nonsuch and Python there as here"
-
-PROBE = Piece("probe", Puzzle(b"fit to search", hash="sha512"), 0, 10, Lowest())
-"""Not SHA-256: a worker of a version that knows no other function would use that for all."""
 
 _log = logging.getLogger(__name__)
 
@@ -140,12 +133,20 @@ class Roster:
         self.client = client
         self.threads: dict[str, int] = {}
         self.refused: dict[str, str] = {}
+        self.silent: set[str] = set()
         self.size = Size(0, 0)
-        self.unusable_polls = 0
+        self.patience_polls = 0
+        """What is left of `UNUSABLE_POLLS_MAX`."""
 
     def usable(self) -> list[str]:
         """The workers that are not refused."""
         return [worker for worker in self.threads if worker not in self.refused]
+
+    def candidates(self) -> list[str] | None:
+        """The workers for the next piece; None for all. Dask keeps a silent one for 5 minutes."""
+        if not (self.refused or self.silent):
+            return None
+        return [worker for worker in self.usable() if worker not in self.silent] or self.usable()
 
     def refuse(self, worker: str, reason: str) -> None:
         """Leave a worker out until it leaves the cluster."""
@@ -153,24 +154,30 @@ class Roster:
         log_once(_log.warning, self.refused.setdefault(worker, text))
 
     def check_usable(self) -> None:
-        """Raise `LocalError` if there are workers, and all are refused."""
-        if (reasons := [*self.refused.values()]) and not self.usable():
-            raise LocalError(f"the cluster has no usable worker; {reasons[0]}")
+        """Raise `LocalError` if all workers are refused, and no other one is expected."""
+        if self.refused and self.refused.keys() == self.threads.keys() and self.patience_polls <= 0:
+            raise LocalError(f"the cluster has no usable worker; {min(self.refused.values())}")
 
     async def update(self) -> None:
         """Ask the scheduler for its workers."""
-        self.threads = threads = await self.client.nthreads()
+        assert self.client.scheduler is not None  # Until it is closed.
+        states = (await self.client.scheduler.identity(n_workers=-1))["workers"]
+        heard = {worker: state["last_seen"] for worker, state in states.items()}
+        # Not by our clock: the scheduler has another one, and may have paused itself.
+        limit = max(heard.values(), default=0) - SILENT_SECONDS * len(heard) ** 0.5
+        self.silent = {worker for worker in heard if heard[worker] < limit}
+        threads = await self.client.nthreads()
+        polls = self.patience_polls - 1 if threads == self.threads else UNUSABLE_POLLS_MAX
+        self.threads, self.patience_polls = threads, polls
         self.refused = {worker: why for worker, why in self.refused.items() if worker in threads}
-        usable = self.usable()
-        self.unusable_polls = self.unusable_polls + 1 if threads and not usable else 0
         # Without a slot no piece would be sent, and so no search would get the error.
-        counted = threads if self.unusable_polls > UNUSABLE_POLLS_MAX else usable
+        counted = self.usable() or (threads if polls <= 0 else ())
         self.size = Size(sum(threads[worker] for worker in counted), len(counted))
 
     async def follow(self) -> None:
         """Update the workers until this is cancelled."""
         while True:
-            await asyncio.sleep(POLL_SECONDS)
+            await asyncio.sleep(POLL_SECONDS * max(1, len(self.threads) / POLL_WORKERS_MAX))
             with contextlib.suppress(OSError):  # The client notices if its scheduler is lost.
                 await self.update()
 
@@ -191,7 +198,10 @@ async def _connect_client(address: str | LocalCluster, security: Security) -> Ro
     )
     try:
         await _wait_for_scheduler(client)
-        return await _check_workers(client)
+        await client.run(halt_here, workers=[], on_error="ignore")  # Only to try this interface.
+        roster = Roster(client)
+        await roster.update()
+        return roster
     except BaseException:
         await close_client(client)
         raise
@@ -206,7 +216,7 @@ async def connect_beside(client: Client) -> Roster:
 
 async def _wait_for_scheduler(client: Client) -> None:
     with warnings.catch_warnings():
-        # `_check_workers` finds out whether the versions fit together.
+        # Each piece finds out whether the versions of its worker fit.
         warnings.filterwarnings("ignore", "Mismatched versions")
         try:
             async with timeout(CONNECT_SECONDS):
@@ -220,29 +230,6 @@ async def close_client(client: Client) -> None:
     with contextlib.suppress(OSError):
         async with timeout(CLOSE_SECONDS):
             await client.close()
-
-
-async def _check_workers(client: Client) -> Roster:
-    """Refuse the workers that have another Python or fail at `PROBE`, but not the silent ones."""
-    roster, expected = Roster(client), perform(PROBE).best
-    workers = list(await client.nthreads())[:CHECKED_MAX]
-    answers: dict[str, object] = {}
-    with contextlib.suppress(TimeoutError):
-        async with timeout(CHECK_SECONDS):
-            pythons = await client.run(get_python_version, workers=workers, on_error="ignore")
-            for worker, python in pythons.items():
-                if python != get_python_version():  # A piece has bytecode, which would crash it.
-                    roster.refuse(worker, f"it has Python {python}")
-            answers = await client.run(perform, PROBE, workers=workers, on_error="return")
-    for worker, answer in answers.items():
-        if isinstance(answer, OSError):
-            continue  # The worker is gone, which Dask will notice.
-        if isinstance(answer, Exception):
-            roster.refuse(worker, reason_of(answer))
-        elif getattr(answer, "best", None) != expected:
-            roster.refuse(worker, OTHER_VERSION)
-    await roster.update()
-    return roster
 
 
 # A cluster on this machine.
