@@ -11,7 +11,8 @@ from __future__ import annotations
 from nonsuch.chain.tree import SIBLINGS_MAX
 from nonsuch.chain.validation import AHEAD_SECONDS_MAX, MEDIAN_BLOCKS
 from nonsuch.live.sockets.connections import DIAL_SECONDS, KEEP_ALIVE_SECONDS, WRITE_BYTES_MAX
-from nonsuch.live.sockets.listeners import BACKLOG, HANDSHAKE_SECONDS, HANDSHAKES_MAX
+from nonsuch.live.sockets.handshakes import HANDSHAKE_SECONDS, HANDSHAKES_MAX, PENDING_MAX
+from nonsuch.live.sockets.listeners import BACKLOG
 from nonsuch.networks.bitcoin.bitcoind.follower import REFRESH_SECONDS, SUBMIT_SECONDS
 from nonsuch.networks.bitcoin.bitcoind.rpc_client import ANSWER_SECONDS as NODE_ANSWER_SECONDS
 from nonsuch.networks.bitcoin.bitcoind.rpc_client import STUCK_SECONDS
@@ -287,6 +288,7 @@ ROWS = {
         "TCP keep-alive": KEEP_ALIVE_SECONDS,
         "Unread data": WRITE_BYTES_MAX,
         "Backlog": (BACKLOG, "connections"),
+        "Clients before a TLS handshake": (PENDING_MAX, "clients"),
         "TLS handshakes": (HANDSHAKES_MAX, "handshakes"),
         "TLS handshake at a full server": HANDSHAKE_SECONDS,
     },

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from nonsuch.live import driver, tcp, udp
-from nonsuch.live.sockets import listeners, service_calls
+from nonsuch.live.sockets import handshakes, service_calls
 from nonsuch.system.event_loop import new_loop
 from tests.live.datagrams import LINUX
 from tests.live.nodes import LONG_SECONDS, Watched
@@ -53,7 +53,7 @@ PATIENT = (
     (service_calls, "PROBE_SECONDS"),
     (service_calls, "SILENT_SECONDS"),
     (driver, "STOP_SECONDS"),
-    (listeners, "DIAL_SECONDS"),
+    (handshakes, "DIAL_SECONDS"),
     (tcp, "HANG_UP_SECONDS"),
 )
 """Limits for peers. Here they share a process with nodes, and a busy machine may stop it."""

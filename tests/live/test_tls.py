@@ -10,8 +10,10 @@ import socket
 import ssl
 import struct
 import subprocess
+import time
+import tracemalloc
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import TypeVar
 
@@ -20,7 +22,7 @@ import pytest
 from nonsuch.errors import LocalError
 from nonsuch.live import tcp
 from nonsuch.live.driver import Node
-from nonsuch.live.sockets import listeners
+from nonsuch.live.sockets import handshakes
 from nonsuch.live.tcp import Address, Connection
 from nonsuch.networks.bitcoin.bitcoind.interface import NodeWrong
 from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
@@ -241,7 +243,7 @@ async def test_a_busy_client_that_the_node_closes_is_gone_when_it_closes_too(
 async def test_connections_that_have_ended_leave_nothing_to_the_collector(
     certificate: tuple[Path, Path],
 ) -> None:
-    """Each holds a quarter of a megabyte where it is encrypted, and collections are rare."""
+    """Each holds OpenSSL's buffers, and collections are rare."""
     core, tls = Scripted(echo), client_side(certificate)
     async with running(node_of(core, tls=server_side(certificate))) as node:
         gc.collect()
@@ -307,17 +309,18 @@ async def is_let_in(node: Node, tls: ssl.SSLContext) -> None:
 
 
 SOME = 3
-"""Handshakes at once, here."""
+"""Callers, and handshakes at once, here."""
 
 
 @pytest.fixture
 def few_handshakes(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(listeners, "HANDSHAKES_MAX", SOME)
-    monkeypatch.setattr(listeners, "HANDSHAKE_SECONDS", 60.0)
+    monkeypatch.setattr(handshakes, "PENDING_MAX", SOME)
+    monkeypatch.setattr(handshakes, "HANDSHAKES_MAX", SOME)
+    monkeypatch.setattr(handshakes, "HANDSHAKE_SECONDS", 60.0)
 
 
 @pytest.mark.usefixtures("few_handshakes")
-async def test_a_connection_above_the_limit_of_handshakes_is_closed_at_once(
+async def test_a_connection_above_the_limit_of_callers_is_closed_at_once(
     certificate: tuple[Path, Path],
 ) -> None:
     core, tls = Scripted(echo), client_side(certificate)
@@ -344,7 +347,7 @@ async def test_a_connection_above_the_limit_of_handshakes_is_closed_at_once(
 async def test_a_handshake_that_is_too_slow_makes_room_for_a_new_one(
     certificate: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(listeners, "HANDSHAKE_SECONDS", 0.0)
+    monkeypatch.setattr(handshakes, "HANDSHAKE_SECONDS", 0.0)
     core, tls = Scripted(echo), client_side(certificate)
     async with nothing_left(), running(node_of(core, tls=server_side(certificate))) as node:
         with Silent(node, SOME) as silent:
@@ -359,7 +362,7 @@ async def test_a_handshake_that_is_too_slow_makes_room_for_a_new_one(
 async def test_unfinished_handshakes_make_room_in_time(
     certificate: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch, words: bytes
 ) -> None:
-    monkeypatch.setattr(listeners, "DIAL_SECONDS", 0.5)
+    monkeypatch.setattr(handshakes, "DIAL_SECONDS", 0.5)
     core, tls = Scripted(echo), client_side(certificate)
     async with nothing_left(), running(node_of(core, tls=server_side(certificate))) as node:
         with Silent(node, SOME) as silent:
@@ -384,6 +387,215 @@ async def test_reset_handshakes_make_room(certificate: tuple[Path, Path]) -> Non
                 for peer in silent.peers:
                     peer.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         await is_let_in(node, tls)
+
+
+def client_hello() -> bytes:
+    sent = ssl.MemoryBIO()
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    with suppress(ssl.SSLWantReadError):
+        tls.wrap_bio(ssl.MemoryBIO(), sent, server_hostname=HOST).do_handshake()
+    return sent.read()
+
+
+def count_handshakes(monkeypatch: pytest.MonkeyPatch, tls: ssl.SSLContext) -> list[None]:
+    """A list that grows with each handshake that begins with these settings."""
+    begun: list[None] = []
+    wrap = tls.wrap_bio
+    monkeypatch.setattr(tls, "wrap_bio", lambda *a, **k: begun.append(None) or wrap(*a, **k))
+    return begun
+
+
+async def until(has_come: Callable[[], bool]) -> None:
+    while not has_come():  # noqa: ASYNC110  # The node has no event for this.
+        await asyncio.sleep(0.01)
+
+
+async def is_answered(node: Node, tls: ssl.SSLContext) -> bool:
+    """One call, without a second attempt."""
+    async with peer_of(node, tls) as peer:
+        return await peer.ask("here") == "here"
+
+
+async def test_a_crowd_waits_for_its_handshakes_and_no_call_fails(
+    certificate: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(handshakes, "HANDSHAKES_MAX", SOME)
+    monkeypatch.setattr(handshakes, "HANDSHAKE_SECONDS", LONG_SECONDS)
+    core, tls = Scripted(echo), client_side(certificate)
+    async with nothing_left(), running(node_of(core, tls=server_side(certificate))) as node:
+        assert all(await asyncio.gather(*(is_answered(node, tls) for _ in range(8 * SOME))))
+
+
+@pytest.mark.slow
+async def test_a_node_that_is_the_slow_side_closes_no_handshake(
+    certificate: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The node stands still for longer than both limits, and another caller waits for room."""
+    monkeypatch.setattr(handshakes, "HANDSHAKES_MAX", 1)
+    monkeypatch.setattr(handshakes, "DIAL_SECONDS", 1.0)
+    pauses, settings, tls = [1.2], server_side(certificate), client_side(certificate)
+    settings.sni_callback = lambda *_: time.sleep(pauses.pop()) if pauses else None
+    async with running(node_of(Scripted(echo), tls=settings)) as node:
+        assert all(await asyncio.gather(is_answered(node, tls), is_answered(node, tls)))
+    assert not pauses
+
+
+@pytest.mark.parametrize("length", [0, 40, None], ids=["nothing", "a part", "a ClientHello"])
+async def test_a_client_does_not_wait_behind_callers_that_never_finish(
+    certificate: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch, length: int | None
+) -> None:
+    """They fill the room many times over. The client gets the first room that is free."""
+    monkeypatch.setattr(handshakes, "HANDSHAKES_MAX", 1)
+    monkeypatch.setattr(handshakes, "HANDSHAKE_SECONDS", LONG_SECONDS)
+    settings, words = server_side(certificate), client_hello()[:length]
+    async with nothing_left(), running(node_of(Scripted(echo), tls=settings)) as node:
+        with Silent(node, 20) as silent:
+            for peer in silent.peers:
+                peer.sendall(words)
+            waiting = node._network._listeners._handshakes
+            await until(lambda: not words or len(waiting._ready) == len(silent.peers) - 1)
+            call = asyncio.create_task(is_answered(node, client_side(certificate)))
+            if words:
+                await until(lambda: len(waiting._ready) == len(silent.peers))
+                next(iter(waiting._running)).transport.abort()
+            assert await call
+
+
+async def test_a_slow_handshake_is_closed_for_a_caller_that_waits(
+    certificate: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(handshakes, "HANDSHAKES_MAX", 1)
+    monkeypatch.setattr(handshakes, "HANDSHAKE_SECONDS", 0.0)
+    async with running(node_of(Scripted(echo), tls=server_side(certificate))) as node:
+        with Silent(node, 1) as silent:
+            silent.peers[0].sendall(client_hello())
+            assert not await is_closed(silent.peers[0])  # The node has answered.
+            assert await is_answered(node, client_side(certificate))
+            while not await is_closed(silent.peers[0]):
+                pass
+
+
+async def test_callers_that_have_given_up_cost_no_handshake(
+    certificate: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """After a restart, the system's queue can be full of them."""
+    settings, words = server_side(certificate), client_hello()
+    begun = count_handshakes(monkeypatch, settings)
+    async with running(node_of(Scripted(echo), tls=settings)) as node:
+        with Silent(node, 20) as silent:
+            for peer in silent.peers:
+                peer.sendall(words)
+        assert await is_answered(node, client_side(certificate))
+    assert len(begun) == 1
+
+
+async def test_callers_get_only_half_of_the_free_files(
+    certificate: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(handshakes, "files_limit", lambda: 2 * SOME + 1)
+    monkeypatch.setattr(handshakes, "HANDSHAKE_SECONDS", LONG_SECONDS)
+    async with (
+        running(node_of(Scripted(echo), tls=server_side(certificate))) as node,
+        peer_of(node, client_side(certificate)) as peer,
+    ):
+        assert await peer.ask("here") == "here"
+        with Silent(node, SOME) as silent:
+            assert await is_closed(silent.come())
+            assert all(is_open(caller) for caller in silent.peers[:SOME])
+
+
+async def test_a_caller_that_sends_too_much_before_its_handshake_is_closed(
+    certificate: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(handshakes, "HANDSHAKES_MAX", 0)
+    async with running(node_of(Scripted(), tls=server_side(certificate))) as node:
+        with Silent(node, 1) as silent:
+            silent.peers[0].sendall(client_hello().ljust(handshakes.FIRST_BYTES_MAX + 1))
+            assert await is_closed(silent.peers[0])
+
+
+async def test_an_idle_peer_takes_no_large_buffer(certificate: tuple[Path, Path]) -> None:
+    """Python counts its own memory only. `bench pool crowd` measures that of OpenSSL too."""
+    core, tls, count = Scripted(), client_side(certificate), 10
+    async with running(node_of(core, tls=server_side(certificate))) as node:
+        with ExitStack() as stack:
+            tracemalloc.start()
+            stack.callback(tracemalloc.stop)
+            for _ in range(count):
+                client = Client(stack.enter_context(socket.socket()), tls)
+                await client.connect(node)
+                await client.send(client.record(b"here\n"))
+            await core.heard(Received, count)
+            assert tracemalloc.get_traced_memory()[0] < count * 40 * 1024
+
+
+async def test_a_damaged_record_ends_its_connection(
+    certificate: tuple[Path, Path],
+) -> None:
+    core = Scripted(echo)
+    with socket.socket() as peer:
+        async with running(node_of(core, tls=server_side(certificate))) as node:
+            client = Client(peer, client_side(certificate))
+            await client.connect(node)
+            await client.send(client.record(b"whole\n"))
+            await core.heard(Received)
+            record = client.record(b"damaged\n")
+            await client.send(record[:-1] + bytes([record[-1] ^ 1]))
+            await core.heard(Disconnected)
+    assert core.said == ["whole"]
+
+
+async def test_a_client_that_is_refused_at_once_hears_why(certificate: tuple[Path, Path]) -> None:
+    """Its first message comes with the end of its handshake, and is unread at the refusal."""
+    refusal: list[Effect] = [Send(1, "full"), Close(1, "full")]
+    core = Scripted(lambda event, _: refusal if isinstance(event, Connected) else [])
+    with socket.socket() as peer:
+        async with running(node_of(core, tls=server_side(certificate))) as node:
+            client = Client(peer, client_side(certificate))
+            await client.connect(node)
+            await client.send(client.record(b"hello\n"))
+            assert await client.all() == b"full\n"
+            await client.send(client.record(b"more\n") + client.end())
+            assert await core.heard(Disconnected) == Disconnected(1, "full")
+    assert not core.said
+
+
+async def test_a_reset_behind_the_end_of_a_handshake_is_no_error(
+    certificate: tuple[Path, Path], caplog: pytest.LogCaptureFixture
+) -> None:
+    tls = client_side(certificate)
+    async with (
+        nothing_left(),
+        running(node_of(Scripted(echo), tls=server_side(certificate))) as node,
+    ):
+        with socket.socket() as peer:
+            client = Client(peer, tls)
+            await client.connect(node)
+            peer.sendall(client.record(b"hello\n"))
+            peer.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        assert await is_answered(node, tls)
+    assert not caplog.records
+
+
+@pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
+async def test_bytes_may_come_one_by_one(
+    certificate: tuple[Path, Path], version: ssl.TLSVersion
+) -> None:
+    class Slow(Client):
+        async def send(self, data: bytes) -> None:
+            for byte in data:
+                await super().send(bytes([byte]))
+                await asyncio.sleep(0)
+
+    tls = client_side(certificate)
+    tls.maximum_version = version
+    with socket.socket() as peer:
+        peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        async with running(node_of(Scripted(echo), tls=server_side(certificate))) as node:
+            client = Slow(peer, tls)
+            await client.connect(node)
+            await client.send(client.record(b"one\n") + client.record(b"two\n") + client.end())
+            assert await client.all() == b"one\ntwo\n"
 
 
 @pytest.mark.parametrize("rounds", range(8))

@@ -9,8 +9,8 @@ than the core can handle is slowed down by its own socket. `connections` has one
 
 A peer may close its sending half and still wait for answers, if its wire is `HalfClosable`. The
 node reads no more from such a connection, so it checks every second whether the connection has
-ended. asyncio has no half-closed connections with TLS: there the node handles at once all that the
-peer has sent, and only what the core answers at once still reaches the peer.
+ended. With TLS there are no half-closed connections: the node handles at once all that the peer has
+sent, and only what the core answers at once still reaches the peer.
 """
 
 from __future__ import annotations
@@ -78,9 +78,9 @@ class Network:
         self._deliver = deliver
         self._book = book
         self._deferred_dials: dict[int, list[str]] = {port: [] for port in own_ports}
-        self._listeners = Listeners(self, fail)
         self._dialer = Dialer(self, book, deliver=deliver, fail=fail, resolve=resolve)
         self._connections: dict[int, Connection] = {}
+        self._listeners = Listeners(self, fail, self._connections)
         self._number = number
         self._unsent: dict[Connection, None] = {}
         self._busy: deque[Connection] = deque()
@@ -293,13 +293,15 @@ class Network:
         connection.why = why
         if connection.transport is not None:
             connection.go_on()  # Or TLS would not hear that the peer closes too.
-            connection.transport.close()
+            connection.close()
             asyncio.get_running_loop().call_later(HANG_UP_SECONDS, connection.cut, why)
 
     async def close(self, seconds: float) -> None:
         """End all connections; waiting messages have `seconds` to be sent."""
         self._closing = True
-        if tasks := self._dialer.close() | await self._listeners.close():
+        tasks = self._dialer.close()
+        await self._listeners.close()
+        if tasks:
             await asyncio.wait(tasks)
         self.flush()
         for number in list(self._connections):

@@ -114,11 +114,11 @@ class Connection(asyncio.Protocol):
         # uvloop's has all methods of asyncio's, and is no subclass of it.
         self.transport = cast(asyncio.Transport, transport)
         self.transport.set_write_buffer_limits(high=self.write_bytes_max)
-        if self.has_tls:
+        if self.transport.get_extra_info("sslcontext") is not None:
             # While reading is held, asyncio still reads the socket up to this limit. At the end of
             # the socket's input it would drop all that is written later.
             self.transport.set_read_buffer_limits(high=1)  # type: ignore[attr-defined]
-        self.address = _peer_address(self.transport)
+        self.address = peer_address(self.transport)
         if (raw := self._socket) is not None:
             is_caller = self.dialled is not None
             keep_alive(raw, SERVER_KEEP_ALIVE_SECONDS if is_caller else KEEP_ALIVE_SECONDS)
@@ -161,6 +161,11 @@ class Connection(asyncio.Protocol):
         if self._is_readable and self.transport is not None and not self.transport.is_closing():
             self.transport.resume_reading()
 
+    def close(self) -> None:
+        """End the connection after the bytes that wait to be sent."""
+        if self.transport is not None:
+            self.transport.close()
+
     def cut(self, why: str) -> None:
         """End the connection at once, without sending what waits."""
         self.why = self.why or why
@@ -168,7 +173,8 @@ class Connection(asyncio.Protocol):
             self.transport.abort()
 
 
-def _peer_address(transport: asyncio.Transport) -> str:
+def peer_address(transport: asyncio.Transport) -> str:
+    """Host and port of the other end."""
     name = transport.get_extra_info("peername")
     return f"{unmap_ipv4(name[0])}:{name[1]}" if isinstance(name, tuple) else str(name)
 

@@ -1,8 +1,4 @@
-"""Ports where peers connect, and the TLS handshakes there.
-
-The core, which limits its peers, hears of a peer only after the TLS handshake. So handshakes need a
-limit of their own, and event loops have none. Therefore a connection is first accepted without TLS,
-and then given to the loop again for its handshake if there is room.
+"""Ports where peers connect. At a port with TLS, `handshakes.py` has the callers first.
 
 When a program closes its connections first, Linux remembers them for a minute. Until then no other
 program can listen on the port, unless both programs have set SO_REUSEADDR. Ours set it; many others
@@ -17,34 +13,24 @@ import functools
 import logging
 import socket
 import ssl
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sized
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import NamedTuple, TypeVar, cast
+from typing import TypeVar
 
 from nonsuch.errors import LocalError
 from nonsuch.live.sockets import connections
-from nonsuch.live.sockets.connections import DIAL_SECONDS, Connection, ConnectionHandler, reason_of
+from nonsuch.live.sockets.connections import Connection, ConnectionHandler, reason_of
+from nonsuch.live.sockets.handshakes import Handshakes, PendingTls
 from nonsuch.live.sockets.outgoing import validate_port
+from nonsuch.live.sockets.tls_connections import TlsConnection
 from nonsuch.node import Wire
-from nonsuch.protocols import service_detection
 from nonsuch.system import sockets
 from nonsuch.system.sockets import REUSE, bound_socket, error_text
 from nonsuch.text.addresses import HostPort, is_loopback, unmap_ipv4
 
 BACKLOG = 4096
 """Connections that the system keeps until they are accepted: thousands may come at once."""
-
-HANDSHAKES_MAX = 256
-"""TLS handshakes at once. They take 75 MB, because asyncio holds 295 KB for each. If one more
-client connects, the server closes the oldest handshake if that is slow. Otherwise it disconnects
-the new client, which may try again."""
-
-HANDSHAKE_SECONDS = 1.0
-"""How long a handshake may last while other clients wait for room. It needs two round trips."""
-
-HOSTS_LOGGED_MAX = 100
-"""How many hosts that connect without TLS are named in the log."""
 
 T = TypeVar("T")
 
@@ -75,39 +61,15 @@ class Listener:
     write_bytes_max: int = connections.WRITE_BYTES_MAX
 
 
-class PendingTls(asyncio.Protocol):
-    """A connection to a listener with TLS, before its handshake begins or it is refused."""
-
-    def __init__(self, listeners: Listeners, listener: Listener) -> None:
-        self._listeners = listeners
-        self._listener = listener
-
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Begin the handshake: no bytes were read yet."""
-        self._listeners.start_handshake(transport.get_extra_info("socket"), self._listener)
-        # A handshake uses a duplicate of the socket. Without one, this closes the connection.
-        cast(asyncio.Transport, transport).abort()
-
-
-class _Handshake(NamedTuple):
-    """A handshake that `began` at this time of the loop."""
-
-    own: socket.socket
-    began: float
-
-    def end(self) -> None:
-        """Shut the socket down. Cancelling the task could leave it open for ten seconds."""
-        with suppress(OSError):  # The caller may be gone already.
-            self.own.shutdown(socket.SHUT_RDWR)
-
-
 class Listeners:
     """All ports of a node. `handler` gets the connections, after their TLS handshakes.
 
-    `fail` gets the error if a port cannot be opened again.
+    `fail` gets the error if a port cannot be opened again. `peers` are the node's connections.
     """
 
-    def __init__(self, handler: ConnectionHandler, fail: Callable[[LocalError], None]) -> None:
+    def __init__(
+        self, handler: ConnectionHandler, fail: Callable[[LocalError], None], peers: Sized
+    ) -> None:
         self._handler = handler
         self._fail = fail
         self._servers: dict[asyncio.Server, Listener] = {}
@@ -115,9 +77,7 @@ class Listeners:
         self._addresses: dict[tuple[str, int], None] = {}
         self._is_open = True
         self._changing: asyncio.Task[None] | None = None
-        self._handshakes: dict[asyncio.Task[None], _Handshake] = {}
-        self._ending: set[asyncio.Task[None]] = set()
-        self._hosts_logged: set[str] = set()
+        self._handshakes = Handshakes(peers)
         self._closing = False
 
     @property
@@ -137,16 +97,14 @@ class Listeners:
             hosts |= {"::"} if ":" in there else {"::", "0.0.0.0"}
         return any(host in hosts and port == ends[1][1] for host, port in self.addresses)
 
-    async def close(self) -> set[asyncio.Task[None]]:
-        """Let no more peers in, and return the handshakes that are still to end."""
+    async def close(self) -> None:
+        """Let no more peers in, and end all handshakes."""
         self._closing = True
+        self._handshakes.close()
         if self._changing is not None:
             self._changing.cancel()
             await asyncio.wait([self._changing])
         await self._close_ports()
-        for handshake in self._handshakes.values():
-            handshake.end()
-        return {*self._handshakes, *self._ending}
 
     async def _close_ports(self) -> None:
         """asyncio never closes a connection that it accepted just before its server closed. So its
@@ -184,11 +142,7 @@ class Listeners:
             self.set_open(is_open=False)
 
     async def _open_port(self, listener: Listener) -> None:
-        factory: Callable[[], asyncio.Protocol] = (
-            functools.partial(PendingTls, self, listener)
-            if listener.tls
-            else functools.partial(_new_connection, self._handler, listener)
-        )
+        factory = functools.partial(self._new_protocol, listener)
         try:
             server = await open_server(factory, listener.host, validate_port(listener.port))
         except (OSError, OverflowError, UnicodeError) as error:
@@ -199,59 +153,13 @@ class Listeners:
         self._addresses |= dict.fromkeys(names)
         self._servers[server] = replace(listener, port=names[0][1])  # Port 0 gets the same again.
 
-    def start_handshake(self, raw: socket.socket, listener: Listener) -> None:
-        """Begin the handshake on a duplicate of this socket, if there is room for one more."""
-        if self._closing:
-            return
-        with suppress(OSError):  # This process has too many open files.
-            own = socket.fromfd(raw.fileno(), raw.family, raw.type)
-            if not self._make_handshake_room():
-                own.close()
-                return
-            task = asyncio.create_task(self._run_handshake(own, listener))
-            self._handshakes[task] = _Handshake(own, asyncio.get_running_loop().time())
-            task.add_done_callback(self._on_handshake_done)
-
-    def _make_handshake_room(self) -> bool:
-        """Whether one more handshake may begin. The oldest may be closed for it."""
-        if len(self._handshakes) < HANDSHAKES_MAX:
-            return True
-        task, oldest = next(iter(self._handshakes.items()))
-        if asyncio.get_running_loop().time() < oldest.began + HANDSHAKE_SECONDS:
-            return False
-        del self._handshakes[task]
-        self._ending.add(task)
-        oldest.end()
-        return True
-
-    def _on_handshake_done(self, task: asyncio.Task[None]) -> None:
-        self._handshakes.pop(task, None)
-        self._ending.discard(task)
-
-    async def _run_handshake(self, own: socket.socket, listener: Listener) -> None:
-        try:
-            again = own.dup()  # For the alert below: the loop closes `own`.
-        except OSError:
-            own.close()
-            return
-        with again, suppress(OSError):  # The core has not heard of this caller yet.
-            try:
-                await asyncio.get_running_loop().connect_accepted_socket(
-                    functools.partial(_new_connection, self._handler, listener),
-                    own,
-                    ssl=listener.tls,
-                    ssl_handshake_timeout=DIAL_SECONDS,
-                )
-            except ssl.SSLError as error:
-                if connections.is_plaintext_peer(error):
-                    again.send(service_detection.TLS_ALERT)
-                    self._log_missing_tls(unmap_ipv4(again.getpeername()[0]))
-
-    def _log_missing_tls(self, host: str) -> None:
-        if host not in self._hosts_logged and len(self._hosts_logged) < HOSTS_LOGGED_MAX:
-            self._hosts_logged.add(host)
-            advice = "switch TLS on there (--tls, --tls-ca, or a pool's invitation)"
-            _log.warning(f"refused {host}, which connects without TLS: {advice}")
+    def _new_protocol(self, listener: Listener) -> asyncio.Protocol:
+        if listener.tls is None:
+            return Connection(self._handler, listener.wire(), None, listener.write_bytes_max)
+        tls, bytes_max = listener.tls, listener.write_bytes_max
+        return PendingTls(
+            self._handshakes, lambda: TlsConnection(self._handler, listener.wire(), bytes_max, tls)
+        )
 
 
 async def open_server(
@@ -283,10 +191,6 @@ def bind_to_all(host: str, port: int) -> socket.socket:
         return bound_socket(socket.AF_INET, socket.SOCK_STREAM, (host, port), *REUSE)
     both = (socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
     return bound_socket(socket.AF_INET6, socket.SOCK_STREAM, ("::", port), *REUSE, both)
-
-
-def _new_connection(handler: ConnectionHandler, listener: Listener) -> Connection:
-    return Connection(handler, listener.wire(), write_bytes_max=listener.write_bytes_max)
 
 
 def _advice_if_port_taken(error: BaseException, port: int) -> str:
