@@ -69,7 +69,9 @@ def test_a_user_lists_pauses_and_cancels_more_jobs_than_a_page_has(network):
         (other, False),
     ]
     table = run_here("status", COLUMNS="80").output
-    assert re.findall(r"^(\w+) +queued .* you .* block \d+$", table, re.MULTILINE) == own
+    assert re.findall(r"^(\w+) +queued .* you .* block \d+$", table, re.MULTILINE) == own[:49]
+    assert re.search(rf"^{other} +queued .* of ben$", table, re.MULTILINE)
+    assert "not listed: 71 of 121 jobs; --json lists them all" in table
     assert "queued   121 jobs: the pool has no miners" in table
 
     assert run_here("pause", "--all").output.splitlines() == [f"paused {job}" for job in own]
