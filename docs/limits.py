@@ -79,6 +79,7 @@ from nonsuch.networks.pool.messages import (
 from nonsuch.networks.pool.pool import DESCRIBED_MAX
 from nonsuch.networks.pool.server.finished_jobs import ANSWERS_BYTES_MAX, ANSWERS_MIN, GONE_MAX
 from nonsuch.networks.pool.server.job_lifecycle import OVERDUE_FACTOR
+from nonsuch.networks.pool.server.job_limits import RESERVE_PART
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.submitting.client import MAPPED_MAX
 from nonsuch.networks.pool.wire import FRAME_BYTES_MAX, HELLO_BYTES_MAX, MINER_BYTES_MAX
@@ -129,6 +130,7 @@ ROWS = {
         "Open jobs": (PoolSettings.jobs_max, "jobs"),
         "Open jobs of a user": (PoolSettings.jobs_per_client_max, "jobs"),
         "Size of all open jobs": PoolSettings.job_bytes_max,
+        "Reserve": (RESERVE_PART, "of these three limits"),
         "`Client.map`": (MAPPED_MAX, "jobs"),
         "Kept answers": (PoolSettings.finished_max, "answers"),
         "Size of kept answers": (ANSWERS_BYTES_MAX, ANSWERS_MIN, "answers"),
@@ -141,6 +143,8 @@ ROWS = {
         "Shares in a result": (SHARES_MAX, "shares"),
         "Audits": (PoolSettings.audit_fraction, "of the shards"),
         "Audits for LiteMiner": (PoolSettings.blind_audit_fraction, "of the shards"),
+        "Waiting audits": (PoolSettings.audits_max, "audits"),
+        "Open leases": (PoolSettings.leases_max, "leases"),
         "Levels of relays": (RELAYS_MAX, "relays"),
         "Connections": (PoolSettings.connections_max, "connections"),
         "Time for a hello": PoolSettings.hello_seconds,

@@ -6,7 +6,9 @@ import pytest
 
 from nonsuch.networks.pool.job_tracker import JobTracker, TrackedJob
 from nonsuch.networks.pool.scenarios import batches
+from nonsuch.networks.pool.server import job_limits
 from nonsuch.networks.pool.server.client_jobs import ClientJobs
+from nonsuch.networks.pool.server.finished_jobs import Holdings
 from nonsuch.scenarios.base import Broken
 
 
@@ -38,6 +40,10 @@ def test_the_seeds_end_well_and_cross_each_limit(monkeypatch):
     }
 
 
+def oldest_of_first(self):
+    return next(iter(next(iter(self.jobs.values()))))
+
+
 def forget_at_the_end(self, ending, end_job=JobTracker._end_job):
     self.attached.pop(ending.job, None)
     end_job(self, ending)
@@ -50,6 +56,9 @@ def forget_at_the_end(self, ending, end_job=JobTracker._end_job):
         (JobTracker, "_end_job", forget_at_the_end, "jobs outlive their clients"),
         (JobTracker, "_allow_one_more_job", lambda _: None, "requests have no reply"),
         (TrackedJob, "is_abandoned", False, "no end"),
+        (Holdings, "oldest_of_largest", oldest_of_first, "deleted the only answer"),
+        (job_limits, "RESERVE_PART", 0, "an urgent job waits"),
+        (TrackedJob, "position", property(lambda job: (0, job.number, job.id)), "urgent job waits"),
     ],
 )
 def test_the_scenario_finds_a_mistake(monkeypatch, kind, name, mistake, finding):

@@ -24,6 +24,7 @@ from nonsuch.networks.pool.scenarios import pool as scenario
 from nonsuch.networks.pool.scenarios.cheats import CHEATS, PoolCheat
 from nonsuch.networks.pool.scenarios.pool import Broken, PoolScenario, PoolStory
 from nonsuch.networks.pool.server import audit_policy, result_validation
+from nonsuch.networks.pool.server.audit_queue import AuditQueue
 from nonsuch.networks.pool.server.job_queue import JobQueue
 from nonsuch.networks.pool.server.miner_record import MinerRecord
 from nonsuch.networks.pool.settings import PoolSettings
@@ -302,3 +303,14 @@ def test_a_pool_without_audits_is_found_by_an_answer(
     error = _first_failure(monkeypatch, Pool, first)
     assert isinstance(error, Broken)
     assert ", but the answer is " in str(error)
+
+
+def test_a_pool_that_skips_audits_while_its_queue_is_full_is_found(monkeypatch):
+    def skips(policy, *details, choose=audit_policy.AuditPolicy._audit_range, **more):
+        pool = policy._pool
+        is_full = len(pool.desk.waiting) >= pool.settings.audits_max
+        return None if is_full else choose(policy, *details, **more)
+
+    monkeypatch.setattr(audit_policy.AuditPolicy, "_audit_range", skips)
+    monkeypatch.setattr(AuditQueue, "holds_back", lambda *_: False)
+    assert "without an audit" in str(_first_failure(monkeypatch, Pool))

@@ -12,7 +12,7 @@ from nonsuch import Puzzle
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import Capacity, Result, Withdraw
 from nonsuch.networks.pool.records import ShardDone
-from nonsuch.networks.pool.server import audit_policy, audit_queue, client_jobs
+from nonsuch.networks.pool.server import audit_policy, client_jobs
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Searched
 from nonsuch.work.presets import liteminer
@@ -136,13 +136,6 @@ def test_the_pool_forgets_old_shards_only_if_no_audit_will_confirm_them(monkeypa
             table.results()
             table.hashes_results()
         assert table.unaudited == [kept]
-    monkeypatch.setattr(audit_queue, "AUDITS_MAX", 0)
-    monkeypatch.setattr(audit_policy, "UNAUDITED_MAX", 1)
-    table.results()
-    assert (table.unaudited, table.audits) == ([1], [])
-    table.suspect.lies = lies_as("sleeps")
-    table.results()
-    assert (table.unaudited, table.saved) == ([0], [1000, 1100, 1200, 1300])
 
 
 # What an outcome changes.

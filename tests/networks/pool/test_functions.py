@@ -232,7 +232,7 @@ def test_a_job_whose_function_is_missing_stays_in_the_journal(without_argon2) ->
         ["pool"],
     )
     client.says(Withdraw("job"))
-    assert table.persisted[-1].record == JobGone("job", expired=False)
+    assert table.persisted[-1].record == JobGone("job", expired=False, user="host-1")
 
 
 # Checks.

@@ -217,7 +217,7 @@ def test_a_job_is_withdrawn_and_its_miner_gets_another() -> None:
     assert client.says(Withdraw("unwanted")) == [
         Send(miner.number, Revoke(held.lease), at_once=True),
         Send(miner.number, miner.lease, at_once=True),
-        Persist("job:unwanted", JobGone("unwanted", expired=False), replaces=True),
+        Persist("job:unwanted", JobGone("unwanted", expired=False, user="host-1"), replaces=True),
         Send(client.number, Ended("unwanted", "withdrawn", "cancelled")),
         Send(watcher.number, Ended("unwanted", "withdrawn", "cancelled")),
         Emit(facts.JobEnded("unwanted", "withdrawn", address="host-1:1")),
@@ -253,7 +253,8 @@ def test_answers_are_kept_up_to_a_number() -> None:
     for job in "abc":
         client.says(submit(0, job=job))
     assert [message.job for message in client.heard if isinstance(message, Answer)] == [*"abc"]
-    assert table.persisted[-1] == Persist("job:a", JobGone("a", expired=True), replaces=True)
+    gone = JobGone("a", expired=True, user="host-1")
+    assert table.persisted[-1] == Persist("job:a", gone, replaces=True)
     client.says(Watch("a"))
     assert client.heard[-1] == Ended("a", EXPIRED, "expired")
     client.says(Watch("b"))

@@ -10,7 +10,6 @@ import pytest
 from nonsuch.live.tcp import WRITE_BYTES_MAX
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import MESSAGE_BYTES_MAX, Capacity, Lease, Result, Withdraw
-from nonsuch.networks.pool.server import scheduler
 from nonsuch.networks.pool.server.miner_record import PUZZLE_BYTES_UNREAD_MAX, MinerRecord, Speed
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.work.nonce import SquareDifference
@@ -231,11 +230,8 @@ def test_a_new_job_reaches_the_slots_that_stand_still() -> None:
     assert len(client.answers) == 2
 
 
-def test_those_who_come_late_have_their_part_of_the_leases_that_can_be_out(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(scheduler, "LEASES_OPEN_MAX", 24)
-    table = Table(PoolSettings(audit_fraction=0, shard_nonces=100))
+def test_those_who_come_late_have_their_part_of_the_leases_that_can_be_out() -> None:
+    table = Table(PoolSettings(audit_fraction=0, shard_nonces=100, leases_max=24))
     client, greedy, modest, late = (table.client(), *(table.miner() for _ in range(3)))
     greedy.says(Capacity(2000))
     modest.says(Capacity(2))

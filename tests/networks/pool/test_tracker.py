@@ -54,7 +54,7 @@ def test_more_jobs_than_the_pool_takes_at_once_or_in_a_second():
     assert network.statistics.errors == 0
 
 
-def test_jobs_that_wait_in_the_client_keep_their_order_and_can_be_changed():
+def test_jobs_that_wait_in_the_client_follow_by_priority_and_can_be_changed():
     network = pool_of(1, settings=PoolSettings(jobs_per_client_max=1))
     anna = User(network, "anna")
     network.runs(1)
@@ -64,7 +64,7 @@ def test_jobs_that_wait_in_the_client_keep_their_order_and_can_be_changed():
     anna.asks(Schedule("raised", priority=5))
     anna.asks(Withdraw("gone"))
     network.runs(10)
-    assert list(anna.ends) == ["gone", "first", "low", "raised"]
+    assert list(anna.ends) == ["gone", "first", "raised", "low"]
     assert ("raised", 5) in [(status.job, status.priority) for status in anna.of(Status)]
     anna.asks(Schedule("held", paused=False))
     assert anna.waits_for("held")[0].nonce == lowest(PUZZLE, 0, 100)

@@ -9,7 +9,7 @@ from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import Capacity, Hello, Lease, Result
 from nonsuch.networks.pool.records import ShardDone
 from nonsuch.networks.pool.scenarios.cheats import CHEATS
-from nonsuch.networks.pool.server import audit_policy, audit_queue
+from nonsuch.networks.pool.server import audit_policy
 from nonsuch.networks.pool.server.audit_policy import UNAUDITED_MAX
 from nonsuch.networks.pool.server.result_validation import Scan
 from nonsuch.networks.pool.settings import PoolSettings
@@ -390,21 +390,6 @@ def test_one_shard_without_a_share_is_suspicious() -> None:
     honest.works()
     honest.works()
     assert cheats(table) == ["sleeper"]
-
-
-def test_an_unsearched_shard_is_searched_again_while_no_further_audit_may_wait(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(audit_queue, "AUDITS_MAX", 0)
-    table = Table(HARDLY)
-    client, sleeper = table.client(), table.miner("sleeper")
-    client.says(submit(999))
-    sleeper.lies = lies_as("sleeps")
-    sleeper.works()
-    assert table.statistics.audits_waiting == 0
-    sleeper.leaves()
-    table.finish(table.miner("honest"))
-    assert client.answers == [lowest(PUZZLE, 0, 999)]
 
 
 def test_an_audit_of_a_piece_does_not_confirm_a_shard_without_shares() -> None:

@@ -4,8 +4,9 @@ Its user sends the protocol's own requests from `LOCAL`, and gets the pool's `We
 `Submit` and `Report` back. Each job ends with an `Answer` or an `Ended`, and each `Schedule` or
 `Withdraw` with a `Decided` or with the end of its job. The user must check each answer.
 
-**The line.** Only the pool orders jobs. New ones wait here, first in, first out, while the pool has
-no room, or has not replied to `WINDOW_BYTES` of requests. All other requests pass them.
+**The line.** New jobs wait here, by priority and then first in, first out, while the pool has no
+room, or has not replied to `WINDOW_BYTES` of requests. All other requests pass them. The pool has a
+reserve for urgent jobs, so a job is sent at once if its priority is above that of the last refusal.
 
 **Repeats.** On a new connection it sends all open requests again. That does no harm, because the
 client has chosen the ids of its jobs.
@@ -120,6 +121,12 @@ class TrackedJob(msgspec.Struct, eq=False):
         return self.opening if needs_opening else self.change
 
     @property
+    def position(self) -> tuple[int, int, str]:
+        """Its key in the line."""
+        priority = self.opening.priority if isinstance(self.opening, Submit) else 0
+        return -priority, self.number, self.id
+
+    @property
     def is_abandoned(self) -> bool:
         """Whether its user has cancelled it for good."""
         return isinstance(self.change, Withdraw) and self.change.final
@@ -158,11 +165,12 @@ class JobTracker(Caller):
         self.attached = BoundedDict[str, None](ATTACHED_MAX)
         """The jobs that the pool may have, and that must end with this client."""
         self.waiting: set[str] = set()
-        self._line: list[tuple[int, str]] = []
+        self._line: list[tuple[int, int, str]] = []
         """The ids of the jobs in the line, and a heap of them: a refused job keeps its position."""
         self._offered: set[str] = set()
         self._room = self._room_max = 1.0
         """The jobs that have left the line, and how many may. The welcome gives more room."""
+        self._refused_priority = math.inf
         self._backoff = Backoff()
         self._outbox: deque[TrackedJob | Fetched] = deque()
         self._asks: deque[tuple[Ask, float]] = deque()
@@ -221,9 +229,9 @@ class JobTracker(Caller):
                 job.opening = replace(job.opening, priority=change.priority)
             self.notify(Decided(job.id))
         self.waiting.add(job.id)
-        heapq.heappush(self._line, (job.number, job.id))
+        heapq.heappush(self._line, job.position)
         if len(self._line) > 2 * len(self._jobs):  # Most entries are of cancelled jobs.
-            self._line = sorted((self._jobs[name].number, name) for name in self.waiting)
+            self._line = sorted(self._jobs[name].position for name in self.waiting)
 
     def _change_job(self, job: TrackedJob, change: Schedule | Withdraw) -> None:
         job.change, job.is_applied = _merge_job_changes(job.change, change), False
@@ -276,9 +284,12 @@ class JobTracker(Caller):
         return is_sent
 
     def _take_from_line(self) -> None:
-        while self._line and len(self._offered) < self._room and not self._is_leaving:
-            _, name = heapq.heappop(self._line)
-            if name in self.waiting and not (job := self._jobs[name]).is_held:
+        while self._line and not self._is_leaving:
+            if len(self._offered) >= self._room and -self._line[0][0] <= self._refused_priority:
+                return
+            _, _, name = position = heapq.heappop(self._line)
+            job = self._jobs[name] if name in self.waiting else None
+            if job and job.position == position and not job.is_held:
                 self.waiting.remove(name)
                 self._offered.add(name)
                 self._outbox.append(job)
@@ -443,6 +454,7 @@ class JobTracker(Caller):
         self.cancel(self._give_up_jobs)
         jobs_max = math.inf if welcome.requests_max else welcome.jobs_max or EARLIER_JOBS_MAX
         self._room = self._room_max = jobs_max
+        self._refused_priority = math.inf
         self._set_rate(max(welcome.requests_max or messages.WORDS_MAX, 2 * messages.ASK_WORDS))
         self._budget.spend(self.now, min(len(self._unanswered), self._budget.left(self.now)))
         self.link.settled()
@@ -511,7 +523,7 @@ class JobTracker(Caller):
             self._budget.spend(self.now, self._budget.left(self.now))
         elif isinstance(job.request, Submit):
             self._offered.discard(job.id)
-            self._room = len(self._offered)
+            self._room, self._refused_priority = len(self._offered), job.request.priority
             self._put_in_line(job)
             if self.planned_at(self._allow_one_more_job) == math.inf:
                 seconds = self._backoff.next_seconds(self._rng.random())
@@ -538,7 +550,7 @@ class JobTracker(Caller):
         """Assert every invariant."""
         assert self._unanswered_bytes == sum(self._unanswered.values())
         assert self.waiting | self._offered <= self._jobs.keys()
-        outside = self.waiting.difference(name for _, name in self._line)
+        outside = self.waiting.difference(name for _, _, name in self._line)
         assert all(self._jobs[name].is_held for name in outside), "a job has fallen out of the line"
 
 

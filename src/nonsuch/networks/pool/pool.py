@@ -230,7 +230,7 @@ class Pool(JobLifecycle):
         known_as = "" if miner is None or hello.name in ("", miner.name) else miner.name
         welcome = messages.Welcome(self._beat_seconds, name, answer_seconds, relays, known_as)
         if miner is None:
-            jobs = min(self.clients.user_jobs_max, EARLIER_CLIENT_JOBS_MAX)
+            jobs = min(self.clients.limits.user_jobs_max, EARLIER_CLIENT_JOBS_MAX)
             version, rate = messages.JOB_VERSION, self.settings.requests_max
             welcome = replace(welcome, job_version=version, jobs_max=jobs, requests_max=rate)
             peer.budget, peer.takes_clear = Budget(rate, rate), hello.takes_clear
@@ -373,7 +373,7 @@ class Pool(JobLifecycle):
         self, now: float, peer: PoolSession | None, ask: messages.Ask, count: int
     ) -> tuple[tuple[JobStatistics, ...], int]:
         """At most `count` jobs in the order of their arrival, and the `more_after` of these."""
-        user = None if peer is None else peer.person or peer.owner
+        user = None if peer is None else peer.user
         answers = self.clients.answers.unfetched(user, ask.after) if user and ask.answers else ()
         jobs = [*self.jobs.values()]
         later = jobs[bisect_right(jobs, ask.after, key=order_of) :]

@@ -23,6 +23,9 @@ from nonsuch.work.templates import characters_of
 JOB_SUBJECT = "job:"
 LIFE_SUBJECT = "pool"
 
+PROOF_BYTES = 40
+"""The memory for one proof: a number of Python, and its slot in a tuple."""
+
 More = tuple[tuple[int, bytes], ...]
 """The further proofs of a job that wants several, each with its `digest`."""
 
@@ -64,6 +67,10 @@ class JobOpened(_Record, frozen=True, tag=1):
     def question(self) -> Submit:
         """What was asked. The same question with another priority is the same job."""
         return Submit(self.job, self.puzzle, self.first, self.last, self.target, self.count)
+
+    def size(self, further_proofs: int) -> int:
+        """The bytes of its puzzle, and of these proofs."""
+        return len(self.puzzle.prefix) + len(self.puzzle.suffix) + PROOF_BYTES * further_proofs
 
 
 class ShardDone(_Record, frozen=True, tag=2):
@@ -114,6 +121,11 @@ class JobClosed(_Record, frozen=True, tag=5):
     fetched: bool = False
 
     @property
+    def size(self) -> int:
+        """Its bytes, with the proofs that were found."""
+        return self.opened.size(len(self.more))
+
+    @property
     def answer(self) -> Answer:
         """The answer as a message."""
         return Answer(self.opened.job, self.nonce, self.hashes, self.seconds, self.more)
@@ -141,10 +153,14 @@ class JobScheduled(_Record, frozen=True, tag=6):
 
 
 class JobGone(_Record, frozen=True, tag=7):
-    """All that is left of a job. Its answer has `expired`; otherwise the job was cancelled."""
+    """All that is left of a job. Its answer has `expired`; otherwise the job was cancelled.
+
+    `user` is that of the job; it is empty in the records of earlier releases.
+    """
 
     job: str
     expired: bool
+    user: str = ""
 
 
 _OfOpenJob = JobOpened | ShardDone | ShardVoided | JobScheduled | JobSnapshot

@@ -93,7 +93,8 @@ class PoolSettings(Settings, frozen=True):
     blind_audit_fraction: Annotated[
         float, PART.with_help("The same fraction for LiteMiner miners")
     ] = 0.05
-    """The fraction that is audited for miners whose protocol cannot carry shares."""
+    """The fraction that is audited for miners whose protocol cannot carry shares, unless
+    `--audit` is 1."""
 
     connections_max: Annotated[int, COUNT.with_help("Maximum number of connections")] = 20_000
     """Connections at once; the pool refuses further ones."""
@@ -113,7 +114,7 @@ class PoolSettings(Settings, frozen=True):
 
     finished_max: Annotated[int, Setting(least=0)] = 20_000
     """Answers that the pool keeps for clients that come back, or `--jobs` if that is more. It first
-    deletes those that a client has fetched."""
+    deletes those that a client has fetched, and then those of the user that holds the most."""
 
     error_budget: Annotated[int, COUNT] = 1000
     """The pool closes a connection whose errors cost more. The budget refills in an hour."""
@@ -129,6 +130,14 @@ class PoolSettings(Settings, frozen=True):
 
     hash_seconds_max: Seconds = HashLimits().seconds_max
     """Time for one hash, estimated from its parameters; the pool refuses a slower function."""
+
+    audits_max: Annotated[int, COUNT] = 4096
+    """While this many audits wait, a miner gets a shard only after an audit. At twice as many, no
+    miner gets a shard. The pool skips no audit."""
+
+    leases_max: Annotated[int, COUNT] = 2**17
+    """Open leases at once. Any miner may take leases from the first half. The second half is
+    divided equally between all miners, so that miners that join later get work too."""
 
     @property
     def hash_limits(self) -> HashLimits:

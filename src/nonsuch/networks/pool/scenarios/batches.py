@@ -4,7 +4,9 @@ They submit, pause, rank and cancel jobs, and lose their patience in outages. On
 during the faults, and the others afterwards, each with endless jobs. These must hold:
 
 * each request gets its reply, and each job its exact answer or an end with a true cause;
-* after a client has left, the pool has only its detached jobs.
+* after a client has left, the pool has only its detached jobs;
+* the only unread answer of a further user does not expire;
+* if the limits have a reserve, urgent jobs pass their user's endless batch.
 """
 
 from __future__ import annotations
@@ -12,7 +14,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from msgspec.structs import replace
+
 from nonsuch.networks.pool import messages
+from nonsuch.networks.pool.client import Client
 from nonsuch.networks.pool.job_tracker import Decided, JobTracker, Leave
 from nonsuch.networks.pool.messages import Answer, Ask, Ended, Hello, Schedule, Submit, Withdraw
 from nonsuch.networks.pool.miner import Miner
@@ -23,12 +28,20 @@ from nonsuch.node import LOCAL, Received
 from nonsuch.scenarios.base import BaseStory, Broken, Scenario
 from nonsuch.work.presets import plain
 
-SETTINGS = PoolSettings(
+_TINY = PoolSettings(
     jobs_max=12, jobs_per_client_max=8, job_bytes_max=60_050, requests_max=64, finished_max=5
 )
+_SMALL = replace(_TINY, jobs_max=44, jobs_per_client_max=40, job_bytes_max=10**6, finished_max=20)
+SETTINGS = (_TINY, _TINY, replace(_SMALL, audit_fraction=1.0, audits_max=1))
+"""The seed chooses one. Only the last has a reserve."""
 
 CLIENTS = {"anna-1": "anna", "anna-2": "anna", "ben": "ben", "cleo": "cleo"}
 """The user of each client. Cleo leaves early."""
+
+UNREAD = Submit("unread", messages.PuzzleForm.of(plain(b"m")), 0, 0, detached=True)
+
+BATCHES = ((9, 1), (9, 10), (9, 60), (60_000, 7))
+"""The bytes of each message, and the number of jobs."""
 
 ACTIONS = 30
 OUTAGE_SECONDS = 5.0
@@ -49,7 +62,10 @@ class BatchScenario(Scenario[BaseStory]):
         self._open: dict[str, set[tuple[type, str]]] = {name: set() for name in CLIENTS}
         self._cancelled: set[str] = set()
         """Jobs that were withdrawn, and users who have cancelled all their jobs."""
-        world.add("pool", lambda: Pool(SETTINGS, world.new_rng()), listens=True, hash_rate=500)
+        settings = self._settings = SETTINGS[seed % len(SETTINGS)]
+        world.add("pool", lambda: Pool(settings, world.new_rng()), listens=True, hash_rate=500)
+        hello = Hello("client", person="dora")
+        world.add("dora", partial(Client, hello, UNREAD, world.new_rng()), dials="pool")
         world.add(
             "miner", lambda: Miner(Hello("miner"), world.new_rng()), dials="pool", hash_rate=200
         )
@@ -67,6 +83,10 @@ class BatchScenario(Scenario[BaseStory]):
         self.end_faults(["pool", "miner"])
         self.after(1.0, self._resume_all_jobs)
         self.wait_until(lambda: not self.progress(), MENDED_SECONDS, "requests have no reply")
+        if UNREAD.job in self.world.core_of("pool", Pool).clients.answers.gone:
+            raise Broken("the batches of others have deleted the only answer of a user")
+        if self._settings is SETTINGS[-1]:
+            self._check_urgent_jobs()
         for name in [*self._open]:
             self._leave(name)
         cores = [self.world.core_of(name, JobTracker) for name in CLIENTS]
@@ -78,6 +98,15 @@ class BatchScenario(Scenario[BaseStory]):
         if orphans := attached.intersection(self.world.core_of("pool", Pool).jobs):
             raise Broken(f"jobs outlive their clients: {sorted(orphans)}")
         return BaseStory(*self.story_fields())
+
+    def _check_urgent_jobs(self) -> None:
+        """Beside an endless batch: a higher priority, and a job of another connection."""
+        self._submit_batch("anna-1", 2**60, count=60)
+        self.world.run(self.world.seconds + OUTAGE_SECONDS)
+        for name, priority in (("anna-2", 0), ("anna-1", 1)):
+            self._submit_batch(name, 3, count=1, priority=priority)
+            has_ended = partial(self._open[name].isdisjoint, {(Submit, [*self._jobs[name]][-1])})
+            self.wait_until(has_ended, self.trouble_seconds, "an urgent job waits")
 
     def draw_fault(self) -> Callable[[], object]:
         """See `Scenario`."""
@@ -98,14 +127,17 @@ class BatchScenario(Scenario[BaseStory]):
                 change = Schedule(job, rng.choice([None, True, False]), rng.choice([None, -1, 1]))
                 self._send(name, Withdraw(job, final=kind < 0.5) if kind < 0.6 else change)
 
-    def _submit_batch(self, name: str, last: int, *, detached: bool = False) -> None:
-        """With 0 as the last nonce, the jobs are invalid."""
-        size, count = self.rng.choice([(9, 1), (9, 10), (9, 60), (60_000, 7)])
+    def _submit_batch(
+        self, name: str, last: int, count: int = 0, priority: int = 0, *, detached: bool = False
+    ) -> None:
+        """With 0 as the last nonce, the jobs are invalid. Without a `count`, it draws one."""
+        size, count = (9, count) if count else self.rng.choice(BATCHES)
         form = messages.PuzzleForm.of(plain(b"m" * size))
         for _ in range(count):
             job = f"{name} {len(self._jobs[name])}"
-            self._jobs[name][job] = Submit(job, form, 1, last, again=True, detached=detached)
-            self._send(name, self._jobs[name][job])
+            submit = Submit(job, form, 1, last, priority=priority, again=True, detached=detached)
+            self._jobs[name][job] = submit
+            self._send(name, submit)
 
     def _send(self, name: str, request: messages.Request) -> None:
         job = "" if isinstance(request, Ask) else request.job

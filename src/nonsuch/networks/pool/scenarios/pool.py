@@ -2,11 +2,12 @@
 
 A seed draws the network, the machines, the jobs and the faults: crashes with and without loss of
 the disk, frozen processes, cut links, slow processors and lying miners. Some miners search on many
-workers, which may join, leave or freeze. Some miners, and a client, use LiteMiner's wire. Then all
-faults end, some workers a little later, and these must hold:
+workers, which may join, leave or freeze. Some miners, and a client, use LiteMiner's wire. Some
+pools have tiny limits. Then all faults end, some workers a little later, and these must hold:
 
 * every client has the answer that a plain search gives;
 * no honest miner was accused;
+* if the settings ask for that, every shard was audited;
 * every core's own `check_invariants` held after every event.
 
 If there are liars and only some shards are audited, the answer must be valid, but need not be the
@@ -26,6 +27,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import islice
 from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.client import Client
@@ -48,6 +51,8 @@ from nonsuch.sim.network import TORTURE, Conditions, Wires
 from nonsuch.sim.world import Ranks, World
 from nonsuch.work.presets import liteminer, plain
 from nonsuch.work.puzzle import Puzzle
+from nonsuch.work.ranges import RangeSet
+from nonsuch.work.shares import SHARES_EXPECTED
 from nonsuch.work.target import Target
 
 MENDED_SECONDS = 600.0
@@ -80,6 +85,10 @@ TIMED_PART = 0.1
 TIMED_MINERS = (4, 12)
 TIMED_RATES = (500.0, 2000.0)
 """Share of runs that time jobs without faults, and the ranges for their miners and hash rates."""
+
+TINY_SEEDS = 3
+TINY_LIMITS = (1, 2, 8)
+"""The last of this many seeds in a row draws the limits of waiting audits and open leases."""
 
 GREEDY = "greedy"
 
@@ -176,6 +185,9 @@ class PoolScenario(Scenario[PoolStory]):
         self._settings = PoolSettings(
             shard_nonces=size, audit_fraction=audit, blind_audit_fraction=audit, jobs_max=250
         )
+        if (seed + 1) % TINY_SEEDS == 0:
+            audits, leases = self.world.new_rng().choices(TINY_LIMITS, k=2)
+            self._settings = replace(self._settings, audits_max=audits, leases_max=leases)
         if self._has_liteminer:
             self._jobs.append(self._draw_liteminer_job())
         self._above: dict[str, str] = {"pool": ""}
@@ -441,6 +453,18 @@ class PoolScenario(Scenario[PoolStory]):
             if exact and answer.nonces != job.answer:
                 wrong = f"{job.client} got {answer.nonces}, but the answer is {job.answer}"
                 raise Broken(f"{wrong}: {job.submit}")
+            if self._settings.audit_fraction == 1 and job.client != LITEMINER_CLIENT:
+                self._check_audits(job.submit, answer.nonces)
+
+    def _check_audits(self, job: Submit, nonces: Sequence[int]) -> None:
+        """The pool itself hashes a job's last nonce, and all those of a job with few nonces."""
+        audits = (*self.facts_of(facts.AuditPassed), *self.facts_of(facts.AuditFailed))
+        audited = RangeSet(range(a.start, a.stop) for _, a in audits if a.job == job.job)
+        stop = nonces[-1] if job.target and len(nonces) == job.count else job.last
+        if job.last - job.first >= SHARES_EXPECTED and not audited.covers(job.first, stop):
+            raise Broken(
+                f"{job.job} has nonces without an audit: {[*audited.gaps(job.first, stop)]}"
+            )
 
     def _is_honest(self, name: str) -> bool:
         """Whether this miner has done nothing for which it may be accused."""

@@ -166,8 +166,6 @@ class AuditPolicy:
             is_suspect = entry.job.is_slow and miner.standing.slow_drift.suspicious
             audit.holds = scan.doubtful or is_suspect
             self._pool.desk.add(audit, is_urgent=is_urgent)
-        elif scan.doubtful:
-            self._requeue_shard(miner, entry)
         else:
             self._save_done_shard(entry)
 
@@ -176,9 +174,6 @@ class AuditPolicy:
         pool, count = self._pool, entry.stop - entry.start
         fraction = pool.desk.fraction(miner)
         pieces = pool.desk.piece_count(miner, entry.job, count, fraction)
-        if pool.desk.is_full:
-            miner.standing.forget_oldest(UNAUDITED_MAX)
-            return None
         if not self._decide_on_audit(miner, fraction, pieces, entry) and not doubtful:
             return None
         index = pool.rng.randrange(pieces) if pieces > 1 else 0

@@ -15,6 +15,8 @@ slow for their part, less is searched again, because jobs wait for their audits.
 slower auditor has time, it gets a part of the piece that takes it no longer. Toward the end of a
 job pieces shrink, so that it does not wait for the audits of a miner with a GPU. And while all
 auditors together need that long for the open audits of a miner, it gets no further one.
+
+**A full queue** holds new shards back. The results of open leases still get their audits.
 """
 
 from __future__ import annotations
@@ -35,9 +37,6 @@ from nonsuch.networks.pool.server.result_validation import Quota, Scan
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.work.puzzle import Merit
 from nonsuch.work.shares import expected_shares
-
-AUDITS_MAX = 4096
-"""Audits that wait at once. While this many wait, no further shard is chosen for an audit."""
 
 CANDIDATES_MAX = 16
 """How many waiting audits the pool considers for one miner that asks for work."""
@@ -175,10 +174,12 @@ class AuditQueue:
         if self.own is not None:
             yield self.own
 
-    @property
-    def is_full(self) -> bool:
-        """Whether no further audit may wait."""
-        return len(self.waiting) >= AUDITS_MAX
+    def holds_back(self, miner: MinerRecord) -> bool:
+        """Whether so many audits wait that this miner gets no shard, which might need one more.
+
+        An auditor gets its shard longer, or cheaters could keep all miners busy with audits alone.
+        """
+        return len(self.waiting) >= self._settings.audits_max * (2 if miner.audited else 1)
 
     def add(self, audit: Audit, *, is_urgent: bool = False) -> None:
         """Add an audit; its job waits for it. The pool does an urgent one if no miner is idle."""
@@ -234,10 +235,7 @@ class AuditQueue:
 
     def needs_the_pool(self, audit: Audit, now: float) -> bool:
         """Whether no miner can do the audit, or none has taken it in time."""
-        suspect = audit.suspect
-        others = self._roster.has_other_auditor(suspect, evidence=suspect.evidence)
-        if audit.job.function:  # The other miners may lack it.
-            others &= self._roster.able_for(audit.job) > 1
+        others = self._roster.has_other_auditor(audit.suspect, audit.job)
         return not others or audit.losses >= LOSSES_MAX or now >= self.deadline_of(audit)
 
     def deadline_of(self, audit: Audit) -> float:
@@ -272,7 +270,8 @@ class AuditQueue:
     def fraction(self, suspect: MinerRecord) -> float:
         """The part of this miner's nonces that should be searched again."""
         settings = self._settings
-        return settings.audit_fraction if suspect.evidence else settings.blind_audit_fraction
+        is_usual = suspect.evidence or settings.audit_fraction >= 1  # That promises all shards.
+        return settings.audit_fraction if is_usual else settings.blind_audit_fraction
 
     @staticmethod
     def can_audit(miner: MinerRecord, audit: Audit) -> bool:

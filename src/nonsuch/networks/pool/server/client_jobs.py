@@ -1,8 +1,8 @@
 """Jobs of clients: their requests, the journal, and the restart after a crash.
 
 The client chooses the job's id, so every request can be repeated. A `Submit` that arrives again,
-because the connection broke before the pool answered, is the same job. `finished_jobs.py` keeps the
-answers for clients that come back.
+because the connection broke before the pool answered, is the same job. `job_limits.py` decides
+whether there is room, and `finished_jobs.py` keeps the answers for clients that come back.
 
 A job of the journal that this pool would refuse, because it lacks the hash function or has lower
 limits now, is *set aside*: its records stay, until a later start continues it or a client cancels
@@ -14,7 +14,7 @@ not be on disk: if its record is lost, the shard is searched again.
 
 from __future__ import annotations
 
-from collections import Counter, OrderedDict, defaultdict
+from collections import OrderedDict, defaultdict
 from collections.abc import Iterable, Mapping
 from itertools import islice
 
@@ -27,12 +27,13 @@ from nonsuch.networks.pool.liteminer.adapter import adapt_job
 from nonsuch.networks.pool.messages import Cause, Request
 from nonsuch.networks.pool.records import JOB_SUBJECT, LIFE_SUBJECT
 from nonsuch.networks.pool.server.connected_miners import PoolSession
-from nonsuch.networks.pool.server.finished_jobs import FinishedJobs, job_bytes
+from nonsuch.networks.pool.server.finished_jobs import FinishedJobs
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.job_lifecycle import REASON_CHARACTERS_MAX, JobLifecycle
+from nonsuch.networks.pool.server.job_limits import JobLimits
 from nonsuch.networks.pool.server.lease_reports import best_so_far, text_and_preset, wanted_hash_of
 from nonsuch.networks.pool.server.slow_hashes import cache_digests, journal_fields
-from nonsuch.networks.pool.settings import USERS_MIN, PoolSettings
+from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.work.hashes import MissingHash
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.ranges import RangeSet
@@ -45,9 +46,6 @@ SNAPSHOT_FACTOR = 4
 
 RANK_BITS_MIN = 64
 """As many as LiteMiner compares: precise enough for the share limit of the longest shard."""
-
-OTHERS_PART = 0.1
-"""The part of a small pool's jobs that one user must leave to the others."""
 
 STATUSES_MAX = 500
 """Progress reports to one client in a round: some 70 KB. Its other jobs wait for their turn."""
@@ -98,9 +96,7 @@ class ClientJobs:
         self.watched = defaultdict[int, OrderedDict[ClientJob, None]](OrderedDict)
         self.due = defaultdict[int, dict[ClientJob, None]](dict)
         """By connection: its jobs, and those of them that have progress to report."""
-        most = pool.settings.jobs_max - int(OTHERS_PART * pool.settings.jobs_max)
-        self.user_jobs_max = min(pool.settings.jobs_per_client_max, most)
-        self._user_jobs, self._user_bytes, self._bytes = Counter[str](), Counter[str](), 0
+        self.limits = JobLimits(pool.settings)
 
     # Requests of clients. Each method raises `RemoteError` if it refuses the request.
 
@@ -119,38 +115,17 @@ class ClientJobs:
             return
         if submit.again and (gone := self.answers.gone.get(submit.job)) and not gone.expired:
             raise self.refusal(peer, submit, CANCELLED, "cancelled")
-        if limit := self._reached_limit(opened.user):
+        if limit := self.limits.reached(opened, len(self.watched.get(peer.number, ()))):
             raise self.refusal(peer, submit, f"job limit {limit}; try again later", "later")
         try:
             puzzle = validate_job(opened, pool.settings)
         except LocalError as error:
             raise self.refusal(peer, submit, str(error)) from None
-        if self.answers.gone.pop(submit.job, None):
-            pool.replace(JOB_SUBJECT + submit.job, None)
+        self.answers.forget(submit.job)
         job = self.open[submit.job] = ClientJob(self, opened, owner=peer.number, puzzle=puzzle)
         job.add_watcher(peer, fetches=not submit.detached)
         prepare_job(job, {})
         pool.open_job(job, opened)
-
-    def _reached_limit(self, user: str) -> str:
-        """Why there is no room for a further job of this user; empty if there is."""
-        settings = self.pool.settings
-        if len(self.open) >= settings.jobs_max:
-            return f"reached ({len(self.open)})"
-        if self._user_jobs[user] >= self.user_jobs_max:
-            return f"for one user reached ({self._user_jobs[user]})"
-        if self._user_bytes[user] * USERS_MIN >= settings.job_bytes_max:
-            return f"for one user reached ({self._user_bytes[user]:,} bytes)"
-        return f"reached ({self._bytes:,} bytes)" if self._bytes >= settings.job_bytes_max else ""
-
-    def count_job(self, opened: records.JobOpened, sign: int) -> None:
-        """A job opens (1) or ends (-1)."""
-        user, size = opened.user, sign * job_bytes(opened)
-        self._bytes += size
-        self._user_bytes[user] += size
-        self._user_jobs[user] += sign
-        if not self._user_jobs[user]:
-            del self._user_jobs[user], self._user_bytes[user]
 
     def watch(self, peer: PoolSession, watch: messages.Watch, *, fetches: bool = True) -> None:
         """Send progress and the answer of a job to this peer; at once if the job is done."""
@@ -188,7 +163,7 @@ class ClientJobs:
         if withdraw.final and name in answers.kept:
             answers.mark_fetched(name, peer.person)
         elif withdraw.final and not (name in self.pool.jobs or name in answers.gone):
-            answers.mark_gone(records.JobGone(name, expired=False))
+            answers.mark_gone(records.JobGone(name, expired=False, user=peer.user))
         job = self._find_open_job(peer, withdraw)
         self._require_access(peer, withdraw, job.opened)
         job.add_watcher(peer, fetches=False)
@@ -204,8 +179,8 @@ class ClientJobs:
     def _cancel_set_aside_job(self, peer: PoolSession, withdraw: messages.Withdraw) -> None:
         pool, name = self.pool, withdraw.job
         self._require_access(peer, withdraw, self.aside[name][0])
-        del self.aside[name]
-        self.answers.mark_gone(records.JobGone(name, expired=False))
+        opened, _ = self.aside.pop(name)
+        self.answers.mark_gone(records.JobGone(name, expired=False, user=opened.user))
         pool.send(peer.number, messages.Ended(name, "withdrawn", "cancelled"))
         pool.emit(facts.JobEnded(name, "withdrawn", peer.name, peer.address))
 
@@ -269,7 +244,8 @@ class ClientJobs:
         """Restore the jobs and answers that are on disk."""
         pool = self.pool
         pool.replace(LIFE_SUBJECT, records.Life(replay.life + 1))
-        self.answers.gone.update(replay.gone)
+        for gone in replay.gone.values():
+            self.answers.remember(gone)
         for closed in replay.closed.values():
             self.answers.keep(closed, pool.next_order())
         for saved in replay.open.values():
@@ -316,7 +292,7 @@ class ClientJob(Job):
         self.watchers: dict[int, Watcher] = {}
         self.ended_by = ("", "")
         self.written = 0
-        jobs.count_job(opened, 1)
+        jobs.limits.add(self)
 
     def add_watcher(self, peer: PoolSession, *, fetches: bool) -> None:
         """Its next report has all proofs again. Only the owner fetches the answer."""
@@ -410,12 +386,12 @@ class ClientJob(Job):
         """The answer, or the end without one, is on disk before it is sent."""
         pool = self._pool
         del self._jobs.open[self.id]
-        self._jobs.count_job(self.opened, -1)
+        self._jobs.limits.remove(self)
         for number in self.watchers:
             del self._jobs.watched[number][self]
             self._jobs.due[number].pop(self, None)
         if self.ended:
-            self._jobs.answers.mark_gone(records.JobGone(self.id, expired=False))
+            self._jobs.answers.mark_gone(records.JobGone(self.id, expired=False, user=self.user))
             self._notify_watchers(messages.Ended(self.id, self.ended, "cancelled"))
             pool.emit(facts.JobEnded(self.id, self.ended, *self.ended_by))
         else:

@@ -67,6 +67,11 @@ class PoolSession(Session, eq=False, kw_only=True):
     takes_clear: bool = False
     budget: Budget = msgspec.field(default_factory=lambda: Budget(WORDS_MAX, WORDS_MAX))
 
+    @property
+    def user(self) -> str:
+        """As `JobOpened.user`."""
+        return self.person or self.owner
+
     def count_message(self, now: float) -> None:
         """Count a message that is not an expected result. Raises `TooOften`."""
         if not self.budget.spend(now):
@@ -360,12 +365,11 @@ class ConnectedMiners:
     def _idle_list_of(self, miner: MinerRecord) -> dict[int, MinerRecord]:
         return self.idle if miner.evidence else self.idle_blind
 
-    def has_other_auditor(self, miner: MinerRecord, *, evidence: bool) -> bool:
-        """Whether there is another miner that could audit this one's shards."""
+    def has_other_auditor(self, miner: MinerRecord, job: Job) -> bool:
+        """Whether there is another miner that could audit this one's shards of the job."""
         counts = miner.is_able and miner.peer in self.miners
-        if evidence:
-            return self.with_shares - (miner.evidence and counts) > 0
-        return self.able - counts > 0
+        has_evidence = not miner.evidence or self.with_shares > counts
+        return has_evidence and self.able_for(job) > (counts and job.id not in miner.declined)
 
     def check_invariants(self) -> None:
         """Assert every invariant."""

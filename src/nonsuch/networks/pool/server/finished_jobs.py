@@ -1,19 +1,20 @@
 """What the pool remembers of jobs that have ended, for clients that come back.
 
 It keeps `PoolSettings.finished_max` answers. If there are more, it deletes the oldest one that a
-client has fetched, and only without such answers the oldest of the others. It then still knows that
-the answer has expired, as it knows that a job was cancelled.
+client has fetched. Without such answers, it deletes the oldest of the user that holds the most, so
+one user's batch costs the others nothing. It then still knows that the answer has expired, as it
+knows that a job was cancelled. It forgets these ids by the same rule.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections import OrderedDict
+from collections import Counter, OrderedDict
 from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from nonsuch.networks.pool.records import JOB_SUBJECT, JobClosed, JobGone, JobOpened
+from nonsuch.networks.pool.records import JOB_SUBJECT, JobClosed, JobGone
 from nonsuch.networks.pool.server.job_lifecycle import JobLifecycle
 
 ANSWERS_BYTES_MAX = 2**26
@@ -21,11 +22,33 @@ ANSWERS_MIN = 1000
 """If the kept answers, with their puzzles, exceed both this size and this number, the pool deletes
 those that a client has fetched."""
 
-PROOF_BYTES = 40
-"""The memory for one proof: a number of Python, and its slot in a tuple."""
-
 GONE_MAX = 50_000
-"""Cancelled jobs and expired answers whose ids the pool remembers."""
+"""Cancelled jobs and expired answers whose ids the pool remembers. It first forgets those of the
+user that has the most."""
+
+
+class Holdings:
+    """The ids of each user in `jobs`, oldest first, with the room that each id takes."""
+
+    def __init__(self) -> None:
+        # A `dict` is slow to give its first entry after many were deleted.
+        self.jobs: dict[str, OrderedDict[str, int]] = {}
+        self._room = Counter[str]()
+
+    def add(self, user: str, job: str, room: int = 1) -> None:
+        """Add an id that is not held yet."""
+        self.jobs.setdefault(user, OrderedDict())[job] = room
+        self._room[user] += room
+
+    def remove(self, user: str, job: str) -> None:
+        """Remove an id that is held."""
+        self._room[user] -= self.jobs[user].pop(job)
+        if not self.jobs[user]:
+            del self.jobs[user], self._room[user]
+
+    def oldest_of_largest(self) -> str:
+        """The oldest id of the user that takes the most room: O(n) of the users."""
+        return next(iter(self.jobs[max(self._room, key=self._room.__getitem__)]))
 
 
 class FinishedJobs:
@@ -34,23 +57,25 @@ class FinishedJobs:
     def __init__(self, pool: JobLifecycle) -> None:
         self._pool = pool
         self.kept: dict[str, JobClosed] = {}
-        self.gone = OrderedDict[str, JobGone]()
-        # The orders of the jobs, by the time of their answers. A `dict` is slow to give its first
-        # entry after many were deleted.
-        self._fetched = OrderedDict[str, int]()
-        self._unfetched = OrderedDict[str, int]()
+        self.gone: dict[str, JobGone] = {}
+        self._orders: dict[str, int] = {}
+        self._fetched = OrderedDict[str, None]()
+        self._unfetched, self._gone = Holdings(), Holdings()
         self._bytes = 0
 
     def keep(self, closed: JobClosed, order: int) -> None:
-        """Keep an answer that is in the journal."""
-        job = closed.opened.job
-        self.kept[job] = closed
-        (self._fetched if closed.fetched else self._unfetched)[job] = order
-        self._bytes += job_bytes(closed.opened)
+        """Keep an answer that is in the journal. `order` is that of its job."""
+        settings, job = self._pool.settings, closed.opened.job
+        self.kept[job], self._orders[job] = closed, order
+        self._bytes += closed.size
+        if closed.fetched:
+            self._fetched[job] = None
+        else:
+            # An answer takes the larger of its parts of the two limits, here times their product.
+            room = max(closed.size * settings.finished_max, settings.job_bytes_max)
+            self._unfetched.add(closed.opened.user, job, room)
         while self._has_too_many_answers:
-            oldest, _ = (self._fetched or self._unfetched).popitem(last=False)
-            self._bytes -= job_bytes(self.kept.pop(oldest).opened)
-            self.mark_gone(JobGone(oldest, expired=True))
+            self._expire(next(iter(self._fetched), "") or self._unfetched.oldest_of_largest())
 
     @property
     def _has_too_many_answers(self) -> bool:
@@ -59,34 +84,51 @@ class FinishedJobs:
         is_large = count > min(settings.jobs_max, ANSWERS_MIN) and self._bytes > bytes_max
         return is_large or count > settings.finished_max
 
+    def _expire(self, job: str) -> None:
+        closed = self.kept.pop(job)
+        self._bytes -= closed.size
+        del self._orders[job]
+        if closed.fetched:
+            del self._fetched[job]
+        else:
+            self._unfetched.remove(closed.opened.user, job)
+        self.mark_gone(JobGone(job, expired=True, user=closed.opened.user))
+
     def mark_fetched(self, job: str, person: str) -> None:
         """This person has read the answer. That counts only for the job's owner."""
-        if job in self._unfetched and self.kept[job].opened.person in ("", person):
-            self._fetched[job] = self._unfetched.pop(job)
-            self.kept[job] = replace(self.kept[job], fetched=True)
+        closed = self.kept.get(job)
+        if closed and not closed.fetched and closed.opened.person in ("", person):
+            self._unfetched.remove(closed.opened.user, job)
+            self._fetched[job], self.kept[job] = None, replace(closed, fetched=True)
             self._pool.replace(JOB_SUBJECT + job, self.kept[job])
 
     def unfetched(self, user: str, after: int = 0) -> Iterator[tuple[int, JobClosed]]:
         """The answers that wait for this user, by the order of their jobs, and with it."""
-        jobs = sorted(self._unfetched, key=self._unfetched.__getitem__)
-        for job in jobs[bisect_right(jobs, after, key=self._unfetched.__getitem__) :]:
-            if self.kept[job].opened.user == user:
-                yield self._unfetched[job], self.kept[job]
+        jobs = sorted(self._unfetched.jobs.get(user, ()), key=self._orders.__getitem__)
+        for job in jobs[bisect_right(jobs, after, key=self._orders.__getitem__) :]:
+            yield self._orders[job], self.kept[job]
 
     def mark_gone(self, gone: JobGone) -> None:
         """Replace all records of a job by this one."""
         self._pool.replace(JOB_SUBJECT + gone.job, gone)
+        self.remember(gone)
+
+    def remember(self, gone: JobGone) -> None:
+        """Remember an id that is in the journal."""
         self.gone[gone.job] = gone
-        while len(self.gone) > GONE_MAX:
-            self._pool.replace(JOB_SUBJECT + self.gone.popitem(last=False)[0], None)
+        self._gone.add(gone.user, gone.job)
+        if len(self.gone) > GONE_MAX:
+            self.forget(self._gone.oldest_of_largest())
+
+    def forget(self, job: str) -> None:
+        """Forget that this job is gone, if it is."""
+        if gone := self.gone.pop(job, None):
+            self._gone.remove(gone.user, job)
+            self._pool.replace(JOB_SUBJECT + job, None)
 
     def check_invariants(self) -> None:
         """Assert every invariant."""
-        assert len(self.kept) == len(self._fetched) + len(self._unfetched)
+        assert len(self.kept) == len(self._fetched) + sum(map(len, self._unfetched.jobs.values()))
+        assert len(self.gone) == sum(map(len, self._gone.jobs.values()))
         assert self.kept.keys().isdisjoint(self._pool.jobs)
         assert self.gone.keys().isdisjoint(self._pool.jobs)
-
-
-def job_bytes(job: JobOpened) -> int:
-    """The bytes of its puzzle, and of the further proofs that it asks for."""
-    return len(job.puzzle.prefix) + len(job.puzzle.suffix) + PROOF_BYTES * (job.count - 1)

@@ -14,6 +14,7 @@ from itertools import chain, islice
 
 from nonsuch.networks.pool.server.audit_queue import Audit
 from nonsuch.networks.pool.server.connected_miners import nearest_first
+from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.job_lifecycle import JobLifecycle
 from nonsuch.networks.pool.server.job_queue import PREFETCH_SHARDS
 from nonsuch.networks.pool.server.miner_record import MinerRecord
@@ -26,10 +27,6 @@ SERVED_AT_ONCE = 500
 
 STACK_SECONDS = 0.25
 """While many jobs wait, a miner gets leases for this time at least, however many that are."""
-
-LEASES_OPEN_MAX = 2**17
-"""Open leases at once. Any miner may take leases from the first half. The second half is divided
-equally between all miners, so that miners that join later get work too."""
 
 AUDITORS_MAX = 8
 """Idle miners that are considered for an audit that another miner, or the pool, is doing."""
@@ -88,12 +85,16 @@ class Scheduler:
         short, roster, misses = self._pool.dispatcher.short, self._pool.roster, 0
         while short and (roster.express or not short[0][2].queued):
             job = heapq.heappop(short)[2]
-            miners = roster.miners_for_express(job, partial(self._pool.dispatcher.may_express, job))
+            miners = roster.miners_for_express(job, partial(self._may_express, job))
             while job.queued and (miner := next(miners, None)):
                 self._pool.lease_express(job, miner)
             misses += job.queued and roster.able_for(job) > 0
             if misses >= MISSES_MAX:
                 short.clear()  # Later rounds find them again.
+
+    def _may_express(self, job: Job, miner: MinerRecord) -> bool:
+        pool = self._pool
+        return pool.dispatcher.may_express(job, miner) and not pool.desk.holds_back(miner)
 
     # One miner.
 
@@ -140,15 +141,18 @@ class Scheduler:
         return self._lease_next_audit(miner) or self._lease_shard(miner)
 
     def _lease_shard(self, miner: MinerRecord) -> bool:
-        if len(self._pool.leases) >= LEASES_OPEN_MAX // 2 and not self._may_hold_more_leases(miner):
+        if self._pool.desk.holds_back(miner) or not self._may_hold_more_leases(miner):
             return False
         is_leased = self._pool.lease_next(miner)
         miner.audited &= not is_leased
         return is_leased
 
     def _may_hold_more_leases(self, miner: MinerRecord) -> bool:
-        """Whether it holds no leases, or fewer than its part of the second half of all leases."""
-        part = LEASES_OPEN_MAX // 2 // len(self._pool.roster.miners)
+        """Above half of the limit, it may hold only its part of the second half, or one lease."""
+        half = self._pool.settings.leases_max // 2
+        if len(self._pool.leases) < half:
+            return True
+        part = half // len(self._pool.roster.miners)
         return len(miner.leases) + len(miner.returned) < max(1, part)
 
     # Audits.
