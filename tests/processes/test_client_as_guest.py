@@ -7,6 +7,7 @@ import socket
 import subprocess
 import sys
 import threading
+import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
@@ -15,6 +16,7 @@ import pytest
 
 import nonsuch
 from nonsuch import Client
+from nonsuch.networks.pool.submitting.session import UNUSED_POLL_SECONDS
 from tests.processes.conftest import EVENT_SECONDS
 from tests.processes.test_futures import first, until
 
@@ -169,7 +171,68 @@ def test_a_local_pool_ends_if_its_variable_gets_another_value(caplog):
     processes = [psutil.Process(pid) for pid in (pool.pid, pool.miners[0].pid)]
     with pytest.raises(TimeoutError) as kept_by_a_notebook:
         pool.submit("hello", zeros=15).result(0.1)
+    assert "1 of 1 miner" in repr(pool) + pool._repr_html_()
     pool = None
     until(lambda: not any(process.is_running() for process in processes))
     assert kept_by_a_notebook.tb
     assert "was not closed" in caplog.text
+
+
+def drop_a_client(address):
+    """Returns when a further client was dropped and has closed, so earlier ones have had time."""
+    closed = threading.Event()
+    Client(address)._connection.resources.callback(closed.set)
+    gc.collect()
+    assert closed.wait(EVENT_SECONDS)
+    time.sleep(2 * UNUSED_POLL_SECONDS)
+
+
+def listed_id(address):
+    client = Client(address)
+    client.submit("listed", zeros=2)
+    until(lambda: len(client.jobs()) == 2)
+    return client.jobs()[1].job
+
+
+def test_a_job_stays_if_the_program_has_kept_only_its_id(network):
+    network.pool()
+    with Client(network.address) as observer:
+        read = Client(network.address).submit("read", zeros=2).id
+        until(observer.jobs)
+        listed = listed_id(network.address)
+        drop_a_client(network.address)
+        assert observer.statistics().jobs == 2
+        network.miner()
+        nonces = [observer.job(name).result(EVENT_SECONDS).nonce for name in (read, listed)]
+        assert nonces == [first("read", 2), first("listed", 2)]
+        until(lambda: observer.statistics().connections == 2)
+
+
+def test_a_job_that_has_failed_in_an_outage_goes_on_for_the_next_client(network):
+    pool = network.pool()
+    client = Client(network.address, timeout=1)
+    job, close = client.submit("hello", zeros=2), client._connection.close
+    until(lambda: job.progress.hashes)
+    pool.kill()
+    assert "goes on when the pool is back" in str(job.exception(EVENT_SECONDS))
+    network.pool()
+    name, job, client = job.id, None, Client(network.address)
+    with client:
+        drop_a_client(network.address)
+        network.miner()
+        assert client.job(name).result(EVENT_SECONDS).nonce == 227
+    close()
+
+
+@pytest.mark.parametrize("name", ["address", "dashboard"])
+def test_a_local_pool_stays_if_the_program_has_kept_only_its_address(name, caplog):
+    pool = nonsuch.LocalPool(1, threads=1, dashboard=0 if name == "dashboard" else False)
+    assert getattr(pool, name)
+    address, close, pool = pool._address, pool._connection.close, None
+    try:
+        drop_a_client(address)
+        with Client(address, timeout=5) as client:
+            assert client.submit("hello", zeros=2).result(EVENT_SECONDS).nonce == 227
+    finally:
+        close()
+    assert "was not closed" not in caplog.text

@@ -12,7 +12,7 @@ import threading
 import weakref
 from collections.abc import Iterable
 from concurrent.futures import wait
-from functools import partial
+from functools import cached_property, partial
 from itertools import islice
 from numbers import Real
 from typing import Self, Unpack, cast, overload
@@ -98,8 +98,9 @@ class Client:
 
     When the client closes, also at the end of the program, it cancels its open jobs, except the
     detached ones. If the program is killed, all jobs that the pool has accepted go on: `jobs` lists
-    them, and `job` gets their answers. A client also closes when the program has no reference to it
-    or to one of its open jobs. Any thread may use a client, and the child of a fork connects anew.
+    them, and `job` gets their answers. A client also closes when the program has no reference to
+    it, and no reference, callback or id for one of its open jobs. Any thread may use a client, and
+    the child of a fork connects anew.
 
     >>> with nonsuch.LocalPool(1) as pool, nonsuch.Client(pool.address) as client:
     ...     client.submit("hello", zeros=4).result().nonce
@@ -120,12 +121,17 @@ class Client:
         patience = Patience(seconds, seconds, QUIET_SECONDS)
         self._new_session = partial(ClientSession, address, token, tls, patience)
         self._connections = {os.getpid(): _Connection(self, self._new_session())}
-        self.address = str(self._session.pool)
+        self._address = str(self._session.pool)
         try:
             self._session.wait_for(self._session.welcomed)
         except BaseException:
             Client.close(self)
             raise
+
+    @cached_property
+    def address(self) -> str:
+        """The pool's "HOST:PORT"."""
+        return self._address
 
     @property
     def _connection(self) -> _Connection:
@@ -240,7 +246,9 @@ class Client:
     def jobs(self) -> list[JobStatistics]:
         """The open jobs of all users, and your finished ones whose answer you have not fetched."""
         pages = report_pages(self._fetch_report, messages.Ask(answers=True), self._session.pool)
-        return [job for page in pages for job in page.jobs_described]
+        jobs = [job for page in pages for job in page.jobs_described]
+        self._session.keep_jobs(job.job for job in jobs)
+        return jobs
 
     def statistics(self) -> PoolStatistics:
         """The state of the pool and its miners, as `nonsuch status` shows it."""
@@ -267,7 +275,7 @@ class Client:
 
     def __repr__(self) -> str:
         """The address of its pool."""
-        return f"<{type(self).__name__} {self.address}{', closed' * self._is_closed}>"
+        return f"<{type(self).__name__} {self._address}{', closed' * self._is_closed}>"
 
 
 def _create_ticket(

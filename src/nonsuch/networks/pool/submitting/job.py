@@ -27,8 +27,9 @@ from nonsuch.work.questions import Question
 
 T = TypeVar("T")
 
-_WITH_CALLBACKS: set[object] = set()
-"""Open jobs with a callback. Their program waits for them, also without a reference to them."""
+_WANTED: set[object] = set()
+"""Open jobs that have a callback, or whose id the program has read. The program waits for them,
+also without a reference to them."""
 
 
 class Cancelled(JobCancelled, CancelledError):
@@ -151,7 +152,7 @@ class Job(Future[T]):
     def __init__(self, session: Requester, ticket: Ticket) -> None:
         super().__init__()
         self._session = session
-        self._ticket = ticket
+        self._ticket, self._id = ticket, ticket.submit.job
         self._wakers: dict[Callable[[Future[T]], object], asyncio.AbstractEventLoop] = {}
         self._latch = Latch(cast("Future[T]", super()))  # Its callback is not the program's.
         super().add_done_callback(_wake_waiters)
@@ -160,8 +161,14 @@ class Job(Future[T]):
 
     @property
     def id(self) -> str:
-        """The id by which `Client.job` and `nonsuch status` find it."""
-        return self._ticket.submit.job
+        """The id for `Client.job` and `nonsuch status`. Reading it keeps the job's client open."""
+        self._keep_until_done()
+        return self._id
+
+    def _keep_until_done(self) -> None:
+        _WANTED.add(self)
+        if self.done():
+            _WANTED.discard(self)
 
     @property
     def state(self) -> JobState:
@@ -186,9 +193,9 @@ class Job(Future[T]):
         """Its id, its state, and its answer or its hashes so far."""
         state, status = self.state, self._ticket.status
         if state == "finished" and isinstance(result := super().result(), Proof):
-            return f"<Job {self.id}: finished, nonce {result.nonce}>"
+            return f"<Job {self._id}: finished, nonce {result.nonce}>"
         hashes = "" if self.done() or status is None else f", {status.done:,} hashes"
-        return f"<Job {self.id}: {state}{hashes}>"
+        return f"<Job {self._id}: {state}{hashes}>"
 
     # Its result.
 
@@ -209,12 +216,12 @@ class Job(Future[T]):
             if progress or not self._latch.is_open:
                 self._ticket.wait(self._latch, math.inf if timeout is None else timeout, progress)
             if not self.done():
-                raise TimeoutError(f"job {self.id} is {self.state}: wait again, or cancel it")
+                raise TimeoutError(f"job {self._id} is {self.state}: wait again, or cancel it")
             if self.cancelled():
-                raise Cancelled(f"job {self.id} was cancelled")
+                raise Cancelled(f"job {self._id} was cancelled")
             if self._ticket.submit.detached and self._ticket.final is not None:
                 self._ticket.submit = replace(self._ticket.submit, detached=False)  # Only once.
-                self._session.send(messages.Fetched(self.id))
+                self._session.send(messages.Fetched(self._id))
             return super().result()
         finally:
             del self  # A notebook keeps the last traceback, and that must not keep the job alive.
@@ -232,7 +239,7 @@ class Job(Future[T]):
         if getattr(fn, "__module__", "") == asyncio.wait.__module__:
             self._wakers[fn] = asyncio.get_running_loop()
         else:
-            _WITH_CALLBACKS.add(self)
+            self._keep_until_done()
             super().add_done_callback(fn)
         if self.done():
             self._wake_loops()
@@ -242,7 +249,7 @@ class Job(Future[T]):
         return int(self._wakers.pop(fn, None) is not None)
 
     def _wake_loops(self) -> None:
-        _WITH_CALLBACKS.discard(self)
+        _WANTED.discard(self)
         for waker in [*self._wakers]:
             with contextlib.suppress(KeyError, RuntimeError):  # The wait or its loop has ended.
                 self._wakers.pop(waker).call_soon_threadsafe(waker, self)
@@ -273,8 +280,8 @@ class Job(Future[T]):
             session.check_may_wait(blocks=False)
         if not ticket.is_detached:
             if ticket.final is None and not self.cancelled():
-                session.send(messages.Withdraw(self.id, final=True))
-        elif self.done() or not session.wait_for(session.request(messages.Withdraw(self.id))):
+                session.send(messages.Withdraw(self._id, final=True))
+        elif self.done() or not session.wait_for(session.request(messages.Withdraw(self._id))):
             return self.cancelled()
         return super().cancel()
 
@@ -306,7 +313,7 @@ class Job(Future[T]):
 
     def _send_schedule(self, *, paused: bool | None = None, priority: int | None = None) -> bool:
         session, ticket = self._session, self._ticket
-        request = messages.Schedule(self.id, paused, priority)
+        request = messages.Schedule(self._id, paused, priority)
         if self.done() or not session.wait_for(session.request(request)):
             return False
         # A job that waits in the client gets no report.

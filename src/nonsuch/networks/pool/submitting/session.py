@@ -83,7 +83,8 @@ class Patience(NamedTuple):
 class ClientSession:
     """Call `run` once in an event loop, and `close` in the same loop.
 
-    `welcomed` is done when the pool has accepted the client, or will not.
+    `welcomed` is done when the pool has accepted the client, or will not. A session that `is_kept`
+    stays open without a client.
     """
 
     def __init__(self, address: str, token: object, tls: object, patience: Patience) -> None:
@@ -111,7 +112,7 @@ class ClientSession:
         self._ended: Future[object] = Future()
         self._is_called = False
         self._error: BaseException | None = None
-        self._is_closed = False
+        self._is_closed = self.is_kept = False
         self._process = os.getpid()
         self._answers = AnswerThread()
         self._search_from = monotonic() - OWN_SEARCH_SECONDS_FREE / OWN_SEARCH_PART
@@ -132,7 +133,7 @@ class ClientSession:
                 ticket.accepted = Future() if ticket.is_detached else None
                 self._queue_request(ticket.submit, ticket.accepted)
             elif not (ticket.adopt(stored.question) and stored.count == ticket.count):
-                raise LocalError(f"another job already has the id {job.id!r}: choose a new one")
+                raise LocalError(f"another job already has the id {job._id!r}: choose a new one")
             ticket.accepted = stored.accepted
             jobs.append(job)
         return jobs
@@ -174,6 +175,11 @@ class ClientSession:
         if self._why_refused:
             why = f"{self._why_refused}, for {seconds:g} s; try again later, or with fewer jobs"
         raise error_of(self.pool, why, "later")
+
+    def keep_jobs(self, names: Iterable[str]) -> None:
+        """The program has read these ids, of which some may be ours."""
+        for job in filter(None, map(self._jobs.get, names)):
+            job._keep_until_done()
 
     def cancel_jobs(self) -> None:
         """Take no further jobs, and cancel those that are not detached. `close` withdraws them."""
@@ -224,7 +230,7 @@ class ClientSession:
         self.cancel_jobs()
         for job in list(self._jobs.values()):
             if job._ticket.accepted and job._ticket.submit.again:  # Its call has not returned.
-                self.send(messages.Withdraw(job.id, final=True))
+                self.send(messages.Withdraw(job._id, final=True))
         self.send(Leave())
         if self._core.heard or self._core.attached:
             await self._wait_while_pool_replies(self._ended)
@@ -272,7 +278,8 @@ class ClientSession:
         self._jobs = weakref.WeakValueDictionary(self._jobs)
         while not all(map(Future.done, self._jobs.values())):  # noqa: ASYNC110
             await asyncio.sleep(UNUSED_POLL_SECONDS)
-        threading.Thread(target=close, name="nonsuch-close", daemon=False).start()
+        if not self.is_kept:
+            threading.Thread(target=close, name="nonsuch-close", daemon=False).start()
 
     def _on_ready(self, _node: Node) -> None:
         self._loop = asyncio.get_running_loop()
@@ -335,8 +342,8 @@ class ClientSession:
                 self._requests.setdefault(name, deque()).append((request, reply))
 
     def _mark_accepted(self, job: Job[object]) -> None:
-        self._resolve_requests(job.id, messages.Submit, None)  # A ticket must not hold its job.
-        self._resolve_requests(job.id, messages.Watch, job)
+        self._resolve_requests(job._id, messages.Submit, None)  # A ticket must not hold its job.
+        self._resolve_requests(job._id, messages.Watch, job)
 
     def _on_status(self, status: messages.Status) -> None:
         if status.is_last or (job := self._jobs.get(status.job)) is None:
@@ -379,6 +386,7 @@ class ClientSession:
             return
         if job and job._ticket.status and ended.cause == "later":
             error = PoolUnavailable(f"{error}; job {ended.job} goes on when the pool is back")
+            self.is_kept = True  # The program may fetch it with a new client.
         if ended.cause in ("cancelled", "done", "expired"):
             self._resolve_requests(ended.job, messages.Withdraw, ended.cause == "cancelled")
             self._resolve_requests(ended.job, messages.Schedule, result=False)
