@@ -268,3 +268,16 @@ def test_clients_that_look_at_the_lock_do_not_take_each_other_for_the_pool():
     with own.lock.open("rb") as file:
         assert try_lock(file.fileno(), is_shared=True)
         assert not is_locked(own.lock)
+
+
+def test_a_python_client_follows_its_file(network):
+    pool, first = invite(network)
+    (file := network.folder / "pool.txt").write_text(first)
+    with nonsuch.Client(f"file:{file}") as client:
+        job = client.submit("hello", upto=999)
+        pool.first("job accepted")
+        pool.kill()
+        network.port = free_port()
+        file.write_text(invite(network, "--new-invitation")[1])
+        network.miner()
+        assert job.result(EVENT_SECONDS).nonce == 227

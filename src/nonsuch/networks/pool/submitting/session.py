@@ -18,6 +18,7 @@ import weakref
 from collections import deque
 from collections.abc import Callable, Iterable, MutableMapping, Sequence
 from concurrent.futures import Future, InvalidStateError
+from dataclasses import replace
 from functools import partial
 from typing import NamedTuple, TypeVar
 
@@ -38,7 +39,7 @@ from nonsuch.search.progress import Progress
 from nonsuch.system.clock import monotonic
 from nonsuch.system.interruptible_waits import result_of
 from nonsuch.text.addresses import HostPort, parse_host_port
-from nonsuch.text.invitations import read_address, refuse_invitation, shown_address
+from nonsuch.text.invitations import file_to_follow, read_address, refuse_invitation, shown_address
 from nonsuch.work.puzzle import Proof
 
 T = TypeVar("T")
@@ -467,7 +468,7 @@ def _set_future(future: Future[object], result: object) -> None:
 
 def _address_and_token(typed: str, token: str, tls: object) -> tuple[Address, str]:
     refuse_invitation(token, "token=")
-    pool, _file = read_address(typed)
+    pool, file = read_address(typed)
     wire, context = partial(PoolWire, accepts_puzzles=True), _tls_context(tls)
     if isinstance(pool, str):
         server = parse_host_port(pool, "the pool's address", service_detection.POOL.port)
@@ -475,7 +476,8 @@ def _address_and_token(typed: str, token: str, tls: object) -> tuple[Address, st
         return Address(*server, wire, context, has_token=bool(token), may_be_own=is_bare), token
     if context is not None:
         raise LocalError("an invitation names its certificate: remove tls=")
-    return Address(*pool.address, wire, fingerprint=pool.fingerprint), token or pool.key
+    dial = Address(*pool.address, wire, fingerprint=pool.fingerprint, sends_key=not token)
+    return replace(dial, invitation_file=file_to_follow(file)), token or pool.key
 
 
 def _tls_context(tls: object) -> ssl.SSLContext | None:
