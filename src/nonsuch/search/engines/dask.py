@@ -306,9 +306,9 @@ def _pickled_call(call: functools.partial[T]) -> Callable[[], _Reply[T]]:
     checks = [*_checks_for(call.args[0])] if job_of(call.args) else []
     work = cloudpickle.dumps((call, checks, [check() for check in checks]))
     # If a later Dask does not know an option of `submit`, it passes it on, and `dict` takes it.
-    names = functools.partial(dict, source=_CHECKED_CALL, python=get_python_version(), work=work)
+    names = {"source": _CHECKED_CALL, "python": get_python_version(), "work": work}
     run = functools.partial(eval, "exec(source) or reply()")
-    return cast("Callable[[], _Reply[T]]", compose(run, names))
+    return cast("Callable[[], _Reply[T]]", compose(run, functools.partial(dict, names)))
 
 
 def _checks_for(piece: Piece) -> Iterator[Callable[[], object]]:
