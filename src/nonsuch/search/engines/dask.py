@@ -35,7 +35,7 @@ from typing import ParamSpec, TypeVar, cast
 import cloudpickle
 from distributed import CancelledError, Client, KilledWorker
 from distributed import Future as DaskFuture
-from toolz import compose  # type: ignore[import-untyped]
+from toolz import compose
 
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import LocalError
