@@ -1,8 +1,8 @@
 """Measure the pool on this machine: real processes, real sockets, a real journal.
 
     python3 dev.py bench pool                all of it, about half an hour
-    python3 dev.py bench pool crowd          one part: crowd, results, beats, rate, relay, requeue,
-                                             restart, slow, fair, users
+    python3 dev.py bench pool crowd          one part: crowd, tls, results, beats, rate, relay,
+                                             requeue, restart, slow, fair, users
 
 The pool is a separate process, started like any other. This process has the connections to it,
 which use the real wire and search only as much as the measurement needs. Times of the pool are its
@@ -18,6 +18,7 @@ import os
 import random
 import select
 import signal
+import ssl
 import statistics
 import subprocess
 import sys
@@ -38,6 +39,7 @@ from nonsuch.work.shares import check_shares
 
 CROWD = 10_000
 IDLE = 5_000
+TLS_CROWD = 2_000
 RESULT_MINERS = 1_000
 RESULT_SECONDS = 15.0
 RESULT_ROUNDS = 5
@@ -169,20 +171,28 @@ class Peer(asyncio.Protocol):
             self.unsaid.append(data)
 
 
-async def connect(port: int, role: str, hear: Callable[[Peer, object], None] | None = None) -> Peer:
+async def connect(
+    port: int,
+    role: str,
+    hear: Callable[[Peer, object], None] | None = None,
+    tls: ssl.SSLContext | None = None,
+) -> Peer:
     loop = asyncio.get_running_loop()
-    _, peer = await loop.create_connection(lambda: Peer(role, hear), "127.0.0.1", port)
+    _, peer = await loop.create_connection(lambda: Peer(role, hear), "127.0.0.1", port, ssl=tls)
     await peer.welcome
     return peer
 
 
 async def connect_many(
-    port: int, count: int, hear: Callable[[Peer, object], None] | None = None
+    port: int,
+    count: int,
+    hear: Callable[[Peer, object], None] | None = None,
+    tls: ssl.SSLContext | None = None,
 ) -> list[Peer]:
     peers: list[Peer] = []
     while len(peers) < count:
         some = min(CONNECT_AT_ONCE, count - len(peers))
-        peers += await asyncio.gather(*(connect(port, "miner", hear) for _ in range(some)))
+        peers += await asyncio.gather(*(connect(port, "miner", hear, tls) for _ in range(some)))
     return peers
 
 
@@ -281,6 +291,30 @@ async def crowd() -> None:
         await asyncio.sleep(2)
         times = [await _reach(client, peers[:IDLE], number) for number in range(5)]
         report(f"a new job until {IDLE:,} idle miners have it", _milliseconds(times), "≤ 150 ms")
+
+
+async def tls_crowd() -> None:
+    """Miners with TLS. The certificate has a key like that of `pool --invite`."""
+    with tempfile.TemporaryDirectory() as folder:
+        pem = str(Path(folder, "pool.pem"))
+        command = ["openssl", "req", "-x509", "-newkey", "ec", "-nodes", "-subj", "/CN=bench"]
+        command += ["-pkeyopt", "ec_paramgen_curve:P-256", "-keyout", pem, "-out", pem]
+        await asyncio.to_thread(subprocess.run, command, check=True, capture_output=True)
+        tls = ssl.create_default_context(cafile=pem)
+        tls.check_hostname = False
+        with pool("--tls-cert", pem) as running:
+            await asyncio.sleep(1)
+            before, spent = running.resident_bytes, running.processor_seconds
+            peers = await connect_many(running.port, TLS_CROWD, tls=tls)
+            spent = running.processor_seconds - spent
+            alive = sum(not peer.lost for peer in peers)
+            each = (running.resident_bytes - before) / alive
+            report("miners connected with TLS", f"{alive:,}", f"≥ {TLS_CROWD:,}")
+            report("processor time to let one in", f"{spent / alive * 1000:.1f} ms", "")
+            report("memory of the pool per miner", f"{each / 1024:.1f} KiB", "≤ 80 KiB")
+            for peer in peers:
+                peer.transport.abort()
+            await asyncio.sleep(0)
 
 
 async def _reach(client: Peer, peers: list[Peer], number: int) -> float:
@@ -707,6 +741,7 @@ def _milliseconds(times: list[float]) -> str:
 
 PARTS = {
     "crowd": crowd,
+    "tls": tls_crowd,
     "results": results,
     "beats": beats,
     "rate": rate,
