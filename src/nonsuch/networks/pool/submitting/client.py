@@ -246,13 +246,16 @@ class Client:
     def jobs(self) -> list[JobStatistics]:
         """The open jobs of all users, and your finished ones whose answer you have not fetched."""
         pages = report_pages(self._fetch_report, messages.Ask(answers=True), self._session.pool)
-        jobs = [job for page in pages for job in page.jobs_described]
-        self._session.keep_jobs(job.job for job in jobs)
-        return jobs
+        return [job for page in map(self._keep_listed_jobs, pages) for job in page.jobs_described]
 
     def statistics(self) -> PoolStatistics:
         """The state of the pool and its miners, as `nonsuch status` shows it."""
-        return parse_page(self._fetch_report(messages.Ask()), self._session.pool)
+        report = self._fetch_report(messages.Ask())
+        return self._keep_listed_jobs(parse_page(report, self._session.pool))
+
+    def _keep_listed_jobs(self, page: PoolStatistics) -> PoolStatistics:
+        self._session.keep_jobs(job.job for job in page.jobs_described)
+        return page
 
     def _fetch_report(self, ask: messages.Ask) -> bytes:
         return cast("bytes", self._session.wait_for(self._session.request(ask)))
