@@ -77,7 +77,13 @@ from nonsuch.networks.pool.messages import (
     WORDS_MAX,
 )
 from nonsuch.networks.pool.pool import DESCRIBED_MAX
-from nonsuch.networks.pool.server.finished_jobs import ANSWERS_BYTES_MAX, ANSWERS_MIN, GONE_MAX
+from nonsuch.networks.pool.server.audit_queue import AHEAD_MAX
+from nonsuch.networks.pool.server.finished_jobs import (
+    ANSWERS_BYTES_MAX,
+    ANSWERS_MIN,
+    FETCHED_PART,
+    GONE_MAX,
+)
 from nonsuch.networks.pool.server.job_lifecycle import OVERDUE_FACTOR
 from nonsuch.networks.pool.server.job_limits import RESERVE_PART
 from nonsuch.networks.pool.settings import PoolSettings
@@ -134,6 +140,7 @@ ROWS = {
         "`Client.map`": (MAPPED_MAX, "jobs"),
         "Kept answers": (PoolSettings.finished_max, "answers"),
         "Size of kept answers": (ANSWERS_BYTES_MAX, ANSWERS_MIN, "answers"),
+        "Fetched answers": (FETCHED_PART, "of the room"),
         "Remembered ids": (GONE_MAX, "ids"),
         "Rows of a report": (DESCRIBED_MAX, "rows"),
         "Shard": PoolSettings.shard_seconds,
@@ -144,6 +151,7 @@ ROWS = {
         "Audits": (PoolSettings.audit_fraction, "of the shards"),
         "Audits for LiteMiner": (PoolSettings.blind_audit_fraction, "of the shards"),
         "Waiting audits": (PoolSettings.audits_max, "audits"),
+        "Open audits of a miner": (AHEAD_MAX, "audits"),
         "Open leases": (PoolSettings.leases_max, "leases"),
         "Levels of relays": (RELAYS_MAX, "relays"),
         "Connections": (PoolSettings.connections_max, "connections"),

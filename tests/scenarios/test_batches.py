@@ -57,7 +57,7 @@ def forget_at_the_end(self, ending, end_job=JobTracker._end_job):
         (JobTracker, "_allow_one_more_job", lambda _: None, "requests have no reply"),
         (TrackedJob, "is_abandoned", False, "no end"),
         (Holdings, "oldest_of_largest", oldest_of_first, "deleted the only answer"),
-        (job_limits, "RESERVE_PART", 0, "an urgent job waits"),
+        (job_limits, "_reserve_above", lambda limit: range(limit, limit), "an urgent job waits"),
         (TrackedJob, "position", property(lambda job: (0, job.number, job.id)), "urgent job waits"),
     ],
 )

@@ -22,6 +22,7 @@ from nonsuch.networks.pool.messages import (
 )
 from nonsuch.networks.pool.records import JobGone, decode_record
 from nonsuch.networks.pool.server import finished_jobs
+from nonsuch.networks.pool.server.audit_queue import AHEAD_MAX
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.work.nonce import Hex
 from nonsuch.work.target import Target
@@ -111,6 +112,46 @@ def test_an_auditor_takes_shards_in_turn_until_twice_as_many_audits_wait(waiting
     assert [start >= 500 * waiting for start, _ in auditor.ranges] == [False, gets_shard]
 
 
+def test_an_urgent_job_and_another_user_wait_for_few_audits_of_a_batch():
+    table = Table(THOROUGH)
+    anna, ben, miner = peer(table, "client", "anna"), peer(table, "client", "ben"), table.miner()
+    anna.says(submit(ENDLESS, job="batch"))
+    for _ in range(100):
+        if miner.leases:
+            miner.works()
+    anna.says(submit(400, job="urgent", priority=1))
+    ben.says(submit(400, job="of ben"))
+    while not (anna.answers and ben.answers):
+        table.searches_itself()
+        while miner.leases:
+            miner.works()
+    assert table.statistics.audits_passed < 3 * AHEAD_MAX
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("unchecked")
+def test_a_lone_cluster_gets_the_random_audits_that_the_pool_has_time_for():
+    network = pool_of(1, settings=PoolSettings(audit_fraction=0.1))
+    network.world.set_workers("miner-0", [25.0] * 50)
+    network.world.set_hash_rate("pool", 25)
+    assert network.answers(network.submits("job", 25_000), 30), "20 s for the cluster alone"
+    assert network.statistics.audits_passed >= 5
+
+
+def test_a_miner_that_connects_again_does_not_audit_itself():
+    table = Table(THOROUGH)
+    client, miner = table.client(), peer(table, "miner", life=7)
+    miner.says(Capacity(4))
+    client.says(submit(2000))
+    for _ in range(4):
+        miner.works()
+    again = peer(table, "miner", life=7)
+    for _ in range(4):
+        assert not again.leases
+        table.searches_itself()
+    assert client.answers == [lowest(PUZZLE, 0, 2000)]
+
+
 def test_all_shards_of_a_liteminer_are_audited_if_all_others_are():
     table, client, blind, puzzle = blind_table(PoolSettings(audit_fraction=1, shard_nonces=500))
     table.finish(blind)
@@ -172,6 +213,33 @@ def test_unread_answers_of_the_largest_holder_expire_first(limits, puzzle, left,
     assert kept(table) == left
 
 
+@pytest.mark.parametrize("detached", [False, True])
+@pytest.mark.parametrize("limit", ["number", "bytes"])
+def test_an_answer_that_was_only_sent_outlives_a_batch_of_another_user(
+    limit, detached, monkeypatch
+):
+    """Ben's program may have kept only the job's id."""
+    monkeypatch.setattr(finished_jobs, "ANSWERS_BYTES_MAX", 3000)
+    table = Table(PoolSettings(finished_max=40) if limit == "number" else PoolSettings(jobs_max=2))
+    anna, ben = peer(table, "client", "anna"), peer(table, "client", "ben")
+    ben.says(submit(0, job="before"))
+    for number in range(50):
+        job = submit(0, job=f"{number}", puzzle=LONG)
+        anna.says(msgspec.structs.replace(job, detached=detached))
+    ben.says(submit(0, job="later"))
+    assert kept(table)[-2:] == ["before", "later"]
+
+
+def test_fetched_answers_of_many_users_make_room_for_the_unread_ones_of_a_batch():
+    table = Table(PoolSettings(finished_max=40))
+    for number in range(40):
+        peer(table, "client", f"user {number}").says(submit(0, job=f"read {number}"))
+    anna = peer(table, "client", "anna")
+    for number in range(50):
+        finishes(anna, f"{number}")
+    assert kept(table) == [*map(str, range(12, 50)), "read 38", "read 39"]
+
+
 @pytest.mark.parametrize("kind", ["expired", "cancelled", "never submitted"])
 def test_a_cancelled_job_stays_cancelled_beside_a_batch_of_another_user(kind, monkeypatch):
     monkeypatch.setattr(finished_jobs, "GONE_MAX", 4)
@@ -224,7 +292,8 @@ def test_each_batch_leaves_room_for_a_more_urgent_one_and_the_reserve_has_an_end
     assert accepted(first, "low", puzzle=LONG, priority=-1) == 0
     assert accepted(second, "second", 20, puzzle=LONG) == 4, "a half of the first half"
     counts = [accepted(first, f"{n}", 20, puzzle=LONG, priority=n) for n in range(1, 7)]
-    assert counts == [6, 3, 2, 1, 0, 0]
+    assert counts == [4, 2, 1, 1, 0, 0]
+    assert accepted(peer(table, "client", "anna"), "last", 9, puzzle=LONG, priority=9) == 2
 
 
 @pytest.mark.usefixtures("unchecked")
@@ -243,6 +312,27 @@ def test_paused_jobs_do_not_count_against_the_reserve():
     for number in range(40):
         anna.says(Schedule(f"batch {number}", paused=True))
     assert accepted(anna, "next") == 1
+
+
+@pytest.mark.usefixtures("unchecked")
+@pytest.mark.parametrize("change", ["paused", "lowered", "rising"])
+def test_a_batch_whose_jobs_all_seem_urgent_leaves_room(change):
+    table = Table(PoolSettings(jobs_per_client_max=160))
+    anna = peer(table, "client", "anna")
+    for number in range(180):
+        accepted(anna, f"{number}", priority=number - 200 if change == "rising" else 0)
+        if change != "rising":
+            anna.says(Schedule(f"{number} 0", change == "paused", -(change == "lowered")))
+    assert accepted(peer(table, "client", "anna"), "command", priority=5) == 1
+    assert change == "rising" or accepted(anna, "urgent", priority=5) == 1
+
+
+def test_a_pool_for_twenty_jobs_has_a_reserve_too():
+    table = Table(PoolSettings(jobs_max=20))
+    anna = peer(table, "client", "anna")
+    assert accepted(anna, "batch", 20) == 18
+    assert accepted(peer(table, "client", "anna"), "command", 2) == 1
+    assert accepted(anna, "urgent", 2, priority=1) == 1
 
 
 @pytest.mark.usefixtures("unchecked")

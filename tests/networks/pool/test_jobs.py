@@ -277,9 +277,9 @@ def test_an_answer_that_nobody_has_heard_outlives_those_that_were_told() -> None
     assert again.answers[1:] == [0, 0]
     for number in range(10, 13):
         busy.says(submit(0, job=f"busy {number}"))
-    again.says(Watch("left"))
-    assert again.heard[-1] == Ended("left", EXPIRED, "expired")
-    assert table.statistics.answers_kept == 3
+    again.says(Watch("busy 10"))
+    assert again.heard[-1] == Ended("busy 10", EXPIRED, "expired")
+    assert sorted(table.pool.clients.answers.kept) == ["busy 11", "busy 12", "left"]
 
 
 def test_a_restarted_pool_knows_which_answers_were_fetched_and_which_jobs_are_gone() -> None:

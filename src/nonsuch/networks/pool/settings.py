@@ -113,8 +113,8 @@ class PoolSettings(Settings, frozen=True):
     """Requests that a client may send in a second. It may send them all at once."""
 
     finished_max: Annotated[int, Setting(least=0)] = 20_000
-    """Answers that the pool keeps for clients that come back, or `--jobs` if that is more. It first
-    deletes those that a client has fetched, and then those of the user that holds the most."""
+    """Answers that the pool keeps for clients that come back, or `--jobs` if that is more. It
+    deletes those of the user that holds the most, and first those that a client has fetched."""
 
     error_budget: Annotated[int, COUNT] = 1000
     """The pool closes a connection whose errors cost more. The budget refills in an hour."""

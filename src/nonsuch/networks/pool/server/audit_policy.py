@@ -183,7 +183,7 @@ class AuditPolicy:
     def _decide_on_audit(
         self, miner: MinerRecord, fraction: float, pieces: int, entry: Unaudited
     ) -> bool:
-        standing, job = miner.standing, entry.job
+        standing, job, desk = miner.standing, entry.job, self._pool.desk
         if pieces > 1 or not fraction or job.is_slow:
             standing.forget_oldest(UNAUDITED_KEPT_MAX)
         standing.since_audit += 1
@@ -195,7 +195,9 @@ class AuditPolicy:
         if not (chosen or overdue or (drift.suspicious and is_settled)):
             return False
         count = (entry.stop - entry.start) // pieces
-        if pieces > 1 and self._pool.desk.is_behind(miner, job, count):
+        # Many slots outrun the auditors as a fast one does, although each shard is short enough.
+        is_cluster = miner.speed.slots > 1 and not (drift.suspicious or desk.is_fixed(miner))
+        if (pieces > 1 or is_cluster) and desk.is_behind(miner, job, count):
             return False
         standing.since_audit = 0
         if pieces == 1 and not job.is_slow:

@@ -16,7 +16,9 @@ slower auditor has time, it gets a part of the piece that takes it no longer. To
 job pieces shrink, so that it does not wait for the audits of a miner with a GPU. And while all
 auditors together need that long for the open audits of a miner, it gets no further one.
 
-**A full queue** holds new shards back. The results of open leases still get their audits.
+**No audit is skipped for lack of room.** If the audits are fixed by the settings, a miner that is
+ahead of its auditors gets no new shard. A full queue holds back all miners. The results of open
+leases still get their audits.
 """
 
 from __future__ import annotations
@@ -37,6 +39,10 @@ from nonsuch.networks.pool.server.result_validation import Quota, Scan
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.work.puzzle import Merit
 from nonsuch.work.shares import expected_shares
+
+AHEAD_MAX = 16
+"""With `--audit 1` or `--shard-nonces`, a miner gets no shard while it has this many open audits,
+beside one for each lease that it may hold. An urgent job would wait behind further ones."""
 
 CANDIDATES_MAX = 16
 """How many waiting audits the pool considers for one miner that asks for work."""
@@ -175,29 +181,31 @@ class AuditQueue:
             yield self.own
 
     def holds_back(self, miner: MinerRecord) -> bool:
-        """Whether so many audits wait that this miner gets no shard, which might need one more.
+        """Whether this miner gets no shard now, because that might need one more audit.
 
-        An auditor gets its shard longer, or cheaters could keep all miners busy with audits alone.
+        An auditor has a higher limit, or cheaters could keep all miners busy with audits alone.
         """
+        if miner.standing.audits >= AHEAD_MAX + miner.leases_max and self.is_fixed(miner):
+            return True
         return len(self.waiting) >= self._settings.audits_max * (2 if miner.audited else 1)
 
     def add(self, audit: Audit, *, is_urgent: bool = False) -> None:
         """Add an audit; its job waits for it. The pool does an urgent one if no miner is idle."""
-        audit.job.audits += 1
         # It passes no audit that has waited too long, or urgent ones could starve the others.
         is_behind = bool(self.waiting) and self.deadline_of(self.waiting[0]) <= audit.since
         self.waiting.insert(0 if is_urgent and not is_behind else len(self.waiting), audit)
         if is_urgent:
             audit.since = -math.inf
-        self._update_doubt_count(audit, 1)
+        self._update_counts(audit, 1)
 
     def finish(self, audit: Audit) -> None:
         """End an audit. Its job no longer waits for it."""
-        audit.job.audits -= 1
-        self._update_doubt_count(audit, -1)
+        self._update_counts(audit, -1)
 
-    def _update_doubt_count(self, audit: Audit, change: int) -> None:
+    def _update_counts(self, audit: Audit, change: int) -> None:
         """A miner whose result looks unsearched gets no work until its audit has ended."""
+        audit.job.audits += change
+        audit.suspect.standing.audits += change
         if audit.holds:
             audit.suspect.standing.doubted += change
             self._roster.update_idle(audit.suspect)
@@ -235,7 +243,7 @@ class AuditQueue:
 
     def needs_the_pool(self, audit: Audit, now: float) -> bool:
         """Whether no miner can do the audit, or none has taken it in time."""
-        others = self._roster.has_other_auditor(audit.suspect, audit.job)
+        others = self._roster.has_other_auditor(self._suspect_now(audit), audit.job)
         return not others or audit.losses >= LOSSES_MAX or now >= self.deadline_of(audit)
 
     def deadline_of(self, audit: Audit) -> float:
@@ -263,9 +271,13 @@ class AuditQueue:
         Not if everything is to be searched again, or if a miner has done this audit before.
         """
         count = max(1, int(rate * SHARDS_AN_AUDIT_MAX * self._settings.shard_seconds))
-        is_fixed = self._settings.shard_nonces is not None or self.fraction(audit.suspect) >= 1
+        is_fixed = self.is_fixed(audit.suspect)
         if rate and count < audit.count and not is_fixed and audit.testimony is None:
             audit.shorten(count, rng)
+
+    def is_fixed(self, suspect: MinerRecord) -> bool:
+        """Whether the settings ask for whole audits of this miner, however slow auditors are."""
+        return self._settings.shard_nonces is not None or self.fraction(suspect) >= 1
 
     def fraction(self, suspect: MinerRecord) -> float:
         """The part of this miner's nonces that should be searched again."""
@@ -273,11 +285,14 @@ class AuditQueue:
         is_usual = suspect.evidence or settings.audit_fraction >= 1  # That promises all shards.
         return settings.audit_fraction if is_usual else settings.blind_audit_fraction
 
-    @staticmethod
-    def can_audit(miner: MinerRecord, audit: Audit) -> bool:
+    def _suspect_now(self, audit: Audit) -> MinerRecord:
+        """A miner that has connected again has a new record, and must not audit itself."""
+        return self._roster.lives.get(audit.suspect.life, audit.suspect)
+
+    def can_audit(self, miner: MinerRecord, audit: Audit) -> bool:
         """Whether this is another miner, with enough evidence, that can search the job."""
         has_evidence = miner.evidence or not audit.suspect.evidence
-        is_other = miner is not audit.suspect and audit.losses < LOSSES_MAX
+        is_other = miner is not self._suspect_now(audit) and audit.losses < LOSSES_MAX
         return is_other and has_evidence and miner.can_search(audit.job)
 
     def piece_count(self, suspect: MinerRecord, job: Job, count: int, fraction: float) -> int:
@@ -287,7 +302,7 @@ class AuditQueue:
         searched again; if auditors are too slow for that, a piece may take them up to
         `SHARDS_AN_AUDIT_MAX` times as long, but not much longer than the rest of the job.
         """
-        if self._settings.shard_nonces is not None or fraction >= 1:
+        if self.is_fixed(suspect):
             return 1
         rate = self._others_slot_rate(suspect, job) or self.own_rates.get(job.function)
         rate = rate or suspect.speed.rate_for(job)

@@ -115,7 +115,7 @@ class ClientJobs:
             return
         if submit.again and (gone := self.answers.gone.get(submit.job)) and not gone.expired:
             raise self.refusal(peer, submit, CANCELLED, "cancelled")
-        if limit := self.limits.reached(opened, len(self.watched.get(peer.number, ()))):
+        if limit := self.limits.refusal(opened, len(self.watched.get(peer.number, ()))):
             raise self.refusal(peer, submit, f"job limit {limit}; try again later", "later")
         try:
             puzzle = validate_job(opened, pool.settings)
@@ -123,6 +123,8 @@ class ClientJobs:
             raise self.refusal(peer, submit, str(error)) from None
         self.answers.forget(submit.job)
         job = self.open[submit.job] = ClientJob(self, opened, owner=peer.number, puzzle=puzzle)
+        job.uses_reserve = self.limits.is_at_limit(job.user)
+        self.limits.count(job, 1)
         job.add_watcher(peer, fetches=not submit.detached)
         prepare_job(job, {})
         pool.open_job(job, opened)
@@ -149,7 +151,9 @@ class ClientJobs:
         paused = job.paused if request.paused is None else request.paused
         priority = job.priority if request.priority is None else request.priority
         if (paused, priority) != (job.paused, job.priority):
+            self.limits.count(job, -1)
             self.pool.schedule(job, paused=paused, priority=priority)
+            self.limits.count(job, 1)
             job.save_record(job.scheduled)
             self.pool.emit(facts.JobScheduled(job.id, paused, priority, peer.name, peer.address))
         self.watch(peer, messages.Watch(job.id), fetches=False)
@@ -269,6 +273,7 @@ class ClientJobs:
         job.began_at -= saved.seconds
         if saved.scheduled is not None:
             job.paused, job.priority = saved.scheduled.paused, saved.scheduled.priority
+        self.limits.count(job, 1)
         prepare_job(job, saved.nonces)
         self.pool.reports.continued(job)
         self.pool.open_job(job)
@@ -292,7 +297,6 @@ class ClientJob(Job):
         self.watchers: dict[int, Watcher] = {}
         self.ended_by = ("", "")
         self.written = 0
-        jobs.limits.add(self)
 
     def add_watcher(self, peer: PoolSession, *, fetches: bool) -> None:
         """Its next report has all proofs again. Only the owner fetches the answer."""
@@ -386,7 +390,7 @@ class ClientJob(Job):
         """The answer, or the end without one, is on disk before it is sent."""
         pool = self._pool
         del self._jobs.open[self.id]
-        self._jobs.limits.remove(self)
+        self._jobs.limits.count(self, -1)
         for number in self.watchers:
             del self._jobs.watched[number][self]
             self._jobs.due[number].pop(self, None)

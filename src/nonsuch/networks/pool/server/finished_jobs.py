@@ -1,9 +1,9 @@
 """What the pool remembers of jobs that have ended, for clients that come back.
 
-It keeps `PoolSettings.finished_max` answers. If there are more, it deletes the oldest one that a
-client has fetched. Without such answers, it deletes the oldest of the user that holds the most, so
-one user's batch costs the others nothing. It then still knows that the answer has expired, as it
-knows that a job was cancelled. It forgets these ids by the same rule.
+It keeps `PoolSettings.finished_max` answers. If there are more, it first deletes fetched ones, and
+then the others. Of each kind it takes the oldest of the user that holds the most, so one user's
+batch costs the others nothing. It then still knows that the answer has expired, as it knows that a
+job was cancelled. It forgets these ids by the same rule.
 """
 
 from __future__ import annotations
@@ -19,8 +19,11 @@ from nonsuch.networks.pool.server.job_lifecycle import JobLifecycle
 
 ANSWERS_BYTES_MAX = 2**26
 ANSWERS_MIN = 1000
-"""If the kept answers, with their puzzles, exceed both this size and this number, the pool deletes
-those that a client has fetched."""
+"""The pool deletes fetched answers that, with their puzzles, exceed both this size and number."""
+
+FETCHED_PART = 0.05
+"""The part of the room that fetched answers keep beside unread ones. An answer that was sent counts
+as fetched, but the connection may have broken, or the program may have kept only the job's id."""
 
 GONE_MAX = 50_000
 """Cancelled jobs and expired answers whose ids the pool remembers. It first forgets those of the
@@ -28,23 +31,29 @@ user that has the most."""
 
 
 class Holdings:
-    """The ids of each user in `jobs`, oldest first, with the room that each id takes."""
+    """The ids of each user in `jobs`, oldest first, with their total `count` and `room`."""
 
     def __init__(self) -> None:
         # A `dict` is slow to give its first entry after many were deleted.
         self.jobs: dict[str, OrderedDict[str, int]] = {}
         self._room = Counter[str]()
+        self.count = self.room = 0
 
     def add(self, user: str, job: str, room: int = 1) -> None:
         """Add an id that is not held yet."""
         self.jobs.setdefault(user, OrderedDict())[job] = room
-        self._room[user] += room
+        self._change(user, 1, room)
 
     def remove(self, user: str, job: str) -> None:
         """Remove an id that is held."""
-        self._room[user] -= self.jobs[user].pop(job)
+        self._change(user, -1, -self.jobs[user].pop(job))
         if not self.jobs[user]:
             del self.jobs[user], self._room[user]
+
+    def _change(self, user: str, count: int, room: int) -> None:
+        self.count += count
+        self.room += room
+        self._room[user] += room
 
     def oldest_of_largest(self) -> str:
         """The oldest id of the user that takes the most room: O(n) of the users."""
@@ -59,47 +68,50 @@ class FinishedJobs:
         self.kept: dict[str, JobClosed] = {}
         self.gone: dict[str, JobGone] = {}
         self._orders: dict[str, int] = {}
-        self._fetched = OrderedDict[str, None]()
-        self._unfetched, self._gone = Holdings(), Holdings()
-        self._bytes = 0
+        self._fetched, self._unfetched, self._gone = Holdings(), Holdings(), Holdings()
+        self._bytes = self._fetched_bytes = 0
 
     def keep(self, closed: JobClosed, order: int) -> None:
         """Keep an answer that is in the journal. `order` is that of its job."""
+        self._add(closed, order)
+        while holdings := self._holdings_to_cut():
+            opened = self._remove(holdings.oldest_of_largest())[0].opened
+            self.mark_gone(JobGone(opened.job, expired=True, user=opened.user))
+
+    def _holdings_to_cut(self) -> Holdings | None:
+        """Those of which an answer must expire; None if there is room for all."""
+        settings, count, fetched = self._pool.settings, len(self.kept), self._fetched
+        least = min(settings.jobs_max, ANSWERS_MIN)
+        if fetched.count > least and self._fetched_bytes > ANSWERS_BYTES_MAX:
+            return fetched
+        if count > settings.finished_max or (
+            count > least and self._bytes > settings.job_bytes_max
+        ):
+            spared = FETCHED_PART * settings.finished_max * settings.job_bytes_max
+            return fetched if fetched.room > spared else self._unfetched
+        return None
+
+    def _add(self, closed: JobClosed, order: int) -> None:
         settings, job = self._pool.settings, closed.opened.job
         self.kept[job], self._orders[job] = closed, order
         self._bytes += closed.size
-        if closed.fetched:
-            self._fetched[job] = None
-        else:
-            # An answer takes the larger of its parts of the two limits, here times their product.
-            room = max(closed.size * settings.finished_max, settings.job_bytes_max)
-            self._unfetched.add(closed.opened.user, job, room)
-        while self._has_too_many_answers:
-            self._expire(next(iter(self._fetched), "") or self._unfetched.oldest_of_largest())
+        self._fetched_bytes += closed.size * closed.fetched
+        # An answer takes the larger of its parts of the two limits, here times their product.
+        room = max(closed.size * settings.finished_max, settings.job_bytes_max)
+        (self._fetched if closed.fetched else self._unfetched).add(closed.opened.user, job, room)
 
-    @property
-    def _has_too_many_answers(self) -> bool:
-        settings, count = self._pool.settings, len(self.kept)
-        bytes_max = ANSWERS_BYTES_MAX if self._fetched else settings.job_bytes_max
-        is_large = count > min(settings.jobs_max, ANSWERS_MIN) and self._bytes > bytes_max
-        return is_large or count > settings.finished_max
-
-    def _expire(self, job: str) -> None:
+    def _remove(self, job: str) -> tuple[JobClosed, int]:
         closed = self.kept.pop(job)
         self._bytes -= closed.size
-        del self._orders[job]
-        if closed.fetched:
-            del self._fetched[job]
-        else:
-            self._unfetched.remove(closed.opened.user, job)
-        self.mark_gone(JobGone(job, expired=True, user=closed.opened.user))
+        self._fetched_bytes -= closed.size * closed.fetched
+        (self._fetched if closed.fetched else self._unfetched).remove(closed.opened.user, job)
+        return closed, self._orders.pop(job)
 
     def mark_fetched(self, job: str, person: str) -> None:
         """This person has read the answer. That counts only for the job's owner."""
         closed = self.kept.get(job)
         if closed and not closed.fetched and closed.opened.person in ("", person):
-            self._unfetched.remove(closed.opened.user, job)
-            self._fetched[job], self.kept[job] = None, replace(closed, fetched=True)
+            self._add(replace(closed, fetched=True), self._remove(job)[1])
             self._pool.replace(JOB_SUBJECT + job, self.kept[job])
 
     def unfetched(self, user: str, after: int = 0) -> Iterator[tuple[int, JobClosed]]:
@@ -128,7 +140,7 @@ class FinishedJobs:
 
     def check_invariants(self) -> None:
         """Assert every invariant."""
-        assert len(self.kept) == len(self._fetched) + sum(map(len, self._unfetched.jobs.values()))
-        assert len(self.gone) == sum(map(len, self._gone.jobs.values()))
+        assert len(self.kept) == self._fetched.count + self._unfetched.count
+        assert len(self.gone) == self._gone.count
         assert self.kept.keys().isdisjoint(self._pool.jobs)
         assert self.gone.keys().isdisjoint(self._pool.jobs)

@@ -82,7 +82,7 @@ class Job:
         # Whose turn it is.
         self.user = opened.user
         self.priority = opened.priority
-        self.paused = False
+        self.paused = self.uses_reserve = False
 
         # What a miner must be able to do, and what a hash costs.
         self.puzzle_version = version_for(self.puzzle)

@@ -137,15 +137,15 @@ class Standing(msgspec.Struct, eq=False):
     """How far a miner is trusted.
 
     `drift` compares the number of its shares with the expected number. Slow functions give few
-    shares, which would be lost among the others, so they have a `slow_drift`. `doubted` counts
-    results that look unsearched and whose audits are open. `since_audit` counts shards since the
-    last audit.
+    shares, which would be lost among the others, so they have a `slow_drift`. Of its open `audits`,
+    `doubted` are of results that look unsearched. `since_audit` counts shards since the last audit.
     """
 
     drift: Drift = msgspec.field(default_factory=Drift)
     slow_drift: Drift = msgspec.field(default_factory=Drift)
     unaudited: deque[Unaudited] = msgspec.field(default_factory=deque)
     since_audit: int = 0
+    audits: int = 0
     doubted: int = 0
     caught: bool = False
 
