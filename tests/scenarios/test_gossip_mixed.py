@@ -10,9 +10,10 @@ from nonsuch.networks.gossip.scenarios.mixed import MixedGossipScenario, MixedGo
 from nonsuch.scenarios.block_shares import Share, is_share_likely
 from tests.scenarios.gossip_attacks import ATTACKER_SHARE, ATTACKS, share
 
-SEEDS = (0, 1, 2, 3, 4, 5, 76, 10111, 20016)
-"""In 76, a slow miner is late with its payloads. With the last two, a payload was lost when a miner
-took a branch without its beginning."""
+SEEDS = (0, 1, 2, 3, 4, 5, 76, 956242526, 10111, 20016)
+"""In 76, a slow miner is late with its payloads. In the next, a published miner finds two blocks
+while one of ours sends old ones. With the last two, a payload was lost when a miner took a branch
+without its beginning."""
 
 
 @functools.cache

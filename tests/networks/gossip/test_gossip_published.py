@@ -264,3 +264,42 @@ def test_if_too_many_blocks_wait_for_their_time_the_oldest_are_left_out(monkeypa
     hand.hear(mined(b"another genesis"))
     hand.waits(1)
     assert hand.heights() == [3, 4]
+
+
+def sending_old_blocks():
+    """A miner that has found block 21, and has just begun to send the 20 before it to peer 2."""
+    hand, blocks = Hand(peers=3, uniform=False, mines=True), chain(21)
+    hand.hear(blocks[0], peer=2)
+    hand.hear_all(blocks[1:], peer=1)
+    hand.mine()
+    return hand, blocks
+
+
+@pytest.mark.parametrize("sender", [1, STRANGER])
+@pytest.mark.parametrize("is_forwarded", [False, True])
+def test_a_block_of_ours_that_they_overtake_while_it_waits_is_not_sent(sender, is_forwarded):
+    """It would end their searches, as each old block before it would, and begin no new one."""
+    hand, blocks = sending_old_blocks()
+    hand.happens(Connected(100, "10.0.0.9:4000", GossipLines.name))
+    theirs = chain(2, blocks[-1].id, b"theirs")
+    if is_forwarded:
+        hand.hear_all(theirs, peer=100)
+    hand.hear_all(theirs, sender)
+    hand.waits(1)
+    assert hand.heights(1) == hand.heights(2) == []
+    assert hand.heights(3) == [0]
+
+
+def test_a_block_of_ours_that_ties_with_theirs_is_still_sent():
+    hand, blocks = sending_old_blocks()
+    hand.hear(mined(b"equal", blocks[-1].id))
+    hand.waits(1)
+    assert hand.heights(2) == [*range(1, 22)]
+
+
+def test_an_answer_is_still_sent_if_they_overtake_our_block():
+    hand, blocks = sending_old_blocks()
+    hand.hear(mined(b"late", blocks[17].id), peer=2)
+    hand.hear_all(chain(2, blocks[-1].id, b"theirs"))
+    hand.waits(1)
+    assert hand.heights(2) == [18, 19, 20, 21]

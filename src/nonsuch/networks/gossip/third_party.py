@@ -9,6 +9,7 @@ another one finds a block. Therefore a peer that does not repeat gets only:
   not built on yet go first, and older ones from time to time. These cost little there, since the
   new block begins another search. They replace lost datagrams: these programs cannot ask for a
   missing block, and drop all that follow it. They also show other nodes of our kind that we repeat.
+  If their branch gets longer than ours in the meantime, the rest is not sent.
 * **An answer**, if they have built on a branch with less work than ours. That work is lost anyway.
 * **Our tip**, after each minute without a block of ours, if no third-party miner has sent a block
   for ten minutes. Such a miner may have started, and waits for its first block.
@@ -22,6 +23,7 @@ from __future__ import annotations
 import math
 from collections import deque
 from collections.abc import Callable
+from typing import NamedTuple
 
 from nonsuch.basics.token_buckets import Budget
 from nonsuch.chain.tree import Entry, branch
@@ -55,6 +57,14 @@ PACED_MAX = 4096
 oldest are left out."""
 
 
+class _PacedBlock(NamedTuple):
+    """A block that waits for its time. It is part of an answer, or leads to a block of ours."""
+
+    peers: list[Peer]
+    block: GossipBlock
+    is_answer: bool
+
+
 class ThirdPartyMiners:
     """Sends blocks to those peers of a `propagation` that do not repeat.
 
@@ -75,7 +85,8 @@ class ThirdPartyMiners:
         self.is_ours_to_answer = True
         self._heard_at = -math.inf
         self._reminders = self._reminded_to = 0
-        self._paced: deque[tuple[list[Peer], GossipBlock]] = deque(maxlen=PACED_MAX)
+        self._paced: deque[_PacedBlock] = deque(maxlen=PACED_MAX)
+        self._last_paced_own: Entry[GossipBlock] | None = None
         self._paced_at = -math.inf
 
     def start(self) -> None:
@@ -98,6 +109,14 @@ class ThirdPartyMiners:
             self._confirmed = peer.last_built = block.id
             if peer.number not in self.propagation.peers:
                 self._stranger_built = block.id
+            self._drop_if_overtaken(self._tree.entry(block.parent))
+
+    def _drop_if_overtaken(self, their_parent: Entry[GossipBlock] | None) -> None:
+        """Drop our waiting blocks if they cannot become the tip of third-party miners any more."""
+        own = self._last_paced_own
+        if own is not None and their_parent is not None and their_parent.chainwork >= own.chainwork:
+            self._paced = deque((paced for paced in self._paced if paced.is_answer), PACED_MAX)
+            self._last_paced_own = None
 
     def forward(self, entry: Entry[GossipBlock], sender: Peer) -> None:
         """Send a new block to third-party miners, but only if it is our own."""
@@ -111,7 +130,10 @@ class ThirdPartyMiners:
         if blocks := self.propagation.next_batch(peer, entry):
             senders = self.propagation.possible_senders(peer)
             self.propagation.send_blocks([sender for sender in senders if sender.repeats], blocks)
-            self._send_paced([sender for sender in senders if not sender.repeats], blocks)
+            miners = [sender for sender in senders if not sender.repeats]
+            for block in blocks:
+                self._queue_block(miners, block, is_answer=True)
+            self._send_next_paced()
 
     def _send_tip_to_silent(self) -> None:
         """Send our tip to peers that have never sent a block, if no third-party miner is heard."""
@@ -148,7 +170,9 @@ class ThirdPartyMiners:
                 # Not first: a third-party miner that starts takes the first one for the genesis.
                 genesis = self._tree.best(self._tree.lowest).block
                 self._queue_block([peer for peer in lacking if not peer.last_sent], genesis)
-        self._send_paced(ready, [entry.block])
+        self._queue_block(ready, entry.block)
+        self._last_paced_own = entry
+        self._send_next_paced()
         if len(ready) == len(miners):
             self._withheld_from = 0
 
@@ -179,18 +203,13 @@ class ThirdPartyMiners:
         fork = None if entry is None else self._tree.fork(entry)
         return -1 if fork is None else fork.height
 
-    def _queue_block(self, peers: list[Peer], block: GossipBlock) -> None:
+    def _queue_block(self, peers: list[Peer], block: GossipBlock, is_answer: bool = False) -> None:
         if peers:
-            self._paced.append((peers, block))
-
-    def _send_paced(self, peers: list[Peer], blocks: list[GossipBlock]) -> None:
-        for block in blocks:
-            self._queue_block(peers, block)
-        self._send_next_paced()
+            self._paced.append(_PacedBlock(peers, block, is_answer))
 
     def _send_next_paced(self) -> None:
         if self._paced and self._core.now >= self._paced_at:
-            peers, block = self._paced.popleft()
+            peers, block, _ = self._paced.popleft()
             pause = LAST_PACE_SECONDS if len(self._paced) == 1 else PACE_SECONDS
             self._paced_at = self._core.now + pause
             for peer in peers:
@@ -201,6 +220,6 @@ class ThirdPartyMiners:
 
     def flush(self) -> None:
         """Send what still waits: this node stops."""
-        for peers, block in self._paced:
+        for peers, block, _ in self._paced:
             self.propagation.send_blocks(peers, [block])
         self._paced.clear()
