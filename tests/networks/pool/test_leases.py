@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import random
+
 import pytest
 
 from nonsuch.networks.pool import facts
@@ -164,6 +166,31 @@ def test_a_lease_that_a_miner_gave_up_is_leased_again_at_once() -> None:
     assert miner.ranges == [(0, 100)]
     table.finish(miner)
     assert client.answers == [lowest(PUZZLE, 0, 399)]
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_miners_that_lose_all_slots_at_any_moment_still_return_their_leases(seed) -> None:
+    """A relay or a cluster has 0 slots when its last worker leaves, but results may follow."""
+    rng = random.Random(seed)
+    table = Table(PoolSettings(audit_fraction=rng.choice([0, 1])), seed=seed)
+    miners = [table.miner(rate=rng.choice([0, 1e4, 1e7])) for _ in range(rng.randint(1, 2))]
+    client, lasts = table.client(), []
+    for _ in range(150):
+        miner = rng.choice(miners)
+        table.passes(table.now + rng.choice([0, 0.001, 0.2]))
+        miner.beats()
+        if (chance := rng.random()) < 0.2:
+            lasts.append(rng.choice([0, 5, 300]))
+            client.says(submit(lasts[-1], job=f"job-{len(lasts)}"))
+        elif chance < 0.5:
+            miner.says(Capacity(rng.choice([0, 0, 1, 4])))
+        elif miner.leases:
+            miner.works()
+    for miner in miners:
+        miner.says(Capacity(1))
+    table.finish(*miners)
+    assert sorted(client.answers) == sorted(lowest(PUZZLE, 0, last) for last in lasts)
+    assert not any(miner.closed for miner in miners)
 
 
 def test_one_slot_of_a_miner_never_comes_to_an_end() -> None:

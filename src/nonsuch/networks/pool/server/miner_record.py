@@ -362,7 +362,7 @@ class Speed(msgspec.Struct, eq=False):
         seconds = now - self._counted_since
         if self._counted_results >= self.slots and seconds > MEASURE_SECONDS_MIN and self._counted:
             self._counted_results = 0
-            self._update_slot_rate(self._counted / self.slots, seconds)
+            self._update_slot_rate(self._counted / max(1, self.slots), seconds)
             self.measured = True
 
     def _update_slot_rate(self, count: float, seconds: float, *, has_waited: bool = False) -> None:
