@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from nonsuch.node import Wire
+from nonsuch.sim.access import AccessLink, PacketQueue
 
 __all__ = ["Connection", "End", "Host", "Wires"]
 
@@ -20,7 +21,8 @@ class Host:
     `dials` has the names of nodes by the addresses that its core dials, `dialling` the addresses
     that it dials now, and `dark` the connections that were open when its power failed. Peers get
     the numbers after `first`. If it has `moved`, no other machine knows its address. Its core
-    may close its port: `is_open` is then false.
+    may close its port: `is_open` is then false. `access` is its own link, if it has one; `outward`
+    and `inward` are the two directions of that.
     """
 
     name: str
@@ -35,6 +37,9 @@ class Host:
     ends: dict[int, End] = field(default_factory=dict)
     dark: list[Connection] = field(default_factory=list)
     is_open: bool = True
+    access: AccessLink | None = None
+    outward: PacketQueue = field(default_factory=lambda: PacketQueue(AccessLink()))
+    inward: PacketQueue = field(default_factory=lambda: PacketQueue(AccessLink()))
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -45,6 +50,9 @@ class End:
     message was lost. `why` is set when this end's core hangs up, and `gone` when this end is
     closed. `number` is 0 until the core knows the connection. Without a `wire`, messages are passed
     as objects.
+
+    `unsent` has the bytes for this end that wait for an access link, or are passing it.
+    `after_unsent` is the reason in a notice of the connection's end that follows them.
     """
 
     host: Host
@@ -56,6 +64,8 @@ class End:
     hole: bool = False
     gone: bool = False
     why: str = ""
+    unsent: bytearray = field(default_factory=bytearray)
+    after_unsent: str = ""
 
 
 class Connection:

@@ -8,6 +8,7 @@ is down. A restarted node may get datagrams that were meant for the node before 
 
 Buffers are limited, as in real networks: one for each pair of machines, and one for each source in
 the receiver's system, which fills while the node is frozen. Datagrams for a full buffer are lost.
+An access link (`access.py`) has a smaller one, and may drop long datagrams.
 """
 
 from __future__ import annotations
@@ -118,15 +119,18 @@ class DatagramNetwork:
             return
         if source == sender and self._network.has_moved(sender):
             source = ELSEWHERE
-        if self._network.between(sender, target) is not None:
+        queued = self._network.queue_datagram(sender, target, data)
+        if queued is None or self._network.between(sender, target) is not None:
             return
         if conditions.loss and rng.random() < conditions.loss:
             return
-        self._schedule_arrival((sender, target), data, source)
+        self._schedule_arrival((sender, target), data, source, queued)
         if conditions.duplication and rng.random() < conditions.duplication:
-            self._schedule_arrival((sender, target), data, source)
+            self._schedule_arrival((sender, target), data, source, queued)
 
-    def _schedule_arrival(self, way: tuple[str, str], data: bytes, source: str) -> None:
+    def _schedule_arrival(
+        self, way: tuple[str, str], data: bytes, source: str, queued: int
+    ) -> None:
         load = self._under_way.get(way, 0) + _buffered_size(data)
         if load > WAY_BYTES_MAX:
             return
@@ -134,7 +138,7 @@ class DatagramNetwork:
         delay, reordering = self._network.delay(), self._network.conditions.reordering
         if reordering and self._world.rng.random() < reordering:
             delay += self._network.delay()
-        when = self._world.microseconds + delay
+        when = self._world.microseconds + queued + delay
         self._world.call_at(when, partial(self._on_arrival, way, data, source))
 
     def _on_arrival(self, way: tuple[str, str], data: bytes, source: str) -> None:

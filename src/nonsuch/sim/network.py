@@ -13,7 +13,9 @@ once.
 
 **Messages or bytes.** Usually the cores' messages travel as objects. If the dialling node has
 `Wires`, its connections carry encoded bytes, as in `live`. There `loss`, `duplication`,
-`reordering` and `garbling` have no effect, because a byte stream never has gaps.
+`reordering` and `garbling` have no effect, because a byte stream never has gaps. If one of
+the two machines has an access link (`access.py`), these bytes pass it in segments. Objects have no
+size: they only take its delay.
 
 After a core has hung up, it gets no more messages from that connection, and soon a `Disconnected`.
 The other end gets the messages that were sent before, and then a `Disconnected`.
@@ -21,12 +23,14 @@ The other end gets the messages that were sent before, and then a `Disconnected`
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
 
 from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.node import Connected, Disconnected, Erred, Event, Received, Wire
+from nonsuch.sim.access import HEADER_BYTES, SEGMENT_BYTES, AccessLink
 from nonsuch.sim.conditions import HOSTILE, LAN, PERFECT, SECOND, TORTURE, Conditions
 from nonsuch.sim.connection import Connection, End, Host, Wires
 from nonsuch.sim.surroundings import Surroundings
@@ -42,6 +46,9 @@ CALLER_MOVED_SECONDS = 9.0
 
 CONNECT_RETRY_MICROSECONDS = SECOND
 """How often a request to connect is repeated without an answer, as in `live.sockets.connecting`."""
+
+UNSENT_BYTES_MAX = 2**20
+"""Bytes of one connection that may wait for an access link. Then it is cut, as in `live`."""
 
 GARBAGE_COST = 1000
 """The cost of an invalid message, as in `RemoteProtocolError`."""
@@ -80,11 +87,13 @@ def decode_events(wire: Wire, peer: int, data: bytes) -> list[Event]:
 class Network:
     """All connections of a world, and what happens to them.
 
-    `conditions` may be changed at any time. Messages on their way are not affected.
+    `conditions` may be changed at any time. Messages on their way are not affected. `traffic` has
+    the bytes that were sent to or from an access link, with headers, by sender and receiver.
     """
 
     def __init__(self, surroundings: Surroundings, conditions: Conditions) -> None:
         self.conditions = conditions
+        self.traffic = Counter[tuple[str, str]]()
         self._world = surroundings
         self._hosts: dict[str, Host] = {}
         self._wires: dict[str, Wires | Mapping[str, Wires] | None] = {}
@@ -126,6 +135,11 @@ class Network:
         for connection in dark:
             for end in connection.ends:
                 self._send_close_notice(end, "connection reset")
+
+    def set_access(self, name: str, link: AccessLink) -> None:
+        """Give a machine this access link, for the packets that are queued from now on."""
+        host = self._hosts[name]
+        host.access = host.outward.link = host.inward.link = link
 
     def set_open(self, name: str, *, is_open: bool) -> None:
         """Close a machine's port, or open it again."""
@@ -189,6 +203,19 @@ class Network:
             message = end.wire.encode(message)
             if not message:
                 return
+        receiver = end.other
+        if end.wire is None or not (end.host.access or receiver.host.access):
+            self._transmit(end, message)
+            return
+        assert isinstance(message, bytes)
+        is_idle = not receiver.unsent
+        receiver.unsent += message
+        if len(receiver.unsent) > UNSENT_BYTES_MAX and not end.connection.broken:
+            self._reset_connection(end.connection, "too many unread bytes")
+        if is_idle:
+            self._queue_segment(receiver)
+
+    def _transmit(self, end: End, message: object) -> None:
         receiver, conditions, rng = end.other, self.conditions, self._world.rng
         if self._partitions and self._is_silently_cut(end, receiver):
             receiver.hole = True
@@ -227,7 +254,7 @@ class Network:
         target = self._hosts.get(target_name)
         if target is None:
             raise LocalError(f"{name} dials {target_name}, which is not in this world")
-        when = self._random_arrival()
+        when = self._random_arrival() + self._access_delay(host, target)
         until = when + round(self.conditions.dial_seconds_max * SECOND)
         request = partial(self._on_dialled, host, host.life, address, target, until)
         self._world.call_at(when, request)
@@ -262,7 +289,7 @@ class Network:
         self._connections[connection.number] = connection
         ours, theirs = connection.ends
         # The answer arrives first; messages can only follow it.
-        ours.arrives_at = self._random_arrival()
+        ours.arrives_at = self._random_arrival() + self._access_delay(host, target)
         self._world.call_at(ours.arrives_at, partial(self._on_dial_answered, ours, host.life))
         self._notify_connected(theirs)
 
@@ -299,6 +326,48 @@ class Network:
             why = f"cannot reach {host.dials[address]}: {why}"
             self._world.deliver(host.name, Disconnected(0, why, address))
 
+    # Access links.
+
+    @staticmethod
+    def _access_delay(source: Host, target: Host) -> int:
+        if not (source.access or target.access):
+            return 0
+        seconds = source.outward.link.delay_seconds + target.inward.link.delay_seconds
+        return round(seconds * SECOND)
+
+    def _queue_segment(self, receiver: End) -> None:
+        source, target, now = receiver.other.host, receiver.host, self._world.microseconds
+        segment = bytes(receiver.unsent[:SEGMENT_BYTES])
+        self.traffic[source.name, target.name] += len(segment) + HEADER_BYTES
+        passed_at = max(source.outward.add(segment, now), target.inward.add(segment, now))
+        self._world.call_at(passed_at, partial(self._on_segment_passed, receiver, segment))
+
+    def _on_segment_passed(self, receiver: End, segment: bytes) -> None:
+        is_over = receiver.gone or receiver.hole or receiver.connection.broken
+        if is_over or receiver.other.host.state == "dark":
+            receiver.unsent.clear()
+        else:
+            del receiver.unsent[: len(segment)]
+            self._transmit(receiver.other, segment)
+        if receiver.unsent:
+            self._queue_segment(receiver)
+        elif receiver.after_unsent:
+            self._send_close_notice(receiver, receiver.after_unsent)
+
+    def queue_datagram(self, sender: str, receiver: str, data: bytes) -> int | None:
+        """The microseconds that a datagram takes in both access links; None if one drops it."""
+        source, target, now = self._hosts[sender], self._hosts[receiver], self._world.microseconds
+        if not (source.access or target.access):
+            return 0
+        self.traffic[sender, receiver] += len(data) + HEADER_BYTES
+        if not source.outward.admits(data, now):
+            return None
+        sent_at = source.outward.add(data, now)
+        if not target.inward.admits(data, now):
+            return None
+        passed_at = max(sent_at, target.inward.add(data, now))
+        return passed_at - now + self._access_delay(source, target)
+
     # How messages travel.
 
     def delay(self) -> int:
@@ -317,7 +386,8 @@ class Network:
 
     def _arrive_in_order(self, end: End, arrive: Callable[[], None]) -> None:
         """Call this when a message that is sent now reaches this end: after all earlier ones."""
-        end.arrives_at = max(end.arrives_at, self._random_arrival())
+        when = self._random_arrival() + self._access_delay(end.other.host, end.host)
+        end.arrives_at = max(end.arrives_at, when)
         self._world.call_at(end.arrives_at, arrive)
 
     def _schedule_arrival(self, receiver: End, message: object) -> None:
@@ -367,7 +437,9 @@ class Network:
                 self._arrive_in_order(end, partial(self._disconnect_end, end, why))
 
     def _send_close_notice(self, end: End, why: str) -> None:
-        if not end.gone:
+        if end.unsent:
+            end.after_unsent = why
+        elif not end.gone:
             self._arrive_in_order(end, partial(self._on_close_notice, end, why))
 
     def _on_close_notice(self, end: End, why: str) -> None:

@@ -30,6 +30,7 @@ from typing import NamedTuple, TypeVar
 from nonsuch.basics.plain_numbers import plain_number, takes_numbers
 from nonsuch.errors import LocalError, NonsuchError
 from nonsuch.node import Core, Event
+from nonsuch.sim.access import AccessLink
 from nonsuch.sim.conditions import LAN, SECOND, Conditions
 from nonsuch.sim.connection import Wires
 from nonsuch.sim.datagrams import DatagramNetwork, Datagrams
@@ -242,6 +243,11 @@ class World:
         """
         self.note(name, "move")
         self.network.move(self._machine_named(name).name)
+
+    def set_access(self, name: str, link: AccessLink) -> None:
+        """Connect the machine through this link from now on; see `nonsuch.sim.access`."""
+        self.note(name, ("access", repr(link)))
+        self.network.set_access(self._machine_named(name).name, link)
 
     @takes_numbers
     def set_hash_rate(self, name: str, rate: float) -> None:
