@@ -92,6 +92,8 @@ class BaseCore(node.Checked):
     node's latest pause has ended, such as Ctrl-Z. Time limits for other nodes begin again then.
     """
 
+    takes_receiving = True
+
     def __init__(self, origin_seconds: float = 0.0) -> None:
         self.now = 0.0
         self.resumed_at = -math.inf
@@ -103,6 +105,7 @@ class BaseCore(node.Checked):
         self._plans: dict[Hashable, tuple[float, int, Callable[[], None]]] = {}
         self._heap: list[tuple[float, int, Hashable]] = []
         self._plan_count = 0
+        self._receiving_at: dict[int, float] = {}
 
     def handle(self, event: node.Event, now: float) -> list[node.Effect]:
         """Take one event; see `nonsuch.node`."""
@@ -113,7 +116,12 @@ class BaseCore(node.Checked):
         self.now = now
         if isinstance(event, node.Received) and event.peer != node.LOCAL:
             self.on_received(event)  # First, because most events are messages.
+        elif isinstance(event, node.Receiving):
+            self._receiving_at[event.peer] = now
+            return []
         else:
+            if isinstance(event, node.Disconnected):
+                self._receiving_at.pop(event.peer, None)
             self._dispatch_event(event)
         if not self.has_ended:
             self.settle()
@@ -252,6 +260,27 @@ class BaseCore(node.Checked):
             self.at(self.resumed_at + READING_SECONDS_MAX, act, key)
         elif self._late_seconds > LATE_SECONDS:
             self.at(self.now + min(self._late_seconds, READING_SECONDS_MAX), act, key)
+        else:
+            act()
+
+    def receiving_at(self, peer: int) -> float:
+        """When a part of a long message last came over this connection; `-inf` if none has."""
+        return self._receiving_at.get(peer, -math.inf)
+
+    def expect_from(
+        self, peer: int, seconds: float, act: Callable[[], None], key: Hashable = None
+    ) -> None:
+        """Wait for a message: call `act` after `seconds` in which no part of a long one has come.
+
+        On a slow line, the message or those before it may take any time. A hostile peer can thus
+        delay `act` for ever, so no other peer's work may depend on it.
+        """
+        key = act if key is None else key
+        self.at_silence(self.now + seconds, partial(self._on_wait, peer, seconds, act, key), key)
+
+    def _on_wait(self, peer: int, seconds: float, act: Callable[[], None], key: Hashable) -> None:
+        if (when := self.receiving_at(peer) + seconds) > self.now:
+            self.at_silence(when, partial(self._on_wait, peer, seconds, act, key), key)
         else:
             act()
 
@@ -435,7 +464,8 @@ class Server(BaseCore, Generic[S]):
     def check_on(self, session: S) -> None:
         """End a connection that is silent for too long, or look again when it may be."""
         if session.role:
-            allowed, since, fault = self.silence_allowed(session), session.heard_at, "silent for"
+            since = max(session.heard_at, self.receiving_at(session.number))
+            allowed, fault = self.silence_allowed(session), "silent for"
         else:
             allowed, since, fault = self._hello_seconds, session.since, "no hello within"
         if self.now >= since + allowed:
@@ -600,8 +630,11 @@ class Link:
         return self._core.now >= self._connected_at + self.backoff.ceiling_seconds
 
     def expect(self, seconds: float, why: str) -> None:
-        """End the connection unless this is called again within `seconds`; they may be infinite."""
-        self._core.at_silence(self._core.now + seconds, partial(self.close, why), key=self)
+        """End the connection unless this is called again within `seconds`; they may be infinite.
+
+        They begin again with each part of a long message.
+        """
+        self._core.expect_from(self.peer, seconds, partial(self.close, why), key=self)
 
     def is_of(self, event: node.Disconnected) -> bool:
         """Whether this connection has ended, or could not be made."""

@@ -62,6 +62,7 @@ __all__ = [
     "Listen",
     "Persist",
     "Received",
+    "Receiving",
     "Search",
     "Searched",
     "Send",
@@ -70,6 +71,7 @@ __all__ = [
     "Tick",
     "Wire",
     "check_invariants",
+    "takes_receiving",
 ]
 
 LOCAL = 0
@@ -127,6 +129,15 @@ class Received(msgspec.Struct, frozen=True):
 
     peer: int
     message: object
+
+
+class Receiving(msgspec.Struct, frozen=True):
+    """Bytes of an incomplete message have come over a connection: the peer is slow, but not silent.
+
+    Only a core whose attribute `takes_receiving` is true gets this event.
+    """
+
+    peer: int
 
 
 class Erred(msgspec.Struct, frozen=True):
@@ -198,7 +209,16 @@ class Stopping(msgspec.Struct, frozen=True):
 
 
 Event = (
-    Started | Connected | Received | Erred | Disconnected | Searched | Advanced | Tick | Stopping
+    Started
+    | Connected
+    | Received
+    | Receiving
+    | Erred
+    | Disconnected
+    | Searched
+    | Advanced
+    | Tick
+    | Stopping
 )
 
 
@@ -332,6 +352,11 @@ def check_invariants(core: Core) -> None:
     """Call a core's `check_invariants`, or else its `_check`. A core needs neither."""
     if check := getattr(core, "check_invariants", None) or getattr(core, "_check", None):
         check()
+
+
+def takes_receiving(core: Core) -> bool:
+    """Whether a core wants `Receiving`. One that was written before this event may fail at it."""
+    return bool(getattr(core, "takes_receiving", False))
 
 
 class Wire(Protocol):

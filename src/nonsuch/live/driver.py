@@ -111,6 +111,7 @@ class Node:
             self._datagram_peers,
             fail=self._fail_with,
             own_ports=(listener.port for listener in self._listeners),
+            reports_receiving=node.takes_receiving(core),
         )
         self._engine, self._threads = engine, threads
         self._searches: Searches | None = None

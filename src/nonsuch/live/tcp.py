@@ -26,7 +26,16 @@ from nonsuch.live.sockets.connections import WRITE_BYTES_MAX, Connection, Read, 
 from nonsuch.live.sockets.listeners import Listener, Listeners
 from nonsuch.live.sockets.outgoing import Address, Resolve, resolve_tcp
 from nonsuch.live.sockets.service_calls import Dialer
-from nonsuch.node import Connected, Disconnected, Erred, Event, HalfClosable, Received, Wire
+from nonsuch.node import (
+    Connected,
+    Disconnected,
+    Erred,
+    Event,
+    HalfClosable,
+    Received,
+    Receiving,
+    Wire,
+)
 from nonsuch.protocols import service_detection
 from nonsuch.system.clock import monotonic
 
@@ -63,6 +72,7 @@ class Network:
     `deliver` hands events to its core, which may dial the addresses of `book` by their names.
     `fail` ends the node with an error. `resolve` finds the addresses of a host. The node will
     listen on `own_ports`: a call to such a port waits for that, because it may reach the node.
+    With `reports_receiving`, bytes that complete no message are an event too.
     """
 
     def __init__(
@@ -74,8 +84,10 @@ class Network:
         fail: Callable[[LocalError], None],
         resolve: Resolve = resolve_tcp,
         own_ports: Iterable[int] = (),
+        reports_receiving: bool = False,
     ) -> None:
         self._deliver = deliver
+        self._reports_receiving = reports_receiving
         self._book = book
         self._deferred_dials: dict[int, list[str]] = {port: [] for port in own_ports}
         self._dialer = Dialer(self, book, deliver=deliver, fail=fail, resolve=resolve)
@@ -172,6 +184,8 @@ class Network:
             connection.waiting.reads.extend(reads)
             return
         messages = self._decode_bytes(connection, reads[0], first)
+        if not messages and self._reports_receiving:
+            self._deliver((Receiving(connection.number),))
         if len(reads) > 1 or len(messages) > 1:
             connection.waiting = Unhandled(deque(messages), deque(reads[1:]))
             self._deliver_peer_backlog(connection, TURN_SECONDS)
