@@ -95,6 +95,34 @@ async def test_a_name_that_is_not_known_yet_is_looked_up_again(
             assert await heard_from(core, 1) == ["here I am"]
 
 
+async def test_an_unknown_name_is_reported_once(monkeypatch, caplog):
+    monkeypatch.setattr(udp, "UNKNOWN_SECONDS_MAX", 0.001)
+    service = NameService(monkeypatch, mistyped=None, known=HOST)
+    async with running(node_of(Scripted(obey), ("known.invalid", 1), ("mistyped.invalid", 1))):
+        while service.asked.count("mistyped.invalid") < 4:  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+    (line,) = caplog.messages
+    assert line.startswith("cannot find an address for the peer 'mistyped.invalid': check its name")
+
+
+async def test_the_names_of_thirty_absent_machines_keep_no_other_name_waiting(monkeypatch):
+    """Multicast DNS waits for seconds if no machine answers."""
+    answers = asyncio.Event()
+
+    async def look_up(host, port, _family):
+        if host != "running.local":
+            await answers.wait()
+        return [(HOST, port)]
+
+    monkeypatch.setattr(udp, "look_up", look_up)
+    absent = [(f"laptop{number}.local", 5000) for number in range(30)]
+    with sender() as peer:
+        peers = *absent, ("running.local", place(peer)[1])
+        async with running(node_of(Scripted(obey), *peers)) as node:
+            order(node, Send(31, "hello"))
+            assert (await heard_by(peer))[0] == "hello"
+
+
 @LINUX  # Other systems have one loopback address.
 @pytest.mark.usefixtures("sharing")
 async def test_a_container_that_comes_back_with_another_address_is_found_again(

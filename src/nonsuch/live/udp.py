@@ -9,14 +9,20 @@ before any is read again.
 If a system cannot share a port like this, the common socket gets everything, and a table of
 addresses distinguishes the peers.
 
-**Machines move.** All datagrams are sent from the common socket, because the system then chooses
-the source address anew for each of them: a new network or address of this machine costs nothing. A
+**Machines move.** No datagram is sent from a connected socket, so that the system chooses the
+source address anew for each of them: a new network or address of this machine costs nothing. A
 connected socket keeps the address that this machine had when it was made. If its peer is heard on
 the common socket instead, a new socket is made. The names of peers are looked up for as long as the
 node runs. A datagram from an unknown address can only make the next look-up come earlier; the name
 service alone says where a peer is.
 
-Nothing that a peer or the network does ends any of this. If a buffer is full, datagrams are lost.
+**Machines are switched off.** While Linux asks the local network for an absent machine (ARP, three
+seconds each time), it keeps the datagrams for it, and they fill the buffer of the socket that has
+sent them. So the common socket sends only until its buffer is full. Then a new socket on the same
+port sends, which receives nothing, and is replaced in the same way. The system still sends what a
+closed socket has left, and limits what it keeps for one machine (`unres_qlen_bytes` in arp(7)).
+
+Nothing that a peer or the network does ends any of this. If a queue is full, datagrams are lost.
 Each peer's last datagram is kept: it is sent again when the peer's name leads to a new address, and
 every second while the peer's machine reports that no program has the port.
 """
@@ -25,6 +31,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import math
 import random
 import socket
@@ -36,7 +43,9 @@ from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.live.sockets.interfaces import SockAddress, look_up
 from nonsuch.live.tcp import reason_of
 from nonsuch.node import Backoff, Connected, Erred, Event, Received, Wire
-from nonsuch.system.sockets import SHARED, SHARES_PORT, bound_socket
+from nonsuch.system.sockets import SHARED, SHARES_PORT, Option, bound_socket, prefer_first_socket
+
+_log = logging.getLogger("nonsuch")
 
 PEERS_MAX = 1024
 """Peers that one node may have."""
@@ -53,7 +62,9 @@ READS_MAX = 16
 """Datagrams that one socket may deliver in its turn: a few milliseconds of work."""
 
 SEND_BYTES = 2**20
-"""Send buffer of the common socket: a new block for each of a thousand peers."""
+"""Buffer of the socket that sends: a new block for each of a thousand peers."""
+
+SENDS = (socket.SOL_SOCKET, socket.SO_SNDBUF, SEND_BYTES)
 
 RESEND_SECONDS = 1.0
 """How soon a datagram is sent again if no program received it: systems report that once a second
@@ -62,8 +73,9 @@ RESEND_SECONDS = 1.0
 REMADE_SECONDS = 5.0
 """The least time between two sockets for one peer."""
 
-LOOK_UPS_MAX = 4
-"""Names that are looked up at once."""
+LOOK_UPS_MAX = 32
+"""Names that are looked up at once, each in a thread. The name of a machine that is switched off
+may take seconds, and those of a class must not keep a running machine's name waiting."""
 
 LOOK_UP_SECONDS_MAX = 30.0
 """The longest pause between two look-ups of a name."""
@@ -129,6 +141,7 @@ class DatagramNetwork:
         self._peers = [_Peer(number, *address) for number, address in enumerate(datagrams.peers, 1)]
         self._numbers: dict[tuple[object, object], int] = {}
         self._socket: socket.socket | None = None
+        self._sender: socket.socket | None = None
         self._watched: dict[socket.socket, _Peer | None] = {}
         self._is_paused = False
         self._tasks: list[asyncio.Task[None]] = []
@@ -152,7 +165,7 @@ class DatagramNetwork:
             # The usual loop on Windows has no `add_reader`; uvloop stops reading after an error.
             raise LocalError("this event loop is not for datagrams: use a SelectorEventLoop")
         raw = await _bind_exclusively(self._datagrams.host, self._datagrams.port)
-        raw.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, SEND_BYTES)
+        raw.setsockopt(*SENDS)
         self._watch_socket(raw, None)
         if SHARES_PORT:
             # Set only now. A socket that was bound without this option has the port alone, so a
@@ -160,7 +173,7 @@ class DatagramNetwork:
             # that set the option may share the port: those of the peers.
             for option in SHARED:
                 raw.setsockopt(*option)
-        self._socket = raw
+        self._socket = self._sender = raw
         # A socket on `::` reaches IPv4 addresses too.
         family = socket.AF_UNSPEC if raw.getsockname()[0] == "::" else raw.family
         for peer in self._peers:
@@ -199,6 +212,7 @@ class DatagramNetwork:
         """Look a name up again and again: its machine may start later, or move."""
         pauses = Backoff(ceiling_seconds=LOOK_UP_SECONDS_MAX)
         stranger_heard = self._stranger_heard.setdefault(peer.port, asyncio.Event())
+        is_reported = False
         while True:
             async with self._look_ups:
                 answers = await look_up(peer.host, peer.port, family)
@@ -207,6 +221,12 @@ class DatagramNetwork:
                 pauses.reset()
                 self._set_peer_address(peer, addresses[0])
                 self._resend_last_datagram(peer)
+            elif peer.address is None and not is_reported:
+                is_reported = True
+                _log.warning(
+                    f"cannot find an address for the peer {peer.host!r}: check its name, or start"
+                    " its machine; the node keeps trying"
+                )
             pause = pauses.next_seconds(random.random())
             seconds = pause if addresses else min(pause, UNKNOWN_SECONDS_MAX)
             await self._wait_for_next_look_up(seconds, stranger_heard)
@@ -306,7 +326,7 @@ class DatagramNetwork:
     # Effects of the core.
 
     def send(self, number: int, message: object) -> None:
-        """Send a datagram at once. It is lost if the buffer is full or the address unknown."""
+        """Send a datagram at once. It is lost if a queue is full or the address unknown."""
         data = self._wire.encode(message)
         if data:
             peer = self._peers[number - 1]
@@ -317,9 +337,27 @@ class DatagramNetwork:
         if peer.resend_timer is not None:
             peer.resend_timer.cancel()
             peer.resend_timer = None
-        if self._socket is not None and peer.address is not None and peer.last:
+        if self._sender is not None and peer.address is not None and peer.last:
             with contextlib.suppress(OSError):
-                self._socket.sendto(peer.last, peer.address)
+                try:
+                    self._sender.sendto(peer.last, peer.address)
+                except BlockingIOError:
+                    if SHARES_PORT:
+                        self._renew_sender(self._sender).sendto(peer.last, peer.address)
+
+    def _renew_sender(self, full: socket.socket) -> socket.socket:
+        """Send from a socket with an empty buffer. Raises `OSError` if the system refuses one."""
+        own = full.getsockname()
+        raw = bound_socket(full.family, full.type, own, *SHARED, SENDS, *_both_families(own[0]))
+        try:
+            prefer_first_socket(raw)
+        except OSError:
+            raw.close()
+            raise
+        if full is not self._socket:
+            full.close()
+        self._sender = raw
+        return raw
 
     def pause_reading(self) -> None:
         """Read nothing: the system keeps datagrams while its buffers have room."""
@@ -344,7 +382,9 @@ class DatagramNetwork:
                 peer.resend_timer.cancel()
         for raw in list(self._watched):
             self._close_socket(raw)
-        self._socket = None
+        if self._sender is not None:
+            self._sender.close()
+        self._socket = self._sender = None
 
 
 def _map_to_ipv6(address: SockAddress, family: int) -> SockAddress:
@@ -355,6 +395,11 @@ def _map_to_ipv6(address: SockAddress, family: int) -> SockAddress:
     return f"::ffff:{host!s}", int(port), 0, 0
 
 
+def _both_families(host: object) -> list[Option]:
+    """Options with which a socket on `::` has IPv4 too, whatever the system's default is."""
+    return [(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)] if host == "::" else []
+
+
 async def _bind_exclusively(host: str, port: int) -> socket.socket:
     """A socket that has this port alone. Raises `LocalError` if the port is not available."""
     loop = asyncio.get_running_loop()
@@ -363,8 +408,6 @@ async def _bind_exclusively(host: str, port: int) -> socket.socket:
         infos = await loop.getaddrinfo(host or None, port, type=kind, flags=flags)
         # If the name has IPv4 and IPv6 addresses, take IPv4: more peers have it.
         family, *_, address = min(infos, key=lambda info: info[0] != socket.AF_INET)
-        # On `::` IPv4 too, whatever the system's default is.
-        both = [(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)] if address[0] == "::" else []
-        return bound_socket(family, kind, address, RECEIVES, *both)
+        return bound_socket(family, kind, address, RECEIVES, *_both_families(address[0]))
     except (OSError, ValueError) as error:
         raise LocalError(f"cannot listen on {host}:{port}: {reason_of(error)}") from None

@@ -46,6 +46,9 @@ TABLES = (Path("/proc/self/net/tcp"), Path("/proc/self/net/tcp6"))
 _ENDED = frozenset(("04", "05", "06", "09", "0B"))
 """FIN_WAIT1, FIN_WAIT2, TIME_WAIT, LAST_ACK and CLOSING: this side has closed the connection."""
 
+_SO_ATTACH_REUSEPORT_CBPF, _BPF_RET = 51, 6
+"""From Linux's asm-generic/socket.h and linux/bpf_common.h; Python has no names for them."""
+
 _ANY = ("", "0.0.0.0", "::")
 
 _WINSOCK_TEXTS = {
@@ -106,6 +109,17 @@ def _bind_new_socket(family: int, kind: int, address: Address, *options: Option)
         sock.close()
         raise
     return sock
+
+
+def prefer_first_socket(sock: socket.socket) -> None:
+    """On Linux: of the unconnected sockets on this one's port, only the first gets datagrams.
+
+    Otherwise the system divides the senders among them. Raises `OSError`.
+    """
+    # A classic BPF program of one instruction, "return 0": the index of the socket (socket(7)).
+    program = ctypes.create_string_buffer(struct.pack("HBBI", _BPF_RET, 0, 0, 0))
+    length_and_address = struct.pack("HP", 1, ctypes.addressof(program))
+    sock.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_REUSEPORT_CBPF, length_and_address)
 
 
 def check_unshared(host: str, port: int, kind: int) -> None:
