@@ -129,7 +129,10 @@ def check_text(text: str, what: str) -> bytes:
     try:
         return text.encode()
     except UnicodeEncodeError:
-        raise LocalError(f"{what} must be UTF-8 text, but {text[:80]!r} is not") from None
+        raise LocalError(
+            f"{what} must be UTF-8 text, but {text[:80]!r} is not:"
+            " convert it, or set the terminal to UTF-8"
+        ) from None
 
 
 def shown(value: float) -> str:

@@ -15,7 +15,7 @@ from typing import Annotated, NamedTuple, get_args, get_origin, get_type_hints
 
 import msgspec
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, check_text
 from nonsuch.text.quantities import check_bounds
 
 
@@ -52,13 +52,18 @@ PART = Setting(metavar="PART", least=0, most=1)
 
 
 class Settings(msgspec.Struct, frozen=True):
-    """Base of the settings of a node. Raises `LocalError` for a number outside its range."""
+    """Base of the settings of a node.
+
+    Raises `LocalError` for a number outside its range, and for a text that is not UTF-8.
+    """
 
     def __post_init__(self) -> None:
         for name, setting in declared_settings(type(self)).items():
             value = getattr(self, name)
             if isinstance(value, int | float):
                 setting.check(value, name.replace("_", " "))
+            elif isinstance(value, str):
+                check_text(value, name.replace("_", " "))
 
 
 @functools.cache

@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 
 from nonsuch import LocalError
-from nonsuch.cli.input_lines import LINE_BYTES_MAX, read_lines
+from nonsuch.cli.input_lines import LINE_BYTES_MAX, read_lines, read_texts
+from nonsuch.text import encodings
 
 
 async def all_lines(descriptor: int) -> list[bytes]:
@@ -71,9 +72,8 @@ async def test_a_line_without_end_does_not_fill_the_memory() -> None:
     data = b"x" * (3 * LINE_BYTES_MAX + 5)
     await asyncio.to_thread(os.write, writing, data)
     os.close(writing)
-    pieces = await collected
-    assert b"".join(pieces) == data
-    assert max(map(len, pieces)) <= 2 * LINE_BYTES_MAX
+    (line,) = await collected
+    assert LINE_BYTES_MAX < len(line) <= 2 * LINE_BYTES_MAX + 1
 
 
 @pytest.mark.posix  # Pipes always block on Windows before Python 3.12.
@@ -92,3 +92,69 @@ async def test_more_lines_than_anybody_wants_wait_where_they_are() -> None:
     got = [await anext(lines) for _ in range(1000)]
     assert got == [b"%07d" % number for number in range(1000)]
     os.close(writing)
+
+
+async def test_a_carriage_return_ends_a_line_at_once_and_takes_its_line_feed() -> None:
+    reading, writing = os.pipe()
+    lines = read_lines(reading)
+    for piece, line in ((b"one\r", b"one"), (b"\ntwo\r", b"two"), (b"three\n", b"three")):
+        os.write(writing, piece)
+        assert await anext(lines) == line
+    os.close(writing)
+    assert [line async for line in lines] == []
+
+
+async def texts_of(folder: Path, content: bytes, file: str = "-") -> tuple[list[str], list[str]]:
+    """The lines that are read, and the reasons for the others."""
+    (path := folder / "lines").write_bytes(content)
+    reasons: list[str] = []
+    with path.open("rb") as opened:
+        return [text async for text in read_texts(opened.fileno(), reasons.append, file)], reasons
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("end", ["\n", "\r\n", "\r", "\r\r\n"])
+async def test_texts_do_not_depend_on_how_they_were_saved(tmp_path, encoding, end):
+    lines = ["José", " two\twords ", "a\u2028b\x85c"]
+    content = (end.join(lines) + end).encode(encoding)
+    assert await texts_of(tmp_path, content) == (lines, [])
+
+
+async def test_the_mark_of_a_second_file_in_a_pipe_is_no_part_of_its_line(tmp_path):
+    content = "one\n".encode("utf-8-sig") + "two\n".encode("utf-8-sig")
+    assert await texts_of(tmp_path, content) == (["one", "two"], [])
+
+
+async def test_a_line_in_another_encoding_is_refused_with_its_number_and_advice(tmp_path):
+    texts, (reason,) = await texts_of(tmp_path, "Ann\r\n\r\nJosé\r\nBen".encode("cp1252"))
+    assert texts == ["Ann", "Ben"]
+    assert reason.startswith("line 3 of standard input is not UTF-8 text: byte 3 is 0xe9")
+    assert reason.endswith("Windows-1252): save it as UTF-8")
+
+
+async def test_on_windows_a_file_may_have_the_systems_code_page(tmp_path, monkeypatch, caplog):
+    monkeypatch.setattr(encodings, "ansi_encoding", lambda: "cp1252")
+    assert await texts_of(tmp_path, b"Jos\xe9", "names.txt") == (["José"], [])
+    assert "line 1 of names.txt is not UTF-8, and is read as cp1252" in caplog.text
+    assert (await texts_of(tmp_path, b"Jos\xe9"))[0] == [], "a pipe has another code page"
+
+
+@pytest.mark.parametrize(
+    ("content", "words"),
+    [
+        ("one\r\ntwo\r\n".encode("utf-16-le"), "UTF-16 without a byte-order mark"),
+        ("one\ntwo\n".encode("utf-16-be"), "UTF-16 without a byte-order mark"),
+        (b"PK\x03\x04\x14\nxl/workbook.xml\n\xff", "is a workbook or document"),
+    ],
+)
+async def test_no_part_of_a_file_that_is_not_text_is_read(tmp_path, content, words):
+    texts, (reason,) = await texts_of(tmp_path, content)
+    assert texts == []
+    assert words in reason
+
+
+@pytest.mark.parametrize("size", [LINE_BYTES_MAX + 1, 2 * LINE_BYTES_MAX + 5])
+async def test_the_end_of_a_line_that_is_too_long_is_not_another_line(tmp_path, size):
+    texts, reasons = await texts_of(tmp_path, b"x" * size + b"\nnext\n")
+    assert texts == ["next"]
+    assert reasons == [f"line 1 of standard input has more than {LINE_BYTES_MAX} bytes: shorten it"]

@@ -3,8 +3,8 @@
 A daemon thread reads them, so that Ctrl-C need not wait for it: a `read` that waits for a terminal
 cannot be cancelled.
 
-Text with a byte-order mark is converted to UTF-8. Without a mark the bytes stay as they are: a pipe
-may never end, so the encoding cannot be guessed from the whole text.
+Text with a byte-order mark is converted to UTF-8. A pipe may never end, so without a mark each line
+is decoded by itself, by the rules for all texts (`text/encodings.py`).
 """
 
 from __future__ import annotations
@@ -12,16 +12,17 @@ from __future__ import annotations
 import asyncio
 import codecs
 import itertools
+import re
 import threading
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import suppress
 
 from nonsuch import LocalError
 from nonsuch.system.console import input_chunks
-from nonsuch.text.encodings import declared_encoding
+from nonsuch.text.encodings import ansi_guess, check_beginning, declared_encoding, decode_text
 
 LINE_BYTES_MAX = 2**16
-"""Longer lines are cut into pieces of this size."""
+"""Longer lines are refused."""
 
 LINES_AHEAD = 64
 """Lines that are read in advance."""
@@ -30,10 +31,36 @@ _MARKS = (codecs.BOM_UTF8, codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE, codecs.BOM_
 """Byte-order marks. That of UTF-16-LE is missing because that of UTF-32-LE begins with it."""
 
 
-async def read_lines(descriptor: int) -> AsyncIterator[bytes]:
-    """Yield the lines of a file descriptor, without line endings.
+async def read_texts(
+    descriptor: int, refuse: Callable[[str], None], file: str = "-"
+) -> AsyncIterator[str]:
+    """Yield the lines that are not empty, of a `file` or of standard input.
 
-    Call it in the main thread. Raises `LocalError` for text that is invalid in its encoding.
+    `refuse` gets the reason for each line that is not text, and for an input that cannot be read
+    further. Call it in the main thread.
+    """
+    source, number = "standard input" if file == "-" else file, 0
+    try:
+        async for line in read_lines(descriptor, source):
+            number += 1
+            where = f"line {number} of {source}"
+            try:
+                if len(line) > LINE_BYTES_MAX:
+                    raise LocalError(f"{where} has more than {LINE_BYTES_MAX} bytes: shorten it")
+                # A pipe from cmd has another code page than a file.
+                if text := decode_text(line, where, None if file == "-" else ansi_guess(where)):
+                    yield text
+            except LocalError as error:
+                refuse(str(error))
+    except LocalError as error:
+        refuse(str(error))
+
+
+async def read_lines(descriptor: int, source: str = "standard input") -> AsyncIterator[bytes]:
+    """Yield the lines of a file descriptor, without their endings: LF, CRLF or CR.
+
+    A line that is too long loses a part, but stays too long. Call it in the main thread. Raises
+    `LocalError` for an input that is not text, or is invalid in its declared encoding.
     """
     pieces = input_chunks(descriptor)
     loop = asyncio.get_running_loop()
@@ -47,7 +74,7 @@ async def read_lines(descriptor: int) -> AsyncIterator[bytes]:
     def read() -> None:
         with suppress(RuntimeError):  # The event loop is closed: the command has ended.
             try:
-                _split_lines(_convert_to_utf_8(pieces), put)
+                _split_lines(_convert_to_utf_8(pieces, source), put)
                 put(None)
             except LocalError as error:
                 put(error)
@@ -60,13 +87,14 @@ async def read_lines(descriptor: int) -> AsyncIterator[bytes]:
         yield line
 
 
-def _convert_to_utf_8(pieces: Iterator[bytes]) -> Iterator[bytes]:
+def _convert_to_utf_8(pieces: Iterator[bytes], source: str) -> Iterator[bytes]:
     """Convert text with a byte-order mark to UTF-8 without one; leave other bytes as they are."""
     beginning = b""
     for piece in pieces:
         beginning += piece
         if not any(mark.startswith(beginning) for mark in _MARKS):
             break  # There are enough bytes to know the encoding.
+    check_beginning(beginning, source)
     encoding = declared_encoding(beginning)
     if encoding.startswith("utf-8"):
         yield beginning.removeprefix(codecs.BOM_UTF8)
@@ -83,13 +111,13 @@ def _convert_to_utf_8(pieces: Iterator[bytes]) -> Iterator[bytes]:
 
 
 def _split_lines(pieces: Iterator[bytes], put: Callable[[bytes], None]) -> None:
-    rest = b""
-    for data in pieces:
-        *whole, rest = (rest + data).split(b"\n")
+    """A CR ends its line at once: a pipe may send nothing after it for a long time."""
+    rest, is_after_cr = b"", False
+    for piece in filter(None, pieces):
+        data = piece.removeprefix(b"\n") if is_after_cr else piece
+        is_after_cr = piece.endswith(b"\r")
+        *whole, rest = re.split(rb"\r\n?|\n", rest[: LINE_BYTES_MAX + 1] + data)
         for line in whole:
-            put(line.removesuffix(b"\r"))
-        while len(rest) >= LINE_BYTES_MAX:
-            put(rest[:LINE_BYTES_MAX])
-            rest = rest[LINE_BYTES_MAX:]
+            put(line)
     if rest:
         put(rest)

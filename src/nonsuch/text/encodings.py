@@ -58,24 +58,33 @@ def decode_text(content: bytes, source: str, guess: Guess | None = None) -> str:
     `source` names the file in the `LocalError` for what is not text. Without a byte-order mark,
     `guess` may know the encoding of what is not UTF-8.
     """
-    save = _SAVE_TABLE if source.lower().endswith(".csv") else _SAVE
+    check_beginning(content, source)
     encoding = declared_encoding(content)
-    if encoding == "utf-8" and _looks_like_utf_16(content):
-        raise LocalError(f"{source} seems to be UTF-16 without a byte-order mark: {save}")
     try:
         text = content.decode(encoding)
     except UnicodeDecodeError as error:
-        if content.startswith(_WORKBOOKS):
-            raise LocalError(f"{source} is a workbook or document: {_SAVE_TABLE} or text") from None
         guessed = guess(content) if guess is not None and encoding == "utf-8" else None
         if guessed is None:
             name = "UTF-8" if encoding.startswith("utf-8") else encoding.upper()
             raise LocalError(
                 f"{source} is not {name} text: byte {error.start} is 0x{content[error.start]:02x}"
-                f" (perhaps it is in Latin-1 or Windows-1252): {save}"
+                f" (perhaps it is in Latin-1 or Windows-1252): {_advice_for(source)}"
             ) from None
         text = guessed
     return text.replace("\r\n", "\n")
+
+
+def check_beginning(content: bytes, source: str) -> None:
+    """Raise `LocalError` if the first bytes of a file show that it cannot be read as text."""
+    if content.startswith(_WORKBOOKS):
+        raise LocalError(f"{source} is a workbook or document: {_SAVE_TABLE} or text")
+    if declared_encoding(content) == "utf-8" and _looks_like_utf_16(content):
+        advice = _advice_for(source)
+        raise LocalError(f"{source} seems to be UTF-16 without a byte-order mark: {advice}")
+
+
+def _advice_for(source: str) -> str:
+    return _SAVE_TABLE if source.lower().endswith(".csv") else _SAVE
 
 
 def read_text(path: Path, bytes_max: int, guess: Guess | None = None) -> str:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from nonsuch.cli.access import read_token
 from nonsuch.cli.dashboards import new_token
-from nonsuch.cli.input_lines import read_lines
+from nonsuch.cli.input_lines import read_texts
 from nonsuch.cli.logs import Logger
 from nonsuch.cli.node_dashboard import POLL_SECONDS, NodeDashboard, Page
 from nonsuch.cli.terminal import errors, printable
@@ -99,8 +99,8 @@ class LecturerPage(NodeDashboard):
             return
         if sys.stdin.isatty():
             errors.print(f"to control the contest, type: {_TYPED}", dim=True)
-        async for line in read_lines(sys.stdin.fileno()):
-            if words := line.decode(errors="replace").lower().split():
+        async for line in read_texts(sys.stdin.fileno(), errors.print):
+            if words := line.lower().split():
                 errors.print(printable(self._run_typed_command(*words)))
 
     def _run_typed_command(self, button: str, word: str = "", *_: str) -> str:

@@ -20,7 +20,7 @@ import msgspec
 from nonsuch import LocalError
 from nonsuch.basics.numerals import whole_numeral
 from nonsuch.cli.terminal import printable
-from nonsuch.errors import RemoteProtocolError
+from nonsuch.errors import RemoteProtocolError, check_text
 from nonsuch.networks.peer import messages
 from nonsuch.networks.peer.block import (
     BLOCK_TRANSACTIONS,
@@ -51,7 +51,7 @@ def parse_request(text: str, *, timestamp: int = 0, template: int = 0) -> messag
     `timestamp` is for a transaction: Unix microseconds, or 0 for the time of the peer. `template`
     is the number of the last template that the peer has sent, or 0.
     """
-    word, *rest = _split_request(text.encode(errors="replace").decode())
+    word, *rest = _split_request(text)
     match word.lower(), rest:
         case "tx", [sender, content]:
             # More than a transaction may have, so that the peer refuses it, but it can be sent.
@@ -96,6 +96,7 @@ def _split_request(text: str) -> list[str]:
 
     The content of a transaction stays whole, so that the peer can say what is wrong with it.
     """
+    check_text(text, "a request")
     line = text.strip()[:_CHARACTERS_MAX]
     cuts_max = 2 if line[:2].lower() == "tx" else -1
     if _WITH_BARS.match(line):

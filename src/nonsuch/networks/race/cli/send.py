@@ -9,7 +9,7 @@ from typing import Annotated
 from nonsuch import LocalError
 from nonsuch.cli import EXIT_BAD_INPUT, EXIT_NO, EXIT_SIGNAL
 from nonsuch.cli.access import parse_address
-from nonsuch.cli.input_lines import read_lines
+from nonsuch.cli.input_lines import read_texts
 from nonsuch.cli.options import argument
 from nonsuch.cli.terminal import errors, output, printable
 from nonsuch.errors import check_text
@@ -18,7 +18,6 @@ from nonsuch.networks.race.messages import ACCEPTED
 from nonsuch.networks.race.settings import RACE_NODES, RACE_PORT
 from nonsuch.networks.race.submitting import send_text
 from nonsuch.text.addresses import HostPort
-from nonsuch.text.encodings import decode_text
 
 
 def send(
@@ -40,15 +39,19 @@ def send(
     addresses = list(dict.fromkeys(parse_address(node, "NODE", RACE_PORT) for node in typed))
     codes = {0}
 
+    def refuse(reason: str) -> None:
+        errors.print(f"nonsuch: {reason}")
+        codes.add(EXIT_BAD_INPUT)
+
     async def send_all() -> None:
         if text != "-":
             codes.update(await _send_to_all(text, addresses))
         elif sys.stdin is not None:
             if sys.stdin.isatty():
                 errors.print("type one transaction in each line; Ctrl-C ends", dim=True)
-            async for line in read_lines(sys.stdin.fileno()):
+            async for line in read_texts(sys.stdin.fileno(), refuse):
                 if line.strip():
-                    codes.update(await _send_to_all(decode_text(line, "standard input"), addresses))
+                    codes.update(await _send_to_all(line, addresses))
 
     signal = run_until_signal(send_all)
     return EXIT_SIGNAL + signal if signal else max(codes)
