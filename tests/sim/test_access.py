@@ -3,7 +3,7 @@
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.node import Close, Connected, Disconnected, Received, Send
+from nonsuch.node import Close, Connected, Disconnected, Received, Receiving, Send
 from nonsuch.scenarios.cores import RawBytesWire
 from nonsuch.sim.access import HEADER_BYTES, SEGMENT_BYTES, AccessLink
 from nonsuch.sim.datagrams import Datagrams
@@ -110,6 +110,35 @@ def test_a_connection_that_has_ended_frees_the_link(fault):
     fault(world)
     world.run(until=5)
     assert world.network.traffic["a", "b"] < 0.55 * RATE
+
+
+class Lines:
+    name = "lines"
+
+    def __init__(self):
+        self.rest = b""
+
+    def feed(self, data):
+        *lines, self.rest = (self.rest + data).split(b"\n")
+        return lines
+
+    def encode(self, message):
+        return message + b"\n"
+
+
+@pytest.mark.parametrize("takes_receiving", [True, False])
+def test_a_core_that_asks_for_it_hears_of_each_segment_of_a_long_message(takes_receiving):
+    world = World(1, PERFECT)
+    world.add("a", Puppet, listens=True)
+    world.add("b", lambda: Puppet(dials=True), dials="a", wires=(Lines, Lines))
+    world.set_access("b", AccessLink(RATE))
+    puppet(world, "b").takes_receiving = takes_receiving
+    world.run(until=1)
+    line = bytes(3 * SEGMENT_BYTES)
+    order(world, "a", Send(1, line))
+    world.run(until=2)
+    parts = [Receiving(1)] * 3 if takes_receiving else []
+    assert puppet(world, "b").events[2:] == [*parts, Received(1, line)]
 
 
 def test_a_link_without_bandwidth_is_refused():

@@ -69,6 +69,7 @@ class TamperingCore(node.Checked):
 
     def __init__(self, honest: node.Core) -> None:
         self._honest = honest
+        self.takes_receiving = node.takes_receiving(honest)
 
     def edit(self, send: node.Send) -> Sequence[node.Effect]:
         """What happens instead of this effect."""

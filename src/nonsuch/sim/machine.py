@@ -199,11 +199,14 @@ class Machine:
 
     def handle(self, event: node.Event) -> None:
         """Hand an event to the core, and carry out the effects."""
+        is_partial = isinstance(event, node.Receiving)
+        if is_partial and not node.takes_receiving(self.core):
+            return
         world = self.world
         world.events += 1
         world.note(self.name, event)
         effects = self.core.handle(event, self.now())
-        if world.checks:
+        if world.checks and not is_partial:
             node.check_invariants(self.core)
         for effect in effects:
             world.note(self.name, effect)

@@ -29,7 +29,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from nonsuch.errors import LocalError, RemoteProtocolError
-from nonsuch.node import Connected, Disconnected, Erred, Event, Received, Wire
+from nonsuch.node import Connected, Disconnected, Erred, Event, Received, Receiving, Wire
 from nonsuch.sim.access import HEADER_BYTES, SEGMENT_BYTES, AccessLink
 from nonsuch.sim.conditions import HOSTILE, LAN, PERFECT, SECOND, TORTURE, Conditions
 from nonsuch.sim.connection import Connection, End, Host, Wires
@@ -416,7 +416,7 @@ class Network:
     def _deliver_bytes(self, end: End, wire: Wire, data: bytes) -> None:
         """Decode bytes with this end's wire. After invalid bytes the connection ends."""
         name = end.host.name
-        for event in decode_events(wire, end.number, data):
+        for event in decode_events(wire, end.number, data) or [Receiving(end.number)]:
             self._world.deliver(name, event)
             if isinstance(event, Erred):
                 self.hang_up(name, end.number, event.reason)
