@@ -319,7 +319,11 @@ Effect = Send | Close | Dial | Listen | Search | Cancel | Persist | Emit | Finis
 
 
 class Core(Protocol):
-    """The interface of a node for drivers. It may also have `check_invariants`; see `Checked`."""
+    """The interface of a node for drivers. It may also have `check_invariants`; see `Checked`.
+
+    A core whose records may not fit into memory has a method `restore_record(record)`. A driver may
+    then pass them to it one by one before `Started`, which has none of these.
+    """
 
     def handle(self, event: Event, now: float) -> list[Effect]:
         """Handle one event at `now`, in monotonic seconds. Returns what is to be done, in order."""

@@ -202,7 +202,24 @@ class Node:
             await asyncio.wait((task, over))
 
     async def _load_records(self) -> tuple[object, ...]:
-        return () if self._journal is None else await self._disk.run(self._journal.read)
+        if self._journal is None:
+            return ()
+        return await self._disk.run(functools.partial(self._read_journal, self._journal))
+
+    def _read_journal(self, journal: Journal) -> tuple[object, ...]:
+        """The records for `Started`. Runs in the disk's thread, while no other uses the core."""
+        restore = getattr(self.core, "restore_record", None)
+        if restore is None:
+            return journal.read()
+        try:
+            for record in journal.records():
+                if self._ending.is_set():
+                    self._closed = True  # The core lacks records, so it must not start.
+                    break
+                restore(record)
+        except RecordsRefused as error:
+            raise journal.refusal(str(error)) from None
+        return ()
 
     async def _wait_for_commits(self) -> None:
         while self._is_committing:
