@@ -22,14 +22,14 @@ from __future__ import annotations
 import heapq
 import math
 import random
-from collections.abc import Callable, Mapping, Sequence, Set
+from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from functools import partial
 from itertools import permutations
 from typing import NamedTuple, TypeVar
 
 from nonsuch.basics.plain_numbers import plain_number, takes_numbers
 from nonsuch.errors import LocalError, NonsuchError
-from nonsuch.node import Core, Event
+from nonsuch.node import Core, Event, Persist
 from nonsuch.sim.access import AccessLink
 from nonsuch.sim.conditions import LAN, SECOND, Conditions
 from nonsuch.sim.connection import Wires
@@ -188,6 +188,13 @@ class World:
         """The records on its disk."""
         disk = self._machine_named(name).disk
         return () if disk is None else disk.read()
+
+    def write_records(self, name: str, subject: str, records: Iterable[object]) -> None:
+        """Add records to a node's disk. A node that was just added starts with them."""
+        disk = self._machine_named(name).disk
+        if disk is None:
+            raise LocalError(f"{name} has no disk: add it with storage=True")
+        disk.commit([Persist(subject, record) for record in records])
 
     def count_hashes(
         self, name: str, report: Callable[[HashesCounted], None], *, is_brief: bool = False

@@ -19,6 +19,7 @@ NETWORK = Network(
     simulated=".fleets.simulated:GossipSimulation",
     scenarios={
         "gossip": ".scenarios.gossip:GossipScenario",
+        "gossip-splits": ".scenarios.splits:GossipSplitScenario",
         "gossip-published": ".scenarios.mixed:MixedGossipScenario",
         "gossip-gaps": ".scenarios.missed_blocks:GapScenario",
     },

@@ -23,6 +23,7 @@ NETWORK = Network(
     simulated=".fleets.simulated:PeerSimulation",
     scenarios={
         "peer": ".scenarios.peer:PeerScenario",
+        "peer-splits": ".scenarios.splits:PeerSplitScenario",
         "peer-published": ".scenarios.mixed:MixedPeerScenario",
     },
     roles={"peer": ".check.steps:PeerRole"},

@@ -1,0 +1,55 @@
+"""Gossip miners after a split; see `nonsuch.scenarios.splits`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+
+from nonsuch.networks.gossip.messages import DATA_BYTES_MAX, NONCE_SIZE, ROOT, GossipBlock, Payload
+from nonsuch.networks.gossip.miner import CHAIN_SUBJECT, Miner
+from nonsuch.networks.gossip.plan import PLAN
+from nonsuch.networks.gossip.settings import GossipSettings
+from nonsuch.node import LOCAL, Received
+from nonsuch.scenarios.base import random_clock
+from nonsuch.scenarios.splits import HASH_RATE, TARGET, SplitScenario
+
+ECHO_SECONDS = (0.25, 1.0, 1.0, 1.0, 1.0, 10.0, 60.0)
+
+
+class GossipSplitScenario(SplitScenario):
+    """One run."""
+
+    network = "gossip-splits"
+    plan = PLAN
+    subject = CHAIN_SUBJECT
+
+    def add_node(self, name: str, neighbours: list[str]) -> None:
+        """See `SplitScenario`."""
+        self.periods.append(self.rng.choice(ECHO_SECONDS))
+        settings = GossipSettings(
+            name, TARGET, counts=False, echo_seconds=self.periods[-1], calls=True
+        )
+        links, clock = PLAN.links(neighbours), random_clock(self.rng)
+        self.world.add(name, partial(Miner, settings), hash_rate=HASH_RATE, **links, **clock)
+
+    def _data(self, text: str, number: int) -> bytes:
+        return f"{text} {number}".encode().ljust(DATA_BYTES_MAX if self.is_long(number) else 0)
+
+    def stored_block(
+        self, parent: bytes, number: int, branch: int, blocks_after: int
+    ) -> tuple[bytes, object]:
+        """See `SplitScenario`."""
+        data = self._data(f"branch {branch}", number)
+        block = GossipBlock(data, parent or ROOT, bytes(NONCE_SIZE), TARGET.work)
+        return block.id, block.announcement
+
+    def submit_block_data(self, number: int) -> None:
+        """See `SplitScenario`."""
+        self.world.deliver(self.miner, Received(LOCAL, Payload(self._data("new", number))))
+
+    def best_chain(self, name: str) -> Iterator[tuple[bytes, int]]:
+        """See `SplitScenario`."""
+        entry = self.world.core_of(name, Miner).tree.whole_tip()
+        while entry is not None:
+            yield entry.block.id, entry.block.datagram_bytes
+            entry = entry.parent
