@@ -138,7 +138,8 @@ def read_search(path: Path) -> SavedSearch | None:
                 mend = f"nonsuch journal mend {quote(str(path))}"
                 advice = f"keep what stands before the damage ({mend}), or "
                 raise _damage_error(path, damage, advice)
-    return _parse_saved_search(path, [record for _, _, record in reader.kept()])
+            records = [record for _, _, record in reader.kept()]
+    return _parse_saved_search(path, records)
 
 
 def _parse_saved_search(path: Path, records: Sequence[bytes]) -> SavedSearch | None:

@@ -43,6 +43,10 @@ class JournalInUse(LocalError):
     """Another process has the journal open."""
 
 
+class JournalOfOtherNode(LocalError):
+    """Another kind of node has written the journal."""
+
+
 class JournalWithoutLocks(LocalError):
     """The file system of the journal has no file locks."""
 
@@ -94,6 +98,11 @@ class Journal:
     def was_cut(self) -> bool:
         """Whether the file ended in the middle of a commit when it was read."""
         return self._was_cut or self._file.was_cut
+
+    @property
+    def kept_bytes(self) -> int:
+        """The length of the lines that none has replaced. The file may be twice as long."""
+        return self._file.kept_bytes
 
     @contextlib.contextmanager
     def _explain_open_errors(self) -> Iterator[None]:
@@ -155,15 +164,15 @@ class Journal:
         ):
             self._validate_node_kind(contents.owner, owner)
             owner = contents.owner or owner
-            entries = [
+            entries = (
                 JournalEntry(entry.subject, self._reencode_record(entry, number, owner))
                 for number, entry in enumerate(contents.entries, 1)
-            ]
+            )
             backup = free_name(self._real_path)
-            replace(copy, backup)
-            sync_folder(folder)
             with replacing(self._real_path, old) as file:
                 write_new(file, owner, entries)
+                replace(copy, backup)
+                sync_folder(folder)
             try:
                 sync_folder(folder)
                 remove(wal_path(self._real_path))  # The copy contains it.
@@ -184,7 +193,7 @@ class Journal:
 
     def _validate_node_kind(self, recorded: str, owner: str) -> None:
         if owner and recorded not in ("", owner):
-            raise LocalError(
+            raise JournalOfOtherNode(
                 f"{self.path} is the journal of a {recorded}, and this node is a {owner}:"
                 f" {self._advice}"
             )
@@ -226,15 +235,17 @@ class Journal:
 
         Raises `LocalError` if one cannot be read: a pool must not forget a job.
         """
+        return tuple(self.records())
+
+    def records(self) -> Iterator[object]:
+        """Like `read`, but one by one. Take them before the next call of any method."""
         with self._explain_io_errors("read"):
-            decode, kept = self._decode, self._file.read()
-        records: list[object] = []
-        try:
-            for _, _, record in kept:
-                records.append(decode(record))
-        except DECODING_ERRORS as error:
-            raise self._decode_error(error, f"line {kept[len(records)][0]}", self.owner) from None
-        return tuple(records)
+            for number, _, data in self._file.read():
+                try:
+                    record = self._decode(data)
+                except DECODING_ERRORS as error:
+                    raise self._decode_error(error, f"line {number}", self.owner) from None
+                yield record
 
     def _decode_error(self, error: Exception, position: str, owner: str) -> LocalError:
         why = f"the journal {self.path} is damaged in {position}: {error}"
@@ -286,6 +297,6 @@ class Journal:
     def _io_error(self, verb: str, error: Exception) -> LocalError:
         if isinstance(error, Damaged):
             return self._damage_error(f"the journal {self.path} is damaged: {error}")
-        if isinstance(error, JournalChanged):
+        if isinstance(error, JournalChanged | JournalDamaged):
             return error
         return LocalError(f"cannot {verb} the journal {self.path}: {fault_text(error)}")

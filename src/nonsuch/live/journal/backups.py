@@ -100,18 +100,19 @@ def _read_entries(
             if sqlite_format.is_sqlite(source):
                 path = Path(os.path.realpath(source))
                 with sqlite_format.merged_copy(path, file, folder, mends=mends) as (_, old):
-                    return old
+                    return old.owner, list(old.entries)
             if not os.fstat(file.fileno()).st_size:
                 raise Unreadable("it is empty")
             reader = Reader(file)
             damage = reader.read(stops_at_damage=mends)
+            entries = list(entries_of(reader.kept()))
         except (Damaged, sqlite_format.LogDamaged) as error:
             raise LocalError(f"the journal {source} is damaged: {error}") from None
         except Unreadable as error:
             raise LocalError(f"cannot use {source}: {error}") from None
     if mends and damage is None:
         raise LocalError(f"the journal {source} is not damaged: there is nothing to repair")
-    return reader.owner, entries_of(reader.kept())
+    return reader.owner, entries
 
 
 def _write_journal(

@@ -84,15 +84,17 @@ class JournalFile:
         """The version of the file when this object last read or wrote it."""
         self._is_edited = False
         self._failure = ""
-        self._end = self._checksum = self._kept_bytes = self._files_put_aside = 0
+        self.kept_bytes = 0
+        """The length of all lines that are still needed."""
+        self._end = self._checksum = self._files_put_aside = 0
         self._lengths: dict[bytes, int] = {}
         """The length of each subject's lines that are still needed."""
         self._rewrite_bytes_min = REWRITE_BYTES_MIN
 
     # Reading.
 
-    def read(self) -> list[KeptLine]:
-        """The lines that none has replaced."""
+    def read(self) -> Iterator[KeptLine]:
+        """The lines that none has replaced. Take them before the next call of any method."""
         if self._version is not None:
             return self._reread()
         reader = self._adopt_file(self._file, *_stat_and_read(self._file))
@@ -104,7 +106,7 @@ class JournalFile:
             )
         return reader.kept()
 
-    def _reread(self) -> list[KeptLine]:
+    def _reread(self) -> Iterator[KeptLine]:
         same = self._read_if_same_commits(self._file)
         if same is None:
             raise self._mark_failed(
@@ -125,7 +127,7 @@ class JournalFile:
         self._switch_to_file(file, version, reader.end, reader.checksum)
         self._is_edited = reader.is_edited
         self._lengths = reader.lengths
-        self._kept_bytes = sum(reader.lengths.values())
+        self.kept_bytes = sum(reader.lengths.values())
         return reader
 
     def _switch_to_file(self, file: BinaryIO, version: Version, end: int, checksum: int) -> None:
@@ -143,7 +145,7 @@ class JournalFile:
         if self._is_edited:
             self._rewrite(self._reread(), self._version)
         self._write_commit(entries)
-        if self._end > max(self._rewrite_bytes_min, 2 * self._kept_bytes):
+        if self._end > max(self._rewrite_bytes_min, 2 * self.kept_bytes):
             self._compact()
         self.check()
 
@@ -168,7 +170,7 @@ class JournalFile:
 
     def _count_kept_bytes(self, entries: Iterable[JournalEntry], lines: Iterable[bytes]) -> None:
         """Count the bytes that a journal written anew would have."""
-        lengths, total = self._lengths, self._kept_bytes
+        lengths, total = self._lengths, self.kept_bytes
         for entry, line in zip(entries, lines, strict=True):
             subject = entry.subject
             if entry.replaces:
@@ -176,7 +178,7 @@ class JournalFile:
             if entry.record is not None:
                 lengths[subject] = lengths.get(subject, 0) + len(line)
                 total += len(line)
-        self._kept_bytes = total
+        self.kept_bytes = total
 
     def _compact(self) -> None:
         lines, old = self._reread(), self._file
@@ -188,7 +190,7 @@ class JournalFile:
             self._rewrite_bytes_min = 2 * self._end  # It is whole, and grows until the next try.
             _log.warning(f"cannot rewrite the journal {self._path}: {fault_text(error)}")
 
-    def _rewrite(self, lines: list[KeptLine], at_path: Version | None) -> Path | None:
+    def _rewrite(self, lines: Iterable[KeptLine], at_path: Version | None) -> Path | None:
         """Replace the file whose version is `at_path`. An interruption changes nothing.
 
         If it is another file than ours, it is kept under the name that is returned.
@@ -224,9 +226,9 @@ class JournalFile:
             except (BlockingIOError, FileNotFoundError):  # The other program is still at work.
                 time.sleep(RESTORE_PAUSE_SECONDS)
             except OSError as error:
-                raise self._save_copy_and_fail(lines, fault_text(error)) from None
+                raise self._save_copy_and_fail(fault_text(error)) from None
             if stopwatch.read() > RESTORE_SECONDS and not self._is_still_at_path():
-                raise self._save_copy_and_fail(lines, "another process uses that path now")
+                raise self._save_copy_and_fail("another process uses that path now")
 
     def _is_still_at_path(self) -> bool:
         if KEEPS_OTHERS_OUT:
@@ -245,7 +247,7 @@ class JournalFile:
         """Where the path leads now: an editor may have replaced a link by a file."""
         return Path(os.path.realpath(self._absolute))
 
-    def _restore_at_path(self, lines: list[KeptLine]) -> None:
+    def _restore_at_path(self, lines: Iterable[KeptLine]) -> None:
         """Have the path name a locked file with these lines again."""
         if self._is_still_at_path():
             return  # Only the file's date has changed.
@@ -264,7 +266,7 @@ class JournalFile:
             self._adopt_file(occupant, *same)
             stack.pop_all()
 
-    def _displace_other_file(self, lines: list[KeptLine], at_path: Version) -> None:
+    def _displace_other_file(self, lines: Iterable[KeptLine], at_path: Version) -> None:
         if at_path.size and self._files_put_aside >= PUT_ASIDE_MAX:
             raise OSError(errno.EBUSY, f"that has happened more than {PUT_ASIDE_MAX} times")
         aside = self._rewrite(lines, at_path)
@@ -276,17 +278,17 @@ class JournalFile:
             f" records there again{renamed}. To move or restore a journal, first stop its node"
         )
 
-    def _save_copy_and_fail(self, lines: list[KeptLine], why: str) -> JournalChanged:
+    def _save_copy_and_fail(self, why: str) -> JournalChanged:
         """The open file may have no name any more, and would be lost with this process."""
         cannot = f"it was moved, deleted or replaced, and cannot be written there again ({why})"
         for folder in (self._real_path().parent, None):
             with contextlib.suppress(OSError):
-                copy = self._write_rescue_copy(lines, folder)
+                copy = self._write_rescue_copy(self._reread(), folder)
                 saved = f"All its records are in {copy}: restore that copy"
                 return self._mark_failed(f"{cannot}. {saved}")
         return self._mark_failed(f"{cannot}. No copy can be written either: restore an earlier one")
 
-    def _write_rescue_copy(self, lines: list[KeptLine], folder: Path | None) -> Path:
+    def _write_rescue_copy(self, lines: Iterable[KeptLine], folder: Path | None) -> Path:
         """Write a new file in this folder, or in the system's folder for temporary files."""
         handle, name = tempfile.mkstemp(prefix=f"{self._path.name}.saved-", dir=folder)
         with os.fdopen(handle, "wb", buffering=0) as file:
@@ -318,9 +320,9 @@ def _stat_and_read(file: BinaryIO) -> tuple[Version, Reader]:
     return version, reader
 
 
-def entries_of(lines: Iterable[KeptLine]) -> list[JournalEntry]:
+def entries_of(lines: Iterable[KeptLine]) -> Iterator[JournalEntry]:
     """Lines that were read, for a new journal."""
-    return [JournalEntry(subject, record) for _, subject, record in lines]
+    return (JournalEntry(subject, record) for _, subject, record in lines)
 
 
 def write_new(file: BinaryIO, owner: str, entries: Iterable[JournalEntry]) -> tuple[int, int]:

@@ -21,12 +21,12 @@ line feed away, or save UTF-16. The checksums are those of the text without thes
 
 from __future__ import annotations
 
-import itertools
 import os
 import re
 from binascii import a2b_base64, b2a_base64
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
+from itertools import islice
 from typing import BinaryIO, TextIO
 from zlib import crc32
 
@@ -139,9 +139,13 @@ class Reader:
     `checksum` is that of the last whole commit, and `unfinished` the number of bytes behind it.
     `end` is the offset behind that commit, unless the file `is_edited`. `lengths` has the length of
     each subject's lines that are still needed.
+
+    A journal may be larger than the memory, so a reader holds no records. `read` finds out which
+    lines are still needed, and `kept` reads these again.
     """
 
     def __init__(self, file: BinaryIO) -> None:
+        self._file = file
         self._text = _open_as_text(file)
         self._lines = map(str.encode, iter(partial(self._text.readline, LINE_BYTES_MAX), ""))
         self._has_empty_lines = False
@@ -158,7 +162,9 @@ class Reader:
         self.unfinished = 0
         self.lacks_line_feed = False
         self.lengths: dict[bytes, int] = {}
-        self._kept: dict[bytes, list[KeptLine]] = {}
+        self._first_kept: dict[bytes, int] = {}
+        """The number of each subject's first line that is still needed."""
+        self._commit_count = 0
 
     @property
     def is_edited(self) -> bool:
@@ -168,6 +174,17 @@ class Reader:
 
     def read(self, *, stops_at_damage: bool = False) -> Damaged | None:
         """Read all commits, or those before the damage, which is returned then."""
+        try:
+            for first, commit in self._commits():
+                self._apply_commit(commit, first)
+        except Damaged as damage:
+            if not stops_at_damage:
+                raise
+            return damage
+        return None
+
+    def _commits(self) -> Iterator[tuple[int, list[bytes]]]:
+        """The number of the first line of each whole commit, and its lines."""
         commit: list[bytes] = []
         checksum, number = self.checksum, 1
         for raw_line in self._lines:
@@ -179,37 +196,45 @@ class Reader:
             checksum = crc32(line[_SUM_CHARACTERS:], checksum)
             if line[:_SUM_CHARACTERS] != b"%08x" % checksum:
                 self.unfinished = sum(map(len, commit))
-                damage = self._diagnose_bad_line(raw_line, number + len(commit) + 1)
-                if damage is not None and not stops_at_damage:
+                if damage := self._diagnose_bad_line(raw_line, number + len(commit) + 1):
                     raise damage
-                return damage
+                return
             self.lacks_line_feed = line is not raw_line
             commit.append(line)
             if line[_SUM_CHARACTERS] == _FULL_STOP:
-                self._apply_commit(commit, number + 1)
-                number += len(commit)
                 self.checksum = checksum
-                commit.clear()
+                yield number + 1, commit
+                number += len(commit)
+                commit = []
         self.unfinished = sum(map(len, commit))
-        return None
 
     def _apply_commit(self, commit: list[bytes], first: int) -> None:
         """Take the lines of a commit; `first` is the number of its first line."""
-        kept, lengths = self._kept, self.lengths
+        first_kept, lengths = self._first_kept, self.lengths
         for number, line in enumerate(commit, first):
             _, verb, subject, *record = line[:-1].split(b"\t")
             if verb != b"add":
-                kept.pop(subject, None)
+                first_kept.pop(subject, None)
                 lengths.pop(subject, None)
             if record:
-                text = record[-1] if len(record) == 1 else a2b_base64(record[-1])
-                kept.setdefault(subject, []).append((number, subject, text))
+                first_kept.setdefault(subject, number)
                 lengths[subject] = lengths.get(subject, 0) + len(line)
         self.end += sum(map(len, commit))
+        self._commit_count += 1
 
-    def kept(self) -> list[KeptLine]:
-        """What was read and not replaced, in its order."""
-        return sorted(itertools.chain.from_iterable(self._kept.values()))
+    def kept(self) -> Iterator[KeptLine]:
+        """What was read and not replaced, in its order.
+
+        The file must be open until the end, and this process must not use it meanwhile.
+        """
+        again, first_kept = Reader(self._file), self._first_kept
+        for first, commit in islice(again._commits(), self._commit_count):
+            for number, line in enumerate(commit, first):
+                _, _, subject, *record = line[:-1].split(b"\t")
+                if number >= first_kept.get(subject, number + 1):
+                    yield number, subject, record[0] if len(record) == 1 else a2b_base64(record[1])
+        if again.checksum != self.checksum:
+            raise Damaged("another program has changed it while it was read")
 
     def _diagnose_bad_line(self, line: bytes, number: int) -> Damaged | None:
         """Why this line does not fit; None if a crash has interrupted its commit.

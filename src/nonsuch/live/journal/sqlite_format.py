@@ -21,7 +21,7 @@ import logging
 import os
 import shutil
 import sqlite3
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
 from zlib import crc32
@@ -53,7 +53,8 @@ class OldJournal(NamedTuple):
     """What a journal has, and which kind of node wrote it; empty if it does not say."""
 
     owner: str
-    entries: list[JournalEntry]
+    entries: Iterator[JournalEntry]
+    """They are read from the merged copy, one by one: a journal may be larger than the memory."""
 
 
 def is_sqlite(journal: Path) -> bool:
@@ -90,12 +91,12 @@ def merged_copy(
             if not is_whole and not mends:
                 raise LogDamaged("the log beside it has changed")
             with contextlib.closing(sqlite3.connect(new)) as database:
-                contents = _read_database(database)
+                owner, count = _validate_database(database)
             if is_whole and mends:
                 raise LocalError(
                     f"the journal {journal} is not damaged: there is nothing to repair"
                 )
-            if not contents.entries and not wal_path(journal).exists():
+            if not count and not wal_path(journal).exists():
                 _log.warning(
                     f"the journal {journal} has no records. If it had some, they are in"
                     f" {wal_path(journal).name}, which is missing beside it: copy both files again"
@@ -106,7 +107,15 @@ def merged_copy(
             raise Damaged(f"its pages are damaged: {error}") from None
         with os.fdopen(open_file(new, 0), "r+b") as whole:
             sync(whole.fileno())
-        yield new, contents
+        with contextlib.closing(_entries_in_file(new, count)) as entries:
+            yield new, OldJournal(owner, entries)
+
+
+def _entries_in_file(path: Path, count: int) -> Generator[JournalEntry]:
+    """The `count` entries of a valid database. One without entries may have no tables."""
+    if count:
+        with contextlib.closing(sqlite3.connect(path)) as database:
+            yield from _read_entries(database, has_seals=False)
 
 
 def _copy_with_wal(file: BinaryIO, log: Path, new: Path) -> bool:
@@ -157,7 +166,8 @@ def _wal_header_if_any(log: Path) -> bytes:
     return b""
 
 
-def _read_database(database: sqlite3.Connection) -> OldJournal:
+def _validate_database(database: sqlite3.Connection) -> tuple[str, int]:
+    """Returns the kind of node, and the number of entries."""
     tables = {name for (name,) in database.execute("SELECT name FROM sqlite_master")}
     if tables and _query_int(database, "PRAGMA application_id") != APPLICATION_ID:
         raise Unreadable("this database was not made by nonsuch")
@@ -170,9 +180,9 @@ def _read_database(database: sqlite3.Connection) -> OldJournal:
     if database.execute("PRAGMA quick_check(1)").fetchone() != ("ok",):
         raise Damaged("its pages contradict each other")
     if "records" not in tables:
-        return OldJournal("", [])
+        return "", 0
     owner = _read_node_kind(database) if version == FORMAT_MAX else ""
-    return OldJournal(owner, list(_read_entries(database, has_seals=version == FORMAT_MAX)))
+    return owner, sum(1 for _ in _read_entries(database, has_seals=version == FORMAT_MAX))
 
 
 def _query_int(database: sqlite3.Connection, query: str) -> int:
