@@ -8,29 +8,30 @@ stops at a signal.
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import os
 import random
 import secrets
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
-from contextlib import AbstractContextManager, closing
+from contextlib import AbstractContextManager, ExitStack, closing, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
 
 from nonsuch.cli.access import parse_address
-from nonsuch.cli.facts import ConnectionsLimited, Listening, MetricsServed, Stopped
+from nonsuch.cli.facts import ConnectionsLimited, JournalChosen, Listening, MetricsServed, Stopped
 from nonsuch.cli.join_instructions import print_invitation
 from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.terminal import is_shown_live, live_line
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, RecordsRefused, as_local_error
 from nonsuch.live.driver import Node
-from nonsuch.live.journal import Journal, JournalInUse, JournalWithoutLocks
+from nonsuch.live.journal import Journal, JournalInUse, JournalOfOtherNode, JournalWithoutLocks
 from nonsuch.live.run import run
 from nonsuch.live.tcp import Address, Listener, reason_of
 from nonsuch.node import LOCAL, Clock, Core, Received
 from nonsuch.reporting import Measured
 from nonsuch.system.clock import monotonic
-from nonsuch.system.durable_files import state_folder
+from nonsuch.system.durable_files import state_folder, write_private
 from nonsuch.system.open_files import files_advice, open_files_max
 from nonsuch.tally import COUNT_VARIABLE
 from nonsuch.text.addresses import HostPort
@@ -41,6 +42,9 @@ if TYPE_CHECKING:
     from nonsuch.search.engines.engine import Engine
 
 NAME_CHARACTERS_MAX = 64
+
+RULES_DIGITS = 12
+"""Hexadecimal digits of the hash of its rules in the name of a journal."""
 
 CLOCK_SECONDS = 10.0
 """Time between two `Clock` messages to a core."""
@@ -336,6 +340,58 @@ def open_journal(
         if option is not None:
             raise
         raise LocalError(f"{error}, and name it in the variable XDG_STATE_HOME") from None
+
+
+class ChainRules(NamedTuple):
+    """The rules of a node's chain.
+
+    `options` has all options that change them. Journals are known by this text, so a release must
+    not change it. `validate` raises `RecordsRefused` for the records of a chain with other rules.
+    """
+
+    options: str
+    validate: Callable[[Iterable[object]], object]
+
+
+def open_chain_journal(
+    option: str | None,
+    records: _Records,
+    owner: str,
+    *names: object,
+    rules: ChainRules,
+    log: Logger,
+) -> Journal | None:
+    """Like `open_journal`, but without the option there is one journal for each set of rules.
+
+    The first rules get the usual name, and a file `.rules` beside the journal names them. The names
+    of further journals end with a hash of their rules. Earlier releases wrote no such file, so the
+    records of their journal decide.
+    """
+    usual = journal_path(option, *names)
+    if option is not None or usual is None:
+        return open_journal(option, records, owner)
+    text = f"{owner} {rules.options}\n".encode("utf-8", "surrogateescape")
+    own_names = (*names, hashlib.sha256(text).hexdigest()[:RULES_DIGITS])
+    own, note = journal_path(None, *own_names), usual.with_suffix(".rules")
+    assert own is not None
+    is_new, has_own, recorded = True, False, b""
+    with suppress(OSError):  # If the folder cannot be read, `open_journal` says so.
+        is_new, has_own = not usual.exists(), own.exists()
+        recorded = b"" if is_new else note.read_bytes()
+    if recorded in (b"", text) and not has_own:
+        with suppress(RecordsRefused, JournalOfOtherNode), ExitStack() as stack:
+            journal = open_journal(None, records, owner, *names)
+            assert journal is not None
+            stack.callback(journal.close)
+            if is_new:
+                with as_local_error(f"cannot write {note}"):
+                    write_private(note, text)
+            elif not recorded:
+                rules.validate(journal.records())
+            stack.pop_all()
+            return journal
+    log(JournalChosen(str(own), f"{usual.name} is for other rules"))
+    return open_journal(None, records, owner, *own_names)
 
 
 def opened_engine(
