@@ -22,7 +22,7 @@ from nonsuch.networks.coordinator.scenarios.cheats import solve_header
 from nonsuch.networks.coordinator.scenarios.coordinator import check_chain
 from nonsuch.networks.coordinator.settings import CoordinatorSettings
 from nonsuch.networks.coordinator.wire import HeaderWire
-from nonsuch.node import Close, Connected, Disconnected, Received, Send, Started, Tick
+from nonsuch.node import Close, Connected, Disconnected, Persist, Received, Send, Started, Tick
 from nonsuch.work.target import Target
 
 EASY = Target.from_work(2)
@@ -59,16 +59,18 @@ def headers(segments: Iterable[bytes]) -> list[Header]:
 def answer_all(data: bytes) -> None:
     """Send a coordinator a good answer and then this stream, and let time pass."""
     core, header = begun()
-    wire, there = HeaderWire(), True
+    wire, there, kept = HeaderWire(), True, list[object]()
     for message in [solve_header(header), *wire.feed(data)]:
         effects = core.handle(Received(1, message), 1.0)
+        kept += (effect.record for effect in effects if isinstance(effect, Persist))
         there = there and not any(isinstance(effect, Close) for effect in effects)
         assert there or not any(isinstance(each, Send) and each.peer == 1 for each in effects)
         core.check_invariants()
     core.handle(Tick(), 100.0)
     core.handle(Disconnected(1, "over"), 101.0)
     core.check_invariants()
-    check_chain([entry.block.header.data for entry in core.ledger.tree], EASY)
+    ids = check_chain([record.data for record in kept if isinstance(record, Header)], EASY)
+    assert ids[-1] == core.ledger.tip.hex()
     assert core.ledger.height >= 0
 
 

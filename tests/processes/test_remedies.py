@@ -36,7 +36,7 @@ def start(network, command, event="listening"):
 
 
 def test_a_peer_with_other_rules_names_its_journal_and_the_earlier_target(network):
-    command = f"peer A {network.port} alone -t 1"
+    command = f"peer A {network.port} alone -t 1 --journal first"
     peer = start(network, f"{command} --target 2**248")
     for number in range(5):
         peer.say(f"tx abcd1234 payment{number}")
@@ -44,7 +44,7 @@ def test_a_peer_with_other_rules_names_its_journal_and_the_earlier_target(networ
     peer.say("cc")
     peer.wait()
     message = refusal(command)
-    assert f"peer-A-{network.port}.journal" in message
+    assert "cannot continue from first" in message
     command += re.search(r" --target \w+", message)[0]
     start(network, command, "restored").kill()
     command += " --network week2"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import tracemalloc
 from hashlib import sha256
 from itertools import count, pairwise
 from statistics import median_high
@@ -10,9 +11,11 @@ from statistics import median_high
 import msgspec
 import pytest
 
+from nonsuch.chain.retarget import Periodic
 from nonsuch.chain.validation import TimestampTooOld
 from nonsuch.errors import LocalError
 from nonsuch.networks.coordinator import facts
+from nonsuch.networks.coordinator import ledger as ledger_module
 from nonsuch.networks.coordinator.coordinator import AGENTS_DESCRIBED_MAX, Coordinator
 from nonsuch.networks.coordinator.header import (
     HEADER_BYTES,
@@ -463,16 +466,13 @@ def test_what_is_on_disk_is_checked_like_what_strangers_send() -> None:
         CoordinatorBench(records=[*good[:-1], last.with_timestamp(1)])
     with pytest.raises(LocalError, match=r"record 5 .* is before 1700000000, the median of the 5"):
         CoordinatorBench(records=[*good, bench.forge(timestamp=int(UNIX) - 1)])
-    with pytest.raises(LocalError, match=r"record 0 .*the target is"):
+    with pytest.raises(LocalError, match=r"made with other rules: block 0 has the target 1f+, "):
         CoordinatorBench(records=good, settings=CoordinatorSettings(target=Target.from_work(1)))
     with pytest.raises(LocalError, match=r"record 0 .*the version is 4, and must be 5"):
         CoordinatorBench(records=good, settings=CoordinatorSettings(target=EASY, version=5))
     with pytest.raises(LocalError) as raised:
         CoordinatorBench(records=["header"])
-    assert str(raised.value) == (
-        "record 0 of the journal is invalid: str is not a header; if the chain was made with"
-        " another --target or --retarget, use those settings"
-    )
+    assert str(raised.value) == "record 0 of the journal is invalid: str is not a header"
 
 
 def extend(ledger, timestamp):
@@ -490,6 +490,65 @@ def test_a_block_may_be_as_old_as_the_median_of_the_last_eleven():
             with pytest.raises(TimestampTooOld, match=f"{median - 1} is before {median},"):
                 extend(ledger, median - 1)
         assert ledger.earliest == median
+
+
+# A chain that is longer than the memory.
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("retarget", RETARGETS)
+def test_a_longer_chain_takes_no_more_memory(retarget):
+    settings = CoordinatorSettings(target=Target(2**256 - 1), retarget=retarget)
+    ledger, held = HeaderLedger(settings), []
+    tracemalloc.start()
+    try:
+        for _ in range(2):
+            for _ in range(10_000):
+                extend(ledger, 16 * ledger.height + 100)
+            held.append(tracemalloc.get_traced_memory()[0])
+    finally:
+        tracemalloc.stop()
+    assert held[1] - held[0] < 10 * 10_000, "less than ten bytes for a block"
+
+
+def test_an_agent_is_not_charged_however_late_it_answers(monkeypatch):
+    monkeypatch.setattr(ledger_module, "RECENT_BLOCKS", 4)
+    bench, queued = CoordinatorBench(), []
+    for _ in range(8):
+        queued.append(bench.headers[2])
+        bench.solve(1)
+    answers = [told(bench.answer(2, solve_header(header))) for header in queued]
+    assert [(type(fact), fact.height) for (fact,) in answers] == [
+        (facts.AnswerStale, height) for height in (-1, -1, -1, -1, -1, 5, 6, 7)
+    ]
+    assert bench.core.statistics(1).work == 8 * EASY.work
+    bench.answer(2, solve_header(queued[0]))
+    (refused,) = told(bench.answer(2, solve_header(queued[0])))
+    assert refused.rule == "unasked", "a flood of old answers ends as before"
+
+
+@pytest.mark.parametrize("rule", ["parent", "work"])
+def test_a_very_late_answer_needs_work_in_itself_and_in_its_parent(monkeypatch, rule):
+    monkeypatch.setattr(ledger_module, "RECENT_BLOCKS", 4)
+    bench = CoordinatorBench()
+    old = map(bench.headers[2].with_nonce, count())
+    for _ in range(8):
+        bench.solve(1)
+    lazy = next(header for header in old if not EASY.admits(HeaderBlock(header).rank))
+    answer = lazy if rule == "work" else bench.forge(2, parent=b"\xee" * 32)
+    assert told(bench.answer(2, answer))[0].rule == rule
+
+
+def test_a_period_may_be_longer_than_the_recent_blocks(monkeypatch):
+    monkeypatch.setattr(ledger_module, "RECENT_BLOCKS", 4)
+    rule = {"retarget": "bitcoin", "period_blocks": 20, "spacing_seconds": 10}
+    ledger, blocks = HeaderLedger(CoordinatorSettings(target=EASY, **rule)), []
+    for height in range(70):
+        assert ledger.target == Periodic(EASY, 20, 10).next_target(height, blocks.__getitem__)
+        timestamp = 5 * height + height**2 // 20
+        blocks.append(Header.of(VERSION, ROOT, ROOT, timestamp, ledger.target, 0))
+        extend(ledger, timestamp)
+    assert len({block.target for block in blocks}) == 4
 
 
 # Targets change.

@@ -10,6 +10,7 @@ import msgspec
 
 from nonsuch.cli import options, serving
 from nonsuch.cli.access import check_strangers, parse_address
+from nonsuch.cli.daily_cost import ChainSize, report_daily_cost
 from nonsuch.cli.inputs import chosen_target
 from nonsuch.cli.join_instructions import WITHOUT_TOKEN, JoinMethod, joinable
 from nonsuch.cli.logs import Logger, fact_logger
@@ -24,6 +25,7 @@ from nonsuch.networks.coordinator import facts, records
 from nonsuch.networks.coordinator.agent import Agent
 from nonsuch.networks.coordinator.coordinator import Coordinator
 from nonsuch.networks.coordinator.header import STOCK_TARGET
+from nonsuch.networks.coordinator.ledger import HeaderLedger
 from nonsuch.networks.coordinator.settings import AgentSettings, CoordinatorSettings, RetargetName
 from nonsuch.networks.coordinator.statistics import CoordinatorStatistics
 from nonsuch.networks.coordinator.wire import HeaderWire
@@ -77,7 +79,9 @@ def coordinator(
     period_blocks: int = SETTINGS.period_blocks,
     half_life_seconds: int = SETTINGS.half_life_seconds,
     connections: int = SETTINGS.agents_max,
-    journal: Annotated[str | None, options.journal("the chain", "one for each port")] = None,
+    journal: Annotated[
+        str | None, options.journal("the chain", "one for each port and rules")
+    ] = None,
     insecure: Annotated[bool, options.insecure("agents")] = False,
     dashboard: options.Dashboard = None,
     token_file: options.DashboardTokenFile = None,
@@ -92,7 +96,7 @@ def coordinator(
     --target is the easiest target. The chain is on disk before an agent hears of a block, so it
     survives a crash. Ctrl-C stops the coordinator.
 
-    Example: nonsuch coordinator --agents 2
+    Example: nonsuch coordinator --agents 2 --rounds
     """
     token = dashboard_token(dashboard, token_file)
     check_strangers(host, "agents", insecure=insecure)
@@ -107,8 +111,11 @@ def coordinator(
         half_life_seconds=half_life_seconds,
         agents_max=serving.connections_possible(connections, log),
     )
-    opened = serving.open_journal(journal, records, "coordinator", "coordinator", port)
     core = Coordinator(settings, new_rng(), serving.origin_seconds())
+    rules = serving.ChainRules(settings.rules, HeaderLedger(settings).restore)
+    opened = serving.open_chain_journal(
+        journal, records, "coordinator", "coordinator", port, rules=rules, log=log
+    )
     title = f"Coordinator on {socket.gethostname()}"
     name = settings.name
     watching = NodeDashboard(
@@ -118,6 +125,16 @@ def coordinator(
         look=lambda now: [_dashboard_agents(core.statistics(now))],
     )
     jobs: list[Job] = [serving.send_time, serving.serve_metrics(metrics, core.statistics, log)]
+    if settings.retarget == "none":  # The other rules slow the chain by themselves.
+        slower = "raise --block-seconds" if rounds else "add --rounds, or lower --target"
+        jobs.append(
+            report_daily_cost(
+                lambda: ChainSize(core.counts["accepted"], core.ledger.height + 1),
+                opened,
+                log,
+                f"to slow it, {slower}",
+            )
+        )
     if agents:
         jobs.append(lambda node: _run_agents(agents, log, node, verbose=verbose))
     if is_shown_live():

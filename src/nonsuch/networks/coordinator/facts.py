@@ -72,7 +72,10 @@ class BlockAccepted(reporting.Fact, frozen=True):
 
 
 class AnswerStale(reporting.Fact, frozen=True):
-    """An answer with enough work came after another agent had found the block at this height."""
+    """An answer with enough work came after another agent had found the block at this height.
+
+    The height is -1 if the answer is so late that the coordinator no longer knows its parent.
+    """
 
     is_frequent = True
 

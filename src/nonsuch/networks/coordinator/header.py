@@ -5,7 +5,6 @@
 Numbers are little-endian, and the version is signed; only the target is big-endian. The id of a
 block is SHA-256 of SHA-256 of its header, and is compared as it is written, most significant byte
 first (Bitcoin reverses it). A header is stored as its bytes, valid or not, and decoded when needed.
-So a chain of a hundred thousand blocks takes some sixty megabytes.
 
 The first block of a chain names 32 zero bytes as its parent, an id that no block has. There is no
 fixed genesis: the first block is mined like any other.

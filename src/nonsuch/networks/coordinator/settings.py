@@ -101,6 +101,18 @@ class CoordinatorSettings(Settings, frozen=True):
         if len(self.name.encode(errors="replace")) > NAME_BYTES_MAX:
             raise LocalError(f"the name is longer than {NAME_BYTES_MAX} bytes")
 
+    @property
+    def rules(self) -> str:
+        """The options that decide which blocks are valid; see `cli.serving.ChainRules`."""
+        rules = f"--target 0x{self.target} --retarget {self.retarget}"
+        if self.retarget != "none":
+            rules += f" --spacing-seconds {self.spacing_seconds}"
+        if self.retarget == "bitcoin":
+            rules += f" --period-blocks {self.period_blocks}"
+        if self.retarget == "aserti":
+            rules += f" --half-life-seconds {self.half_life_seconds}"
+        return rules
+
 
 class AgentSettings(Settings, frozen=True):
     """The settings of an agent."""

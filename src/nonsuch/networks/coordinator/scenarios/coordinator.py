@@ -236,8 +236,8 @@ class CoordinatorScenario(Scenario[CoordinatorStory]):
         records = self.world.records(COORDINATOR)
         headers = [record.data for record in records if isinstance(record, Header)]
         ids = check_chain(headers, TARGET)
-        in_memory = [entry.block.id.hex() for entry in self._coordinator.ledger.tree]
-        if len(ids) != len(records) or ids != in_memory:
+        ledger = self._coordinator.ledger  # Its tip commits to all blocks.
+        if len(ids) != len(records) or ids[ledger.height :] != [ledger.tip.hex()]:
             raise Broken("the chain on the disk is not the one in memory")
         for _, fact in self.facts_of(facts.BlockAccepted):
             if fact.height >= len(ids) or ids[fact.height] != fact.block:
