@@ -4,8 +4,8 @@
 
 What must hold: any bytes give one announcement with fields of the right sizes, or
 RemoteProtocolError, and never anything else. A decoded announcement can be encoded and decoded
-again. As a line of a connection, in any pieces, they give the same. If this does not hold, the
-input is printed in hex and the exit code is 1.
+again. As a line of a connection, in any pieces, they give the same, or a message that only
+connections have. If this does not hold, the input is printed in hex and the exit code is 1.
 """
 
 from __future__ import annotations
@@ -18,8 +18,16 @@ from random import Random
 
 from fuzz.mutation import mutate, run
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.gossip.messages import DATA_BYTES_MAX, NONCE_SIZE, ROOT, Announcement
-from nonsuch.networks.gossip.wire import DATAGRAM_BYTES_MAX, GossipLines, GossipWire
+from nonsuch.networks.gossip.messages import (
+    DATA_BYTES_MAX,
+    NONCE_SIZE,
+    ROOT,
+    Announcement,
+    AskBlocks,
+    BatchEnd,
+    Heartbeat,
+)
+from nonsuch.networks.gossip.wire import DATAGRAM_BYTES_MAX, HELLO, TYPED, GossipLines, GossipWire
 from nonsuch.node import Wire
 
 EDGES = tuple(b'"\\{}[]:,=+/ 0aFg\x00\x7f\x80\xc3\xff')
@@ -33,8 +41,10 @@ def fuzz_one(data: bytes) -> None:
     messages = outcome(GossipWire(), [data])
     if b"\n" not in data:
         half = len(data) // 2
-        assert outcome(GossipLines(), [data + b"\n"]) == messages
-        assert outcome(GossipLines(), [data[:half], data[half:], b"\n"]) == messages
+        in_line = outcome(GossipLines(), [data + b"\n"])
+        assert outcome(GossipLines(), [data[:half], data[half:], b"\n"]) == in_line
+        assert outcome(GossipLines(), map(GossipLines().encode, in_line)) == in_line
+        assert in_line == messages or data.startswith((HELLO, TYPED))
     if not messages:
         return
     (announcement,) = messages
@@ -66,6 +76,10 @@ def inputs(seed: int) -> Iterator[bytes]:
             "p_o_w": random.randbytes(NONCE_SIZE).hex(),
         }
         stream = bytearray(json.dumps(fields, indent=random.choice((None, 2))).encode())
+        if random.random() < 0.2:
+            tip = random.randbytes(32)
+            message = random.choice((Heartbeat(tip, 7), AskBlocks((tip, ROOT)), BatchEnd(tip)))
+            stream = bytearray(GossipLines().encode(message).rstrip())
         for _ in range(random.randrange(5)):
             mutate(stream, random, EDGES, PIECES)
         yield bytes(stream)

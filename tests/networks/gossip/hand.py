@@ -63,7 +63,8 @@ class Hand(Bench[Miner]):
             self.happens(Connected(number, f"host-{number}:5000", "gossip"))
 
     def deliver(self, peer, message):
-        self._unread.setdefault(peer, []).append((self.now, message))
+        if isinstance(message, Announcement):
+            self._unread.setdefault(peer, []).append((self.now, message))
 
     def timeline(self, peer=1):
         """The heights of the blocks that a peer was sent since the last call, by their times."""
@@ -117,12 +118,9 @@ class Hand(Bench[Miner]):
 
 
 def sent(effects: Iterable[Effect]) -> list[tuple[int, Announcement]]:
-    found = []
-    for effect in effects:
-        if isinstance(effect, Send):
-            assert isinstance(effect.message, Announcement)
-            found.append((effect.peer, effect.message))
-    return found
+    """The blocks that are sent."""
+    sends = (effect for effect in effects if isinstance(effect, Send))
+    return [(send.peer, send.message) for send in sends if isinstance(send.message, Announcement)]
 
 
 def kept(effects: Iterable[Effect]) -> list[object]:

@@ -5,9 +5,10 @@ from __future__ import annotations
 from itertools import pairwise
 
 from nonsuch.networks.gossip import facts
+from nonsuch.networks.gossip.messages import Hello
 from nonsuch.networks.gossip.tcp_fallback import CALLERS_MAX, CALLERS_PER_HOST_MAX, CALLS_MAX
 from nonsuch.networks.gossip.wire import GossipLines
-from nonsuch.node import Close, Connected, Dial, Disconnected, Effect, Erred, Received
+from nonsuch.node import Close, Connected, Dial, Disconnected, Effect, Erred, Received, Send
 from tests.networks.bench import told
 from tests.networks.gossip.hand import Hand, chain, sent
 
@@ -70,9 +71,8 @@ def test_over_a_connection_blocks_go_both_ways_and_people_hear_of_it_once() -> N
     genesis, first, second = chain(3)
     hand.hear(genesis, peer=1)
     hand.waits(6)
-    assert sent(call(hand, FIRST, "10.0.0.1:5000", "host-1:5000")) == [
-        (FIRST, genesis.announcement)
-    ]
+    assert call(hand, FIRST, "10.0.0.1:5000", "host-1:5000") == [Send(FIRST, Hello())]
+    assert (FIRST, genesis.announcement) in sent(hand.waits(1))
     assert (FIRST, first.announcement) in sent(hand.hear(first, peer=1))
     effects = hand.hear(second, peer=FIRST) + hand.waits(7)
     assert hand.stands_on(second)
@@ -124,23 +124,24 @@ def test_a_caller_without_a_chain_gets_the_first_block_after_two_seconds() -> No
     genesis, *_, last = chain(5)
     for block in chain(5):
         hand.hear(block, peer=1)
-    assert sent(call(hand, FIRST, "10.0.0.9:4000")) == [(FIRST, last.announcement)]
-    assert (FIRST, genesis.announcement) in sent(hand.waits(2))
+    call(hand, FIRST, "10.0.0.9:4000")
+    assert (FIRST, last.announcement) in sent(hand.waits(1))
+    assert (FIRST, genesis.announcement) in sent(hand.waits(1))
 
 
 def test_one_host_cannot_take_all_places_of_callers() -> None:
     hand = Hand(peers=1)
     number = FIRST
-    for host in range(20):
-        for port in range(20):
+    for host in range(10):
+        for port in range(80):
             call(hand, number, f"10.0.0.{host}:{port}")
             number += 1
     refused = closed(hand.effects)
     assert number - FIRST - len(refused) == CALLERS_MAX
-    assert sum(peer < FIRST + 20 for peer in refused) == 20 - CALLERS_PER_HOST_MAX
+    assert sum(peer < FIRST + 80 for peer in refused) == 80 - CALLERS_PER_HOST_MAX
     assert len(told(hand.effects, facts.PeerDisconnected)) < 20, "the log is not flooded"
     hand.happens(Disconnected(FIRST, "reset"))
-    assert FIRST + 400 not in closed(call(hand, FIRST + 400, "10.0.0.99:1"))
+    assert FIRST + 800 not in closed(call(hand, FIRST + 800, "10.0.0.99:1"))
 
 
 def test_a_host_that_sends_nonsense_over_many_connections_does_not_flood_the_log() -> None:

@@ -68,8 +68,8 @@ def test_a_caller_gets_echoes_with_the_others_and_the_genesis_from_the_second_on
     hand.waits(1.5)
     call(hand, FIRST + 1, "10.0.0.9:4001")
     hand.waits(2)
-    assert hand.timeline(FIRST) == {0.5: [2], 2: [2], 4: [2, 0]}
-    assert hand.timeline(FIRST + 1) == {2: [2], 4: [2, 0]}
+    assert hand.timeline(FIRST) == {2: [2], 4: [2, 0]}
+    assert hand.timeline(FIRST + 1) == {4: [2, 0]}
 
 
 def test_a_miner_whose_echoes_are_too_rare_for_a_timer_never_wakes():

@@ -8,9 +8,9 @@ import pytest
 from nonsuch import LocalError
 from nonsuch.chain.tree import SIBLINGS_MAX
 from nonsuch.networks.gossip.facts import BlockMined, ChainShare, StrategyBegun
-from nonsuch.networks.gossip.messages import ROOT
+from nonsuch.networks.gossip.messages import ROOT, AskBlocks, Hello
 from nonsuch.networks.gossip.wire import GossipLines
-from nonsuch.node import Connected, Erred, Persist, Stopping
+from nonsuch.node import Connected, Erred, Persist, Received, Stopping
 from nonsuch.study import DoubleSpend, Selfish, Strategy, real_attacker
 from nonsuch.study.real_attacker import LEAD_BLOCKS_MAX, RealAttacker
 from nonsuch.work.presets import gossip
@@ -40,7 +40,10 @@ def test_no_echo_question_or_answer_reveals_a_hidden_block():
     hand = attacker(lead=3)
     assert [block for _, block in sent(hand.hear(BLOCKS[0]))] == RECORDS[1:], "a late neighbour"
     assert sent(hand.hear(mined(b"an orphan", b"?" * 32)))
-    assert sent(hand.happens(Connected(9, "caller:1", GossipLines.name)))
+    hand.happens(Connected(9, "caller:1", GossipLines.name))
+    assert 9 in dict(sent(hand.waits(1)))
+    hand.happens(Received(9, Hello()))
+    assert sent(hand.happens(Received(9, AskBlocks(()))))
     assert sent(hand.waits(120))
     assert {block for _, block in sent(hand.effects)} == set(RECORDS)
     assert hand.core.chain_share() == ChainShare(0, 2, 0.0, hidden=3)

@@ -3,7 +3,8 @@
 Read first:
 
 1. `miner.py`: the longest-chain rule.
-2. `propagation.py`: how blocks spread, and how a miner gets those that were lost.
+2. `propagation.py`: how blocks spread.
+3. `sync.py`: how a miner gets the blocks that it lacks.
 
 `miner.py` calls `third_party.py` and `missed_blocks.py` for the exceptions for third-party miners.
 """

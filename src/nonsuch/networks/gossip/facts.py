@@ -39,16 +39,21 @@ class BlockAccepted(_Block, frozen=True):
 
 
 class ChainShare(reporting.Fact, frozen=True):
-    """This miner has found `own` of the public chain's `blocks`, and keeps `hidden` ones."""
+    """This miner has found `own` of the public chain's `blocks`, and keeps `hidden` ones.
+
+    If it is `alone`, it hears none of its peers, so the chain may be its own.
+    """
 
     own: int
     blocks: int
     share: float
     hidden: int = 0
+    alone: bool = False
 
     def for_people(self) -> dict[str, object]:
         """See `Fact`."""
-        return {"share": f"{self.share:.1%}", "hidden": self.hidden or None}
+        share = f"{self.share:.1%}"
+        return {"share": share, "hidden": self.hidden or None, "alone": self.alone or None}
 
 
 class StrategyBegun(reporting.Fact, frozen=True):
@@ -98,6 +103,17 @@ class PeerDisconnected(reporting.Fact, frozen=True):
     why: str
 
 
+class NoPeerHeard(reporting.Fact, frozen=True):
+    """The miner hears none of its configured `peers`, and no other miner."""
+
+    peers: int
+    advice: str = "this miner is alone: check the hosts and ports in PEERS, --target, and firewalls"
+
+
+class PeerHeard(reporting.Fact, frozen=True):
+    """The miner is no longer alone."""
+
+
 class PeerMisbehaves(reporting.Fact, frozen=True):
     """A peer sent something invalid. All offences are counted, but only some are reported."""
 
@@ -112,6 +128,12 @@ class PayloadRefused(reporting.Fact, frozen=True):
     sentence = reporting.Sentence(" cannot mine a payload: {reason}.", "bad")
 
     reason: str
+
+
+class PayloadsSkipped(reporting.Fact, frozen=True):
+    """The miner skips lines of its file, beginning with this one: its store has their blocks."""
+
+    first: str
 
 
 class CallersRefused(reporting.Fact, frozen=True):

@@ -1,7 +1,7 @@
-"""The messages of gossip miners: blocks, and nothing else.
+"""The messages and records of gossip miners.
 
-There are no requests. A node that sends a block which the receiver knows shows how far its chain
-goes; the answer is what it lacks (`propagation.py`). Source: COM-402, homework 9.
+A datagram has a block, and nothing else. Source: COM-402, homework 9. Over a connection, miners
+that have both sent `Hello` also request blocks (`sync.py`).
 """
 
 from __future__ import annotations
@@ -43,10 +43,44 @@ class Announcement(msgspec.Struct, frozen=True, array_like=True, gc=False):
     p_o_w: bytes
 
 
+class OwnBlock(Announcement, frozen=True):
+    """The record of a block that this miner has found. `payload` is its number, or 0 for none."""
+
+    payload: int
+
+
+class Hello(msgspec.Struct, frozen=True):
+    """The first message of a connection: the sender takes requests."""
+
+
+class Heartbeat(msgspec.Struct, frozen=True):
+    """The sender's chain, which `is_whole` unless it lacks its beginning. Empty: height -1."""
+
+    tip: bytes
+    height: int
+    is_whole: bool = True
+
+
+class AskBlocks(msgspec.Struct, frozen=True):
+    """A request for the blocks that follow the highest of these in the receiver's chain."""
+
+    locator: tuple[bytes, ...]
+
+
+class BatchEnd(msgspec.Struct, frozen=True):
+    """The end of the answer to `AskBlocks`. The next answer can continue after the block `last`."""
+
+    last: bytes
+
+
 class Payload(msgspec.Struct, frozen=True):
-    """Data that the node's own user wants to put into a block."""
+    """Data that the node's own user wants to put into a block.
+
+    After a restart, the lines that come `from_file` are given again.
+    """
 
     data: bytes
+    from_file: bool = False
 
 
 class GossipBlock:
@@ -112,8 +146,18 @@ class GossipBlock:
         return f"Block({self.id.hex()[:12]} on {self.parent.hex()[:12]})"
 
 
-encode_record = msgspec.msgpack.Encoder().encode
-"""A block's announcement as bytes for the store."""
+class _Record(Announcement, frozen=True):
+    payload: int | None = None
 
-decode_record = msgspec.msgpack.Decoder(Announcement).decode
-"""The announcement in these bytes. Raises `msgspec.DecodeError` if they are invalid."""
+
+_decoder = msgspec.msgpack.Decoder(_Record)
+
+encode_record = msgspec.msgpack.Encoder().encode
+"""An `Announcement` or `OwnBlock` as bytes for the store."""
+
+
+def decode_record(data: bytes) -> Announcement:
+    """The record in these bytes. Raises `msgspec.DecodeError` if they are invalid."""
+    record = _decoder.decode(data)
+    fields = record.data, record.previous, record.p_o_w
+    return Announcement(*fields) if record.payload is None else OwnBlock(*fields, record.payload)

@@ -6,7 +6,7 @@
 3. **Compare** its branch with the chain: the tree makes it the tip if `_beats_tip` says so.
 4. **Switch**: if the tip has changed, stop the search at once, and mine on the new tip. Payloads
    wait in a queue; those that a reorganisation removes from the chain return to it.
-5. **Pass on** each new block (`propagation.py`), and store it.
+5. **Pass on** each new block (`propagation.py`), and store it. `sync.py` fetches missing blocks.
 
 The root of the tree is an id that no block has, 32 zero bytes, which a genesis block names as its
 parent. So a genesis needs work like any other block, and of several the branch with most work wins.
@@ -19,7 +19,7 @@ Third-party miners repeat no lost block, and stop at a known one. The lines with
 from __future__ import annotations
 
 import math
-import re
+from collections import Counter
 from collections.abc import Iterable
 from typing import TypeAlias
 
@@ -50,12 +50,14 @@ from nonsuch.networks.gossip.messages import (
     ROOT,
     Announcement,
     GossipBlock,
+    OwnBlock,
     Payload,
 )
 from nonsuch.networks.gossip.missed_blocks import ORPHANS, GapWatcher
 from nonsuch.networks.gossip.propagation import Peer, Propagation
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.networks.gossip.statistics import GossipStatistics, NeighbourStatistics
+from nonsuch.networks.gossip.sync import Sync
 from nonsuch.networks.gossip.tcp_fallback import PeerConnections
 from nonsuch.networks.gossip.third_party import ThirdPartyMiners
 from nonsuch.work.goals import First
@@ -96,7 +98,8 @@ class Miner(BaseCore):
         self._work = settings.target.work
         self.tree = BlockTree(ROOT, self._validate_genesis, orphans=ORPHANS, beats_tip=_beats_tip)
         self._propagation = Propagation(self, self.tree, settings)
-        self._connections = PeerConnections(self._propagation, calls=settings.calls)
+        self._sync = Sync(self._propagation)
+        self._connections = PeerConnections(self._propagation, self._sync, calls=settings.calls)
         self._third_party = ThirdPartyMiners(self._propagation, settings)
         self._gaps = GapWatcher(self._third_party, settings, self._mine_on_tip, self._on_new_blocks)
         # Payloads have numbers from 1, since two may be equal. `_own` has that of each own block.
@@ -104,6 +107,7 @@ class Miner(BaseCore):
         self._payload_number = 0
         self._own: dict[bytes, int] = {}  # Each own block extends the chain, which bounds this.
         self._own_on_chain = 0
+        self._stored_payloads: Counter[bytes] = Counter()  # Those that no line has matched yet.
         self._counter_blocks = 0
         self._task = 0
         self._template: _BlockTemplate | None = None
@@ -165,9 +169,11 @@ class Miner(BaseCore):
         self._on_new_blocks(changes, ITSELF)
 
     def on_received(self, event: node.Received) -> None:
-        """Take a block."""
+        """Take a block, or a message that helps to find missing ones."""
         if isinstance(event.message, Announcement):
             self._on_block_received(event.message, self._propagation.peer(event.peer))
+        else:
+            self._connections.on_received(event.peer, event.message)
 
     def _on_block_received(self, announcement: Announcement, peer: Peer) -> None:
         """Validate a block of another miner, and add it to the tree, which applies `_beats_tip`."""
@@ -185,8 +191,21 @@ class Miner(BaseCore):
             lags = not self.tree.on_best(entry) and self._has_less_work(entry)
             self._help_catch_up(peer, entry, lags=lags)
             return
+        if self._must_fetch_parent(block, peer):
+            self._propagation.request_call(peer)
+            return
         changes = self.tree.connect(block, source=peer.number, now=self.now)
+        if not isinstance(changes[0], Duplicate | Invalid):
+            self._sync.note_new_block(peer, block)
         self._on_new_blocks(changes, peer, block)
+
+    def _must_fetch_parent(self, block: GossipBlock, peer: Peer) -> bool:
+        """Whether the block is an orphan whose whole branch we can request, if it is longer.
+
+        Such a block does not wait in the tree: `missed_blocks.py` might adopt a shorter branch.
+        """
+        is_orphan = block.parent != ROOT and block.parent not in self.tree
+        return is_orphan and peer.takes_requests and not self._sync.lacks_beginning(peer)
 
     def _validate_genesis(self, block: GossipBlock, parent: Entry[GossipBlock] | None) -> None:
         """A genesis must be the pinned one, if there is one. Other rules need no parent."""
@@ -211,7 +230,7 @@ class Miner(BaseCore):
                 case Extended() | Reorged() | SideBranch():
                     self._on_block_added(change, peer, is_fresh=change.block is sent)
                     if not self._is_stored(change.block):
-                        records.append(change.block.announcement)
+                        records.append(self._record_of(change.block))
                 case Orphaned():
                     self._gaps.on_orphan(change.block, peer)
                     self._propagation.ask_for_parents(peer)
@@ -225,6 +244,11 @@ class Miner(BaseCore):
         # Records go last: effects behind them wait for the disk.
         for record in records:
             self.keep(CHAIN_SUBJECT, record)
+
+    def _record_of(self, block: GossipBlock) -> Announcement:
+        if block.id not in self._own:
+            return block.announcement
+        return OwnBlock(block.data, block.parent, block.p_o_w, self._own[block.id])
 
     def _is_stored(self, block: GossipBlock) -> bool:
         """An evicted block is on disk already, from the first time that it came."""
@@ -253,7 +277,7 @@ class Miner(BaseCore):
 
     def _help_catch_up(self, peer: Peer, entry: Entry[GossipBlock], *, lags: bool) -> None:
         """Send a peer what follows its block. It `lags` if it has built on a shorter branch."""
-        if lags and self._third_party.is_ours_to_answer:
+        if lags and self._third_party.is_ours_to_answer and not peer.takes_requests:
             self._third_party.answer(peer, entry)
         else:
             self._propagation.answer(peer, entry)
@@ -283,7 +307,14 @@ class Miner(BaseCore):
         data = f"{settings.name} {self._counter_blocks + 1:08d}".encode()
         return _BlockTemplate(data[:DATA_BYTES_MAX], parent)
 
-    def _add_payload(self, data: bytes) -> None:
+    def _add_payload(self, payload: Payload) -> None:
+        data = payload.data
+        if payload.from_file and self._stored_payloads[data]:
+            self._stored_payloads[data] -= 1
+            self.counts["skipped"] += 1
+            if self.counts["skipped"] == 1:
+                self.emit(facts.PayloadsSkipped(data.decode(errors="replace")))
+            return
         if len(data) > DATA_BYTES_MAX:
             reason = f"the payload has {len(data)} bytes, but a block has room for {DATA_BYTES_MAX}"
             self.emit(facts.PayloadRefused(reason))
@@ -315,9 +346,12 @@ class Miner(BaseCore):
     def on_started(self, event: node.Started) -> None:
         """Build the tree from the store, with the same checks as for received blocks."""
         stored: dict[bytes, GossipBlock] = {}
+        payloads: dict[int, bytes] = {}
         for number, record in enumerate(event.records):
             assert isinstance(record, Announcement)
             block = GossipBlock.of(record, self._work)
+            if isinstance(record, OwnBlock):
+                self._own[block.id], payloads[record.payload] = record.payload, record.data
             try:
                 check_work(block.rank, self._settings.target)
                 self._restore_block(block, stored)
@@ -327,7 +361,8 @@ class Miner(BaseCore):
                 raise RecordsRefused(f"{reason}; {advice}") from None
         if (tip := self.tree.tip) is not None:
             self.emit(facts.Restored(len(self.tree), tip.height, tip.block.id.hex()))
-        self._recognise_own_blocks(stored.values())
+        self._payload_number = max(payloads, default=0)
+        self._stored_payloads.update(data for number, data in payloads.items() if number)
         self._gaps.start()
         self._mine_on_tip()
 
@@ -338,16 +373,22 @@ class Miner(BaseCore):
             blocks.append(stored[parent])
         self._gaps.readopt_branch(blocks[-1])
         for missing in reversed(blocks):
-            for change in self.tree.connect(missing, wanted=True):
+            for change in self.tree.connect(missing, prefer=missing.id in self._own, wanted=True):
                 if isinstance(change, Invalid):
                     raise change.error
+                self._count_own_on_chain(change)
+                self._restore_payloads(change)
         stored[block.id] = block
 
-    def _recognise_own_blocks(self, stored: Iterable[GossipBlock]) -> None:
-        """The store does not name the finder of a block, but a numbered payload does."""
-        numbered = re.compile(re.escape(self._settings.name.encode()) + rb" \d{8,}")
-        self._own = {block.id: 0 for block in stored if numbered.fullmatch(block.data)}
-        self._own_on_chain = self._count_own(entry.block for entry in branch(self.tree.tip))
+    def _restore_payloads(self, change: Change[GossipBlock]) -> None:
+        """Change the queue as this block of the store did before the restart."""
+        number, data = self._own.get(change.block.id, 0), change.block.data
+        if isinstance(change, Reorged):
+            Miner._requeue_payloads(self, change)  # No strategy has begun yet.
+        elif isinstance(change, Extended):
+            self._payloads.confirm([number])
+        elif number:
+            self._payloads.restore([(number, (number, data), len(data))])
 
     def on_connected(self, event: node.Connected) -> None:
         """A peer is there."""
@@ -363,7 +404,7 @@ class Miner(BaseCore):
     def on_local(self, message: object) -> None:
         """Take a payload or a block from the node's own user."""
         if isinstance(message, Payload):
-            self._add_payload(message.data)
+            self._add_payload(message)
         elif isinstance(message, Announcement):
             self._on_block_received(message, self._propagation.strangers)
 
@@ -408,10 +449,13 @@ class Miner(BaseCore):
             fields = block_id, parent, entry.height, block.text
             self.emit(facts.BlockAccepted(*fields, peer.address, best, block.nonce))
         if isinstance(change, Reorged):
-            self.counts["reorgs"] += 1
-            left, joined = len(change.disconnected), len(change.connected)
-            fork = -1 if change.fork is None else change.fork.height
-            self.emit(facts.Reorganised(left, joined, fork, block_id, entry.height))
+            self._report_reorganisation(change, entry.height)
+
+    def _report_reorganisation(self, change: Reorged[GossipBlock], height: int) -> None:
+        self.counts["reorgs"] += 1
+        left, joined = len(change.disconnected), len(change.connected)
+        fork = -1 if change.fork is None else change.fork.height
+        self.emit(facts.Reorganised(left, joined, fork, change.block.id.hex(), height))
 
     def _count_offence(self, peer: Peer, reason: str, unworked: GossipBlock | None = None) -> None:
         """Count an offence, and report some. No peer is banned, since sources can be forged.
@@ -454,7 +498,7 @@ class Miner(BaseCore):
         tree, own = self.tree, self._own_on_chain
         has_genesis = tree.tip is not None and tree.best(tree.lowest).block.parent == ROOT
         blocks = tree.height + 1 - tree.lowest - has_genesis
-        return facts.ChainShare(own, blocks, own / max(1, blocks))
+        return facts.ChainShare(own, blocks, own / max(1, blocks), alone=self._connections.is_alone)
 
     def statistics(self) -> GossipStatistics:
         """The current statistics. This is cheap."""

@@ -346,8 +346,7 @@ class GapWatcher:
 
     def _schedule_gap_request(self) -> bool:
         """Plan to ask for the beginning of our chain. Returns whether it is missing."""
-        tree = self._tree
-        lacks = tree.tip is not None and tree.best(tree.lowest).block.parent != ROOT
+        lacks = not self._propagation.has_whole_chain
         if lacks:
             self._core.at(self._core.now + QUESTION_SECONDS, self._ask_for_chain_start)
         else:

@@ -1,20 +1,23 @@
 """Which blocks are sent to which peer, and when. A lost datagram costs time, but never the chain.
 
-The protocol has no requests, so blocks serve as questions. A peer that sends a block which we have
-is sent the blocks that follow it. A peer that sends a block whose parent we lack is sent our tip
-and some of its ancestors, at doubling distances; it answers with the blocks that follow the highest
-one it knows. Such a list of blocks is what Bitcoin calls a *locator*.
-
 * **Forward.** A new block goes to all peers but its sender. If blocks come too fast, only the last
   one does.
 * **Echo.** The tip is sent again from time to time, so that peers notice what was lost.
-* **Ask.** For an orphan, its sender gets the locator.
-* **Answer.** For a known block that is not our tip, and for a branch with less work than ours, the
-  sender gets the blocks that follow on our best chain, one batch at a time.
 
-These messages go only to peers that *repeat*: those that have sent an old block themselves, or were
-reached over TCP (`tcp_fallback.py`). Third-party miners would stop mining, so this file sends them
-nothing: `miner.py` calls `third_party.py` for them.
+If a block shows that a peer's chain differs from ours, the miner calls that peer
+(`tcp_fallback.py`), and the one that is behind requests what it lacks (`sync.py`).
+
+**Peers that take no requests** run an earlier release, or have a closed TCP port. For them, blocks
+serve as questions:
+
+* **Ask.** The sender of an orphan gets the blocks of our locator (`chain/sync.py`).
+* **Answer.** For a known block that is not our tip, and for a branch with less work than ours, the
+  sender gets the blocks that follow on our best chain, one batch at a time. A peer that has just
+  sent one of our latest blocks is answered only if it seems to lack the chain's beginning.
+
+All of this goes only to peers that *repeat*: those that have sent an old block themselves, or were
+reached over TCP. Third-party miners would stop mining, so this file sends them nothing: `miner.py`
+calls `third_party.py` for them.
 
 **Silent peers.** A peer that repeats gets an echo each second while it is heard. Afterwards it gets
 echoes after pauses that double, up to a minute, and only while there is no new block to send. It
@@ -28,7 +31,7 @@ strangers: the answer to a stranger goes to all peers, from one small budget.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Iterable
 from functools import partial
 from itertools import accumulate
 
@@ -36,9 +39,10 @@ import msgspec
 
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.basics.token_buckets import Budget
+from nonsuch.chain.sync import locator_after
 from nonsuch.chain.tree import BlockTree, Entry, branch
 from nonsuch.core import BaseCore
-from nonsuch.networks.gossip.messages import GossipBlock
+from nonsuch.networks.gossip.messages import ROOT, GossipBlock, Heartbeat
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.node import DEADLINE_SECONDS_MAX, STRANGER, Send
 
@@ -57,6 +61,12 @@ SYNC_SECONDS = 0.05
 
 SYNC_SECONDS_MAX = 1.0
 """After this long without a missing block, the peer has no more, or its blocks were lost."""
+
+AGREED_SECONDS = 2.0
+"""For this long after a peer has sent one of our latest blocks, it counts as having our chain."""
+
+ECHO_RATE = 500
+"""Bytes a second of the echoes to one peer: a long tip is echoed less often."""
 
 ECHO_SECONDS_MAX = 60.0
 """Longest pause between two echoes. A peer that has echoed counts as echoing for as long."""
@@ -94,12 +104,16 @@ class Peer(msgspec.Struct, eq=False):
 
     A peer that is `connected` is reached over TCP, all others by datagrams. Answers spend its
     `budget`. `last_sent` is its last block, `last_built` the last new one with a known parent.
+    If it `is_ahead`, we fetch blocks from it. `call` is our open connection to a datagram peer.
     """
 
     number: int
     address: str
     connected: bool = False
     repeats: bool = False
+    takes_requests: bool = False
+    is_ahead: bool = False
+    call: Peer | None = None
     fresh_count: int = 0
     budget: Budget = msgspec.field(default_factory=lambda: Budget(ANSWER_RATE, ANSWER_BURST))
     answered_at: float = -math.inf
@@ -108,16 +122,29 @@ class Peer(msgspec.Struct, eq=False):
     asked_tip: bytes = b""
     progress: int = 0
     latest: GossipBlock | None = None
+    fetched: bytes | None = None
+    agreed_at: float = -math.inf
+    sends_batch: bool = False
     heard_at: float = -math.inf
+    late_seconds: float = 0.0
     last_sent: bytes = b""
     last_built: bytes = b""
     echoed_at: float = -math.inf
     offences: int = 0
     reported_at: float = -math.inf
 
+    def is_silent(self, now: float, seconds: float) -> bool:
+        """Whether it has sent nothing for this long, besides the pause after a long block."""
+        return now >= self.heard_at + self.late_seconds + seconds
+
 
 class Propagation:
-    """Decides which blocks of one tree the peers that repeat get, and when."""
+    """Decides which blocks of one tree the peers that repeat get, and when.
+
+    `request_call`, which `PeerConnections` sets, asks for a connection to a peer.
+    """
+
+    request_call: Callable[[Peer], None]
 
     def __init__(
         self, core: BaseCore, tree: BlockTree[GossipBlock], settings: GossipSettings
@@ -129,7 +156,7 @@ class Propagation:
         self._forward_budget = Budget(FORWARD_RATE, FORWARD_BURST)
         self.peers: dict[int, Peer] = {}
         self.strangers = Peer(STRANGER, "strangers", budget=Budget(STRANGER_RATE, STRANGER_BURST))
-        self._genesis_at = -math.inf
+        self._genesis_at = self._echoed_at = -math.inf
         self._came_at: BoundedDict[bytes, float] = BoundedDict(RECENT_BLOCKS)
         self._last_came_at = -math.inf
 
@@ -156,14 +183,9 @@ class Propagation:
             self.schedule(self._silent_echo_seconds, self._resend_tip_to_silent)
 
     def greet(self, peer: Peer) -> None:
-        """Add a peer that has connected, and show it our tip.
-
-        If it has a chain, it sends a block back. If it is still silent at the second echo, it also
-        gets the genesis.
-        """
+        """Add a peer that has connected. If silent at the second echo, it gets the genesis."""
         peer.heard_at = self.core.now - (SILENT_ECHOES - 1) * self._echo_seconds
         self.add_peer(peer)
-        self.send_blocks([peer], self.tip_blocks())
 
     def remove_peer(self, peer: Peer) -> None:
         """Remove a peer whose connection has ended."""
@@ -180,7 +202,9 @@ class Propagation:
         elif now >= peer.echoed_at + ECHO_SECONDS_MAX:
             peer.repeats = peer.connected or self._uniform
             peer.fresh_count += 1
+        peer.sends_batch = block.parent == peer.last_sent
         peer.heard_at, peer.last_sent = now, block.id
+        peer.late_seconds = max(0.0, block.datagram_bytes / ECHO_RATE - 1.0)
 
     def mark_repeating(self, peer: Peer) -> None:
         """Note that a peer runs a program like this one. A silent peer still counts as such."""
@@ -197,12 +221,28 @@ class Propagation:
         return [peer for peer in self.peers.values() if peer.repeats]
 
     def _forward_last_block(self) -> None:
-        self.send_blocks(self.repeating_peers(), self.tip_blocks())
+        peers = self.repeating_peers()
+        self.send_blocks(filter(_gets_echoes, peers), self.tip_blocks())
+        self.send_heartbeat(peers)
+
+    def send_heartbeat(self, peers: Iterable[Peer]) -> None:
+        """Describe our chain to those of these peers that are connected and take requests."""
+        tip = self.tree.tip
+        heartbeat = Heartbeat(tip.block.id if tip else ROOT, self.tree.height, self.has_whole_chain)
+        self.core.do(*[Send(peer.number, heartbeat) for peer in peers if not _gets_echoes(peer)])
+
+    @property
+    def has_whole_chain(self) -> bool:
+        """Whether the chain begins with a genesis, or is empty."""
+        return self.tree.tip is None or self.tree.best(self.tree.lowest).block.parent == ROOT
 
     def _resend_tip_to_active(self) -> None:
         self.schedule(self._echo_seconds, self._resend_tip_to_active)
         now = self.core.now
-        self._resend_tip([peer for peer in self.repeating_peers() if _is_peer_active(peer, now)])
+        if now >= self._echoed_at + datagram_bytes(self.tip_blocks()) / ECHO_RATE:
+            self._echoed_at = now
+            peers = self.repeating_peers()
+            self._resend_tip([peer for peer in peers if _is_peer_active(peer, now)])
 
     def _resend_tip_to_silent(self) -> None:
         """The pauses between these echoes get longer and longer."""
@@ -215,13 +255,14 @@ class Propagation:
         self.schedule(self._silent_echo_seconds, self._resend_tip_to_silent)
 
     def _resend_tip(self, peers: list[Peer]) -> None:
-        self.send_blocks(peers, self.tip_blocks())
+        self.send_blocks(filter(_gets_echoes, peers), self.tip_blocks())
         self._send_genesis_if_silent(peers)
 
     def _send_genesis_if_silent(self, peers: Iterable[Peer]) -> None:
         if self.tree.height >= 1:
-            since = self.core.now - SILENT_ECHOES * self._echo_seconds
-            silent = [peer for peer in peers if peer.heard_at <= since]
+            now, seconds = self.core.now, SILENT_ECHOES * self._echo_seconds
+            askers = (peer for peer in peers if not peer.takes_requests and peer.call is None)
+            silent = [peer for peer in askers if peer.is_silent(now, seconds)]
             self.send_blocks(silent, [self.tree.best(self.tree.lowest).block])
 
     def note_arrival(self, block: GossipBlock) -> None:
@@ -239,6 +280,8 @@ class Propagation:
         if self._forward_budget.spend(now):
             peers = [peer for peer in self.peers.values() if peer.repeats and peer is not sender]
             self.send_blocks(peers, [block])
+            if entry is self.tree.tip:
+                self.send_heartbeat(peers)
             if now >= self._genesis_at:
                 self._genesis_at = now + self._echo_seconds
                 self._send_genesis_if_silent(peers)
@@ -249,14 +292,15 @@ class Propagation:
         """Note that a peer sent a missing block. After a whole batch, ask for more."""
         if self.is_syncing(peer):
             peer.progress += 1
-            peer.latest = block
+            peer.latest, peer.fetched = block, block.id
             if peer.progress >= BATCH_BLOCKS:
                 self._ask_for_next_batch(peer)
             else:
                 self._schedule_sync_step(peer, SYNC_SECONDS)
 
     def ask_for_parents(self, peer: Peer) -> None:
-        """Ask a peer for the missing parents of its block, by sending it our locator."""
+        """Ask a peer for the missing parents of its block: by a call, or with our locator."""
+        self.request_call(peer)
         now, tip, receivers = self.core.now, self.tree.tip, self._repeating_senders(peer)
         tip_id = tip.block.id if tip else b""
         is_new = tip_id != peer.asked_tip and not peer.progress
@@ -264,9 +308,9 @@ class Propagation:
             return
         peer.asked_at, peer.asked_tip = now, tip_id
         self._start_sync(peer)
-        entries = (self.tree.entry(block_id) for block_id in self.tree.locator(LOCATOR_BLOCKS))
+        entries = map(self.tree.entry, locator_after(self.tree, peer.fetched))
         blocks = [entry.block for entry in entries if entry]
-        if peer.budget.spend(now, _datagram_bytes(blocks)):
+        if peer.budget.spend(now, datagram_bytes(blocks)):
             self.send_blocks(receivers, blocks)
 
     def _start_sync(self, peer: Peer) -> None:
@@ -278,22 +322,40 @@ class Propagation:
         self.core.at(self.core.now + seconds, partial(self._ask_for_next_batch, peer), key=peer)
 
     def ask_for_beginning(self) -> None:
-        """Ask the peers that repeat for the blocks between our chain and the branch that it left.
-
-        The locator is that of the branch. Without any genesis there is nothing to ask with.
-        """
-        ancestors = [entry.block for entry in branch(self.tree.whole_tip())]
-        steps = [0, *(2**power for power in range(LOCATOR_BLOCKS)), len(ancestors) - 1]
-        blocks = [ancestors[step] for step in sorted({*steps}) if 0 <= step < len(ancestors)]
+        """Ask all peers that repeat for the blocks that are missing before our chain."""
+        blocks = self.beginning_locator()
         for peer in self.repeating_peers():
-            if peer.budget.spend(self.core.now, _datagram_bytes(blocks)):
+            self.request_call(peer)
+            if not peer.takes_requests and peer.budget.spend(self.core.now, datagram_bytes(blocks)):
                 self._start_sync(peer)
                 self.send_blocks([peer], blocks)
 
+    def beginning_locator(self) -> list[GossipBlock]:
+        """The locator of the best branch that has a genesis; empty without one."""
+        ancestors = [entry.block for entry in branch(self.tree.whole_tip())]
+        steps = [0, *(2**power for power in range(LOCATOR_BLOCKS)), len(ancestors) - 1]
+        return [ancestors[step] for step in sorted({*steps}) if 0 <= step < len(ancestors)]
+
     def answer(self, peer: Peer, entry: Entry[GossipBlock]) -> None:
         """Send a peer the blocks of our chain that follow its block, or the fork before it."""
-        if receivers := self._repeating_senders(peer):
+        now, tree = self.core.now, self.tree
+        if entry.height < tree.height and self._is_long_known(entry.block):
+            self.request_call(peer)  # It is behind, and may be unable to call us.
+        receivers = self._repeating_senders(peer)
+        if entry.height + BATCH_BLOCKS >= tree.height:
+            peer.agreed_at = now if tree.on_best(entry) else peer.agreed_at
+        elif peer is self.strangers or not self._may_ask_for_beginning(peer, entry):
+            receivers = [other for other in receivers if now >= other.agreed_at + AGREED_SECONDS]
+        if receivers:
             self.send_blocks(receivers, self.next_batch(peer, entry))
+
+    def _may_ask_for_beginning(self, peer: Peer, entry: Entry[GossipBlock]) -> bool:
+        """Whether an old block is a question, although its sender has our latest blocks.
+
+        Otherwise it is part of an answer to our answer, and both would go through the whole chain.
+        """
+        is_new = self.core.now >= peer.answered_at + AGREED_SECONDS
+        return not peer.sends_batch and (is_new or entry.height == peer.answered_to)
 
     def next_batch(self, peer: Peer, entry: Entry[GossipBlock]) -> list[GossipBlock]:
         """The blocks of an answer, which are charged to the peer's budget; perhaps none."""
@@ -304,8 +366,8 @@ class Propagation:
         height = -1 if fork is None else fork.height
         if height < peer.answered_to and now < peer.answered_at + self._answer_seconds:
             return []  # What follows is on its way: this is the same question again, or an echo.
-        blocks = _trim_to_batch(tree.successors(entry.block.id, BATCH_BLOCKS))
-        if not peer.budget.spend(now, _datagram_bytes(blocks)):
+        blocks = trim_to_batch(tree.successors(entry.block.id, BATCH_BLOCKS))
+        if not peer.budget.spend(now, datagram_bytes(blocks)):
             return []
         peer.answered_at, peer.answered_to = now, height + len(blocks)
         return blocks
@@ -322,9 +384,13 @@ class Propagation:
         """Whether the peer was asked for missing blocks and may still send some."""
         return self.core.planned_at(peer) < math.inf
 
-    def possible_senders(self, peer: Peer) -> Collection[Peer]:
-        """The peer, or all peers if a stranger asked: it may be one of them on a temporary port."""
-        return (peer,) if peer.number in self.peers else self.peers.values()
+    def possible_senders(self, peer: Peer) -> list[Peer]:
+        """The peer, or all peers if a stranger asked: it may be one of them on a temporary port.
+
+        Peers that take requests never ask with a block.
+        """
+        peers = (peer,) if peer.number in self.peers else self.peers.values()
+        return [candidate for candidate in peers if not candidate.takes_requests]
 
     def _repeating_senders(self, peer: Peer) -> list[Peer]:
         return [candidate for candidate in self.possible_senders(peer) if candidate.repeats]
@@ -334,9 +400,19 @@ class Propagation:
         return [] if self.tree.tip is None else [self.tree.tip.block]
 
     def send_blocks(self, peers: Iterable[Peer], blocks: list[GossipBlock]) -> None:
-        """Send each block to each peer."""
+        """Send each block to each peer.
+
+        While we fetch blocks from a peer, it gets no datagrams. It may not know our address, and
+        would then take our stale branch for that of a third-party miner.
+        """
         announcements = [block.announcement for block in blocks]
-        self.core.do(*[Send(peer.number, message) for peer in peers for message in announcements])
+        numbers = (peer.number for peer in peers if peer.call is None or not peer.call.is_ahead)
+        self.core.do(*[Send(number, message) for number in numbers for message in announcements])
+
+
+def _gets_echoes(peer: Peer) -> bool:
+    """Whether the peer learns our tip from the block itself, and not from a heartbeat."""
+    return not (peer.connected and peer.takes_requests)
 
 
 def _is_peer_active(peer: Peer, now: float) -> bool:
@@ -346,14 +422,16 @@ def _is_peer_active(peer: Peer, now: float) -> bool:
 
 def is_heard_lately(peer: Peer, now: float) -> bool:
     """Whether the peer has sent something as lately as its program does while it runs."""
-    return now < peer.heard_at + (HEARD_SECONDS if _is_peer_active(peer, now) else ECHO_SECONDS_MAX)
+    seconds = HEARD_SECONDS if _is_peer_active(peer, now) else ECHO_SECONDS_MAX
+    return not peer.is_silent(now, seconds)
 
 
-def _datagram_bytes(blocks: Iterable[GossipBlock]) -> int:
+def datagram_bytes(blocks: Iterable[GossipBlock]) -> int:
+    """The bytes of these blocks on the wire."""
     return sum(block.datagram_bytes for block in blocks)
 
 
-def _trim_to_batch(blocks: list[GossipBlock]) -> list[GossipBlock]:
+def trim_to_batch(blocks: list[GossipBlock]) -> list[GossipBlock]:
     """The first of these blocks, as many as fit one answer; at least one."""
     totals = accumulate(block.datagram_bytes for block in blocks)
     return blocks[: max(1, sum(total <= BATCH_BYTES for total in totals))]

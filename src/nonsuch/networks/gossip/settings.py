@@ -70,8 +70,8 @@ class GossipSettings(Settings, frozen=True):
     the homework would stop mining."""
 
     calls: bool = False
-    """Connect to peers over TCP if no datagram from them arrives. The driver must know how to dial
-    each peer by its address."""
+    """Connect to peers over TCP, to request missing blocks, and if no datagram arrives. The driver
+    must know how to dial each peer by its address."""
 
     answer_seconds: Annotated[float, SECONDS] = 0.25
     """After a miner has sent a peer its missing blocks, it does not send them again for this long:

@@ -1,13 +1,14 @@
-"""Connections to peers that are not heard: so a machine that has moved takes part again.
+"""Connections between miners, for what datagrams cannot do. A miner calls a peer over TCP, at the
+same host and port, for three reasons:
 
-A miner knows its peers by fixed addresses. If a machine comes back at another address, its
-datagrams still reach the others, but theirs go to the old address. So a miner that hears no
-datagram of a peer calls it, over TCP at the same host and port. Both then send each other blocks
-through this connection too. The caller ends it when the peer's datagrams arrive again.
+* **Their chains differ.** The miner that is behind then requests the missing blocks (`sync.py`).
+* **No datagram of the peer arrives.** A machine may have a new address, or a path may drop long
+  datagrams. Both miners then send each other new blocks through the connection too.
+* **The peer has not repeated a block yet** (`propagation.py`). If it answers, it runs this program,
+  and gets old blocks in datagrams too. Third-party miners cannot be called.
 
-A miner also calls each peer that has not repeated a block yet (`propagation.py`). If a block comes
-over the connection, the peer runs this program, and gets old blocks in datagrams too. Third-party
-miners cannot be called. Such a call ends within seconds, so only longer connections are reported.
+The caller ends a connection if the peer's datagrams arrive and no request has passed for some
+seconds. Only connections that replace datagrams are reported.
 
 **Why a connection.** A miner could also answer the address that an unknown datagram comes from. But
 this address may be forged. An attacker could then make many miners send blocks to a victim, or fill
@@ -32,8 +33,10 @@ import msgspec
 from nonsuch.basics.token_buckets import REPORTS_BURST, REPORTS_RATE, Budget
 from nonsuch.errors import LocalError
 from nonsuch.networks.gossip import facts
+from nonsuch.networks.gossip.messages import Hello
 from nonsuch.networks.gossip.propagation import Peer, Propagation, is_heard_lately
 from nonsuch.networks.gossip.statistics import NeighbourStatistics
+from nonsuch.networks.gossip.sync import Sync
 from nonsuch.networks.gossip.wire import GossipLines
 from nonsuch.node import Backoff, Connected, Dial, Disconnected
 from nonsuch.reporting import Fact
@@ -46,37 +49,53 @@ CALLS_MAX = 8
 """Outgoing connections at once. One that answers is enough to get the chain; more of them make it
 harder for attackers to hide it."""
 
-CALLERS_MAX = 128
-CALLERS_PER_HOST_MAX = 16
-"""Connections from others, in total and from one host. Several machines may share an address."""
+SYNC_CALLS_MAX = 8
+"""Further outgoing connections to peers with another chain. Calls to absent peers last long, and
+must not delay these."""
+
+CALLERS_MAX = 256
+CALLERS_PER_HOST_MAX = 64
+"""Connections from others, in total and from one host. A whole class may share an address."""
 
 REVIEW_SECONDS = 1.0
-"""Time between two checks of who is silent."""
+"""Time between two checks for silent peers, and between two heartbeats on a connection."""
 
 SILENT_SECONDS = 5.0
 """The miner connects to a peer after this time without a datagram. A Nonsuch miner sends one each
 second."""
 
 QUIET_SECONDS = 10.0
-"""A connection ends after this time without a block."""
+"""A connection ends after this time without a byte."""
+
+IDLE_SECONDS = 2.0
+"""A call stays open for this long after a request, because more may follow."""
 
 REPORTED_SECONDS = 5.0
-"""A connection is reported if it is open for this long after its first block. Between miners whose
-datagrams arrive, it ends after two checks and one datagram: within three seconds."""
+"""A connection is reported if it is open for this long after its first block and its last request.
+Between miners whose datagrams arrive, it ends within three seconds."""
+
+ALONE_SECONDS = 15.0
+"""Time after the start until a miner reports that it hears none of its peers."""
 
 PAUSE_SECONDS_MAX = 30.0
 """Longest pause between two attempts to connect to the same peer."""
 
 
 class _ConfiguredPeer(msgspec.Struct, eq=False):
-    """A configured peer, and when it may be called: never while a call to it lasts."""
+    """A configured peer, and when it may be called: never while a call to it lasts.
+
+    A call `is_wanted` if the chains differ. The peer `was_silent` when the latest call began.
+    """
 
     peer: Peer
     call_at: float
+    is_wanted: bool = False
+    was_silent: bool = True
     pauses: Backoff = msgspec.field(default_factory=lambda: Backoff(1.0, PAUSE_SECONDS_MAX))
 
-    def on_call_ended(self, now: float) -> None:
-        self.call_at = now + self.pauses.next_seconds(0.0)
+    def on_call_ended(self, now: float, *, takes_requests: bool) -> None:
+        self.peer.call, self.peer.takes_requests = None, takes_requests
+        self.call_at, self.is_wanted = now + self.pauses.next_seconds(0.0), False
 
 
 class _TcpLink(msgspec.Struct, eq=False):
@@ -93,11 +112,14 @@ class _TcpLink(msgspec.Struct, eq=False):
 
 
 class PeerConnections:
-    """The configured peers, and all connections. With `calls`, silent peers are called."""
+    """The configured peers, and all connections. Without `calls`, no peer is called."""
 
-    def __init__(self, propagation: Propagation, *, calls: bool) -> None:
-        self._propagation, self._core = propagation, propagation.core
+    def __init__(self, propagation: Propagation, sync: Sync, *, calls: bool) -> None:
+        self._propagation, self._core, self._sync = propagation, propagation.core, sync
+        propagation.request_call = self._request_call
         self._calls = calls
+        self._alone_at = math.inf
+        self.is_alone = False
         self._configured: dict[str, _ConfiguredPeer] = {}
         self._links: dict[int, _TcpLink] = {}
         self._reports = Budget(REPORTS_RATE, REPORTS_BURST)
@@ -129,6 +151,7 @@ class PeerConnections:
         self._propagation.add_peer(peer)
         wait = SILENT_SECONDS if peer.repeats else REVIEW_SECONDS
         self._configured[peer.address] = _ConfiguredPeer(peer, self._core.now + wait)
+        self._alone_at = self._core.now + ALONE_SECONDS
         self._schedule_review()
 
     def _schedule_review(self) -> None:
@@ -137,40 +160,87 @@ class PeerConnections:
 
     def _review_links(self) -> None:
         self._schedule_review()
+        self._propagation.send_heartbeat(link.peer for link in self._links.values())
+        self._sync.review()
         for link in self._links.values():
             self._close_or_report_link(link)
         if self._calls:
-            self._dial_silent_peers()
+            self._dial_peers()
+            self._report_if_alone()
 
     def _close_or_report_link(self, link: _TcpLink) -> None:
-        peer, called = link.peer, link.called
+        peer, called, now = link.peer, link.called, self._core.now
+        used_at = now if peer.is_ahead else max(peer.asked_at, peer.answered_at)
+        is_idle = not peer.takes_requests or now >= used_at + IDLE_SECONDS
+        heard_at = max(peer.heard_at, link.since, self._core.receiving_at(peer.number))
         if link.works_since == math.inf and peer.heard_at >= link.since:
-            link.works_since = self._core.now
+            link.works_since = now
             if called is not None:
                 called.pauses.reset()
                 self._propagation.mark_repeating(called.peer)
-        elif called is not None and called.peer.heard_at > link.since:
+        elif (
+            called and is_idle and called.peer.heard_at > link.since and not _is_silent(called, now)
+        ):
             self._core.close(peer.number, "its datagrams arrive again")
-        elif self._core.now >= max(peer.heard_at, link.since) + QUIET_SECONDS:
+        elif now >= max(heard_at, self._core.resumed_at) + QUIET_SECONDS:
             self._core.close(peer.number, f"silent for {QUIET_SECONDS:g} s")
-        elif not link.is_reported and self._core.now >= link.works_since + REPORTED_SECONDS:
-            link.is_reported = True
-            self._emit_rate_limited(facts.PeerConnected(peer.address, called is not None))
+        elif not link.is_reported and now >= max(link.works_since, used_at) + REPORTED_SECONDS:
+            link.is_reported = self._propagation.tree.tip is not None
+            if link.is_reported:
+                self._emit_rate_limited(facts.PeerConnected(peer.address, called is not None))
 
-    def _dial_silent_peers(self) -> None:
-        """Call peers that are silent or do not repeat: first those that have waited longest."""
-        now = self._core.now
-        free = CALLS_MAX - sum(entry.call_at == math.inf for entry in self._configured.values())
-        silent = [
+    def _request_call(self, peer: Peer) -> None:
+        entry = self._configured.get(peer.address)
+        if not self._calls or entry is None or entry.peer is not peer or not peer.repeats:
+            return
+        if entry.call_at < math.inf and not entry.is_wanted:
+            entry.is_wanted = True
+            if entry.was_silent:  # The peer is back, so the failed calls mean nothing now.
+                entry.call_at = self._core.now
+            self._dial_peers()
+
+    def _dial_peers(self) -> None:
+        """Call peers with another chain, then those that are silent or do not repeat.
+
+        Of each kind, those go first that have waited longest.
+        """
+        now, entries = self._core.now, self._configured.values()
+        count = sum(entry.call_at == math.inf for entry in entries)
+        due = [
             entry
-            for entry in self._configured.values()
+            for entry in entries
             if now >= entry.call_at
-            and (not entry.peer.repeats or now >= entry.peer.heard_at + SILENT_SECONDS)
+            and (entry.is_wanted or not entry.peer.repeats or _is_silent(entry, now))
         ]
-        silent.sort(key=lambda entry: entry.call_at)
-        for entry in silent[: max(0, free)]:
-            entry.call_at = math.inf
-            self._core.do(Dial(entry.peer.address))
+        for entry in sorted(due, key=lambda entry: (not entry.is_wanted, entry.call_at)):
+            if count < CALLS_MAX + entry.is_wanted * SYNC_CALLS_MAX:
+                count += 1
+                entry.call_at, entry.was_silent = math.inf, _is_silent(entry, now)
+                self._core.do(Dial(entry.peer.address))
+
+    def _report_if_alone(self) -> None:
+        now, propagation = self._core.now, self._propagation
+        others = (*propagation.peers.values(), propagation.strangers)
+        is_alone = now >= self._alone_at and all(
+            peer.is_silent(now, ALONE_SECONDS) and not is_heard_lately(peer, now) for peer in others
+        )
+        if is_alone != self.is_alone:
+            self.is_alone = is_alone
+            self._emit_rate_limited(facts.NoPeerHeard(len(self)) if is_alone else facts.PeerHeard())
+
+    def on_received(self, number: int, message: object) -> None:
+        """Take a message of a connection that is no block."""
+        if (link := self._links.get(number)) is None:
+            return
+        peer = link.peer
+        peer.heard_at = self._core.now
+        if isinstance(message, Hello):
+            peer.takes_requests = True
+            if link.called is not None:
+                link.called.peer.takes_requests = True
+            self._propagation.send_heartbeat([peer])
+        elif peer.takes_requests:
+            self._sync.take(peer, message)
 
     def _on_link_opened(self, event: Connected) -> None:
         called = None if event.dialled is None else self._configured.get(event.dialled)
@@ -180,8 +250,11 @@ class PeerConnections:
             return
         peer = Peer(event.peer, event.address, connected=True)
         self._links[event.peer] = _TcpLink(peer, self._core.now, called)
+        if called is not None:
+            called.peer.call = peer
         self._schedule_review()
         self._propagation.greet(peer)
+        self._core.send(peer.number, Hello())
 
     def _refusal_reason(self, address: str) -> str:
         """Why there is no room for a caller; empty if there is."""
@@ -195,11 +268,12 @@ class PeerConnections:
     def on_disconnected(self, event: Disconnected) -> None:
         """A connection has ended, or a call has failed."""
         if not event.peer and (called := self._configured.get(event.address)) is not None:
-            called.on_call_ended(self._core.now)
+            called.on_call_ended(self._core.now, takes_requests=False)
         if (link := self._links.pop(event.peer, None)) is not None:
             self._propagation.remove_peer(link.peer)
+            self._sync.remove(link.peer)
             if link.called is not None:
-                link.called.on_call_ended(self._core.now)
+                link.called.on_call_ended(self._core.now, takes_requests=link.peer.takes_requests)
             if link.is_reported:
                 self._emit_rate_limited(facts.PeerDisconnected(link.peer.address, event.why))
 
@@ -214,4 +288,8 @@ class PeerConnections:
         assert all(peers[number] is link.peer for number, link in self._links.items())
         callers = sum(link.called is None for link in self._links.values())
         assert callers <= CALLERS_MAX
-        assert len(self._links) - callers <= CALLS_MAX
+        assert len(self._links) - callers <= CALLS_MAX + SYNC_CALLS_MAX
+
+
+def _is_silent(entry: _ConfiguredPeer, now: float) -> bool:
+    return entry.peer.is_silent(now, SILENT_SECONDS)

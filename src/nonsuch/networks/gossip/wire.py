@@ -6,17 +6,28 @@ separators. Some programs call the second field `previous_hash`, and stop at a d
 others need `previous`. So both names are written, unless the caller chooses one, and either is
 read.
 
-Over a connection, each line has the same text as a datagram.
+Over a connection, a line has the text of a datagram, or a message of `sync.py` with the field
+`type`. Earlier releases end a connection at any line that is no block. So `Hello` is a tab as the
+connection's first byte: they read it as white space before the next block.
 """
 
 from __future__ import annotations
 
 import binascii
+from typing import Annotated
 
 import msgspec
 
 from nonsuch.errors import LocalError, RemoteProtocolError
-from nonsuch.networks.gossip.messages import DATA_BYTES_MAX, NONCE_SIZE, Announcement
+from nonsuch.networks.gossip.messages import (
+    DATA_BYTES_MAX,
+    NONCE_SIZE,
+    Announcement,
+    AskBlocks,
+    BatchEnd,
+    Heartbeat,
+    Hello,
+)
 from nonsuch.work.presets import PARENT_SIZE
 
 DATAGRAM_BYTES_MAX = 8192
@@ -35,6 +46,9 @@ PARENT_FIELD = "both"
 
 BASE64_CHARACTERS_MAX = (DATA_BYTES_MAX + 2) // 3 * 4
 
+HELLO, TYPED = b"\t", b'{"type":'
+"""The bytes of `Hello`, and the beginning of each line that is no block."""
+
 
 class _JsonBlock(msgspec.Struct, gc=False):
     data: str
@@ -43,7 +57,22 @@ class _JsonBlock(msgspec.Struct, gc=False):
     previous_hash: str | None = None
 
 
+class _JsonHeartbeat(msgspec.Struct, tag="heartbeat"):
+    tip: str
+    height: Annotated[int, msgspec.Meta(ge=-1, le=2**62)]
+    whole: bool
+
+
+class _JsonAsk(msgspec.Struct, tag="ask"):
+    locator: list[str]
+
+
+class _JsonEnd(msgspec.Struct, tag="end"):
+    last: str
+
+
 _decoder = msgspec.json.Decoder(_JsonBlock)
+_typed_decoder = msgspec.json.Decoder(_JsonHeartbeat | _JsonAsk | _JsonEnd)
 
 
 class GossipWire:
@@ -98,26 +127,66 @@ class GossipWire:
 
 
 class GossipLines:
-    """The wire of a connection: one block in each line."""
+    """The wire of a connection: one message in each line."""
 
-    __slots__ = ("_rest", "_wire")
+    __slots__ = ("_has_begun", "_rest", "_wire")
 
     name = "gossip lines"
 
     def __init__(self) -> None:
         self._wire = GossipWire()
         self._rest = b""
+        self._has_begun = False
 
     def encode(self, message: object) -> bytes:
-        """The line for an announcement."""
-        return self._wire.encode(message) + b"\n"
+        """The bytes for a message."""
+        form: msgspec.Struct
+        match message:
+            case Hello():
+                return HELLO
+            case Heartbeat():
+                form = _JsonHeartbeat(message.tip.hex(), message.height, message.is_whole)
+            case AskBlocks():
+                form = _JsonAsk([block_id.hex() for block_id in message.locator])
+            case BatchEnd():
+                form = _JsonEnd(message.last.hex())
+            case _:
+                return self._wire.encode(message) + b"\n"
+        return msgspec.json.encode(form) + b"\n"
 
     def feed(self, data: bytes) -> list[object]:
-        """The announcements in complete lines. Raises `RemoteProtocolError` for an invalid line."""
+        """The messages that are complete. Raises `RemoteProtocolError` for an invalid line."""
+        messages: list[object] = []
+        if data and not self._has_begun:
+            self._has_begun = True
+            if data.startswith(HELLO):
+                messages, data = [Hello()], data.removeprefix(HELLO)
         *lines, self._rest = (self._rest + data).split(b"\n")
         if len(self._rest) > DATAGRAM_BYTES_MAX:
             raise RemoteProtocolError(f"a line has more than {DATAGRAM_BYTES_MAX} bytes")
-        return [message for line in lines for message in self._wire.feed(line)]
+        for line in lines:
+            messages += [_decode_typed(line)] if line.startswith(TYPED) else self._wire.feed(line)
+        return messages
+
+
+def _decode_typed(line: bytes) -> object:
+    if len(line) > DATAGRAM_BYTES_MAX:
+        raise RemoteProtocolError(f"a line has more than {DATAGRAM_BYTES_MAX} bytes")
+    try:
+        form = _typed_decoder.decode(line)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise RemoteProtocolError(f"the line is not a message: {error}") from None
+    match form:
+        case _JsonHeartbeat():
+            return Heartbeat(_decode_id(form.tip), form.height, form.whole)
+        case _JsonAsk():
+            return AskBlocks(tuple(map(_decode_id, form.locator)))
+        case _:
+            return BatchEnd(_decode_id(form.last))
+
+
+def _decode_id(text: str) -> bytes:
+    return _decode_hex(text, PARENT_SIZE, "a block's hash")
 
 
 def _decode_base64(text: str) -> bytes:

@@ -1,0 +1,176 @@
+"""Fetching missing blocks over a connection, from a miner that takes requests.
+
+    Heartbeat ──▶ its chain is longer ──▶ AskBlocks ──▶ a batch of blocks ──▶ BatchEnd ──▶ … or done
+
+Each request continues after the last block received (`chain/sync.py`), so a fork may have any
+depth. The blocks of a batch are validated like all others.
+
+**One source at a time.** A miner asks the peer that has waited longest, and keeps asking it while
+its batches bring new blocks. A peer may lie about its chain, or send slowly. No download is ended
+for that: another peer is asked as well, and the one whose batch brings nothing new waits again.
+
+**A missing beginning** (`missed_blocks.py`). The height of such a chain is only assumed. So a miner
+fetches every tip of such a peer, and the whole chain of any other peer if it lacks a beginning.
+"""
+
+from __future__ import annotations
+
+import math
+from functools import partial
+
+import msgspec
+
+from nonsuch.chain.sync import locator_after
+from nonsuch.networks.gossip.messages import AskBlocks, BatchEnd, GossipBlock, Heartbeat
+from nonsuch.networks.gossip.propagation import Peer, Propagation, datagram_bytes, trim_to_batch
+from nonsuch.node import Backoff
+
+ANSWER_BLOCKS = 320
+"""Blocks of one batch, at most. `BATCH_BYTES` has no room for more of the shortest ones."""
+
+BUDGET_SECONDS = 0.02
+"""Delay of a batch for which the peer's budget is too small."""
+
+STALLED_SECONDS, WAIT_SECONDS_MAX = 3.0, 30.0
+"""Another peer is asked as well if no batch has brought a new block for the first time, or if that
+peer has waited for the second."""
+
+USELESS_SECONDS_MAX = 60.0
+"""Longest pause before a peer is asked again whose batches are empty or invalid."""
+
+
+class _Source(msgspec.Struct, eq=False):
+    """A connected miner, and the chain that it `claims`. It may be asked from `ask_at` on.
+
+    Its latest batch has ended with `last`; `newest` is the latest block that it brought first.
+    """
+
+    peer: Peer
+    claims: Heartbeat
+    last: bytes = b""
+    newest: bytes = b""
+    is_asked: bool = False
+    waits_since: float = math.inf
+    ask_at: float = -math.inf
+    pauses: Backoff = msgspec.field(default_factory=lambda: Backoff(1.0, USELESS_SECONDS_MAX))
+
+
+class Sync:
+    """Asks connected miners for the blocks that this one lacks, and answers their requests."""
+
+    def __init__(self, propagation: Propagation) -> None:
+        self._propagation, self._core, self._tree = propagation, propagation.core, propagation.tree
+        self._sources: dict[int, _Source] = {}
+        self._newest = b""
+        self._progress_at = -math.inf
+
+    def take(self, peer: Peer, message: object) -> None:
+        """Take a message of a connection that is no block."""
+        match message:
+            case Heartbeat():
+                self._on_heartbeat(peer, message)
+            case AskBlocks():
+                self._answer(peer, message)
+            case BatchEnd():
+                self._on_batch_end(peer, message.last)
+
+    def remove(self, peer: Peer) -> None:
+        """Forget a peer whose connection has ended."""
+        self._core.cancel((AskBlocks, peer))
+        if self._sources.pop(peer.number, None) is not None:
+            self.review()
+
+    def lacks_beginning(self, peer: Peer) -> bool:
+        """Whether the chain of this peer has no genesis, so that its blocks may be orphans."""
+        source = self._sources.get(peer.number)
+        return source is not None and not source.claims.is_whole
+
+    # Asking.
+
+    def _on_heartbeat(self, peer: Peer, heartbeat: Heartbeat) -> None:
+        source = self._sources.setdefault(peer.number, _Source(peer, heartbeat))
+        if source.claims.is_whole != heartbeat.is_whole:
+            source.last = b""
+        source.claims, peer.last_sent = heartbeat, heartbeat.tip
+        self._note_need(source)
+        if peer.is_ahead and not source.is_asked:
+            self.review()
+
+    def note_new_block(self, peer: Peer, block: GossipBlock) -> None:
+        """Note that a peer was the first to send this block."""
+        source = self._sources.get(peer.number)
+        if source is not None and source.is_asked:
+            self._newest = source.newest = block.id
+            self._progress_at = self._core.now
+
+    def _on_batch_end(self, peer: Peer, last: bytes) -> None:
+        source, tree = self._sources.get(peer.number), self._tree
+        if source is None or not source.is_asked:
+            return
+        is_useful = last != source.last and (last in tree or last in tree.orphans)
+        source.is_asked, source.last = False, last
+        if is_useful:
+            source.pauses.reset()
+        else:
+            source.ask_at = self._core.now + source.pauses.next_seconds(0.0)
+        if is_useful and last == source.newest and self._has_missing_blocks(source):
+            self._ask(source)
+        else:
+            self.review()
+
+    def review(self) -> None:
+        """Ask the peers whose turn it is. Call this each second."""
+        sources, now = self._sources.values(), self._core.now
+        for source in sources:
+            self._note_need(source)
+        waiting = [s for s in sources if s.waits_since < math.inf and now >= s.ask_at]
+        is_busy = any(source.is_asked for source in sources)
+        for source in sorted(waiting, key=lambda source: source.waits_since):
+            stalled_at = max(source.waits_since, self._progress_at) + STALLED_SECONDS
+            if not is_busy or now >= min(stalled_at, source.waits_since + WAIT_SECONDS_MAX):
+                self._ask(source)
+                is_busy = True
+
+    def _note_need(self, source: _Source) -> None:
+        waits = not source.is_asked and self._has_missing_blocks(source)
+        source.waits_since = min(source.waits_since, self._core.now) if waits else math.inf
+        source.peer.is_ahead = waits or source.is_asked
+
+    def _has_missing_blocks(self, source: _Source) -> bool:
+        claims, tree = source.claims, self._tree
+        if claims.height < 0 or claims.tip == source.last:
+            return False
+        if self._may_have_our_beginning(source):
+            return True
+        return claims.tip not in tree and (claims.height > tree.height or not claims.is_whole)
+
+    def _may_have_our_beginning(self, source: _Source) -> bool:
+        return source.claims.is_whole and not self._propagation.has_whole_chain
+
+    def _ask(self, source: _Source) -> None:
+        source.is_asked, source.waits_since = True, math.inf
+        source.peer.asked_at = self._core.now
+        if self._may_have_our_beginning(source):
+            locator = [block.id for block in self._propagation.beginning_locator()]
+        else:
+            # Another peer may have brought more of the same branch.
+            locator = [self._newest, *locator_after(self._tree, source.last)]
+        ids = dict.fromkeys(filter(None, [source.last, *locator]))
+        self._core.send(source.peer.number, AskBlocks((*ids,)))
+
+    # Answering.
+
+    def _answer(self, peer: Peer, request: AskBlocks) -> None:
+        """Send what follows the highest block of the locator that our chain has."""
+        core, tree = self._core, self._tree
+        shared = (e for e in map(tree.entry, request.locator) if e and tree.on_best(e))
+        fork = max(shared, key=lambda entry: entry.height, default=None)
+        start = tree.root if fork is None else fork.block.id
+        blocks = trim_to_batch(tree.successors(start, ANSWER_BLOCKS))
+        peer.answered_at = core.now
+        if peer.budget.spend(core.now, datagram_bytes(blocks)):
+            self._propagation.send_blocks([peer], blocks)
+            core.send(peer.number, BatchEnd(blocks[-1].id if blocks else start))
+        else:
+            again = partial(self._answer, peer, request)
+            core.at(core.now + BUDGET_SECONDS, again, key=(AskBlocks, peer))
