@@ -64,7 +64,12 @@ def _outside(monkeypatch: pytest.MonkeyPatch) -> None:
         ),
         (
             ["peer", "A", "7000", "a.txt", "--network", "class 3"],
-            'nonsuch peer NAME 6000 A@192.168.1.20:7000 --network "class 3"',
+            "nonsuch peer NAME 6000 A@192.168.1.20:7000 --discover --host 0.0.0.0 --insecure"
+            ' --network "class 3"',
+        ),
+        (
+            ["peer", "A", "7000", "a.txt", "--dialect", "text"],
+            "nonsuch peer NAME 6000 A@192.168.1.20:7000 --dialect text",
         ),
     ],
     ids=[
@@ -77,6 +82,7 @@ def _outside(monkeypatch: pytest.MonkeyPatch) -> None:
         "race keeper",
         "gossip",
         "peer",
+        "peer of a dialect",
     ],
 )
 def test_every_node_says_what_others_type_and_how_to_let_them_in(

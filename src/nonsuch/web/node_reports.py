@@ -55,16 +55,18 @@ class ChainSeen(msgspec.Struct, frozen=True):
 class NodesSeen(msgspec.Struct, frozen=True):
     """All nodes that the reporting node knows. A node of its last report that is missing has left.
 
-    `nodes` has `SEEN_MAX` entries at most.
+    `nodes` has `SEEN_MAX` entries at most. If the report `is_partial`, the node changes its
+    connections, so a missing node may still run.
     """
 
     nodes: tuple[NodeSeen, ...]
+    is_partial: bool = False
 
     @classmethod
-    def by(cls, nodes: Iterable[NodeSeen]) -> NodesSeen:
+    def by(cls, nodes: Iterable[NodeSeen], *, is_partial: bool = False) -> NodesSeen:
         """The report of these nodes. One without a name has its address instead.
 
         Several may have one name: the dashboard numbers them (`Board.caller`).
         """
         named = (msgspec.structs.replace(node, name=node.name or node.address) for node in nodes)
-        return cls(tuple(islice(named, SEEN_MAX)))
+        return cls(tuple(islice(named, SEEN_MAX)), is_partial)

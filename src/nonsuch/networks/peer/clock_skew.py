@@ -73,9 +73,9 @@ class ClockSkew:
 
     def _compare_clocks(self) -> None:
         # Two peers that have called each other have two connections.
-        peers = sorted(self._peer.peers(), key=lambda session: session.link is not None)
+        peers = sorted(self._peer.peers(), key=lambda session: session.is_configured)
         by_node = {session.node: session for session in peers if session.clock is not None}
-        voters = [session for session in by_node.values() if session.link is not None]
+        voters = [session for session in by_node.values() if session.is_configured]
         right = _majority_time([0.0, *map(self._seconds_ahead, voters or by_node.values())])
         wrong = list(self._wrong_clock_facts(by_node.values(), right))
         self._emit_wrong_clocks(wrong, is_sure=right is not None)

@@ -97,6 +97,15 @@ class PeerJoined(reporting.Fact, frozen=True):
     address: str
 
 
+class PeerDiscovered(reporting.Fact, frozen=True):
+    """With `--discover`, this peer has reached an address for the first time."""
+
+    sentence = reporting.Sentence(" discovered {name} at {address}.")
+
+    name: str
+    address: str
+
+
 class PeerDropped(reporting.Fact, frozen=True):
     """This peer ended a connection, for this reason."""
 

@@ -3,7 +3,7 @@
     dialler → listener   Hello
     listener → dialler   Welcome · Refused
     peer ↔ peer          Heartbeat · AskHeaders · Headers · AskBlocks · Blocks · AnnounceBlock
-                         AskTransactions · Transactions
+                         AskTransactions · Transactions · Addresses
     client → peer        SubmitTransaction · AskTemplate · OfferProof · AskChain · AskStatus · Stop
     peer → client        Verdict · Template · Reward · Chain · Status · Stopped
 
@@ -45,6 +45,9 @@ TRANSACTIONS_MAX = 256
 
 KNOWN_MAX = 20_000
 """Transactions that one request can name; a mempool holds 5000 by default."""
+
+ADDRESSES_MAX = 32
+"""Addresses in one message: enough for a class, and a quarter of those that a peer keeps."""
 
 SHORT_KEY_BYTES = 8
 """Bytes of a key that identify a transaction in the mempool."""
@@ -115,7 +118,8 @@ class Refused(_Message, frozen=True, tag="refused"):
 class Heartbeat(_Message, frozen=True, tag="beat"):
     """My best chain, a digest of the keys in my mempool, and my clock.
 
-    The clock is in Unix seconds; 0 in heartbeats of earlier versions.
+    The clock is in Unix seconds; 0 in heartbeats of earlier versions. I listen at `address`; the
+    host 0.0.0.0 or :: means the one that you see. A peer that `discovers` wants `Addresses`.
     """
 
     height: Number
@@ -124,6 +128,14 @@ class Heartbeat(_Message, frozen=True, tag="beat"):
     waiting: Number
     digest: Id
     clock: Number = 0
+    address: Text = ""
+    discovers: bool = False
+
+
+class Addresses(_Message, frozen=True, tag="addresses"):
+    """Other peers listen at these addresses, each `IP:PORT`."""
+
+    addresses: Annotated[tuple[Text, ...], Meta(max_length=ADDRESSES_MAX)]
 
 
 class AskHeaders(_Message, frozen=True, tag="headers?"):
@@ -269,4 +281,5 @@ Answer = Verdict | Template | Reward | Chain | Status | Stopped
 
 _OfBlocks = AskHeaders | Headers | AskBlocks | Blocks | AnnounceBlock
 _OfTransactions = AskTransactions | Transactions
-Message = Hello | Welcome | Refused | Heartbeat | _OfBlocks | _OfTransactions | Request | Answer
+_OfPeers = Heartbeat | Addresses
+Message = Hello | Welcome | Refused | _OfPeers | _OfBlocks | _OfTransactions | Request | Answer

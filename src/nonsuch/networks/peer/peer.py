@@ -10,8 +10,9 @@
 This file receives the events of the core, and hands them to the parts: `propagation.py` passes on
 what is new, `sync.py` fetches what is missing, `mining.py` makes blocks, and `ledger.py` is the
 chain itself, without any messages. `client_requests.py` answers clients; `clock_skew.py` and
-`id_conflicts.py` find mistakes that people must correct. This peer follows the committed rule
-(`consensus_rules.py`); `dialects/peer.py` follows the assignment's original rule (`original.py`).
+`id_conflicts.py` find mistakes that people must correct, and `discovery.py` finds other peers. This
+peer follows the committed rule (`consensus_rules.py`); `dialects/peer.py` follows the assignment's
+original rule (`original.py`).
 
 **What is on disk when.** A transaction is `Accepted` when it is on disk, and a proof is rewarded
 when its block is on disk. What comes from other peers is stored too, but no answer waits for it.
@@ -28,6 +29,7 @@ from nonsuch.networks.peer.block import Transaction
 from nonsuch.networks.peer.client_requests import TOO_FAST, ClientRequests, is_local, refusal_of
 from nonsuch.networks.peer.clock_skew import ClockSkew
 from nonsuch.networks.peer.consensus_rules import WrongTransaction, check_transaction
+from nonsuch.networks.peer.discovery import Discovery
 from nonsuch.networks.peer.id_conflicts import IdConflicts
 from nonsuch.networks.peer.mining import Mining
 from nonsuch.networks.peer.propagation import Propagation
@@ -36,6 +38,7 @@ from nonsuch.networks.peer.shared_state import REFUSAL_COST, PeerSession, Shared
 from nonsuch.networks.peer.statistics import Standing
 from nonsuch.networks.peer.sync import Sync
 from nonsuch.node import LOCAL, Finish, Searched, Started, Stopping
+from nonsuch.text.addresses import HostPort
 
 
 class Peer(SharedState):
@@ -50,6 +53,7 @@ class Peer(SharedState):
     ) -> None:
         super().__init__(settings, rng, origin_seconds)
         self._id_conflicts = IdConflicts(self)
+        self._discovery = Discovery(self)
         self._clock_skew = ClockSkew(self)
         self._propagation = Propagation(self, self._clock_skew)
         self._sync = Sync(self, self._propagation)
@@ -68,6 +72,7 @@ class Peer(SharedState):
             tip, waiting = ledger.tip, len(ledger.waiting)
             self.emit(facts.Restored(len(ledger.tree), tip.height, waiting, tip.block.id.hex()))
         self._propagation.start()
+        self._discovery.start(stored)
         self.began = self.now
 
     def on_searched(self, event: Searched) -> None:
@@ -93,6 +98,14 @@ class Peer(SharedState):
             hello = messages.Hello("peer", self.ledger.genesis.id, self.node, self.settings.name)
             self.send(session.number, hello)
 
+    def met_itself(self, session: PeerSession) -> None:
+        """It is not the user's mistake if another peer has named this one's address."""
+        self._discovery.forget(session.known_address)
+        if session.is_configured:
+            super().met_itself(session)
+        else:
+            self.release(session, "this peer has connected to itself")
+
     def last_word(self, reason: str, *, final: bool) -> object:
         """Say why the connection ends."""
         return messages.Refused(reason[: messages.REASON_MAX])
@@ -109,9 +122,10 @@ class Peer(SharedState):
             session.name, session.node = message.name, message.node
             if message.node == self.node:  # The driver cannot see this behind a forwarded port.
                 self.met_itself(session)
-            else:
+            elif self._discovery.on_welcome(session):
                 self._on_peer_joined(session)
         elif isinstance(message, messages.Refused) and session.link is not None:
+            self._discovery.forget(session.known_address)
             self.drop(session, f"it says: {message.reason}")
         else:
             raise Unexpected(message, "before a hello")
@@ -152,6 +166,7 @@ class Peer(SharedState):
     def _on_peer_message(self, session: PeerSession, message: object) -> None:
         match message:
             case messages.Heartbeat():
+                self._discovery.on_heartbeat(session, message)
                 self._id_conflicts.on_heartbeat(session)
                 self._clock_skew.on_heartbeat(session, message.clock)
                 self._sync.on_heartbeat(session, message)
@@ -161,16 +176,25 @@ class Peer(SharedState):
                 self._propagation.take_transactions(session, message)
             case messages.AskTransactions():
                 self._propagation.answer_transactions(session, message)
+            case messages.Addresses():
+                self._discovery.on_addresses(session, message)
+            case messages.Refused(reason=reason):
+                self.drop(session, f"it says: {reason}")
+            case _:
+                self._on_download_message(session, message)
+
+    def _on_download_message(self, session: PeerSession, message: object) -> None:
+        match message:
             case messages.AskHeaders():
                 self._sync.answer_headers(session, message)
             case messages.Headers():
                 self._sync.on_headers(session, message)
             case messages.AskBlocks():
                 self._sync.answer_blocks(session, message)
+            case messages.Blocks(blocks=()) if session.pings:
+                session.pings -= 1
             case messages.Blocks():
                 self._sync.on_blocks(session, message)
-            case messages.Refused(reason=reason):
-                self.drop(session, f"it says: {reason}")
             case _:
                 raise Unexpected(message, "from a peer")
 
@@ -185,9 +209,12 @@ class Peer(SharedState):
             self.charge(session, REFUSAL_COST, TOO_FAST)
 
     def on_local(self, message: object) -> None:
-        """Answer the node's own user."""
+        """Answer the node's own user. A `HostPort` is the address at which the node listens."""
         if isinstance(message, messages.Request):
             self._answer_request(LOCAL, message, "local")
+        elif isinstance(message, HostPort):
+            self.address = str(message)
+            self._propagation.send_to(self.peers(), self._propagation.heartbeat())
 
     def _answer_request(self, number: int, request: messages.Request, address: str) -> None:
         may_stop = number == LOCAL or is_local(address)
@@ -221,6 +248,7 @@ class Peer(SharedState):
         """Assert every invariant."""
         super().check_invariants()
         self.ledger.check()
+        self._discovery.check()
         self._sync.check()
         self._mining.check()
 

@@ -8,6 +8,9 @@ seconds, however long the chain is. A peer that sees another tip with more work 
 (`sync.py`). A peer that sees another digest sends eight bytes for each transaction that it has, and
 gets the others.
 
+Peers may have different heartbeats. If one end is quiet for too long, a peer asks for no blocks.
+Every release answers this *ping*, so both ends hear each other.
+
 Only the client that submits a transaction or a proof must wait for the disk. Events are reported to
 people before that.
 """
@@ -23,7 +26,7 @@ from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.block import Block, Transaction
 from nonsuch.networks.peer.clock_skew import ClockSkew
 from nonsuch.networks.peer.consensus_rules import WrongTransaction
-from nonsuch.networks.peer.shared_state import PeerSession, SharedState
+from nonsuch.networks.peer.shared_state import HEARTBEAT_SECONDS_MIN, PeerSession, SharedState
 from nonsuch.node import LOCAL
 
 
@@ -39,12 +42,22 @@ class Propagation:
     # Heartbeats.
 
     def start(self) -> None:
-        """Begin to send heartbeats."""
-        self._peer.at(self._peer.now + self._peer.settings.heartbeat_seconds, self._send_heartbeats)
+        """Begin to send heartbeats and pings."""
+        self._send_heartbeats()
+        self._send_pings()
 
     def _send_heartbeats(self) -> None:
-        self.start()
+        self._peer.at(self._peer.now + self._peer.settings.heartbeat_seconds, self._send_heartbeats)
         self.send_to(self._peer.peers(), self.heartbeat())
+
+    def _send_pings(self) -> None:
+        peer = self._peer
+        peer.at(peer.now + max(peer.quiet_seconds, HEARTBEAT_SECONDS_MIN), self._send_pings)
+        is_quiet = peer.settings.heartbeat_seconds > peer.quiet_seconds
+        for session in peer.peers():
+            if is_quiet or peer.now >= session.heard_at + peer.quiet_seconds:
+                session.pings += 1
+                peer.send(session.number, messages.AskBlocks(()))
 
     def heartbeat(self) -> messages.Heartbeat:
         """The current state of this peer."""
@@ -57,6 +70,8 @@ class Propagation:
             len(ledger.waiting),
             ledger.digest,
             max(0, int(self._peer.unix)),
+            self._peer.address,
+            self._peer.settings.discover,
         )
 
     def send_to(self, sessions: Iterable[PeerSession], message: messages.Message) -> None:

@@ -3,7 +3,8 @@
 Blocks are kept for ever, side branches too, in the order in which they joined the tree. Reading
 them in this order builds the same tree again. A transaction has its own subject, and its record is
 deleted when a block of the best chain contains it. If that block leaves the chain, the transaction
-waits again: the block is still on disk, so the transaction is not lost.
+waits again: the block is still on disk, so the transaction is not lost. A peer that discovers
+also keeps addresses, each with its own subject.
 
     a block    tag · header and transactions · keys, the beginnings of five · SHA-256 of all that
 
@@ -58,6 +59,13 @@ class TransactionPooled(msgspec.Struct, frozen=True, array_like=True, tag=1):
     transaction: Transaction
 
 
+class AddressKept(msgspec.Struct, frozen=True, array_like=True, tag=3):
+    """An address at which a peer with `--discover` has reached another; `source` has named it."""
+
+    address: str
+    source: str
+
+
 def transaction_subject(key: bytes) -> str:
     """The subject of the transaction with this key."""
     return f"tx:{key.hex()}"
@@ -82,7 +90,7 @@ _KEYS = slice(-_DIGEST_BYTES - 2 - _KEYS_BYTES, -_DIGEST_BYTES - 2)
 _DATA = slice(len(_BEGINS), _KEYS.start - 2)
 
 _encoder = msgspec.msgpack.Encoder()
-_decoder = msgspec.msgpack.Decoder(TransactionPooled)
+_decoder = msgspec.msgpack.Decoder(TransactionPooled | AddressKept)
 
 
 def unpack_keys(keys: bytes) -> tuple[bytes, ...]:

@@ -50,16 +50,25 @@ class PeerSettings(Settings, frozen=True):
     mines: Annotated[bool, Setting("Mine the transactions of the mempool")] = True
     """Whether the peer searches for a block when its mempool has five transactions."""
 
+    discover: Annotated[bool, Setting("Also connect to the peers that other peers know")] = False
+    """Whether the peer calls the addresses that other peers name, and keeps them on disk."""
+
+    address: str = ""
+    """Where the peer listens, until its driver says so. 0.0.0.0 is the host that others see."""
+
+    own_hosts: tuple[str, ...] = ()
+    """Addresses of this machine beside loopback. Peers that connect from them run on it too."""
+
     heartbeat_seconds: Annotated[
         float, SECONDS.with_help("Seconds between two heartbeats to neighbours")
     ] = 5.0
-    """How often the peer sends its state to other peers."""
+    """How often the peer sends its state to other peers, but at most ten times a second."""
 
     hello_seconds: Annotated[float, SECONDS] = 5.0
     """A peer or client must say hello within this time after it has connected."""
 
     silent_seconds: Annotated[float, SECONDS] = 30.0
-    """A peer that is silent for this long is disconnected: six heartbeats."""
+    """A peer that is silent for this long is disconnected. It is asked for a sign before."""
 
     client_seconds: Annotated[float, SECONDS] = 600.0
     """A client that is silent for this long is disconnected. Clients send no heartbeats."""

@@ -9,7 +9,8 @@ reports once that a neighbour is gone and once that it is back. So peers can be 
 order. If a neighbour turns out to be the peer itself, the peer reports that once, and forgets it.
 
 **Two peers that call each other** have two connections, and keep both. To close one, a peer would
-have to believe that an unknown caller is that neighbour.
+have to believe that an unknown caller is that neighbour. `discovery.py` adds links that are not
+configured, and these do end if they are second connections.
 
 **Errors** are charged to a budget that fills again within an hour. An honest peer with an
 occasional error stays; one that is wrong all the time is disconnected.
@@ -49,6 +50,12 @@ fits. The limit for unread data is twice as high, so no client is disconnected f
 NEIGHBOURS_DESCRIBED_MAX = 20
 """Neighbours that the statistics list one by one: about as many as fit into a status message."""
 
+HEARTBEAT_SECONDS_MIN = 0.1
+"""Shortest time between two heartbeats. In a dialect, more would exceed the rate of requests."""
+
+QUIET_SECONDS_MAX = 10.0
+"""Longest time without a message to a peer: a third of the silence that every release allows."""
+
 REFUSAL_COST = 1
 """What a client's request above these rates costs: after a thousand the connection ends."""
 
@@ -69,7 +76,8 @@ class PeerSession(core.Session, eq=False, kw_only=True):
 
     `node` is the random number of the peer at the other end, and `clock` the Unix time there when
     our own monotonic clock showed 0; None if it is not known. `is_compared` is set once the peer's
-    ID was compared with others.
+    ID was compared with others. It `listens` at this address, where a caller `is_called_back` once,
+    and wants other addresses if it `discovers`. `pings` counts those that it has not answered yet.
 
     The last fields are for dialects. `nonsuch` is set for one of our own peers. A neighbour
     `is_asked` until it answers; `tip` is the last block that it has shown, and `mempool_at` is when
@@ -84,6 +92,10 @@ class PeerSession(core.Session, eq=False, kw_only=True):
     node: bytes = b""
     clock: float | None = None
     is_compared: bool = False
+    listens: str = ""
+    discovers: bool = False
+    is_called_back: bool = False
+    pings: int = 0
     claim: Claim | None = None
     stalls: float = 0.0
     asks_at: float = -math.inf
@@ -101,6 +113,11 @@ class PeerSession(core.Session, eq=False, kw_only=True):
     last_transaction: str | None = None
     is_client: bool = False
     refused: tuple[int, int] | None = None
+
+    @property
+    def is_configured(self) -> bool:
+        """Whether this peer has called a neighbour that its user has chosen."""
+        return self.link is not None and self.link.is_configured
 
     @property
     def known_address(self) -> str:
@@ -121,6 +138,8 @@ class Neighbour(Link):
     `configured_id` may be empty. `known_as` is the same until the neighbour has named itself.
     """
 
+    is_configured = True
+
     def __init__(self, peer: BasePeer, address: str, configured_id: str) -> None:
         super().__init__(
             peer,
@@ -135,6 +154,9 @@ class Neighbour(Link):
 class BasePeer(Server[PeerSession]):
     """A core with configured neighbours. `rng`, a random generator, spreads waits and searches."""
 
+    can_ping = False
+    """Without a request for a sign of life, only heartbeats keep a connection open."""
+
     def __init__(self, settings: PeerSettings, rng: random.Random, origin_seconds: float) -> None:
         super().__init__(
             settings.connections_max,
@@ -143,7 +165,10 @@ class BasePeer(Server[PeerSession]):
             hello_seconds=settings.hello_seconds,
             origin_seconds=origin_seconds,
         )
-        self.settings = settings
+        self.quiet_seconds = min(QUIET_SECONDS_MAX, settings.silent_seconds / 3)
+        seconds = min(settings.heartbeat_seconds, math.inf if self.can_ping else self.quiet_seconds)
+        seconds = max(seconds, HEARTBEAT_SECONDS_MIN)
+        self.settings = msgspec.structs.replace(settings, heartbeat_seconds=seconds)
         self.rng = rng
         self.began = 0.0
         ids = dict(zip(settings.neighbours, settings.neighbour_names, strict=False))
@@ -213,25 +238,28 @@ class BasePeer(Server[PeerSession]):
     def statistics(self, now: float) -> PeerStatistics:
         """The state of the peer at this moment."""
         neighbours = self.neighbours()
+        called = [session for session in self.peers() if session.link is not None]
+        discovered = sum(not session.is_configured for session in called)
         return PeerStatistics(
             name=self.settings.name,
             seconds=now - self.began,
             connections=len(self.sessions),
             peers=len(self.peers()),
-            neighbours=len(self.links),
-            neighbours_reached=sum(session.link is not None for session in self.peers()),
+            neighbours=len(self.links) + discovered,
+            neighbours_reached=len(called),
             mined=self.counts["mined"],
             accepted=self.counts["accepted"],
             refused=self.counts["refused"],
             errors=self.counts["errors"],
             dropped=self.counts["dropped"],
-            callers=len(neighbours) - len(self.links),
+            callers=len(neighbours) - len(self.links) - discovered,
+            discovered=discovered,
             neighbours_described=tuple(neighbours[:NEIGHBOURS_DESCRIBED_MAX]),
             **msgspec.structs.asdict(self.standing()),
         )
 
     def neighbours(self) -> list[NeighbourStatistics]:
-        """The configured neighbours, and then other peers that have called this one.
+        """The configured neighbours, the discovered ones, and other peers that have called.
 
         A neighbour that has also called this peer is listed once.
         """
@@ -243,7 +271,11 @@ class BasePeer(Server[PeerSession]):
             self._neighbour_statistics(link.known_as, link.name, reached.get(link.name))
             for link in self.links.values()
         ]
-        others = (self._neighbour_statistics(peer.name, peer.address, peer) for peer in callers)
+        discovered = [peer for peer in reached.values() if not peer.is_configured]
+        others = (
+            self._neighbour_statistics(peer.name, peer.known_address, peer)
+            for peer in (*discovered, *callers)
+        )
         return [*configured, *others]
 
     def _neighbour_statistics(
@@ -259,11 +291,14 @@ class BasePeer(Server[PeerSession]):
 
 
 class SharedState(BasePeer):
-    """Everything that a peer with our own wire knows."""
+    """Everything that a peer with our own wire knows. `address` is where it listens."""
+
+    can_ping = True
 
     def __init__(self, settings: PeerSettings, rng: random.Random, origin_seconds: float) -> None:
         super().__init__(settings, rng, origin_seconds)
         self.node = rng.randbytes(messages.NODE_BYTES)
+        self.address = settings.address
         self.ledger = PeerLedger(settings)  # It is replaced if our clock is corrected.
 
 

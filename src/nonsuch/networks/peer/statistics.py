@@ -44,7 +44,7 @@ class PeerStatistics(Standing, frozen=True):
     """Connections to peers that have said hello."""
 
     neighbours: int
-    """Configured neighbours."""
+    """Configured neighbours, and the discovered peers that this peer has called."""
 
     neighbours_reached: int
     mined: int
@@ -66,7 +66,10 @@ class PeerStatistics(Standing, frozen=True):
     """Peers that have connected to this one, without the neighbours that it has reached itself."""
 
     neighbours_described: tuple[NeighbourStatistics, ...] = ()
-    """The first of the configured neighbours and the callers."""
+    """The first of the neighbours and the callers."""
+
+    discovered: int = 0
+    """Those of the neighbours that are not configured. All of them are connected."""
 
 
 class NeighbourStatistics(msgspec.Struct, frozen=True):

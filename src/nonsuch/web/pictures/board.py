@@ -331,6 +331,8 @@ class Board:
             row = self.nodes.get(name)
             if self._addresses.get(name, name) != name:
                 self._remove_node(name)  # Until now it was only known by its address.
+            elif fact.is_partial and name not in still:
+                self._remove_node(name)
             elif row is not None and name not in still:
                 row.tip = None
                 self.set_state(name, "left", now.at)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Annotated
 
@@ -13,7 +13,7 @@ import msgspec
 from nonsuch import LocalError
 from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options, serving
 from nonsuch.cli.access import check_strangers, parse_address
-from nonsuch.cli.input_lines import read_lines
+from nonsuch.cli.input_lines import read_texts
 from nonsuch.cli.inputs import chosen_target
 from nonsuch.cli.join_instructions import WITHOUT_TOKEN, JoinMethod, joinable
 from nonsuch.cli.logs import add_nonce_text, fact_logger
@@ -24,6 +24,7 @@ from nonsuch.errors import check_text
 from nonsuch.live.driver import Node
 from nonsuch.live.journal import Journal
 from nonsuch.live.run import run
+from nonsuch.live.sockets.interfaces import own_addresses
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, MICROSECONDS, BlockForm, Header
@@ -67,6 +68,8 @@ SETTINGS = options.options_of(PeerSettings())
         WITHOUT_TOKEN,
         "{program} peer NAME 6000 {name}@{address}",
         same=("network", "target", "dialect"),
+        # Other peers can call a discovered peer only if it listens for them.
+        more=lambda typed: "--discover --host 0.0.0.0 --insecure" * (typed["dialect"] == OURS),
     )
 )
 def peer(
@@ -80,6 +83,7 @@ def peer(
     target: Annotated[str | None, options.text_option(PeerSettings, "target")] = None,
     journal: Annotated[str | None, options.journal("the chain", "one for each ID and port")] = None,
     mine: bool = SETTINGS.mines,
+    discover: bool = SETTINGS.discover,
     dialect: Dialect = OURS,
     heartbeat_seconds: float = SETTINGS.heartbeat_seconds,
     insecure: Annotated[bool, options.insecure("peers and clients")] = False,
@@ -96,7 +100,8 @@ def peer(
     five transactions. The first line of CONFIG is the number of neighbours; each further line is
     'ID PORT' or 'ID HOST:PORT'. With the dialects pickle and text, proofs follow the rule of the
     original assignment. They do not depend on the content of a block, so anyone can rewrite the
-    chain. Ctrl-C or the request cc stops the peer.
+    chain. With --discover, it also connects to peers that its neighbours know, about eight in all.
+    Ctrl-C or the request cc stops the peer.
 
     Example: nonsuch peer A 6000 a.txt
     """
@@ -104,8 +109,9 @@ def peer(
     check_text(name, "ID")
     check_strangers(host, "peers", insecure=insecure)
     protocol = _Protocol(dialect)
-    if control and not protocol.is_ours:
-        raise LocalError(f"--control needs the dialect {OURS}, not {dialect}")
+    if (control or discover) and not protocol.is_ours:
+        flag = "--control" if control else "--discover"
+        raise LocalError(f"{flag} needs the dialect {OURS}, not {dialect}")
     neighbours = read_neighbours(config)
     settings = PeerSettings(
         name=name[: serving.NAME_CHARACTERS_MAX],
@@ -114,6 +120,8 @@ def peer(
         network=network,
         target=chosen_target(target) or PEER_TARGET,
         mines=mine,
+        discover=discover,
+        own_hosts=(host, *(own.address for own in own_addresses())),
         heartbeat_seconds=heartbeat_seconds,
     )
     opened_journal = protocol.journal(journal, name, port)
@@ -134,13 +142,36 @@ def peer(
         log,
         serving.send_time,
         prompt.read,
+        _send_address,
         watching=watching,
         listeners=[Listener(host, port, protocol.server_wire, write_bytes_max=WRITE_BYTES_MAX)],
-        dial={str(address): Address(*address, protocol.client_wire) for _, address in neighbours},
+        dial=_AnyAddress(protocol.client_wire),
         journal=opened_journal,
         threads=threads,
         local=prompt.print_answer,
     ).run()
+
+
+async def _send_address(node: Node) -> None:
+    """Only now is the address known: the system chooses the port for 0, and resolves a name."""
+    node.deliver((Received(LOCAL, HostPort(*node.addresses[0])),))
+
+
+class _AnyAddress(Mapping[str, Address]):
+    """The core dials each peer by its address, and may discover any."""
+
+    def __init__(self, wire: Callable[[], Wire]) -> None:
+        self._wire = wire
+
+    def __getitem__(self, name: str) -> Address:
+        host, _, port = name.rpartition(":")
+        return Address(host.strip("[]"), int(port), self._wire)
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(())
+
+    def __len__(self) -> int:
+        return 0
 
 
 class _SinglePeerFleet(Fleet):
@@ -171,7 +202,7 @@ def _dashboard_reports(core: Peer | DialectPeer, chain: ChainView) -> Iterator[o
         NodeSeen(node.name, "peer", node.address, node.reached, node.tip or None, node.height)
         for node in core.neighbours()
     )
-    yield NodesSeen.by(others)
+    yield NodesSeen.by(others, is_partial=core.settings.discover)
 
 
 def ask(
@@ -324,8 +355,8 @@ class _Prompt:
         if sys.stdin is not None and not sys.stdin.closed:
             if sys.stdin.isatty():
                 errors.print(f"requests: {self._protocol.words}", dim=True)
-            async for line in read_lines(sys.stdin.fileno()):
-                self._submit_line(line.decode(errors="replace"), node)
+            async for line in read_texts(sys.stdin.fileno(), errors.print):
+                self._submit_line(line, node)
 
     def _submit_line(self, line: str, node: Node) -> None:
         if not line.strip():
