@@ -92,6 +92,11 @@ class StrategicMiner(Miner):
             ids = (entry.block.id for entry in branch(self._mined_on))
             self._payloads.confirm(filter(None, map(self._own.get, ids)))
 
+    def _report_reorganisation(self, change: Reorged[GossipBlock], height: int) -> None:
+        """Reports follow the strategy's branch too."""
+        if self._mined_on is None:
+            super()._report_reorganisation(change, height)
+
     def settle(self) -> None:
         """Ask the strategy, and search on its tip."""
         self._run_strategy()
@@ -137,7 +142,11 @@ class StrategicMiner(Miner):
             elif new:
                 joined.append(new.block)
                 new = new.parent
-        super()._requeue_payloads(Reorged(tip.block, old, (*left,), (*reversed(joined),)))
+        change = Reorged(tip.block, old, (*left,), (*reversed(joined),))
+        super()._requeue_payloads(change)
+        # If a missing beginning has changed the heights, the same blocks leave and join.
+        if left and all(block.id != left[0].id for block in joined):
+            super()._report_reorganisation(change, tip.height)
         self._mined_on = tip
 
     def _hidden_branch(self, tip: Entry[GossipBlock] | None) -> list[GossipBlock]:

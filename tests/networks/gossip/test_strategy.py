@@ -7,7 +7,7 @@ import pytest
 
 from nonsuch import LocalError
 from nonsuch.chain.tree import SIBLINGS_MAX
-from nonsuch.networks.gossip.facts import BlockMined, ChainShare, StrategyBegun
+from nonsuch.networks.gossip.facts import BlockMined, ChainShare, Reorganised, StrategyBegun
 from nonsuch.networks.gossip.messages import ROOT, AskBlocks, Hello
 from nonsuch.networks.gossip.wire import GossipLines
 from nonsuch.node import Connected, Erred, Persist, Received, Stopping
@@ -63,6 +63,23 @@ def test_a_selfish_miner_matches_each_honest_block_and_then_overtakes():
     assert hand.search is search, "it tries no nonce twice"
     assert hand.core.chain_share() == ChainShare(3, 5, 0.6)
     assert len(hand.disk.read()) == len(set(hand.disk.read())) == 5
+
+
+def test_a_miner_that_keeps_its_lead_reports_no_reorganisation():
+    hand = attacker(lead=5)
+    for block in chain(4, TIP, b"honest"):
+        hand.hear(block)
+    assert published(hand.effects) == [1, 2, 3, 4, 5]
+    assert hand.told(Reorganised) == []
+    assert hand.core.statistics().reorgs == 0
+
+
+def test_a_miner_that_gives_its_branch_up_reports_one_reorganisation():
+    hand, honest = attacker(lead=1), chain(2, TIP, b"honest")
+    hand.hear(honest[0])
+    hand.hear(honest[1])
+    assert hand.told(Reorganised) == [Reorganised(1, 2, 2, honest[1].id.hex(), 4)]
+    assert hand.core.statistics().reorgs == 1
 
 
 def test_junk_does_not_make_it_publish_or_give_up():
@@ -135,6 +152,7 @@ def test_it_follows_a_branch_without_a_beginning_and_keeps_its_lead_when_that_co
     assert not sent(hand.mine() + hand.mine())
     assert published(hand.hear_all(blocks[:6])) == [1, 2]
     assert hand.core.chain_share() == ChainShare(2, 13, 2 / 13)
+    assert hand.told(Reorganised) == []
 
 
 def test_a_miner_without_rivals_publishes_at_the_limit_of_its_lead():
