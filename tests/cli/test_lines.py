@@ -126,7 +126,7 @@ async def test_the_mark_of_a_second_file_in_a_pipe_is_no_part_of_its_line(tmp_pa
 
 
 async def test_a_line_in_another_encoding_is_refused_with_its_number_and_advice(tmp_path):
-    texts, (reason,) = await texts_of(tmp_path, "Ann\r\n\r\nJosé\r\nBen".encode("cp1252"))
+    texts, (reason,) = await texts_of(tmp_path, "Ann\r\n \t\r\nJosé\r\nBen".encode("cp1252"))
     assert texts == ["Ann", "Ben"]
     assert reason.startswith("line 3 of standard input is not UTF-8 text: byte 3 is 0xe9")
     assert reason.endswith("Windows-1252): save it as UTF-8")

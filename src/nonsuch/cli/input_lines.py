@@ -34,7 +34,7 @@ _MARKS = (codecs.BOM_UTF8, codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE, codecs.BOM_
 async def read_texts(
     descriptor: int, refuse: Callable[[str], None], file: str = "-"
 ) -> AsyncIterator[str]:
-    """Yield the lines that are not empty, of a `file` or of standard input.
+    """Yield the lines that are not blank, of a `file` or of standard input.
 
     `refuse` gets the reason for each line that is not text, and for an input that cannot be read
     further. Call it in the main thread.
@@ -48,7 +48,8 @@ async def read_texts(
                 if len(line) > LINE_BYTES_MAX:
                     raise LocalError(f"{where} has more than {LINE_BYTES_MAX} bytes: shorten it")
                 # A pipe from cmd has another code page than a file.
-                if text := decode_text(line, where, None if file == "-" else ansi_guess(where)):
+                text = decode_text(line, where, None if file == "-" else ansi_guess(where))
+                if text.strip():
                     yield text
             except LocalError as error:
                 refuse(str(error))

@@ -100,8 +100,7 @@ class LecturerPage(NodeDashboard):
         if sys.stdin.isatty():
             errors.print(f"to control the contest, type: {_TYPED}", dim=True)
         async for line in read_texts(sys.stdin.fileno(), errors.print):
-            if words := line.lower().split():
-                errors.print(printable(self._run_typed_command(*words)))
+            errors.print(printable(self._run_typed_command(*line.lower().split())))
 
     def _run_typed_command(self, button: str, word: str = "", *_: str) -> str:
         """Do what a line says; what people read about it."""

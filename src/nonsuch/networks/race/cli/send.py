@@ -50,8 +50,7 @@ def send(
             if sys.stdin.isatty():
                 errors.print("type one transaction in each line; Ctrl-C ends", dim=True)
             async for line in read_texts(sys.stdin.fileno(), refuse):
-                if line.strip():
-                    codes.update(await _send_to_all(line, addresses))
+                codes.update(await _send_to_all(line, addresses))
 
     signal = run_until_signal(send_all)
     return EXIT_SIGNAL + signal if signal else max(codes)
