@@ -13,8 +13,8 @@ it. The missing part counts as much work as the best chain has then, and is as h
 comes later, the parts are put together, with their true heights and work.
 
 **Cost.** A block takes a few hundred bytes and a few microseconds. The best chain is a list, so a
-look-up by height, or whether a block is on it, takes O(1). For a block on a side branch, the branch
-is followed down to the best chain. No function is recursive, so a branch may have any length.
+look-up by height, or whether a block is on it, takes O(1). An ancestor on a side branch takes
+O(log n), and its fork O(n). No function is recursive, so a branch may have any length.
 
 **Bounds.** Each block here has met its target, so its sender paid for the memory with work. A
 parent has at most `SIBLINGS_MAX` children. If one more comes, the oldest child without children is
@@ -88,7 +88,7 @@ class Entry(Generic[B]):
     `order` the number of blocks connected before it.
     """
 
-    __slots__ = ("_children", "block", "chainwork", "height", "order", "parent")
+    __slots__ = ("_children", "_skip", "block", "chainwork", "height", "order", "parent")
 
     def __init__(
         self, block: B, parent: Entry[B] | None, order: int, missing: MissingPart = _NONE_MISSING
@@ -103,6 +103,12 @@ class Entry(Generic[B]):
         self.order = order
         # Most entries have one child; it is stored without a tuple to save memory.
         self._children: Entry[B] | tuple[Entry[B], ...] = ()
+        # An ancestor. Two skips of equal length make a longer one, so the lengths are 1, 1, 3, 1,
+        # 1, 3, 7 and so on, and O(log n) steps reach any ancestor.
+        near = parent and parent._skip
+        far = near and near._skip
+        is_pair = near and far and height - 1 - near.height == near.height - far.height
+        self._skip: Entry[B] | None = far if is_pair else parent
 
     @property
     def children(self) -> tuple[Entry[B], ...]:
@@ -513,12 +519,15 @@ class BlockTree(Generic[B]):
             raise LocalError(
                 f"a block at height {entry.height} has no ancestor at height {shown(height)}"
             )
-        for ancestor in branch(entry):
-            if ancestor.height == height:
-                return ancestor
-            if self.on_best(ancestor):
+        while entry.height > height:
+            if self.on_best(entry):
                 return self.best(height)
-        raise LocalError(f"the ancestor at height {shown(height)} is missing")
+            skip = entry._skip
+            lower = skip if skip is not None and skip.height >= height else entry.parent
+            if lower is None:
+                raise LocalError(f"the ancestor at height {shown(height)} is missing")
+            entry = lower
+        return entry
 
     def includes(self, entry: Entry[B], ancestor: Entry[B]) -> bool:
         """Whether `ancestor` is on the branch that ends in `entry`, or is `entry` itself."""
