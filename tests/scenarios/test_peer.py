@@ -100,6 +100,7 @@ def test_a_peer_that_keeps_its_blocks_from_the_future_is_found(
 
 def test_a_peer_that_waits_for_a_liar_for_ever_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Sync, "_on_timeout", lambda *_: None)
+    monkeypatch.setattr("nonsuch.networks.peer.sync.RIVAL_WAITS", (10**6,))
     error = _first_failure(40)  # Few seeds have such a liar, and none of the first.
     assert isinstance(error, Broken)
     assert "lacks the blocks" in str(error)

@@ -28,7 +28,7 @@ from nonsuch.networks.peer.dialects.pickle import PICKLE
 from nonsuch.node import Connected, Disconnected, Started, Stopping
 
 ASK_AGAIN_SECONDS = 5.0
-"""If there is no answer for this long, the request is sent again."""
+"""If no part of an answer comes for this long, the request is sent again."""
 
 SILENT = "no answer"
 
@@ -181,10 +181,10 @@ class PeerClient(Caller):
     # The request and its answer.
 
     def _send_with_timeout(self, message: object) -> None:
-        """Send the hello or the request. The peer must answer in time."""
+        """Send the hello or the request. The peer must not be silent until it has answered."""
         self.link.send(message)
         waits = FRUITLESS_MAX if self._has_sent_payment else 1  # One attempt, the time of all.
-        self.at_silence(self.now + waits * ASK_AGAIN_SECONDS, self._on_answer_timeout)
+        self.expect_from(self.link.peer, waits * ASK_AGAIN_SECONDS, self._on_answer_timeout)
 
     def _on_answer_timeout(self) -> None:
         """The peer is silent: send the request again, in a dialect on a new connection."""

@@ -1,4 +1,4 @@
-"""Fetching what is missing: first the headers, then the blocks, from one peer at a time.
+"""Fetching what is missing: first the headers, then the blocks, usually from one peer.
 
     Heartbeat ──▶ it has more work ──▶ AskHeaders ──▶ checked ──▶ AskBlocks, a window of them ──▶
     checked against their headers ──▶ into the tree ──▶ more headers … or done
@@ -9,6 +9,10 @@ this is a *lapse*: its claim is ignored until its next heartbeat. Of all peers w
 the one with the fewest lapses is asked next, and a configured neighbour before others. So a peer
 that lies can delay us a little, but cannot change the chain.
 
+"In time" limits silence, not duration: on a slow line an answer may take minutes. But a peer that
+drips bytes looks just like a slow line. So a long download goes on, and another peer is asked too,
+as its *rival*. A download ends when it is overtaken: its answer has only blocks that we have.
+
 A branch may be of any length, and is fetched in rounds. Each round begins after the last block of
 the previous one, even if that is not on the best chain yet. A round without a new header is the
 last.
@@ -16,7 +20,9 @@ last.
 
 from __future__ import annotations
 
+import math
 from collections import deque
+from functools import partial
 
 import msgspec
 
@@ -32,11 +38,22 @@ from nonsuch.networks.peer.shared_state import Claim, PeerSession, SharedState
 WINDOW_BLOCKS = 2 * messages.BLOCKS_MAX
 """Blocks requested at once: two messages, so that one is checked while the next arrives."""
 
+RIVAL_WAITS = (2, 4, 8, 16, 32, 64, 128)
+"""After how many `sync_seconds` the next rival is asked; the last number repeats. They grow because
+our own line may be the slow one: then each rival wastes one message of headers and one window."""
+
+DOWNLOADS_MAX = 16
+"""Downloads at once, each with up to half a megabyte of headers. One more ends the oldest."""
+
 LAPSE_COST = 100
 """What a lapse costs: after ten within an hour the connection is ended."""
 
 ASK_AGAIN_SECONDS = 1.0
 """Shortest time between two requests to a peer for its mempool."""
+
+KEYS_RATE = 50.0
+"""Keys a second in such requests: 400 bytes. A request names all our waiting transactions, so one
+for each heartbeat would fill a slow line."""
 
 UNASKED_COST = 10
 """What an unexpected message costs. It may be a late answer to an earlier request."""
@@ -69,24 +86,38 @@ class Sync:
     def __init__(self, peer: SharedState, propagation: Propagation) -> None:
         self._peer = peer
         self._propagation = propagation
-        self._download: _Download | None = None
+        self._downloads: dict[int, _Download] = {}
+        self._rival_count = 0
 
     @property
     def busy(self) -> bool:
         """Whether this peer is fetching something."""
-        return self._download is not None
+        return any(self._has_better_chain(active.session) for active in self._downloads.values())
 
     def _send_request(self, download: _Download, request: messages.Message) -> None:
-        """Ask the peer for something. It must answer in time."""
+        """Ask the peer for something. It must begin to answer in time."""
         self._peer.send(download.session.number, request)
-        self._peer.at_silence(self._peer.now + self._peer.settings.sync_seconds, self._on_timeout)
+        self._await_answer(download, self._peer.now)
 
-    def _on_timeout(self) -> None:
-        self._abort_download(Lapse("it does not send what it claims to have"))
+    def _await_answer(self, download: _Download, asked_at: float) -> None:
+        when = self._peer.now + self._peer.settings.sync_seconds
+        self._peer.at_silence(when, partial(self._on_timeout, download, asked_at), key=download)
 
-    def _end_download(self) -> None:
-        self._download = None
-        self._peer.cancel(self._on_timeout)
+    def _on_timeout(self, download: _Download, asked_at: float) -> None:
+        """If nothing comes at all, the line may be full: the limit of the connection decides."""
+        peer, session = self._peer, download.session
+        is_receiving = peer.now < peer.receiving_at(session.number) + peer.settings.silent_seconds
+        if is_receiving or session.heard_at <= asked_at:
+            self._await_answer(download, asked_at)
+        else:
+            self._abort_download(download, Lapse("it does not send what it claims to have"))
+
+    def _end_download(self, download: _Download, *, is_overtaken: bool = False) -> None:
+        """The next download may begin at once, unless a faster one goes on."""
+        del self._downloads[download.session.number]
+        self._peer.cancel(download)
+        if not is_overtaken:
+            self._peer.cancel(self._start_best_download)
 
     # What other peers report.
 
@@ -94,9 +125,11 @@ class Sync:
         """Compare a peer's chain and waiting transactions with ours."""
         self._peer.settled(session)
         session.claim = Claim(int.from_bytes(message.work, "big"), message.tip)
+        ledger = self._peer.ledger
+        asks_at = session.asks_at + len(ledger.waiting) / KEYS_RATE
         if self._has_better_chain(session):
             self._start_best_download()
-        elif message.digest != self._peer.ledger.digest and self._peer.now >= session.asks_at:
+        elif message.waiting and message.digest != ledger.digest and self._peer.now >= asks_at:
             session.asks_at = self._peer.now + ASK_AGAIN_SECONDS
             self._propagation.ask_transactions(session)
 
@@ -123,9 +156,10 @@ class Sync:
 
     def settle(self) -> None:
         """After each event: choose another peer if the one that we fetch from has gone."""
-        if self._download is not None and not self._is_connected(self._download.session):
-            self._end_download()
-            self._start_best_download()
+        for download in [*self._downloads.values()]:
+            if not self._is_connected(download.session):
+                self._end_download(download)
+                self._start_best_download()
 
     def _is_connected(self, session: PeerSession) -> bool:
         return self._peer.sessions.get(session.number) is session
@@ -137,13 +171,24 @@ class Sync:
         return self._peer.ledger.is_better(claim.work, claim.tip)
 
     def _start_best_download(self) -> None:
-        if self._download is not None:
+        """Ask the best peer that is not asked yet, unless it is too early for a rival."""
+        peer, downloads = self._peer, self._downloads
+        if peer.planned_at(self._start_best_download) < math.inf:
             return
-        ahead = [peer for peer in self._peer.peers() if self._has_better_chain(peer)]
-        if ahead:
-            session = min(ahead, key=lambda peer: (int(peer.stalls), peer.link is None))
-            self._download = _Download(session, self._peer.now)
-            self._request_headers(self._download)
+        idle = (session for session in peer.peers() if session.number not in downloads)
+        ahead = [session for session in idle if self._has_better_chain(session)]
+        if not ahead:
+            return
+        if len(downloads) == DOWNLOADS_MAX:
+            self._end_download(next(iter(downloads.values())))
+        if downloads:
+            peer.rng.shuffle(ahead)  # Or the same slow peer would be the rival each time.
+        session = min(ahead, key=lambda other: (int(other.stalls), not other.is_configured))
+        self._rival_count = self._rival_count + 1 if downloads else 0
+        waits = RIVAL_WAITS[min(self._rival_count, len(RIVAL_WAITS) - 1)]
+        peer.at(peer.now + waits * peer.settings.sync_seconds, self._start_best_download)
+        downloads[session.number] = _Download(session, peer.now)
+        self._request_headers(downloads[session.number])
 
     # Headers.
 
@@ -163,7 +208,7 @@ class Sync:
 
     def on_headers(self, session: PeerSession, message: messages.Headers) -> None:
         """Take the requested headers. Raises `InvalidBlock`."""
-        download = self._active_download_of(session)
+        download = self._downloads.get(session.number)
         if download is None or download.plan or download.requested:
             self._peer.charge(session, UNASKED_COST, "headers that were not requested")
             return
@@ -177,8 +222,11 @@ class Sync:
         elif len(headers) == messages.HEADERS_MAX and self._headers_advance(download, headers[-1]):
             download.last = headers[-1].id
             self._request_headers(download)
-        else:
-            self._abort_download(Lapse("it claims a better chain than it has"))
+        elif self._has_better_chain(session):
+            self._abort_download(download, Lapse("it claims a better chain than it has"))
+        else:  # Its chain has come from others meanwhile.
+            self._end_download(download)
+            self._start_best_download()
 
     def _validate_headers(self, headers: list[Header]) -> None:
         """Check each header's work and parent; the first must follow a block that we have."""
@@ -216,35 +264,30 @@ class Sync:
 
     def on_blocks(self, session: PeerSession, message: messages.Blocks) -> None:
         """Take the requested blocks. Raises `InvalidBlock`."""
-        unasked = False
-        began = self._active_download_of(session)
+        download = self._downloads.get(session.number)
+        unasked = asked = is_news = False
         for form in message.blocks:
             header = Header(form.header)
-            download = self._active_download_of(session)
-            if began is not None and download is None:
-                break  # One of these blocks has ended the download; the others were requested.
             if download is None or download.requested.pop(header.id, None) is None:
                 unasked = True
                 continue
             block = Block.of(header, form.transactions)
             check_body(block)
-            self._connect_block(download, block)
+            change = self._propagation.take_block(block, session, announces=False)[0]
+            if not isinstance(change, Extended | Reorged | SideBranch | Duplicate):
+                # The error is already charged. A block from the future may be valid later.
+                self._abort_download(download, None)
+                return
+            download.blocks += 1
+            asked, is_news = True, is_news or not isinstance(change, Duplicate)
         if unasked:
             self._peer.charge(session, UNASKED_COST, "blocks that were not requested")
-        if (download := self._active_download_of(session)) is not None:
+        if download is None or not asked:
+            return
+        if is_news or len(self._downloads) == 1:
             self._continue_download(download)
-
-    def _active_download_of(self, session: PeerSession) -> _Download | None:
-        download = self._download
-        return download if download is not None and download.session is session else None
-
-    def _connect_block(self, download: _Download, block: Block) -> None:
-        changes = self._propagation.take_block(block, download.session, announces=False)
-        if isinstance(changes[0], Extended | Reorged | SideBranch | Duplicate):
-            download.blocks += 1
         else:
-            # The error is already charged. A block from the future may be valid later.
-            self._abort_download(None)
+            self._end_download(download, is_overtaken=True)
 
     def _continue_download(self, download: _Download) -> None:
         self._request_blocks(download)
@@ -256,19 +299,17 @@ class Sync:
             self._finish_download(download)
 
     def _finish_download(self, download: _Download) -> None:
-        self._end_download()
-        download.session.stalls = 0
+        self._end_download(download)
+        download.session.stalls = self._rival_count = 0
         height, seconds = self._peer.ledger.tip.height, self._peer.now - download.began
         address = download.session.address
         self._peer.emit(facts.Synchronised(download.blocks, height, seconds, address))
         self._propagation.send_to(self._peer.peers(), self._propagation.heartbeat())
         self._start_best_download()
 
-    def _abort_download(self, lapse: Lapse | None) -> None:
+    def _abort_download(self, download: _Download, lapse: Lapse | None) -> None:
         """End the download, and ignore this peer's claim until its next heartbeat."""
-        download = self._download
-        assert download is not None
-        self._end_download()
+        self._end_download(download)
         session = download.session
         session.claim = None
         # A block may be refused only because a clock is wrong. So it counts by the time that it has
@@ -281,8 +322,8 @@ class Sync:
 
     def check(self) -> None:
         """Assert every invariant."""
-        download = self._download
-        if download is not None:
+        assert len(self._downloads) <= DOWNLOADS_MAX
+        for download in self._downloads.values():
             assert self._is_connected(download.session)
             assert download.session.role == "peer"
             assert len(download.requested) <= WINDOW_BLOCKS
