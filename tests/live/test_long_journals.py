@@ -10,6 +10,7 @@ import pytest
 from nonsuch.errors import LocalError, RecordsRefused
 from nonsuch.live.driver import Node
 from nonsuch.live.journal import Journal, JournalDamaged
+from nonsuch.live.journal import file as journalfile
 from nonsuch.live.journal.sqlite_format import APPLICATION_ID
 from nonsuch.node import Finish, Persist, Started
 
@@ -118,6 +119,14 @@ def test_a_node_stops_without_reading_the_rest_and_its_core_does_not_start(tmp_p
 
     core = asyncio.run(run())
     assert (core.count, core.events) == (1, [])
+
+
+def test_a_long_journal_is_announced_once(tmp_path, monkeypatch, caplog):
+    monkeypatch.setattr(journalfile, "LONG_BYTES", 2 * 10**6)
+    write(tmp_path / "long", 3000)
+    with opened(tmp_path / "long") as journal:
+        assert journal.read() == journal.read()
+    assert caplog.messages == [f"reading the journal {tmp_path / 'long'} (3 MB)"]
 
 
 def test_the_refusal_of_a_record_names_the_journal(tmp_path):

@@ -44,6 +44,9 @@ from nonsuch.system.permissions import copy_ownership, ensure_private_folder
 REWRITE_BYTES_MIN = 2**22
 """A shorter file is not written anew, however many of its records were replaced."""
 
+LONG_BYTES = 2**26
+"""A longer file takes many seconds to read, so a node first says what it does."""
+
 ENTRIES_AT_ONCE = 1000
 """Entries that are written together when a journal is written anew."""
 
@@ -97,6 +100,8 @@ class JournalFile:
         """The lines that none has replaced. Take them before the next call of any method."""
         if self._version is not None:
             return self._reread()
+        if (size := os.fstat(self._file.fileno()).st_size) > LONG_BYTES:
+            _log.warning(f"reading the journal {self._path} ({size // 10**6:,} MB)")
         reader = self._adopt_file(self._file, *_stat_and_read(self._file))
         self.was_cut = bool(reader.unfinished) or reader.lacks_line_feed
         if reader.unfinished:
