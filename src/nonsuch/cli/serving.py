@@ -46,6 +46,9 @@ NAME_CHARACTERS_MAX = 64
 RULES_DIGITS = 12
 """Hexadecimal digits of the hash of its rules in the name of a journal."""
 
+_GUESSED = b"probably "
+"""Begins a file `.rules` whose rules were not recorded with the chain, but only fit it."""
+
 CLOCK_SECONDS = 10.0
 """Time between two `Clock` messages to a core."""
 
@@ -365,7 +368,7 @@ def open_chain_journal(
 
     The first rules get the usual name, and a file `.rules` beside the journal names them. The names
     of further journals end with a hash of their rules. Earlier releases wrote no such file, so the
-    records of their journal decide.
+    records of their journal decide. These may fit several rules, each of which can continue them.
     """
     usual = journal_path(option, *names)
     if option is not None or usual is None:
@@ -378,16 +381,16 @@ def open_chain_journal(
     with suppress(OSError):  # If the folder cannot be read, `open_journal` says so.
         is_new, has_own = not usual.exists(), own.exists()
         recorded = b"" if is_new else note.read_bytes()
-    if recorded in (b"", text) and not has_own:
+    is_ours = recorded.removeprefix(_GUESSED) == text
+    if not has_own and (is_ours or not recorded or recorded.startswith(_GUESSED)):
         with suppress(RecordsRefused, JournalOfOtherNode), ExitStack() as stack:
             journal = open_journal(None, records, owner, *names)
             assert journal is not None
             stack.callback(journal.close)
-            if is_new:
-                with as_local_error(f"cannot write {note}"):
-                    write_private(note, text)
-            elif not recorded:
+            if not is_ours:
                 rules.validate(journal.records())
+                with as_local_error(f"cannot write {note}"):
+                    write_private(note, text if is_new else _GUESSED + text)
             stack.pop_all()
             return journal
     log(JournalChosen(str(own), f"{usual.name} is for other rules"))
