@@ -79,11 +79,12 @@ class SplitScenario(Scenario[SplitStory]):
     """One run. A network's subclass makes its nodes and blocks.
 
     `add_node` puts the time between each node's heartbeats into `periods`. The nodes' disks have
-    the blocks under `subject`.
+    the blocks under `subject`. Without `has_connections`, nodes have only datagrams.
     """
 
     conditions = {"lan": LAN, "lossy": Conditions(loss=0.02, delay_seconds_mean=0.01)}  # noqa: RUF012
     faults_max = 4
+    has_connections = True
     subject: str
 
     def __init__(self, seed: int) -> None:
@@ -131,7 +132,7 @@ class SplitScenario(Scenario[SplitStory]):
     def play(self) -> SplitStory:
         """See `Scenario`."""
         self.world.checks = self.depth <= CHECKED_DEPTH_MAX
-        self._add_machines()
+        self.add_machines()
         apart_seconds = self.rng.choice([0.0, 100.0])
         self.world.partition(*self._store_branches(), seconds=apart_seconds)
         self.after(BLOCK_SECONDS, partial(self._feed_miner, 0))
@@ -143,7 +144,8 @@ class SplitScenario(Scenario[SplitStory]):
         height = len(list(self.best_chain(self.names[0])))
         return SplitStory(*self.story_fields(), self.layout, height, *agreement, idle_rate)
 
-    def _add_machines(self) -> None:
+    def add_machines(self) -> None:
+        """Add all machines with their access links."""
         rng = self.rng
         for name in self.names:
             earlier = [first for first, second in self.pairs if second == name]
@@ -213,13 +215,14 @@ class SplitScenario(Scenario[SplitStory]):
         """A node waits for a heartbeat, and then downloads from its slowest neighbour.
 
         It gets one window in each round trip. The bytes count twice: for headers, questions and
-        interrupted answers.
+        interrupted answers. A lost datagram is noticed only at the next heartbeat.
         """
         links = [self._links[end] for pair in self.pairs if name in pair for end in pair]
         bandwidth = min(link.bytes_per_second for link in links)
         delay = self._links[name].delay_seconds + max(link.delay_seconds for link in links)
         round_trip = 2 * (delay + self.world.network.conditions.delay_seconds_mean)
-        download = 2 * missing_bytes * (1 / bandwidth + round_trip / WINDOW_BYTES)
+        window_seconds = round_trip + (0.0 if self.has_connections else max(self.periods))
+        download = 2 * missing_bytes * (1 / bandwidth + window_seconds / WINDOW_BYTES)
         return max(self.periods) + round_trip + download
 
     def _have_same_tip(self) -> bool:

@@ -1,7 +1,11 @@
-"""Gossip miners after a split; see `nonsuch.scenarios.splits`."""
+"""Gossip miners after a split; see `nonsuch.scenarios.splits`.
+
+In some seeds, the TCP port of one machine is closed, or that of each.
+"""
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 from functools import partial
 
@@ -9,7 +13,7 @@ from nonsuch.networks.gossip.messages import DATA_BYTES_MAX, NONCE_SIZE, ROOT, G
 from nonsuch.networks.gossip.miner import CHAIN_SUBJECT, Miner
 from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.settings import GossipSettings
-from nonsuch.node import LOCAL, Received
+from nonsuch.node import DATAGRAM_BYTES_MAX, LOCAL, Received
 from nonsuch.scenarios.base import random_clock
 from nonsuch.scenarios.splits import HASH_RATE, TARGET, SplitScenario
 
@@ -23,6 +27,15 @@ class GossipSplitScenario(SplitScenario):
     plan = PLAN
     subject = CHAIN_SUBJECT
 
+    def __init__(self, seed: int) -> None:
+        super().__init__(seed)
+        self.closed = self.rng.sample(self.names, self.rng.choice([0, 0, 0, 1, len(self.names)]))
+        # Datagrams go only to configured peers, and a block does not fit into several.
+        self.is_mutual |= bool(self.closed)
+        self.has_connections = len(self.closed) < len(self.names)
+        if not self.has_connections and self.long_every < math.inf:
+            self.datagram_bytes_max = DATAGRAM_BYTES_MAX
+
     def add_node(self, name: str, neighbours: list[str]) -> None:
         """See `SplitScenario`."""
         self.periods.append(self.rng.choice(ECHO_SECONDS))
@@ -30,6 +43,7 @@ class GossipSplitScenario(SplitScenario):
             name, TARGET, counts=False, echo_seconds=self.periods[-1], calls=True
         )
         links, clock = PLAN.links(neighbours), random_clock(self.rng)
+        links["listens"] = name not in self.closed
         self.world.add(name, partial(Miner, settings), hash_rate=HASH_RATE, **links, **clock)
 
     def _data(self, text: str, number: int) -> bytes:
@@ -49,7 +63,8 @@ class GossipSplitScenario(SplitScenario):
 
     def best_chain(self, name: str) -> Iterator[tuple[bytes, int]]:
         """See `SplitScenario`."""
-        entry = self.world.core_of(name, Miner).tree.whole_tip()
+        tree = self.world.core_of(name, Miner).tree
+        entry = None if tree.adopted else tree.tip  # A chain without its beginning does not count.
         while entry is not None:
             yield entry.block.id, entry.block.datagram_bytes
             entry = entry.parent

@@ -1,12 +1,14 @@
 """Peers after a split; see `nonsuch.scenarios.splits`.
 
-Also, no peer may disconnect another once they agree, whatever their heartbeats are.
+Also, no peer may disconnect another once they agree, whatever their heartbeats are. In some seeds
+the peers discover each other; then they must still agree after the centre of a star has left.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import partial
+from itertools import combinations
 
 from nonsuch.networks.peer import block, facts
 from nonsuch.networks.peer.messages import SubmitTransaction
@@ -18,7 +20,15 @@ from nonsuch.networks.peer.wire import PeerWire
 from nonsuch.node import LOCAL, Received
 from nonsuch.scenarios.base import Broken, random_clock
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
-from nonsuch.scenarios.splits import DEPTH_MAX, HASH_RATE, QUIET_SECONDS, TARGET, SplitScenario
+from nonsuch.scenarios.splits import (
+    BLOCK_SECONDS,
+    DEPTH_MAX,
+    HASH_RATE,
+    QUIET_SECONDS,
+    TARGET,
+    SplitScenario,
+    SplitStory,
+)
 
 HEARTBEAT_SECONDS = (0.5, 5.0, 5.0, 5.0, 5.0, 60.0)
 
@@ -36,6 +46,26 @@ class PeerSplitScenario(SplitScenario):
     plan = PLAN
     subject = CHAIN_SUBJECT
 
+    def __init__(self, seed: int) -> None:
+        super().__init__(seed)
+        self.discovers = self.rng.random() < 0.5
+        self._addresses = {name: f"10.0.0.{at}:6000" for at, name in enumerate(self.names, 1)}
+
+    def play(self) -> SplitStory:
+        """See `Scenario`."""
+        story = super().play()
+        if self.discovers and self.layout == "star" and self.miner in self.names[1:]:
+            self.world.crash(self.names.pop(0), silent=True)
+            self.world.run(self.world.seconds + 2 * BLOCK_SECONDS)
+            self.await_agreement()
+        return story
+
+    def add_machines(self) -> None:
+        """See `SplitScenario`."""
+        super().add_machines()
+        if self.discovers:
+            self.pairs = list(combinations(self.names, 2))
+
     def add_node(self, name: str, neighbours: list[str]) -> None:
         """See `SplitScenario`."""
         world = self.world
@@ -45,15 +75,18 @@ class PeerSplitScenario(SplitScenario):
             tuple(neighbours),
             target=TARGET,
             mines=name == self.miner,
+            discover=self.discovers,
+            address=self._addresses[name],
             heartbeat_seconds=self.periods[-1],
         )
-        links = PLAN.links(neighbours)
-        links["wires"] = partial(PeerWire, dialled=True), partial(PeerWire, dialled=False)
+        dials = {key: other for other, at in self._addresses.items() for key in (other, at)}
         world.add(
             name,
             lambda: Peer(settings, world.new_rng(), ORIGIN_SECONDS),
             hash_rate=HASH_RATE,
-            **links,
+            listens=True,
+            dials=dials,
+            wires=(partial(PeerWire, dialled=True), partial(PeerWire, dialled=False)),
             **random_clock(self.rng),
         )
 
