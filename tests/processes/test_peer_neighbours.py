@@ -1,11 +1,12 @@
-"""Peers that share one file of neighbours, which names each of them."""
+"""Peers that share one file of neighbours, which names each of them, and peers that discover."""
 
 from __future__ import annotations
 
 import pytest
 
+from tests.cli.conftest import run_here
 from tests.ports import free_ports
-from tests.processes.conftest import Network
+from tests.processes.conftest import Network, Process
 
 
 @pytest.mark.parametrize("dialect", ["nonsuch", "pickle"])
@@ -23,3 +24,28 @@ def test_a_peer_names_its_neighbours_and_ignores_itself(network: Network, dialec
     about_itself = [line for line in first.output.splitlines() if '"name": "A"' in line]
     assert len(about_itself) == 2
     assert not first.has_seen("peer dropped")
+
+
+def test_peers_on_one_machine_discover_each_other_and_remember_it(network: Network) -> None:
+    alone = network.folder / "alone.txt"
+    alone.write_text("0\n")
+
+    def start(name: str, config: str, *options: str) -> Process:
+        journal = str(network.folder / f"{name}.journal")
+        return network.start("peer", name, "0", config, "--journal", journal, "--json", *options)
+
+    centre = start("A", str(alone))
+    config = f"A@{centre.first('listening')['address']}"
+    second, third = start("B", config, "--discover"), start("C", config)
+    second.first("peer discovered", name="C", address=third.first("listening")["address"])
+    assert run_here("ask", third.first("listening")["address"], "tx", "abcd1234", "one").code == 0
+    second.first("transaction accepted", content="one")  # It is on disk, after the address.
+    centre.kill()
+    second.kill()
+    assert run_here("ask", third.first("listening")["address"], "tx", "abcd1234", "two").code == 0
+    start("B", config, "--discover").first("transaction accepted", content="two")
+
+
+def test_a_dialect_has_no_discovery() -> None:
+    answer = run_here("peer", "A", "0", "B@6001", "--dialect", "text", "--discover")
+    assert "--discover needs the dialect nonsuch, not text" in answer.errors

@@ -960,6 +960,16 @@ def test_an_agent_that_comes_back_has_one_row_with_all_that_it_did() -> None:
     assert story.nodes["10.0.0.2"].state == "left"
 
 
+def test_a_peer_that_discovers_does_not_show_its_former_connections_as_gone() -> None:
+    story = reported("peer", "A", "peer")
+    anna, ben = (node_reports.NodeSeen(name, "peer", f"{name}:6000") for name in ("anna", "ben"))
+    for nodes in ((anna, ben), (ben,)):
+        story.tells("A", node_reports.NodesSeen.by(nodes, is_partial=True))
+    assert "anna" not in story.nodes
+    story.tells("A", node_reports.NodesSeen.by((anna, ben), is_partial=True))
+    assert (story.nodes["anna"].state, story.nodes["ben"].state) == ("up", "up")
+
+
 def test_a_job_without_miners_has_neither_a_speed_nor_a_time_left() -> None:
     story = reported("pool", "pool", "pool")
     for name in ("anna", "ben"):

@@ -12,6 +12,7 @@ from nonsuch.networks.peer.dialects.pickle import PICKLE, PickleClientWire, Pick
 from nonsuch.networks.peer.dialects.text import TEXT, TextClientWire, TextServerWire
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.settings import PeerSettings
+from nonsuch.node import LOCAL, Received
 from nonsuch.sim.world import World
 from tests.networks.peer.pair import UNIX, Net
 
@@ -64,6 +65,18 @@ def test_usual_peers_send_no_pings_and_a_dead_one_is_still_disconnected() -> Non
     net.edit = lambda name, send: [send] if name == "a" else []
     net.waits(31)
     assert not net.machines["a"].core.peers()
+
+
+def test_a_peer_with_a_long_name_and_a_tiny_mempool_connects_and_mines() -> None:
+    net = Net()
+    peer = net.add("a", PeerSettings(name="a" * 200, neighbours=("b",), waiting_max=1))
+    net.add("b", PeerSettings(name="b"))
+    net.connect("a", "b")
+    net.settle()
+    assert_connected(net)
+    for number in range(5):
+        net.happens("a", Received(LOCAL, messages.SubmitTransaction("abcd1234", str(number))))
+    assert peer.standing().mining
 
 
 def test_a_heartbeat_that_does_not_advance_the_clock_is_no_endless_loop() -> None:

@@ -189,6 +189,15 @@ class ChainRefused(reporting.Fact, frozen=True):
     peer: str
 
 
+class ChainFull(reporting.Fact, frozen=True):
+    """The chain of a dialect has no room for another block, so the peer refuses transactions."""
+
+    sentence = reporting.Sentence(" has a full chain, and refuses transactions.", "bad")
+
+    height: int
+    advice: str
+
+
 class ProofRefused(reporting.Fact, frozen=True):
     """A miner program has offered an invalid proof, and a usual mistake explains it."""
 

@@ -201,10 +201,12 @@ class Peer(SharedState):
     def _on_client_message(self, session: PeerSession, message: object) -> None:
         if not isinstance(message, messages.Request):
             raise Unexpected(message, "from a client")
-        if session.may_ask(self.now, self._requests.shown_bytes(message)):
+        is_transaction = isinstance(message, messages.SubmitTransaction)
+        shown_bytes = self._requests.shown_bytes(message)
+        if session.may_ask(self.now, shown_bytes, is_transaction=is_transaction):
             self._answer_request(session.number, message, session.address)
         else:
-            self.counts["refused"] += isinstance(message, messages.SubmitTransaction)
+            self.counts["refused"] += is_transaction
             self.send(session.number, refusal_of(message))
             self.charge(session, REFUSAL_COST, TOO_FAST)
 

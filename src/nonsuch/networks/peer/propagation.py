@@ -55,7 +55,8 @@ class Propagation:
         peer.at(peer.now + max(peer.quiet_seconds, HEARTBEAT_SECONDS_MIN), self._send_pings)
         is_quiet = peer.settings.heartbeat_seconds > peer.quiet_seconds
         for session in peer.peers():
-            if is_quiet or peer.now >= session.heard_at + peer.quiet_seconds:
+            heard_at = max(session.heard_at, peer.receiving_at(session.number))
+            if is_quiet or peer.now >= heard_at + peer.quiet_seconds:
                 session.pings += 1
                 peer.send(session.number, messages.AskBlocks(()))
 

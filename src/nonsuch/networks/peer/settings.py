@@ -80,7 +80,7 @@ class PeerSettings(Settings, frozen=True):
     """Connections at once; the peer refuses further ones."""
 
     waiting_max: Annotated[int, COUNT] = 5000
-    """Transactions in the mempool; the peer refuses further ones."""
+    """Transactions in the mempool, at least those of a block; the peer refuses further ones."""
 
     error_budget: Annotated[int, COUNT] = 1000
     """The peer closes a connection whose errors cost more. The budget refills in an hour."""

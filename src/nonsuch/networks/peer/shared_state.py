@@ -28,6 +28,7 @@ from nonsuch import core
 from nonsuch.basics.token_buckets import Budget
 from nonsuch.core import Link, Server
 from nonsuch.networks.peer import facts, messages
+from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
 from nonsuch.networks.peer.dialects import messages as dialect
 from nonsuch.networks.peer.ledger import PeerLedger
 from nonsuch.networks.peer.settings import PeerSettings
@@ -38,10 +39,12 @@ BLOCKS_RATE, BLOCKS_BURST = 20_000.0, 40_000.0
 """Headers and blocks a second that are sent to one peer: more than any peer can check."""
 
 TRANSACTIONS_RATE, TRANSACTIONS_BURST = 2000.0, 10_000.0
-"""Transactions a second that are accepted from one connection; further ones are ignored."""
+"""Transactions a second that are accepted from one connection. Of a peer, further ones are ignored;
+of a client, refused."""
 
 QUESTIONS_RATE, QUESTIONS_BURST = 20.0, 200.0
-"""Requests that a peer answers on one connection. Of a peer, only those for the mempool count."""
+"""Other requests that a peer answers on one connection. Of a peer, only those for the mempool
+count, and its lists of addresses."""
 
 SHOWN_RATE = SHOWN_BURST = 4.0 * 2**20
 """Bytes of the chain that one client is sent, a second and at once. The longest chain of a dialect
@@ -124,12 +127,13 @@ class PeerSession(core.Session, eq=False, kw_only=True):
         """Where people find the peer: the configured address, or else where it called from."""
         return self.address if self.link is None else self.link.name
 
-    def may_ask(self, now: float, chain_bytes: int) -> bool:
+    def may_ask(self, now: float, chain_bytes: int, *, is_transaction: bool = False) -> bool:
         """Whether a client's request may be answered, with `chain_bytes` of the chain.
 
         If not, the caller refuses it, in its turn among the answers, and charges the client.
         """
-        return self.questions.spend(now) and self.shown.spend(now, chain_bytes)
+        budget = self.transactions if is_transaction else self.questions
+        return budget.spend(now) and self.shown.spend(now, chain_bytes)
 
 
 class Neighbour(Link):
@@ -167,8 +171,12 @@ class BasePeer(Server[PeerSession]):
         )
         self.quiet_seconds = min(QUIET_SECONDS_MAX, settings.silent_seconds / 3)
         seconds = min(settings.heartbeat_seconds, math.inf if self.can_ping else self.quiet_seconds)
-        seconds = max(seconds, HEARTBEAT_SECONDS_MIN)
-        self.settings = msgspec.structs.replace(settings, heartbeat_seconds=seconds)
+        self.settings = msgspec.structs.replace(
+            settings,
+            name=settings.name[: messages.TEXT_MAX],
+            heartbeat_seconds=max(seconds, HEARTBEAT_SECONDS_MIN),
+            waiting_max=max(settings.waiting_max, BLOCK_TRANSACTIONS),
+        )
         self.rng = rng
         self.began = 0.0
         ids = dict(zip(settings.neighbours, settings.neighbour_names, strict=False))
@@ -299,7 +307,7 @@ class SharedState(BasePeer):
         super().__init__(settings, rng, origin_seconds)
         self.node = rng.randbytes(messages.NODE_BYTES)
         self.address = settings.address
-        self.ledger = PeerLedger(settings)  # It is replaced if our clock is corrected.
+        self.ledger = PeerLedger(self.settings)  # It is replaced if our clock is corrected.
 
 
 def _peer_key(session: PeerSession) -> tuple[str, str]:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from itertools import islice
 from pathlib import Path
+from types import ModuleType
 from typing import Annotated
 
 import msgspec
@@ -13,10 +15,11 @@ import msgspec
 from nonsuch import LocalError
 from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options, serving
 from nonsuch.cli.access import check_strangers, parse_address
+from nonsuch.cli.daily_cost import ChainSize, report_daily_cost
 from nonsuch.cli.input_lines import read_texts
 from nonsuch.cli.inputs import chosen_target
 from nonsuch.cli.join_instructions import WITHOUT_TOKEN, JoinMethod, joinable
-from nonsuch.cli.logs import add_nonce_text, fact_logger
+from nonsuch.cli.logs import Logger, add_nonce_text, fact_logger
 from nonsuch.cli.node_dashboard import ChainView, NodeDashboard, Page, dashboard_token
 from nonsuch.cli.options import argument, option
 from nonsuch.cli.terminal import errors, output, printable, printable_json
@@ -37,6 +40,7 @@ from nonsuch.networks.peer.dialects import messages as dialects
 from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.dialects.pickle import PICKLE, PickleClientWire, PickleServerWire
 from nonsuch.networks.peer.dialects.text import TEXT, TextClientWire, TextServerWire
+from nonsuch.networks.peer.ledger import PeerLedger
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.settings import PEER_PORT, PEER_TARGET, PeerSettings
 from nonsuch.networks.peer.wire import PeerWire
@@ -45,9 +49,13 @@ from nonsuch.text.addresses import HostPort
 from nonsuch.web.fleet import SENDER, Fleet
 from nonsuch.web.node_reports import NodeSeen, NodesSeen
 from nonsuch.web.rows import About
+from nonsuch.work.target import Target
 
 WRITE_BYTES_MAX = 2 * dialects.ANSWER_BYTES_MAX
 """In a dialect one answer is a whole chain."""
+
+BLOCK_MEMORY_BYTES = 1000
+"""Resident memory for a block, besides its own bytes; measured with CPython on 64 bits."""
 
 OURS = "nonsuch"
 _WIRES: dict[str, tuple[Callable[[], Wire], Callable[[], Wire]]] = {
@@ -81,7 +89,9 @@ def peer(
     host: options.Host = "127.0.0.1",
     network: str = SETTINGS.network,
     target: Annotated[str | None, options.text_option(PeerSettings, "target")] = None,
-    journal: Annotated[str | None, options.journal("the chain", "one for each ID and port")] = None,
+    journal: Annotated[
+        str | None, options.journal("the chain", "one for each ID, port and rules")
+    ] = None,
     mine: bool = SETTINGS.mines,
     discover: bool = SETTINGS.discover,
     dialect: Dialect = OURS,
@@ -124,8 +134,8 @@ def peer(
         own_hosts=(host, *(own.address for own in own_addresses())),
         heartbeat_seconds=heartbeat_seconds,
     )
-    opened_journal = protocol.journal(journal, name, port)
     log = fact_logger(json=json, verbose=verbose or json)
+    opened_journal = protocol.journal(journal, settings, name, port, log)
     prompt = _Prompt(protocol, json=json)
     core = protocol.core(settings)
     title = f"Peer {settings.name}"
@@ -137,12 +147,15 @@ def peer(
         look=lambda _now: _dashboard_reports(core, chain_view),
         fleet=_SinglePeerFleet,
     )
+    jobs: list[serving.Job] = [serving.send_time, prompt.read]
+    if isinstance(core, Peer):
+        advice = "to slow it, lower --target for all peers, or send fewer transactions"
+        daily_cost = report_daily_cost(lambda: _chain_size(core), opened_journal, log, advice)
+        jobs += _send_address, daily_cost
     return serving.Service(
         core,
         log,
-        serving.send_time,
-        prompt.read,
-        _send_address,
+        *jobs,
         watching=watching,
         listeners=[Listener(host, port, protocol.server_wire, write_bytes_max=WRITE_BYTES_MAX)],
         dial=_AnyAddress(protocol.client_wire),
@@ -150,6 +163,11 @@ def peer(
         threads=threads,
         local=prompt.print_answer,
     ).run()
+
+
+def _chain_size(core: Peer) -> ChainSize:
+    memory_bytes = BLOCK_MEMORY_BYTES + core.ledger.tip.block.size
+    return ChainSize(core.counts["mined"], len(core.ledger.tree), memory_bytes)
 
 
 async def _send_address(node: Node) -> None:
@@ -323,17 +341,34 @@ class _Protocol:
         # Third-party programs write and compare local times, also after summer time has begun.
         return DialectPeer(self._dialect, settings, rng, origin, zone=None)
 
-    def journal(self, option: str | None, name: str, port: int) -> Journal | None:
+    def journal(
+        self, option: str | None, settings: PeerSettings, name: str, port: int, log: Logger
+    ) -> Journal | None:
+        codec: ModuleType
         if self.is_ours:
-            return serving.open_journal(option, records, "peer", "peer", name, port)
-        owner = f"peer of the dialect {self._dialect}"
-        return serving.open_journal(option, dialect_records, owner, "peer", name, port)
+            codec, owner, rules = records, "peer", _chain_rules(settings)
+        else:  # A dialect has no option that changes its rules.
+            codec, owner = dialect_records, f"peer of the dialect {self._dialect}"
+            rules = serving.ChainRules("", lambda _stored: None)
+        return serving.open_chain_journal(
+            option, codec, owner, "peer", name, port, rules=rules, log=log
+        )
 
     def parse(self, line: str, *, timestamp: int = 0, template: int = 0) -> Request:
         """Read a request. Raises `LocalError` if the line is not one."""
         if self.is_ours:
             return requests.parse_request(line, timestamp=timestamp, template=template)
         return requests.parse_dialect_request(line)
+
+
+def _chain_rules(settings: PeerSettings) -> serving.ChainRules:
+    def validate(stored: Iterable[object]) -> None:
+        """The first block shows the target and the network."""
+        blocks = (record for record in stored if isinstance(record, records.BlockKept))
+        PeerLedger(settings).restore_blocks(islice(blocks, 1))
+
+    target = Target.from_bits(settings.target.bits)
+    return serving.ChainRules(f"--target 0x{target} --network {settings.network}", validate)
 
 
 class _Prompt:
