@@ -80,11 +80,13 @@ class SplitScenario(Scenario[SplitStory]):
 
     `add_node` puts the time between each node's heartbeats into `periods`. The nodes' disks have
     the blocks under `subject`. Without `has_connections`, nodes have only datagrams.
+    After the faults, neighbours hear each other within `contact_seconds`.
     """
 
     conditions = {"lan": LAN, "lossy": Conditions(loss=0.02, delay_seconds_mean=0.01)}  # noqa: RUF012
     faults_max = 4
     has_connections = True
+    contact_seconds = RECONNECT_SECONDS
     subject: str
 
     def __init__(self, seed: int) -> None:
@@ -197,7 +199,7 @@ class SplitScenario(Scenario[SplitStory]):
         missing = {name: self._missing_bytes(name, chains) for name in self.names}
         # At worst, the nodes catch up one after the other.
         catch_up = sum(starmap(self._catch_up_seconds_max, missing.items()))
-        allowed = RECONNECT_SECONDS + catch_up + BLOCK_SECONDS
+        allowed = self.contact_seconds + catch_up + BLOCK_SECONDS
         failure = f"no agreement in {allowed:.0f} s, with these bytes missing: {missing}"
         self.wait_until(self._have_same_tip, allowed, failure)
         if len(list(self.best_chain(self.names[0]))) < max(map(len, chains.values())):

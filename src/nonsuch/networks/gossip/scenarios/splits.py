@@ -13,6 +13,7 @@ from nonsuch.networks.gossip.messages import DATA_BYTES_MAX, NONCE_SIZE, ROOT, G
 from nonsuch.networks.gossip.miner import CHAIN_SUBJECT, Miner
 from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.settings import GossipSettings
+from nonsuch.networks.gossip.third_party import GREETED_SECONDS
 from nonsuch.node import DATAGRAM_BYTES_MAX, LOCAL, Received
 from nonsuch.scenarios.base import random_clock
 from nonsuch.scenarios.splits import HASH_RATE, TARGET, SplitScenario
@@ -33,8 +34,10 @@ class GossipSplitScenario(SplitScenario):
         # Datagrams go only to configured peers, and a block does not fit into several.
         self.is_mutual |= bool(self.closed)
         self.has_connections = len(self.closed) < len(self.names)
-        if not self.has_connections and self.long_every < math.inf:
-            self.datagram_bytes_max = DATAGRAM_BYTES_MAX
+        if not self.has_connections:
+            self.contact_seconds += GREETED_SECONDS  # The peer could be a third-party miner.
+            if self.long_every < math.inf:
+                self.datagram_bytes_max = DATAGRAM_BYTES_MAX
 
     def add_node(self, name: str, neighbours: list[str]) -> None:
         """See `SplitScenario`."""
