@@ -9,7 +9,7 @@ from nonsuch.networks.bitcoin.pool.pool import StratumPool
 from nonsuch.networks.bitcoin.scenarios.node import Follower
 from nonsuch.networks.contest.contest import Contest
 from nonsuch.networks.gossip.missed_blocks import GapWatcher
-from nonsuch.networks.gossip.propagation import Propagation
+from nonsuch.networks.gossip.sync import Sync as GossipSync
 from nonsuch.networks.gossip.third_party import ThirdPartyMiners
 from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.mining import Mining
@@ -39,13 +39,13 @@ def first_template(pool, template, take=StratumPool._on_template):
     [
         (
             "gossip",
-            0,
+            7,
             GapWatcher,
             "_is_in_startup_pause",
             lambda gaps: gaps._tree.height > 2,
             "does not search",
         ),
-        ("gossip", 3, Propagation, "next_batch", lambda *_: [], "lacks the blocks"),
+        ("gossip", 1, GossipSync, "_ask", nothing, "lacks the blocks"),
         (
             "gossip-published",
             0,

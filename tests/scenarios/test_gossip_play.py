@@ -6,6 +6,7 @@ import functools
 
 import pytest
 
+from nonsuch.networks.gossip.scenarios.cheats import CHEATS
 from nonsuch.networks.gossip.scenarios.gossip import (
     HASH_RATE,
     MENDED_SECONDS,
@@ -18,8 +19,8 @@ from nonsuch.sim.conditions import PERFECT, Conditions
 from nonsuch.sim.world import World
 from tests.scenarios.histories import hashes_elsewhere
 
-SEEDS = (*range(8), 9, 10, 11, 14)
-"""Seed 8 takes as long as six others, and has the cheats of 3 and 9 in the network of 5."""
+SEEDS = (*range(8), 10, 11, 13, 15)
+"""Seeds with a storm take as long as six others, so only seed 3 has one."""
 
 
 @functools.cache
@@ -36,7 +37,7 @@ def test_after_all_trouble_there_is_one_chain_and_it_is_the_one_with_most_work(f
 def test_the_seeds_have_something_to_get_over() -> None:
     stories = [story(seed) for seed in SEEDS]
     assert any(each.reorgs > 3 for each in stories)
-    assert len({cheat for each in stories for cheat in each.cheats}) >= 4
+    assert len({cheat for each in stories for cheat in each.cheats}) == len(CHEATS)
 
 
 def test_a_seed_is_one_history_on_every_machine() -> None:

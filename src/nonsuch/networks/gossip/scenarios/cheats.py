@@ -9,6 +9,7 @@ since targets in simulations are easy, but no more than an honest miner would fi
     flooder       blocks with work, but without a known parent
     storm         everything that it has heard, again and again
     spoofer       old blocks and garbage with the addresses of other miners
+    boaster       claims the longest chain over each connection, and answers no request
 """
 
 from __future__ import annotations
@@ -18,12 +19,19 @@ from collections import deque
 from collections.abc import Callable, Iterable
 
 from nonsuch.core import BaseCore
-from nonsuch.networks.gossip.messages import NONCE_SIZE, ROOT, Announcement, GossipBlock
+from nonsuch.networks.gossip.messages import (
+    NONCE_SIZE,
+    ROOT,
+    Announcement,
+    GossipBlock,
+    Heartbeat,
+    Hello,
+)
 from nonsuch.node import Connected, Received, Started
 from nonsuch.work.presets import gossip
 from nonsuch.work.target import Target
 
-CHEATS = ("lazy", "withholder", "equivocator", "flooder", "storm", "spoofer")
+CHEATS = ("lazy", "withholder", "equivocator", "flooder", "storm", "spoofer", "boaster")
 
 TICK_SECONDS = 0.5
 HEARD_MAX = 256
@@ -34,6 +42,8 @@ STORM_DATAGRAMS = 40
 
 WITHHELD_BLOCKS = 12
 """Length of the secret branch of a withholder."""
+
+BOASTED_HEIGHT = 10**9
 
 
 def mine(data: bytes, parent: bytes, target: Target) -> GossipBlock:
@@ -123,6 +133,13 @@ class GossipCheat(Follower):
         self._chance = self.tick_seconds / block_seconds
         self._forge = forge
         self.heard: deque[Announcement] = deque(maxlen=HEARD_MAX)
+
+    def on_received(self, event: Received) -> None:
+        """Take a block. A boaster replies to each hello and heartbeat."""
+        super().on_received(event)
+        if self._name == "boaster" and isinstance(event.message, Hello | Heartbeat):
+            boast = Heartbeat(self._rng.randbytes(len(ROOT)), BOASTED_HEIGHT)
+            self.send(event.peer, boast if isinstance(event.message, Heartbeat) else Hello())
 
     def _on_block(self, block: GossipBlock) -> None:
         self.heard.append(block.announcement)
