@@ -47,11 +47,16 @@ def test_what_is_no_request_is_said_to_be_none(line: str) -> None:
         parse_request(line)
 
 
-def test_a_content_of_any_length_and_bytes_reaches_the_peer_that_refuses_it() -> None:
+def test_a_content_of_any_length_reaches_the_peer_that_refuses_it() -> None:
     request = parse_request("tx|abcd1234|" + "x" * 5000)
     assert isinstance(request, messages.SubmitTransaction)
     assert len(request.content) == 128
-    assert parse_request("tx|abcd1234|\udcff") == messages.SubmitTransaction("abcd1234", "?", 0)
+
+
+@pytest.mark.parametrize("parse", [parse_request, parse_dialect_request])
+def test_a_content_that_is_not_text_is_refused(parse) -> None:
+    with pytest.raises(LocalError, match="must be UTF-8 text"):
+        parse("tx|abcd1234|\udcff")
 
 
 def test_the_same_words_in_a_dialect() -> None:

@@ -65,10 +65,13 @@ def test_it_survives_cheats_lost_datagrams_a_late_neighbour_and_restarts(seed, s
     for seconds, keep_disk in ((15, False), (50, True)):
         world.at(seconds, partial(world.crash, "attacker"))
         world.at(seconds + 3, partial(world.restart, "attacker", keep_disk=keep_disk))
+    first_life = world.core("attacker")
     world.run(100)
     miners = [world.core(name) for name in names[:3]]
     assert world.run_until(lambda: len({miner.statistics().tip for miner in miners}) == 1, 60)
-    assert miners[0].chain_share().own == own_blocks(miners[2]) > 0
+    # Only the store says which blocks are a miner's own, and the first one is lost.
+    forgotten = sum(first_life.is_own(entry.block) for entry in branch(miners[2].tree.tip))
+    assert miners[0].chain_share().own == own_blocks(miners[2]) - forgotten > 0
     assert miners[0].statistics().mined > 0 < miners[0].statistics().invalid
 
 
