@@ -80,13 +80,12 @@ class SplitScenario(Scenario[SplitStory]):
 
     `add_node` puts the time between each node's heartbeats into `periods`. The nodes' disks have
     the blocks under `subject`. Without `has_connections`, nodes have only datagrams.
-    After the faults, neighbours hear each other within `contact_seconds`.
     """
 
     conditions = {"lan": LAN, "lossy": Conditions(loss=0.02, delay_seconds_mean=0.01)}  # noqa: RUF012
     faults_max = 4
     has_connections = True
-    contact_seconds = RECONNECT_SECONDS
+    bandwidths: tuple[int, ...] = BANDWIDTHS
     subject: str
 
     def __init__(self, seed: int) -> None:
@@ -153,7 +152,7 @@ class SplitScenario(Scenario[SplitStory]):
             earlier = [first for first, second in self.pairs if second == name]
             later = [second for first, second in self.pairs if first == name]
             self.add_node(name, earlier + later if self.is_mutual else earlier)
-            speed = rng.choice(BANDWIDTHS), rng.choice(DELAYS_SECONDS)
+            speed = rng.choice(self.bandwidths), rng.choice(DELAYS_SECONDS)
             self._links[name] = AccessLink(*speed, self.datagram_bytes_max)
             self.world.set_access(name, self._links[name])
 
@@ -199,7 +198,7 @@ class SplitScenario(Scenario[SplitStory]):
         missing = {name: self._missing_bytes(name, chains) for name in self.names}
         # At worst, the nodes catch up one after the other.
         catch_up = sum(starmap(self._catch_up_seconds_max, missing.items()))
-        allowed = self.contact_seconds + catch_up + BLOCK_SECONDS
+        allowed = RECONNECT_SECONDS + catch_up + BLOCK_SECONDS
         failure = f"no agreement in {allowed:.0f} s, with these bytes missing: {missing}"
         self.wait_until(self._have_same_tip, allowed, failure)
         if len(list(self.best_chain(self.names[0]))) < max(map(len, chains.values())):

@@ -1,6 +1,8 @@
 """Gossip miners after a split; see `nonsuch.scenarios.splits`.
 
-In some seeds, the TCP port of one machine is closed, or that of each.
+In some seeds, the TCP port of one machine is closed, or that of each. Miners with only datagrams
+get an easier world: fast links, shorter branches, the default echo, and the setting `uniform`.
+Without that setting, idle miners would take each other for third-party ones.
 """
 
 from __future__ import annotations
@@ -13,12 +15,14 @@ from nonsuch.networks.gossip.messages import DATA_BYTES_MAX, NONCE_SIZE, ROOT, G
 from nonsuch.networks.gossip.miner import CHAIN_SUBJECT, Miner
 from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.settings import GossipSettings
-from nonsuch.networks.gossip.third_party import GREETED_SECONDS
 from nonsuch.node import DATAGRAM_BYTES_MAX, LOCAL, Received
 from nonsuch.scenarios.base import random_clock
 from nonsuch.scenarios.splits import HASH_RATE, TARGET, SplitScenario
 
 ECHO_SECONDS = (0.25, 1.0, 1.0, 1.0, 1.0, 10.0, 60.0)
+
+DATAGRAM_BANDWIDTH_MIN, DATAGRAM_DEPTH_MAX = 1_250_000, 1000
+"""Limits if all ports are closed: datagrams have no congestion control."""
 
 
 class GossipSplitScenario(SplitScenario):
@@ -35,15 +39,23 @@ class GossipSplitScenario(SplitScenario):
         self.is_mutual |= bool(self.closed)
         self.has_connections = len(self.closed) < len(self.names)
         if not self.has_connections:
-            self.contact_seconds += GREETED_SECONDS  # The peer could be a third-party miner.
+            self.bandwidths = tuple(
+                rate for rate in self.bandwidths if rate >= DATAGRAM_BANDWIDTH_MIN
+            )
+            self.depth = min(self.depth, DATAGRAM_DEPTH_MAX)
             if self.long_every < math.inf:
                 self.datagram_bytes_max = DATAGRAM_BYTES_MAX
 
     def add_node(self, name: str, neighbours: list[str]) -> None:
         """See `SplitScenario`."""
-        self.periods.append(self.rng.choice(ECHO_SECONDS))
+        self.periods.append(self.rng.choice(ECHO_SECONDS) if self.has_connections else 1.0)
         settings = GossipSettings(
-            name, TARGET, counts=False, echo_seconds=self.periods[-1], calls=True
+            name,
+            TARGET,
+            counts=False,
+            echo_seconds=self.periods[-1],
+            uniform=not self.has_connections,
+            calls=True,
         )
         links, clock = PLAN.links(neighbours), random_clock(self.rng)
         links["listens"] = name not in self.closed
