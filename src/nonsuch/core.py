@@ -60,6 +60,10 @@ stood still for a shorter time, this takes as long."""
 PAUSE_SECONDS_MIN = 1.0
 """If a plan is later than this, the node was paused, and that time counts against no other node."""
 
+SLOWEST_RATE = 500.0
+"""Bytes a second on the slowest line. A sender cannot see how far its long message has come, so it
+waits for the answer at least as long as the message takes at this rate."""
+
 REPLACED_MAX = 64
 """Replaced plans that may stay in the heap, beside as many as there are plans."""
 
@@ -153,6 +157,8 @@ class BaseCore(node.Checked):
                 self.on_started(event)
             case node.Stopping():
                 self.on_stopping(event)
+            case node.Receiving():
+                pass  # `handle` has noted its time.
 
     def _on_local_message(self, message: object) -> None:
         if isinstance(message, node.Clock):

@@ -115,7 +115,7 @@ def test_a_client_asks_once_for_blocks_that_take_a_minute():
     world.add("client", lambda: client, dials="old", wires=WIRES)
     world.run(until=70)
     assert len(client.answer.blocks) == 64
-    assert world.network.traffic["old", "client"] < 1.1 * size(chain)
+    assert not any(isinstance(told.fact, facts.PeerAwaited) for told in world.facts)
 
 
 # Hostile peers.
