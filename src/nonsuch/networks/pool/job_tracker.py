@@ -28,7 +28,7 @@ from msgspec.structs import replace
 
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.basics.token_buckets import Budget
-from nonsuch.core import Caller, Unexpected
+from nonsuch.core import SLOWEST_RATE, Caller, Unexpected
 from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.heartbeats import ANSWER_SECONDS
 from nonsuch.networks.pool.link import PoolLink
@@ -179,7 +179,8 @@ class JobTracker(Caller):
         """The sizes of the requests without a reply by their jobs, and the sum."""
         self._set_rate(messages.WORDS_MAX)
         self._sent_at = 0.0
-        self._expects_news, self._is_leaving = True, False
+        self._news_seconds, self._is_leaving = ANSWER_SECONDS, False
+        self._upload_bytes = 0  # The longest job that the pool may still be reading.
 
     # Requests of the user.
 
@@ -258,9 +259,12 @@ class JobTracker(Caller):
         while self.link.peer and self._unanswered_bytes < WINDOW_BYTES and self._send_next():
             pass
         expects_news = bool(not self._welcome or self._asks or len(self._jobs) > len(self.waiting))
-        if self.link.peer and expects_news != self._expects_news:
-            self._expects_news = expects_news
-            self.link.expect_every(ANSWER_SECONDS if expects_news else math.inf)
+        self._upload_bytes *= bool(self._unanswered)
+        upload_seconds = self._upload_bytes / SLOWEST_RATE
+        seconds = max(ANSWER_SECONDS, upload_seconds) if expects_news else math.inf
+        if self.link.peer and seconds != self._news_seconds:
+            self._news_seconds = seconds
+            self.link.expect_every(seconds)
             heartbeat_at = math.inf if expects_news else self._sent_at + HEARTBEAT_SECONDS
             self.at(max(self.now, heartbeat_at), self._send_heartbeat)
         if self._is_leaving and not (self.attached or (self._outbox and self.link.peer)):
@@ -313,6 +317,9 @@ class JobTracker(Caller):
         job.sent = request
         if isinstance(request, Submit) and not request.detached:
             self.attached[job.id] = None
+        if isinstance(request, Submit):
+            size = len(request.puzzle.prefix) + len(request.puzzle.suffix)
+            self._upload_bytes = max(self._upload_bytes, size)
         return True
 
     def _needed_pool_feature(self, request: messages.Request) -> str:
@@ -354,7 +361,7 @@ class JobTracker(Caller):
     def on_connected(self, event: Connected) -> None:
         """Send all open requests."""
         super().on_connected(event)
-        self._unanswered, self._unanswered_bytes, self._expects_news = {}, 0, True
+        self._unanswered, self._unanswered_bytes, self._news_seconds = {}, 0, ANSWER_SECONDS
         jobs = [job for job in self._jobs.values() if job.id not in self.waiting]
         for job in jobs:
             job.is_accepted = False

@@ -314,7 +314,8 @@ class Pool(JobLifecycle):
                 return frozen_at
             self._revoke_from_silent(miner, now - heard_at)
             return heard_at + settings.idle_seconds
-        late_at = (now if self._may_be_silent(peer) else heard_at) + settings.idle_seconds
+        active_at = max(heard_at, self.receiving_at(peer.number))
+        late_at = (now if self._may_be_silent(peer) else active_at) + settings.idle_seconds
         if now >= late_at:
             self.drop(peer, f"silent for {settings.idle_seconds:g} s")
         elif miner is not None and miner.evidence and miner.state != "silent":

@@ -147,6 +147,12 @@ class Relay(BaseCore):
 
     on_connected = on_disconnected = on_erred = on_searched = on_advanced = on_received
 
+    def handle(self, event: node.Event, now: float) -> list[node.Effect]:
+        """The miner limits the silence of the pool above, so it must hear of slow messages."""
+        if isinstance(event, node.Receiving) and event.peer == self._miner.link.number:
+            self._miner.handle(event, now)
+        return super().handle(event, now)
+
     def settle(self) -> None:
         """Do what follows from the event in both cores, and plan their next ticks."""
         self._drain_core_events()

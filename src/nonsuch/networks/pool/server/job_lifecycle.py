@@ -207,7 +207,7 @@ class JobLifecycle(Server[PoolSession]):
         self.dispatcher.charge(lease)
         miner.spoken_at = now
         bits = 0 if quota is None else quota.bits
-        puzzle = job.opened.puzzle if miner.note_puzzle(job, number) else None
+        puzzle = job.opened.puzzle if miner.note_puzzle(job, number, now) else None
         kind = messages.Express if is_express else messages.Lease
         until = None if job.until is None else job.opened.target
         self.send(miner.peer, kind(number, job.id, start, count, bits, until, puzzle))
@@ -225,8 +225,10 @@ class JobLifecycle(Server[PoolSession]):
         else:
             self.desk.put_back(audit)
         miner.owed += 1  # Its result may still arrive.
-        # The message with the puzzle may be lost, so the next lease sends the puzzle again.
-        miner.known_jobs.pop(job.id, None)
+        # The message with the puzzle may be lost, so the next lease sends the puzzle again. But
+        # behind another copy of a long puzzle, each further lease would come too late as well.
+        if cause == "declined" or self.now >= miner.read_by:
+            miner.known_jobs.pop(job.id, None)
         self.requeues[cause] += 1
         self.emit(facts.LeaseLost(miner.name, cause, job.id, lease.start, lease.stop))
 

@@ -14,6 +14,7 @@ from typing import Literal
 import msgspec
 
 from nonsuch.basics.bounded_dict import BoundedDict
+from nonsuch.core import SLOWEST_RATE
 from nonsuch.networks.pool.heartbeats import DELAY_SECONDS_MAX
 from nonsuch.networks.pool.messages import Capacity
 from nonsuch.networks.pool.server.job import Job, Shard
@@ -418,6 +419,7 @@ class MinerRecord(msgspec.Struct, eq=False):
     reconsidered: int = 0
     _unread: list[tuple[int, int]] = []
     _unread_bytes: int = 0
+    read_by: float = 0.0  # By then, even the slowest line has carried the puzzles sent to it.
     busy_since: float = 0.0
     results: int = 0
     draining: int = 0
@@ -486,13 +488,14 @@ class MinerRecord(msgspec.Struct, eq=False):
 
     # Which puzzles it knows.
 
-    def note_puzzle(self, job: Job, lease: int) -> bool:
+    def note_puzzle(self, job: Job, lease: int, now: float) -> bool:
         """Note that it gets this lease. Returns whether the puzzle must be sent too."""
         if job.id in self.known_jobs:
             return False
         self.known_jobs[job.id] = None
         self._unread.append((lease, job.puzzle_bytes))
         self._unread_bytes += job.puzzle_bytes
+        self.read_by = max(self.read_by, now + self._unread_bytes / SLOWEST_RATE)
         return True
 
     def note_read(self, lease: int) -> None:
