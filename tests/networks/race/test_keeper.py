@@ -224,6 +224,18 @@ def test_a_node_whose_timer_is_late_hangs_up_on_a_silent_keeper_too() -> None:
     assert first.closed[link] == "no answer"
 
 
+def test_the_longest_text_gets_the_time_that_it_takes_on_a_slow_line():
+    away = Away()
+    first = away.node("Node1")
+    link = away.connect(first)
+    first.is_fed("x" * messages.TRANSACTION_BYTES_MAX)
+    first.finds()
+    first.waits(120)
+    assert link not in first.closed
+    first.waits(15)
+    assert first.closed[link] == "no answer"
+
+
 def test_the_oldest_open_question_limits_the_wait_for_a_keeper():
     away = Away()
     first = away.node("Node1")

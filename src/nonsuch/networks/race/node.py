@@ -24,6 +24,7 @@ from typing import Annotated, ClassVar
 
 import msgspec
 
+from nonsuch.core import SLOWEST_RATE
 from nonsuch.networks.race import facts
 from nonsuch.networks.race.client_sessions import ClientSessions
 from nonsuch.networks.race.ledger_link import KEEPER, KeeperLink, RaceState
@@ -43,7 +44,8 @@ from nonsuch.node import (
 from nonsuch.reporting import Counter, Gauge
 
 ANSWER_SECONDS = 15.0
-"""If a ledger server does not answer within this time, the node connects again."""
+"""If a ledger server does not answer within this time, the node connects again. Long texts
+get the time that they take on the slowest line."""
 
 
 class RaceStatistics(msgspec.Struct, frozen=True):
@@ -118,7 +120,9 @@ class RaceNode(RaceState):
         if self.ledger in (None, LOCAL):
             return
         times = self.races.sent_at.values() if self.races.history.joined else [self._reached_at]
-        due_at = min(times, default=math.inf) + ANSWER_SECONDS
+        texts = (*self.races.searches, *self.races.sent_at)  # A question carries its text.
+        seconds = max(ANSWER_SECONDS, sum(map(len, texts)) / SLOWEST_RATE)
+        due_at = min(times, default=math.inf) + seconds
         if due_at > self.now:  # A time that has passed is planned already, and may be put off once.
             self._link.expect(due_at - self.now, "no answer")
 
