@@ -183,6 +183,25 @@ async def test_a_node_that_hangs_is_told(monkeypatch: pytest.MonkeyPatch) -> Non
             writer.close()
 
 
+@pytest.mark.slow
+async def test_an_answer_on_a_slow_line_may_take_longer_than_the_limit_for_silence(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(rpc_client, "ANSWER_SECONDS", 1.5)
+    best = "ab" * 32
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with contextlib.closing(writer):
+            await reader.readuntil(b"}")
+            answer = result(best)
+            for index in range(len(answer)):
+                writer.write(answer[index : index + 1])
+                await asyncio.sleep(2.5 / len(answer) if index + 1 < len(answer) else 0)
+
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+        assert await RpcNode(f"127.0.0.1:{server.sockets[0].getsockname()[1]}").best() == best
+
+
 async def test_a_block_is_sent_again_if_the_node_does_not_answer(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

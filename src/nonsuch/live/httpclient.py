@@ -13,6 +13,7 @@ import asyncio
 import re
 import ssl
 import string
+from collections.abc import Callable
 from http import HTTPStatus
 from typing import NamedTuple
 from urllib.parse import quote
@@ -24,6 +25,7 @@ from nonsuch.live.sockets.outgoing import connect_host, resolve_tcp
 from nonsuch.text.addresses import HostPort, Url, is_loopback
 
 READ_BYTES = 2**18
+WRITE_BYTES = 2**16
 
 _IN_TARGET = "".join(sorted(set(string.punctuation) - set('"<>\\^`{|}')))
 """Characters that stand in a URL as they are (RFC 3986); `%` is already part of an escape."""
@@ -74,17 +76,24 @@ class HttpClient:
         return await asyncio.open_connection(sock=raw, ssl=self._tls, server_hostname=name)
 
     async def post(
-        self, streams: Streams, body: bytes, headers: dict[str, str], *, bytes_max: int
+        self,
+        streams: Streams,
+        body: bytes,
+        headers: dict[str, str],
+        *,
+        bytes_max: int,
+        on_bytes: Callable[[], None] = lambda: None,
     ) -> HttpReply:
         """Send a request, and close the connection after the answer.
 
         A body of more than `bytes_max` bytes is cut, but it stays longer than that.
+        `on_bytes` is called whenever a part of the request has left, or one of the answer has come.
         Raises `OSError` if the server hangs up, and `RemoteProtocolError` if it sends no HTTP.
         """
         common = [("Host", self.host), ("Connection", "close")]
         if self._needs_probe:
             probe = h11.Request(method="GET", target="/", headers=common)
-            reply = await _send_request(streams, probe, b"", READ_BYTES)
+            reply = await _send_request(streams, probe, b"", READ_BYTES, on_bytes)
             if reply.status == HTTPStatus.BAD_REQUEST and _WANTS_TLS.search(reply.body):
                 return reply
             self._needs_probe = False
@@ -93,28 +102,35 @@ class HttpClient:
         fields = [*common, *content, *headers.items()]
         request = h11.Request(method="POST", target=self._target, headers=fields)
         try:
-            return await _send_request(streams, request, body, bytes_max)
+            return await _send_request(streams, request, body, bytes_max, on_bytes)
         except BaseException:
             self._needs_probe = self._is_exposed
             raise
 
 
 async def _send_request(
-    streams: Streams, request: h11.Request, body: bytes, bytes_max: int
+    streams: Streams,
+    request: h11.Request,
+    body: bytes,
+    bytes_max: int,
+    on_bytes: Callable[[], None],
 ) -> HttpReply:
     reader, writer = streams
     http = h11.Connection(h11.CLIENT)
     try:
-        for event in (request, h11.Data(data=body), h11.EndOfMessage()):
-            writer.write(http.send(event) or b"")
-        await writer.drain()
-        return await _read_reply(http, reader, bytes_max)
+        events = request, h11.Data(data=body), h11.EndOfMessage()
+        data = b"".join(http.send(event) or b"" for event in events)
+        for start in range(0, len(data), WRITE_BYTES):
+            writer.write(data[start : start + WRITE_BYTES])
+            await writer.drain()
+            on_bytes()
+        return await _read_reply(http, reader, bytes_max, on_bytes)
     finally:
         writer.transport.abort()  # A server that hangs would delay an orderly end.
 
 
 async def _read_reply(
-    http: h11.Connection, reader: asyncio.StreamReader, bytes_max: int
+    http: h11.Connection, reader: asyncio.StreamReader, bytes_max: int, on_bytes: Callable[[], None]
 ) -> HttpReply:
     status, headers, body = 0, dict[str, str](), bytearray()
     has_bytes = has_ended = False
@@ -129,6 +145,7 @@ async def _read_reply(
                     return HttpReply(status, headers, bytes(body))
                 case h11.NEED_DATA:
                     data = await reader.read(READ_BYTES)
+                    on_bytes()
                     has_bytes, has_ended = has_bytes or bool(data), not data
                     http.receive_data(data)
                 case _:

@@ -41,7 +41,7 @@ from nonsuch.networks.bitcoin.template import (
     with_time_limits,
 )
 from nonsuch.system.durable_files import first_bytes
-from nonsuch.system.timers import timeout
+from nonsuch.system.timers import restartable_timeout, timeout
 from nonsuch.text.addresses import parse_url
 from nonsuch.text.encodings import decode_text
 from nonsuch.work.puzzle import sha256d
@@ -49,12 +49,12 @@ from nonsuch.work.puzzle import sha256d
 CONNECT_SECONDS = 5.0
 
 ANSWER_SECONDS = 60.0
-"""How long the pool waits for its node. A Raspberry Pi may take half a minute for a template."""
+"""How long a node may be silent. A Raspberry Pi may take half a minute for a template."""
 
 RESEND_SECONDS = (10.0, 20.0)
 """After this time without an answer, a found block is sent again: the connection may be lost, and a
 node may get a block twice. A node checks a full block in some seconds, but a slow line may need
-longer for it. So the third try has `ANSWER_SECONDS`."""
+longer for it. So the third try ends only at silence."""
 
 LATE_SECONDS = 3.0
 """How much longer than its limit a wait for the next block may take."""
@@ -434,8 +434,10 @@ class RpcNode:
         headers = {"Authorization": self._authorization}
         streams = await self._open_connection()
         try:
-            async with timeout(ANSWER_SECONDS):
-                reply = await self._client.post(streams, body, headers, bytes_max=ANSWER_BYTES_MAX)
+            async with restartable_timeout(ANSWER_SECONDS) as (_, timer):
+                reply = await self._client.post(
+                    streams, body, headers, bytes_max=ANSWER_BYTES_MAX, on_bytes=timer.restart
+                )
         except TimeoutError:
             raise NodeUnusable(
                 f"the node at {self.address} has not answered for {ANSWER_SECONDS:.0f} seconds:"
