@@ -39,6 +39,9 @@ SILENT_SECONDS = 3.0
 ANSWER_SECONDS = 3.0
 """How long it may take to answer that."""
 
+REACHED_MAX = 4096
+"""Addresses that are remembered as right. A peer with `--discover` may call any number of them."""
+
 PROBE_SECONDS = 2 * DIAL_SECONDS
 """How long a probe may take, with a second connection if the server is of an earlier release."""
 
@@ -85,7 +88,7 @@ class Dialer:
         self._deliver = deliver
         self._fail = fail
         self._resolve = resolve
-        self._reached: set[str] = set()
+        self._reached: dict[str, None] = {}
         self._followed: dict[str, Address] = {}
         self._warnings: dict[str, set[str]] = {}
         self._dialling: set[str] = set()
@@ -203,8 +206,12 @@ class Dialer:
 
     def on_valid_message(self, name: str) -> None:
         """The right service has answered at this address."""
-        self._reached.add(name)
+        self._reached[name] = None
         self._warnings.pop(name, None)
+        if len(self._reached) > REACHED_MAX:
+            oldest = next(iter(self._reached))
+            del self._reached[oldest]
+            self._warnings.pop(oldest, None)
 
     def _fail_if_required(
         self, name: str, why: str, found: service_detection.Service | None = None
