@@ -15,6 +15,7 @@ from typing import TypeVar
 import msgspec
 import pytest
 
+from nonsuch.basics.token_buckets import Budget
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
@@ -262,11 +263,36 @@ def test_goodbye_ends_a_connection_and_from_the_same_machine_the_peer() -> None:
     assert desk.peer.deadline() is None
 
 
-def test_what_a_client_asks_too_fast_is_refused_in_its_place() -> None:
+def test_transactions_do_not_count_as_questions() -> None:
+    desk = Desk()
+    client = desk.called()
+    assert {desk.asked(client, transaction(number)) for number in range(300)} == {Verdict(True)}
+    assert desk.asked(client, GetChain()) == Chain(desk.blocks)
+
+
+@pytest.mark.slow
+def test_a_caller_has_the_time_to_read_a_long_chain_on_a_slow_line() -> None:
+    desk = Desk(neighbours=["a"])
+    desk.hears(desk.calls("a"), HeartbeatAnswer((), tuple(chain(1500)), True))
+    desk.checks = False
+    client, seconds = desk.called(), desk.peer.chain.size / 500
+    desk.asked(client, GetChain())
+    assert seconds > 700
+    assert client not in [close.peer for close in of(Close, desk.waits(seconds - 1))]
+    assert client in [close.peer for close in of(Close, desk.waits(2))]
+
+
+def test_what_a_client_asks_too_fast_is_refused_in_its_place(monkeypatch) -> None:
+    monkeypatch.setattr(
+        "nonsuch.networks.peer.shared_state.Budget",
+        lambda rate, burst: Budget(min(rate, 20), 200) if burst <= 10_000 else Budget(rate, burst),
+    )
     desk = Desk()
     client = desk.called()
     verdicts = [desk.asked(client, transaction(number)) for number in range(230)]
     assert verdicts == [Verdict(True)] * 200 + [Verdict(False)] * 30
+    for _ in range(200):
+        desk.asked(client, GetProof())
     refusals = {
         GetChain(): Chain(()),
         Heartbeat(): HeartbeatAnswer((), None, False),
@@ -710,9 +736,28 @@ def test_a_chain_that_could_not_be_told_is_not_made() -> None:
     peer = desk.calls("a")
     desk.hears(peer, HeartbeatAnswer((), tuple(chain(BLOCKS_MAX - 1)), True))
     assert len(desk.blocks) == BLOCKS_MAX
-    effects = desk.says(*range(10**6, 10**6 + 5))
+    effects = desk.hears(
+        peer, HeartbeatAnswer(tuple(map(entry, range(10**6, 10**6 + 5))), None, True)
+    )
     assert of(Search, effects) == []
     assert len(desk.peer.waiting) == 5
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("dialect", ["pickle", "text"])
+def test_a_peer_accepts_no_transaction_that_its_chain_has_no_room_for(dialect: str) -> None:
+    desk = Desk(dialect=dialect, neighbours=["a"])
+    blocks = tuple(chain(BLOCKS_MAX - 2, dialect=dialect))
+    effects = desk.hears(desk.calls("a"), HeartbeatAnswer((), blocks, True))
+    client = desk.called()
+    effects += [each for n in range(7) for each in desk.hears(client, transaction(10**6 + n))]
+    assert sent(effects, client) == [Verdict(True)] * 5 + [Verdict(False)] * 2
+    effects += desk.hears(LOCAL, UpdateProof(CYCLE[(BLOCKS_MAX - 2) % len(CYCLE)]))
+    assert (len(desk.blocks), len(desk.peer.waiting)) == (BLOCKS_MAX, 0)
+    assert "has reached its limit; start all peers" in desk.asked(LOCAL, transaction(-1)).reason
+    assert sum(isinstance(fact, facts.ChainFull) for fact in told(effects)) == 1
+    again = Desk(*kept(effects).values(), dialect=dialect)
+    assert any(isinstance(fact, facts.ChainFull) for fact in told(again.started))
 
 
 def test_it_goes_on_from_its_records() -> None:

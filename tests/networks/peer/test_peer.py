@@ -14,6 +14,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from nonsuch.basics.token_buckets import Budget
 from nonsuch.chain.tree import Invalid
 from nonsuch.errors import LocalError
 from nonsuch.live.journal import Journal
@@ -570,7 +571,21 @@ def test_what_is_the_same_machine(address: str, loopback: bool) -> None:
     assert is_local(address) is loopback
 
 
-def test_what_a_client_asks_too_fast_is_refused_in_its_place() -> None:
+def test_a_client_may_send_a_thousand_transactions_at_once_and_still_ask() -> None:
+    desk = Desk()
+    client = desk.joined("client")
+    for number in range(1000):
+        effects = desk.peer.handle(
+            Received(client, messages.SubmitTransaction("abcd1234", f"{number}")), desk.now
+        )
+        assert sent(effects, client) == [messages.Verdict(True)]
+    assert isinstance(*sent(desk.hears(client, messages.AskStatus()), client), messages.Status)
+
+
+def test_what_a_client_asks_too_fast_is_refused_in_its_place(monkeypatch) -> None:
+    monkeypatch.setattr(
+        "nonsuch.networks.peer.shared_state.Budget", lambda rate, _: Budget(rate, 200)
+    )
     desk = Desk()
     client = desk.joined("client")
     said = [messages.SubmitTransaction("abcd1234", f"number {each}") for each in range(230)]

@@ -19,13 +19,18 @@ from nonsuch.networks.peer.consensus_rules import WrongTransaction
 from nonsuch.networks.peer.ledger import TransactionConfirmed
 from nonsuch.networks.peer.mining import Mining
 from nonsuch.networks.peer.propagation import Propagation
-from nonsuch.networks.peer.shared_state import QUESTIONS_BURST, QUESTIONS_RATE, SharedState
+from nonsuch.networks.peer.shared_state import (
+    QUESTIONS_BURST,
+    QUESTIONS_RATE,
+    TRANSACTIONS_RATE,
+    SharedState,
+)
 from nonsuch.text.addresses import is_loopback
 
 TOO_FAST = (
     "too many requests: wait a second, and send this request again"
-    f" (limit: {QUESTIONS_RATE:g} a second, {QUESTIONS_BURST:g} at once, fewer for requests that"
-    " ask for blocks)"
+    f" (limit: {TRANSACTIONS_RATE:g} transactions a second; of other requests {QUESTIONS_RATE:g} a"
+    f" second, {QUESTIONS_BURST:g} at once, fewer if they ask for blocks)"
 )
 
 

@@ -22,7 +22,7 @@ from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import RecordsRefused
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
-from nonsuch.networks.peer.dialects.messages import MEMPOOL_MAX, Block, Entry, Number
+from nonsuch.networks.peer.dialects.messages import BLOCKS_MAX, MEMPOOL_MAX, Block, Entry, Number
 from nonsuch.networks.peer.dialects.transaction_identity import NO_TIME, as_accepted, key_of
 from nonsuch.networks.peer.original import GENESIS_INDEX, is_transaction
 from nonsuch.networks.peer.original_chain import WAITING_BYTES_MAX, OriginalChain
@@ -83,6 +83,12 @@ class DialectLedger:
     def could_mine(self) -> bool:
         """Whether there are transactions and room for one more block."""
         return len(self.waiting) >= BLOCK_TRANSACTIONS and self.chain.has_room
+
+    @property
+    def has_room_for_one_more(self) -> bool:
+        """Whether the chain can take all waiting transactions, and another one."""
+        blocks_left = BLOCKS_MAX - len(self.chain.blocks)
+        return self.chain.has_room and len(self.waiting) < blocks_left * BLOCK_TRANSACTIONS
 
     # Start.
 

@@ -35,6 +35,7 @@ from itertools import pairwise
 from nonsuch.chain.facts import BlockContent
 from nonsuch.chain.mempool import Mempool
 from nonsuch.chain.validation import InvalidBlock
+from nonsuch.core import SLOWEST_RATE
 from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
@@ -73,6 +74,11 @@ CHAIN_HEARTBEATS = 2
 
 REPEATED = "the peer has this transaction already; change its content for another one"
 
+FULL = (
+    "the chain of a dialect is sent as one message, and has reached its limit; start all peers with"
+    " a new --journal, or without --dialect"
+)
+
 
 class DialectPeer(BasePeer):
     """The core of a peer that speaks `dialect`, "pickle" or "text".
@@ -97,6 +103,7 @@ class DialectPeer(BasePeer):
         self._ledger = DialectLedger(dialect, self)
         self._proofs = Proofs(self)
         self._unseen_tip: str | None = None  # The last block, if no third-party peer has seen it.
+        self._has_reported_full = False
         self._user = PeerSession(LOCAL, "local", 0.0)
 
     @property
@@ -148,6 +155,11 @@ class DialectPeer(BasePeer):
             self._third_party.on_connected(session.known_address)
             self._ask_for_state(session)
 
+    def silence_allowed(self, session: PeerSession) -> float:
+        """A caller asks again only when it has read our whole chain."""
+        reading_seconds = self.chain.size / SLOWEST_RATE if session.link is None else 0.0
+        return max(super().silence_allowed(session), reading_seconds)
+
     def last_word(self, reason: str, *, final: bool) -> object:
         """The dialects cannot give a reason."""
         return messages.GetProof()
@@ -196,7 +208,8 @@ class DialectPeer(BasePeer):
             self.charge(session, REFUSAL_COST, TOO_FAST)
         if session.number not in self.sessions:
             return  # That was one error too many.
-        if session.may_ask(self.now, self._chain_bytes_for(message)):
+        is_transaction = isinstance(message, messages.Transaction | messages.Relayed)
+        if session.may_ask(self.now, self._chain_bytes_for(message), is_transaction=is_transaction):
             self._answer_request(session, message)
         elif isinstance(message, messages.GetProof | messages.UpdateProof):
             session.late_request = message
@@ -283,9 +296,19 @@ class DialectPeer(BasePeer):
             # Peers pass known transactions on all the time, which is no refusal of a client.
             self.counts["refused"] += not self._is_peer(session)
             return messages.Verdict(False, REPEATED)
-        accepted = self._ledger.add(entry, session.address)
+        has_room = self._ledger.has_room_for_one_more
+        accepted = has_room and self._ledger.add(entry, session.address)
         self.counts["refused"] += not accepted
+        if not has_room:
+            self._report_full_chain()
+            return messages.Verdict(False, FULL)
         return messages.Verdict(accepted, "" if accepted else "the mempool is full")
+
+    def _report_full_chain(self) -> None:
+        """The dialects cannot give a client the reason for a refusal, so the log has it, once."""
+        if not self._has_reported_full:
+            self._has_reported_full = True
+            self.emit(facts.ChainFull(self.chain.height, FULL))
 
     def _timestamped_entry(self, text: str) -> messages.Entry:
         """A client's transaction. In `pickle` it gets a time that no equal one has."""
@@ -455,6 +478,8 @@ class DialectPeer(BasePeer):
             data = facts.lines_of(text.split("|", 2)[1:] for text in block.transactions)
             self.emit(BlockContent(block.current_hash, height, parent, block.proof, data))
         self.emit(facts.TipMoved(self.chain.tip.current_hash, self.chain.height, len(self.waiting)))
+        if not self.chain.has_room:
+            self._report_full_chain()
 
     # The next block.
 
