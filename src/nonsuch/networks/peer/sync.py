@@ -14,8 +14,7 @@ drips bytes looks just like a slow line. So a long download goes on, and another
 as its *rival*. A download ends when it is overtaken: its answer has only blocks that we have.
 
 A branch may be of any length, and is fetched in rounds. Each round begins after the last block of
-the previous one, even if that is not on the best chain yet. A round without a new header is the
-last.
+the previous one (`chain/sync.py`). A round without a new header is the last.
 """
 
 from __future__ import annotations
@@ -26,6 +25,7 @@ from functools import partial
 
 import msgspec
 
+from nonsuch.chain.sync import locator_after
 from nonsuch.chain.tree import Duplicate, Extended, Reorged, SideBranch
 from nonsuch.chain.validation import WrongParent, check_parent
 from nonsuch.errors import RemoteError
@@ -193,9 +193,7 @@ class Sync:
     # Headers.
 
     def _request_headers(self, download: _Download) -> None:
-        locator = self._peer.ledger.tree.locator()
-        if download.last is not None:
-            locator.insert(0, download.last)
+        locator = locator_after(self._peer.ledger.tree, download.last)
         self._send_request(download, messages.AskHeaders(tuple(locator)))
 
     def answer_headers(self, session: PeerSession, message: messages.AskHeaders) -> None:
