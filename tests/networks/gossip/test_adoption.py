@@ -231,14 +231,16 @@ def test_six_confirmations_keep_a_payload_only_in_an_adoption(confirmations, is_
 @pytest.mark.parametrize(("known", "quiet"), [(0, 12 * 30 / 8), (1, 30)])
 def test_one_branch_is_adopted_at_a_time_and_does_not_count_as_growth(known, quiet):
     hand = miner(records=stored(WHOLE[:known]), uniform=True, echo_seconds=1000)
-    hand.hear_all(WHOLE[known:1] + WHOLE[2:10] + WHOLE[12:20])
+    hand.hear_all(WHOLE[known:1] + WHOLE[2:10])
+    hand.hear_all(WHOLE[12:20], peer=2)
     assert [adopted_at(hand), adopted_at(hand)] == [30, 30 + quiet]
 
 
 @pytest.mark.parametrize(("own", "when"), [(7, 31), (8, None)])
 def test_a_beginning_that_comes_does_not_count_as_growth(own, when):
     hand = miner(records=stored([WHOLE[0], WHOLE[10]]), uniform=True, echo_seconds=1000)
-    hand.hear_all(WHOLE[20:28] + WHOLE[1:5])
+    hand.hear_all(WHOLE[20:28], peer=2)
+    hand.hear_all(WHOLE[1:5])
     hand.waits(1)
     hand.hear_all(WHOLE[5:10])
     for _ in range(own):

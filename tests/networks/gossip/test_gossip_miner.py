@@ -377,6 +377,7 @@ def test_a_storm_of_old_blocks_is_answered_within_a_budget() -> None:
         (1, ANSWER_RATE, ANSWER_BURST),
         (STRANGER, STRANGER_RATE, STRANGER_BURST),
     ):
+        hand.waits(5)
         hand.effects.clear()
         for number in range(20_000):
             hand.now += 0.0001  # Ten thousand a second.

@@ -205,8 +205,9 @@ def test_an_answer_has_32_blocks_and_is_not_repeated_while_it_is_on_its_way():
         (0, 33, []),
         (0, 34, range(35, 40)),
         (0.125, 38, []),
-        (0, 39, []),
         (0.125, 38, [39]),
+        (0, 39, []),
+        (1, 38, []),
     ]:
         hand.waits(seconds)
         hand.hear(BLOCKS[height])

@@ -29,6 +29,7 @@ branch without its beginning (`BlockTree.adopt`) if all of this holds:
    longer: `QUIET_BLOCKS` times as long as they need for a block on average.
 4. The others have shown more work than we have done since our start, on our chain and on theirs.
    What we mine before we know where they are does not count.
+5. A third-party miner has sent orphans in this time, or the tip of a node of our kind is an orphan.
 
 **Attacks.** An attacker can open a gap with blocks on a parent that does not exist. Nodes of our
 kind still get all blocks, and each block of another miner on our chain ends a pause. If several of
@@ -146,7 +147,7 @@ class GapWatcher:
         self._silent_seconds = min(max(silent, GREETED_SECONDS), ABSENT_SECONDS)
         self._gap: _Gap | None = None
         self._lead = 0
-        self._helped_at = -math.inf
+        self._helped_at = self._orphan_at = -math.inf
         self._listens = self._was_away = self.is_paused = False
         # The work of each tip and when it came. Pairs would take 48 more bytes for each block.
         self._tips: deque[int] = deque(maxlen=TIPS_MAX)
@@ -179,6 +180,7 @@ class GapWatcher:
         if peer.repeats and peer is not self._propagation.strangers:
             return
         now, follows_loss = self._core.now, block.parent not in self._tree.orphans
+        self._orphan_at = now
         if self._gap is None and follows_loss:
             self._gap = _Gap(now, None if self._was_away else self._tree.height)
         if (gap := self._gap) is not None:
@@ -315,7 +317,7 @@ class GapWatcher:
         return self._tree.tip.chainwork - before
 
     def _may_adopt(self, branch: Awaiting) -> bool:
-        """Whether the four rules for an adoption hold."""
+        """Whether the five rules for an adoption hold."""
         now = self._core.now
         # If blocks come fast, the first ones of the branch were evicted meanwhile.
         since = min(branch.since, self._gap.since if self._gap else math.inf)
@@ -331,7 +333,13 @@ class GapWatcher:
             and branch.work > self._work_added_since(branch.since)
             and now >= quiet_since + max(ADOPTED_SECONDS, QUIET_BLOCKS * pace)
             and self._work_balance + branch.work > 0
+            and (self._orphan_at >= branch.since or self._has_peer_on_orphans())
         )
+
+    def _has_peer_on_orphans(self) -> bool:
+        """Otherwise the orphans from our kind are the rest of a branch that it has left."""
+        peers = self._propagation.repeating_peers()
+        return any(peer.last_sent in self._tree.orphans for peer in peers)
 
     def _adopt_branch(self, parent: bytes) -> None:
         changes = self._tree.adopt(parent)

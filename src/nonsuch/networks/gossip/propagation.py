@@ -62,10 +62,14 @@ SYNC_SECONDS = 0.05
 SYNC_SECONDS_MAX = 1.0
 """After this long without a missing block, the peer has no more, or its blocks were lost."""
 
-AGREED_SECONDS = 2.0
-"""For this long after a peer has sent one of our latest blocks, it counts as having our chain."""
+SHOWN_SECONDS = 2.0
+"""For this long after a peer has sent a block of our chain, answers begin behind that block."""
 
-ECHO_RATE = 500
+BEGINNING_SECONDS = 9.0
+"""Time after an answer until a lower block counts as a question again. A miner that lacks its
+beginning asks every ten seconds."""
+
+ECHO_RATE = 400
 """Bytes a second of the echoes to one peer: a long tip is echoed less often."""
 
 ECHO_SECONDS_MAX = 60.0
@@ -122,9 +126,11 @@ class Peer(msgspec.Struct, eq=False):
     asked_tip: bytes = b""
     progress: int = 0
     latest: GossipBlock | None = None
-    fetched: bytes | None = None
-    agreed_at: float = -math.inf
-    sends_batch: bool = False
+    fetched: bytes = b""
+    fetched_at: float = -math.inf
+    shown: Entry[GossipBlock] | None = None
+    shown_at: float = -math.inf
+    old_count: int = 0
     heard_at: float = -math.inf
     late_seconds: float = 0.0
     last_sent: bytes = b""
@@ -201,8 +207,8 @@ class Propagation:
             self.mark_repeating(peer)
         elif now >= peer.echoed_at + ECHO_SECONDS_MAX:
             peer.repeats = peer.connected or self._uniform
+            peer.takes_requests &= peer.repeats
             peer.fresh_count += 1
-        peer.sends_batch = block.parent == peer.last_sent
         peer.heard_at, peer.last_sent = now, block.id
         peer.late_seconds = max(0.0, block.datagram_bytes / ECHO_RATE - 1.0)
 
@@ -292,7 +298,7 @@ class Propagation:
         """Note that a peer sent a missing block. After a whole batch, ask for more."""
         if self.is_syncing(peer):
             peer.progress += 1
-            peer.latest, peer.fetched = block, block.id
+            peer.latest, peer.fetched, peer.fetched_at = block, block.id, self.core.now
             if peer.progress >= BATCH_BLOCKS:
                 self._ask_for_next_batch(peer)
             else:
@@ -308,7 +314,9 @@ class Propagation:
             return
         peer.asked_at, peer.asked_tip = now, tip_id
         self._start_sync(peer)
-        entries = map(self.tree.entry, locator_after(self.tree, peer.fetched))
+        is_answering = now < peer.fetched_at + SYNC_SECONDS_MAX
+        ids = [peer.fetched] if is_answering else locator_after(self.tree, peer.fetched)
+        entries = map(self.tree.entry, ids)
         blocks = [entry.block for entry in entries if entry]
         if peer.budget.spend(now, datagram_bytes(blocks)):
             self.send_blocks(receivers, blocks)
@@ -338,24 +346,42 @@ class Propagation:
 
     def answer(self, peer: Peer, entry: Entry[GossipBlock]) -> None:
         """Send a peer the blocks of our chain that follow its block, or the fork before it."""
-        now, tree = self.core.now, self.tree
-        if entry.height < tree.height and self._is_long_known(entry.block):
+        if entry.height < self.tree.height and self._is_long_known(entry.block):
             self.request_call(peer)  # It is behind, and may be unable to call us.
         receivers = self._repeating_senders(peer)
-        if entry.height + BATCH_BLOCKS >= tree.height:
-            peer.agreed_at = now if tree.on_best(entry) else peer.agreed_at
-        elif peer is self.strangers or not self._may_ask_for_beginning(peer, entry):
-            receivers = [other for other in receivers if now >= other.agreed_at + AGREED_SECONDS]
-        if receivers:
+        if not receivers:
+            return
+        if not self.tree.on_best(entry):
+            fetched = self.tree.entry(peer.fetched)
+            if fetched is None or fetched.height < entry.height:
+                peer.fetched = entry.block.id
+        elif peer is self.strangers:
+            receivers = [other for other in receivers if not self._shown_above(other, entry)]
+        elif not self._shown_above(peer, entry):
+            peer.shown, peer.shown_at = entry, self.core.now
+        elif self._may_ask_for_beginning(peer, entry):
             self.send_blocks(receivers, self.next_batch(peer, entry))
+            return
+        start = self._shown_above(peer, entry) or entry
+        self.send_blocks(receivers, self.next_batch(peer, start))
+
+    def _shown_above(self, peer: Peer, entry: Entry[GossipBlock]) -> Entry[GossipBlock] | None:
+        """The highest block of our chain that the peer has sent lately, if it tells more."""
+        shown, tree = peer.shown, self.tree
+        if shown is None or self.core.now >= peer.shown_at + SHOWN_SECONDS:
+            return None
+        is_higher = shown.height > entry.height or not tree.on_best(entry)
+        return shown if is_higher and tree.on_best(shown) else None
 
     def _may_ask_for_beginning(self, peer: Peer, entry: Entry[GossipBlock]) -> bool:
-        """Whether an old block is a question, although its sender has our latest blocks.
+        """Whether an old block is a question, although its sender has our tip.
 
         Otherwise it is part of an answer to our answer, and both would go through the whole chain.
         """
-        is_new = self.core.now >= peer.answered_at + AGREED_SECONDS
-        return not peer.sends_batch and (is_new or entry.height == peer.answered_to)
+        peer.old_count += 1
+        continues = peer.old_count == 1 and entry.height == peer.answered_to
+        is_new = self.core.now >= peer.answered_at + BEGINNING_SECONDS
+        return continues or (is_new and entry.height + 1 < self.tree.height)
 
     def next_batch(self, peer: Peer, entry: Entry[GossipBlock]) -> list[GossipBlock]:
         """The blocks of an answer, which are charged to the peer's budget; perhaps none."""
@@ -369,7 +395,7 @@ class Propagation:
         blocks = trim_to_batch(tree.successors(entry.block.id, BATCH_BLOCKS))
         if not peer.budget.spend(now, datagram_bytes(blocks)):
             return []
-        peer.answered_at, peer.answered_to = now, height + len(blocks)
+        peer.answered_at, peer.answered_to, peer.old_count = now, height + len(blocks), 0
         return blocks
 
     def _ask_for_next_batch(self, peer: Peer) -> None:
@@ -417,7 +443,7 @@ def _gets_echoes(peer: Peer) -> bool:
 
 def _is_peer_active(peer: Peer, now: float) -> bool:
     """Whether the peer has repeated a block lately, or is connected."""
-    return peer.connected or now < peer.echoed_at + ECHO_SECONDS_MAX
+    return peer.connected or peer.call is not None or now < peer.echoed_at + ECHO_SECONDS_MAX
 
 
 def is_heard_lately(peer: Peer, now: float) -> bool:

@@ -35,6 +35,7 @@ from nonsuch.errors import LocalError
 from nonsuch.networks.gossip import facts
 from nonsuch.networks.gossip.messages import Hello
 from nonsuch.networks.gossip.propagation import Peer, Propagation, is_heard_lately
+from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.networks.gossip.statistics import NeighbourStatistics
 from nonsuch.networks.gossip.sync import Sync
 from nonsuch.networks.gossip.wire import GossipLines
@@ -93,8 +94,11 @@ class _ConfiguredPeer(msgspec.Struct, eq=False):
     was_silent: bool = True
     pauses: Backoff = msgspec.field(default_factory=lambda: Backoff(1.0, PAUSE_SECONDS_MAX))
 
-    def on_call_ended(self, now: float, *, takes_requests: bool) -> None:
-        self.peer.call, self.peer.takes_requests = None, takes_requests
+    def on_call_ended(self, now: float) -> None:
+        """If the peer's datagrams came, but no `Hello`, it takes no requests."""
+        if not self.was_silent and not (self.peer.call and self.peer.call.takes_requests):
+            self.peer.takes_requests = False
+        self.peer.call = None
         self.call_at, self.is_wanted = now + self.pauses.next_seconds(0.0), False
 
 
@@ -112,12 +116,15 @@ class _TcpLink(msgspec.Struct, eq=False):
 
 
 class PeerConnections:
-    """The configured peers, and all connections. Without `calls`, no peer is called."""
+    """The configured peers, and all connections. Without `settings.calls`, no peer is called."""
 
-    def __init__(self, propagation: Propagation, sync: Sync, *, calls: bool) -> None:
+    def __init__(self, propagation: Propagation, sync: Sync, settings: GossipSettings) -> None:
         self._propagation, self._core, self._sync = propagation, propagation.core, sync
         propagation.request_call = self._request_call
-        self._calls = calls
+        self._calls = settings.calls
+        # A large simulation has rare echoes, and must not wake each miner every second either.
+        self._pause_seconds = max(REVIEW_SECONDS, settings.echo_seconds * settings.uniform)
+        self._silent_seconds = SILENT_SECONDS + self._pause_seconds - REVIEW_SECONDS
         self._alone_at = math.inf
         self.is_alone = False
         self._configured: dict[str, _ConfiguredPeer] = {}
@@ -149,14 +156,15 @@ class PeerConnections:
         if len(self) >= PEERS_MAX:
             raise LocalError(f"more than {PEERS_MAX} peers")
         self._propagation.add_peer(peer)
-        wait = SILENT_SECONDS if peer.repeats else REVIEW_SECONDS
+        wait = self._silent_seconds if peer.repeats else REVIEW_SECONDS
         self._configured[peer.address] = _ConfiguredPeer(peer, self._core.now + wait)
         self._alone_at = self._core.now + ALONE_SECONDS
         self._schedule_review()
 
     def _schedule_review(self) -> None:
-        if (self._links or self._calls) and self._core.planned_at(self._review_links) == math.inf:
-            self._core.at(self._core.now + REVIEW_SECONDS, self._review_links)
+        when = self._core.now + (REVIEW_SECONDS if self._links else self._pause_seconds)
+        if (self._links or self._calls) and when < self._core.planned_at(self._review_links):
+            self._core.at(when, self._review_links)
 
     def _review_links(self) -> None:
         self._schedule_review()
@@ -171,15 +179,18 @@ class PeerConnections:
     def _close_or_report_link(self, link: _TcpLink) -> None:
         peer, called, now = link.peer, link.called, self._core.now
         used_at = now if peer.is_ahead else max(peer.asked_at, peer.answered_at)
-        is_idle = not peer.takes_requests or now >= used_at + IDLE_SECONDS
+        is_idle = link.works_since < now and (
+            not peer.takes_requests or now >= used_at + IDLE_SECONDS
+        )
         heard_at = max(peer.heard_at, link.since, self._core.receiving_at(peer.number))
         if link.works_since == math.inf and peer.heard_at >= link.since:
             link.works_since = now
             if called is not None:
                 called.pauses.reset()
+                called.peer.takes_requests = peer.takes_requests
                 self._propagation.mark_repeating(called.peer)
         elif (
-            called and is_idle and called.peer.heard_at > link.since and not _is_silent(called, now)
+            called and is_idle and called.peer.heard_at > link.since and not self._is_silent(called)
         ):
             self._core.close(peer.number, "its datagrams arrive again")
         elif now >= max(heard_at, self._core.resumed_at) + QUIET_SECONDS:
@@ -189,14 +200,17 @@ class PeerConnections:
             if link.is_reported:
                 self._emit_rate_limited(facts.PeerConnected(peer.address, called is not None))
 
+    def _is_silent(self, entry: _ConfiguredPeer) -> bool:
+        return entry.peer.is_silent(self._core.now, self._silent_seconds)
+
     def _request_call(self, peer: Peer) -> None:
         entry = self._configured.get(peer.address)
         if not self._calls or entry is None or entry.peer is not peer or not peer.repeats:
             return
         if entry.call_at < math.inf and not entry.is_wanted:
             entry.is_wanted = True
-            if entry.was_silent:  # The peer is back, so the failed calls mean nothing now.
-                entry.call_at = self._core.now
+            if entry.was_silent:  # The peer is back, so failed calls say nothing about it.
+                entry.call_at, peer.takes_requests = self._core.now, True
             self._dial_peers()
 
     def _dial_peers(self) -> None:
@@ -210,19 +224,20 @@ class PeerConnections:
             entry
             for entry in entries
             if now >= entry.call_at
-            and (entry.is_wanted or not entry.peer.repeats or _is_silent(entry, now))
+            and (entry.is_wanted or not entry.peer.repeats or self._is_silent(entry))
         ]
         for entry in sorted(due, key=lambda entry: (not entry.is_wanted, entry.call_at)):
             if count < CALLS_MAX + entry.is_wanted * SYNC_CALLS_MAX:
                 count += 1
-                entry.call_at, entry.was_silent = math.inf, _is_silent(entry, now)
+                entry.call_at, entry.was_silent = math.inf, self._is_silent(entry)
                 self._core.do(Dial(entry.peer.address))
 
     def _report_if_alone(self) -> None:
         now, propagation = self._core.now, self._propagation
         others = (*propagation.peers.values(), propagation.strangers)
+        seconds = ALONE_SECONDS + self._pause_seconds
         is_alone = now >= self._alone_at and all(
-            peer.is_silent(now, ALONE_SECONDS) and not is_heard_lately(peer, now) for peer in others
+            peer.is_silent(now, seconds) and not is_heard_lately(peer, now) for peer in others
         )
         if is_alone != self.is_alone:
             self.is_alone = is_alone
@@ -268,12 +283,12 @@ class PeerConnections:
     def on_disconnected(self, event: Disconnected) -> None:
         """A connection has ended, or a call has failed."""
         if not event.peer and (called := self._configured.get(event.address)) is not None:
-            called.on_call_ended(self._core.now, takes_requests=False)
+            called.on_call_ended(self._core.now)
         if (link := self._links.pop(event.peer, None)) is not None:
             self._propagation.remove_peer(link.peer)
             self._sync.remove(link.peer)
             if link.called is not None:
-                link.called.on_call_ended(self._core.now, takes_requests=link.peer.takes_requests)
+                link.called.on_call_ended(self._core.now)
             if link.is_reported:
                 self._emit_rate_limited(facts.PeerDisconnected(link.peer.address, event.why))
 
@@ -289,7 +304,3 @@ class PeerConnections:
         callers = sum(link.called is None for link in self._links.values())
         assert callers <= CALLERS_MAX
         assert len(self._links) - callers <= CALLS_MAX + SYNC_CALLS_MAX
-
-
-def _is_silent(entry: _ConfiguredPeer, now: float) -> bool:
-    return entry.peer.is_silent(now, SILENT_SECONDS)

@@ -1,0 +1,295 @@
+"""Requests for missing blocks over connections, with peers that a test plays."""
+
+from __future__ import annotations
+
+import pytest
+
+from nonsuch.errors import RemoteProtocolError
+from nonsuch.networks.gossip import facts, propagation
+from nonsuch.networks.gossip.messages import ROOT, AskBlocks, BatchEnd, Heartbeat, Hello
+from nonsuch.networks.gossip.tcp_fallback import CALLS_MAX
+from nonsuch.networks.gossip.wire import GossipLines
+from nonsuch.node import STRANGER, Disconnected, Received, Send
+from tests.networks.bench import told
+from tests.networks.gossip.hand import EASY, Hand, chain, mined, sent, stored
+from tests.networks.gossip.test_gossip_links import FIRST, call, closed, dials
+
+BLOCKS = chain(700)
+LONGER = Heartbeat(BLOCKS[-1].id, len(BLOCKS) - 1)
+A, B = FIRST, FIRST + 1
+
+
+def miner(blocks, callers=(A,), **settings):
+    hand = Hand(records=stored(blocks), **{"peers": 1, **settings})
+    hand.checks = False
+    for number in callers:
+        call(hand, number, f"10.0.0.9:{number}")
+        hand.happens(Received(number, Hello()))
+    return hand
+
+
+def messages(effects, kind):
+    sends = (effect for effect in effects if isinstance(effect, Send))
+    return [(send.peer, send.message) for send in sends if isinstance(send.message, kind)]
+
+
+def asked(effects):
+    return [peer for peer, _ in messages(effects, AskBlocks)]
+
+
+def batch(hand, peer, blocks):
+    return hand.hear_all(blocks, peer) + hand.happens(Received(peer, BatchEnd(blocks[-1].id)))
+
+
+def with_known_peer(blocks, **settings):
+    """A miner whose first call to its peer 1 has shown that the peer takes requests."""
+    hand = miner(blocks, callers=(), calls=True, **settings)
+    hand.waits(5)
+    call(hand, A, "10.0.0.1:5000", "host-1:5000")
+    hand.happens(Received(A, Hello()))
+    hand.waits(1)
+    hand.hear(blocks[-1])
+    hand.waits(1)
+    assert hand.closed == {A: "its datagrams arrive again"}
+    hand.happens(Disconnected(A, "closed"))
+    hand.waits(1)
+    hand.hear(blocks[-1])
+    return hand
+
+
+# The wire.
+
+
+def test_the_lines_are_those_of_the_manual():
+    tip, wire = "ab" * 32, GossipLines()
+    text = (
+        f'\t{{"type":"heartbeat","tip":"{tip}","height":7,"whole":true}}\n'
+        f'{{"type":"ask","locator":["{tip}"]}}\n{{"type":"end","last":"{tip}"}}\n'
+    ).encode()
+    block = bytes.fromhex(tip)
+    expected = [Hello(), Heartbeat(block, 7), AskBlocks((block,)), BatchEnd(block)]
+    assert [message for byte in text for message in wire.feed(bytes([byte]))] == expected
+    assert b"".join(map(wire.encode, expected)) == text
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        b'{"type":"later"}',
+        b'{"type":"end","last":"00"}',
+        b'{"type":"heartbeat","tip":"%b","height":-2,"whole":true}' % (b"0" * 64),
+        b'{"type":"ask","locator":[%b]}' % b",".join([b'"%b"' % (b"0" * 64)] * 200),
+    ],
+)
+def test_an_invalid_request_is_refused(line):
+    with pytest.raises(RemoteProtocolError):
+        GossipLines().feed(line + b"\n")
+
+
+def test_a_caller_that_has_not_said_hello_gets_only_blocks():
+    hand = miner(BLOCKS[:3], callers=())
+    call(hand, A, "10.0.0.9:4000")
+    effects = hand.hear(BLOCKS[-1], A) + hand.hear(BLOCKS[3]) + hand.waits(5)
+    assert sent(effects)
+    assert not messages(effects, Heartbeat | AskBlocks | BatchEnd)
+
+
+# Answering.
+
+
+def test_an_answer_begins_after_the_highest_shared_block_and_fills_one_batch():
+    hand, side = miner(BLOCKS), mined(b"side", BLOCKS[1].id)
+    hand.hear(side)
+    effects = hand.happens(Received(A, AskBlocks((side.id, b"?" * 32, BLOCKS[2].id, BLOCKS[9].id))))
+    count = len(sent(effects))
+    assert sent(effects) == [(A, block) for block in stored(BLOCKS[10 : 10 + count])]
+    assert 0.99 < propagation.datagram_bytes(BLOCKS[10 : 10 + count]) / 2**16 <= 1
+    assert effects[-1] == Send(A, BatchEnd(BLOCKS[9 + count].id))
+
+
+def test_requests_beyond_the_budget_wait_and_only_the_last_is_answered():
+    hand = miner(BLOCKS)
+    effects = [effect for _ in range(50) for effect in hand.happens(Received(A, AskBlocks(())))]
+    assert len(messages(effects, BatchEnd)) == 4
+    assert len(messages(hand.waits(1), BatchEnd)) == 1
+
+
+def test_an_old_block_of_a_peer_that_takes_requests_is_no_question():
+    hand = miner(BLOCKS[:50])
+    effects = hand.hear(BLOCKS[0], A) + hand.hear(BLOCKS[0], STRANGER)
+    assert A not in dict(sent(effects))
+
+
+# Asking.
+
+
+def test_a_download_continues_on_its_branch_while_new_blocks_come():
+    hand = miner([BLOCKS[0], *chain(500, BLOCKS[0].id, b"ours")])
+    assert asked(hand.happens(Received(A, LONGER))) == [A]
+    assert not asked(hand.hear(BLOCKS[-1], A) + hand.happens(Received(A, LONGER)))
+    ((_, request),) = messages(batch(hand, A, BLOCKS[1:300]), AskBlocks)
+    assert request.locator[0] == BLOCKS[299].id
+    assert not asked(batch(hand, A, BLOCKS[300:]) + hand.waits(5))
+    assert hand.stands_on(BLOCKS[-1])
+
+
+def test_the_next_connection_continues_where_a_lost_one_has_ended():
+    hand = miner([BLOCKS[0], *chain(500, BLOCKS[0].id, b"ours")], (A, B))
+    assert asked(hand.happens(Received(A, LONGER)) + hand.happens(Received(B, LONGER))) == [A]
+    hand.hear_all(BLOCKS[1:100], A)
+    ((peer, request),) = messages(hand.happens(Disconnected(A, "reset")), AskBlocks)
+    assert (peer, request.locator[0]) == (B, BLOCKS[99].id)
+
+
+@pytest.mark.parametrize("height", [3, 9])
+def test_a_branch_that_is_not_longer_is_neither_fetched_nor_adopted(height):
+    hand, theirs = miner(BLOCKS[:10]), chain(20, b"?" * 32, b"theirs")
+    for block in theirs:
+        hand.happens(Received(A, Heartbeat(block.id, height)))
+        hand.hear(block, A)
+        hand.waits(5)
+    assert not asked(hand.effects)
+    assert hand.stands_on(BLOCKS[9])
+
+
+@pytest.mark.parametrize(("drips", "seconds"), [(False, 3), (True, 30)])
+def test_a_liar_delays_the_request_to_an_honest_peer_only_once(drips, seconds):
+    hand = miner(BLOCKS[:1], (A, B))
+    hand.happens(Received(A, Heartbeat(b"?" * 32, 10**9)))
+    hand.happens(Received(B, LONGER))
+    while not asked(hand.waits(1)):
+        hand.happens(Received(B, LONGER))
+        if drips:
+            hand.hear(mined(b"drip %f" % hand.now, BLOCKS[0].id), A)
+    assert hand.now == seconds
+    assert asked(batch(hand, B, BLOCKS[1:300])) == [B]
+
+
+def test_of_two_downloads_of_one_branch_the_slower_one_waits():
+    hand = miner(BLOCKS[:1], (A, B))
+    hand.happens(Received(A, LONGER))
+    hand.happens(Received(B, LONGER))
+    assert asked(hand.waits(3)) == [B]
+    assert asked(batch(hand, B, BLOCKS[1:300]) + batch(hand, A, BLOCKS[1:300])) == [B]
+
+
+def test_a_peer_with_empty_answers_is_asked_less_and_less_often():
+    hand, times = miner(BLOCKS[:1]), []
+    for second in range(200):
+        if asked(hand.happens(Received(A, LONGER)) + hand.waits(1)):
+            times.append(second)
+            hand.happens(Received(A, BatchEnd(ROOT)))
+    assert times == [0, 1, 3, 7, 15, 31, 63, 123, 183]
+
+
+def test_a_miner_without_a_beginning_asks_a_peer_with_the_same_tip_for_it():
+    hand = miner([*BLOCKS[:2], *BLOCKS[20:22]])
+    assert not asked(hand.happens(Received(A, Heartbeat(BLOCKS[21].id, 3, is_whole=False))))
+    effects = hand.happens(Received(A, Heartbeat(BLOCKS[21].id, 21)))
+    assert messages(effects, AskBlocks) == [(A, AskBlocks((BLOCKS[1].id, BLOCKS[0].id)))]
+    assert told(batch(hand, A, BLOCKS[2:22]), facts.BeginningFound)
+
+
+def test_a_newcomer_adopts_the_chain_of_a_peer_that_lacks_the_beginning():
+    hand, claim = miner([]), Heartbeat(BLOCKS[29].id, 9, is_whole=False)
+    hand.happens(Received(A, claim))
+    batch(hand, A, BLOCKS[20:30])
+    for _ in range(31):
+        assert not asked(hand.happens(Received(A, claim)) + hand.waits(1))
+    assert hand.stands_on(BLOCKS[29])
+
+
+# Calls.
+
+
+@pytest.mark.parametrize("block", [BLOCKS[-1], BLOCKS[0]], ids=["ahead", "behind"])
+def test_a_datagram_of_another_chain_causes_a_call_and_no_datagram(block):
+    hand = with_known_peer(BLOCKS[:5])
+    effects = hand.hear(block)
+    assert (dials(effects), sent(effects)) == (["host-1:5000"], [])
+
+
+def test_after_a_failed_call_blocks_are_questions_again():
+    hand = with_known_peer(BLOCKS[:5])
+    hand.hear(BLOCKS[-1])
+    hand.happens(Disconnected(0, "refused", "host-1:5000"))
+    assert sent(hand.hear(BLOCKS[-1]))[0] == (1, BLOCKS[4].announcement)
+
+
+def test_a_call_waits_for_a_hello_that_a_full_line_delays():
+    hand = with_known_peer(BLOCKS[:5])
+    hand.hear(BLOCKS[-1])
+    call(hand, B, "10.0.0.1:5000", "host-1:5000")
+    for _ in range(8):
+        effects = hand.hear(BLOCKS[-1]) + hand.waits(1)
+        assert not closed(effects)
+        assert dict(sent(effects))[1] == BLOCKS[4].announcement, "an echo, and no locator"
+
+
+def test_calls_to_absent_peers_do_not_delay_the_call_to_one_that_is_back():
+    hand = miner(BLOCKS[:5], callers=(), peers=100, calls=True)
+    assert len(dials(hand.waits(6))) == CALLS_MAX
+    assert dials(hand.hear(BLOCKS[-1], peer=100)) == ["host-100:5000"]
+
+
+def test_a_call_stays_open_during_a_download_and_the_peer_gets_no_datagram():
+    hand = with_known_peer(BLOCKS[:5])
+    hand.hear(BLOCKS[-1])
+    call(hand, B, "10.0.0.1:5000", "host-1:5000")
+    hand.happens(Received(B, Hello()))
+    for _ in range(20):
+        effects = hand.happens(Received(B, LONGER)) + hand.hear(BLOCKS[-1]) + hand.waits(1)
+        assert not closed(effects)
+        assert not sent(effects)
+    batch(hand, B, BLOCKS[5:])
+    assert B in closed(hand.waits(3))
+    assert not hand.told(facts.PeerConnected)
+
+
+# Peers that take no requests.
+
+
+def test_the_answer_to_our_answer_is_not_answered():
+    hand = miner(BLOCKS, callers=(), echo_seconds=1000)
+    hand.hear(BLOCKS[-1])
+    assert not sent(hand.hear(BLOCKS[0], STRANGER)), "the peer has our chain"
+    assert len(sent(hand.hear(BLOCKS[0]))) == 32, "it may lack the beginning"
+    assert sent(hand.hear(BLOCKS[32]))[0] == (1, BLOCKS[33].announcement)
+    hand.waits(1)
+    assert not sent(hand.hear_all(BLOCKS[34:66]))
+
+
+def test_the_rest_of_a_branch_that_a_peer_has_left_is_not_adopted():
+    hand = miner(BLOCKS[:10], callers=())
+    hand.hear_all([*chain(20, b"?" * 32, b"theirs"), BLOCKS[9]])
+    hand.waits(100)
+    assert hand.stands_on(BLOCKS[9])
+
+
+def test_a_new_orphan_does_not_begin_the_download_again():
+    hand = miner([BLOCKS[0], *chain(500, BLOCKS[0].id, b"ours")], callers=(), echo_seconds=1000)
+    hand.hear_all([BLOCKS[-2], *BLOCKS[1:33]])
+    hand.waits(2)
+    assert sent(hand.hear(BLOCKS[-1]))[0] == (1, BLOCKS[32].announcement)
+
+
+def test_a_long_tip_is_echoed_rarely_and_its_sender_is_not_silent():
+    long = mined(bytes(4096))
+    hand = miner([long], callers=(), calls=True)
+    effects = [effect for _ in range(10) for effect in hand.hear(long) + hand.waits(15)]
+    assert len(sent(effects)) == 10
+    assert not dials(effects)
+
+
+# Alone.
+
+
+def test_a_miner_says_once_that_it_hears_no_peer_and_once_that_it_does():
+    hand = Hand(peers=2, calls=True, uniform=False, mines=True, genesis=True, target=EASY)
+    hand.mine()
+    hand.mine()
+    assert not told(hand.waits(14), facts.NoPeerHeard)
+    assert told(hand.waits(200), facts.NoPeerHeard) == [facts.NoPeerHeard(2)]
+    assert hand.core.chain_share() == facts.ChainShare(1, 1, 1.0, alone=True)
+    assert told(hand.hear(BLOCKS[0], STRANGER) + hand.waits(5), facts.PeerHeard)
+    assert not hand.core.chain_share().alone

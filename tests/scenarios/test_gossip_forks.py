@@ -1,0 +1,216 @@
+"""Gossip miners that were apart: among their own kind, earlier releases, and closed TCP ports."""
+
+from __future__ import annotations
+
+import base64
+import json
+from functools import partial
+
+import pytest
+
+from nonsuch import node
+from nonsuch.core import BaseCore
+from nonsuch.errors import RemoteProtocolError
+from nonsuch.networks.gossip.messages import ROOT, Announcement, GossipBlock, Payload
+from nonsuch.networks.gossip.miner import CHAIN_SUBJECT, Miner
+from nonsuch.networks.gossip.plan import PLAN
+from nonsuch.networks.gossip.settings import GossipSettings
+from nonsuch.networks.gossip.wire import GossipLines, GossipWire
+from nonsuch.sim.access import AccessLink
+from nonsuch.sim.conditions import LAN, Conditions
+from nonsuch.sim.world import World
+from nonsuch.work.target import Target
+
+TARGET = Target.from_work(1)
+LINK = AccessLink(1_250_000, 0.01)
+
+
+def blocks_of(name, common, own):
+    blocks = []
+    for height in range(common + own):
+        data = b"%b %08d" % (name if height >= common else b"c", height)
+        blocks.append(GossipBlock(data, blocks[-1].id if blocks else ROOT, bytes(8), 1))
+    return blocks
+
+
+class Network:
+    def __init__(self, seed=0, conditions=LAN, link=LINK):
+        self.world, self.link, self.names = World(seed, conditions), link, []
+        self.world.checks = False
+
+    def add(self, name, peers, blocks=(), *, listens=True, make=None, **links):
+        # With a closed port, idle miners cannot tell each other from third-party ones.
+        settings = GossipSettings(name, TARGET, counts=False, calls=True, uniform=not listens)
+        links = {**PLAN.links(peers), "listens": listens, **links}
+        self.world.add(name, make or partial(Miner, settings), hash_rate=10, **links)
+        self.world.write_records(name, CHAIN_SUBJECT, [block.announcement for block in blocks])
+        self.world.set_access(name, self.link)
+        self.names.append(name)
+
+    def tip(self, name):
+        core = self.world.core(name)
+        if isinstance(core, EarlierMiner):
+            return core.chain[-1].id if core.chain else None
+        return core.tree.tip and core.tree.tip.block.id
+
+    def seconds_to_agree(self, limit=120):
+        began = self.world.seconds
+        self.world.run(began)
+        assert self.world.run_until(lambda: len({*map(self.tip, self.names)}) == 1, limit)
+        return self.world.seconds - began
+
+    def busiest_link(self, seconds=60):
+        """Bytes a second in both directions together, after ten seconds of rest."""
+        world, traffic = self.world, self.world.network.traffic
+        world.run(world.seconds + 10)
+        traffic.clear()
+        world.run(world.seconds + seconds)
+        return max(traffic[one, other] + traffic[other, one] for one, other in [*traffic]) / seconds
+
+    def mine(self, name, data):
+        self.world.deliver(name, node.Received(node.LOCAL, Payload(data)))
+        self.world.run(self.world.seconds + 1)
+
+
+def pair(longer, shorter, seed=0, conditions=LAN, *, listen=(True, True)):
+    network = Network(seed, conditions)
+    network.add("ann", ["ben"], longer, listens=listen[0])
+    network.add("ben", ["ann"], shorter, listens=listen[1])
+    return network
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("common", "depth"), [(1000, 10_000), (20_000, 8200)])
+def test_a_deep_fork_heals_in_at_most_twice_the_time_of_a_newcomer(common, depth):
+    longer = blocks_of(b"a", common, depth + 1)
+    fork = pair(longer, blocks_of(b"b", common, depth))
+    assert fork.seconds_to_agree() <= 2 * pair(longer[: depth + 1], []).seconds_to_agree()
+    assert fork.busiest_link() < 2000
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("loss", [0, 0.1])
+@pytest.mark.parametrize("listen", [(False, False), (True, False), (False, True)])
+@pytest.mark.parametrize(("common", "depth"), [(1, 4100), (3000, 1100), (50, 104)])
+def test_a_fork_heals_with_closed_tcp_ports(common, depth, listen, loss):
+    chains = blocks_of(b"a", common, depth + 1), blocks_of(b"b", common, depth)
+    network = pair(*chains, depth, Conditions(loss=loss), listen=listen)
+    network.seconds_to_agree(600)
+    network.world.run(network.world.seconds + 30)
+    assert network.busiest_link() < 2000
+
+
+@pytest.mark.parametrize("students", [3, pytest.param(30, marks=pytest.mark.slow)])
+def test_a_class_that_knows_only_its_lecturer_is_quiet(students):
+    network = Network()
+    network.add("lecturer", [], blocks_of(b"a", 0, 400))
+    for number in range(students):
+        network.add(f"student-{number}", ["lecturer"])
+    network.seconds_to_agree()
+    network.mine("student-0", b"one more")
+    assert network.seconds_to_agree() == 0
+    assert network.busiest_link(20) < 2000
+
+
+def test_long_blocks_pass_a_path_that_drops_long_datagrams():
+    network = Network(link=AccessLink(datagram_bytes_max=1280))
+    network.add("ann", ["ben"], blocks_of(b"a", 0, 3))
+    network.add("ben", ["ann"])
+    network.world.run(20)
+    for blocks in ([bytes(4096), b"short"], [bytes(4096)]):
+        for data in blocks:
+            network.mine("ann", data)
+        assert network.seconds_to_agree() < 5
+    assert network.busiest_link() < 2000
+
+
+# An earlier release, as its manual describes it.
+
+
+class EarlierLines:
+    """Each line of a connection is the JSON of one block. Anything else ends the connection."""
+
+    name = GossipLines.name
+    _rest = b""
+
+    def encode(self, block):
+        return GossipWire().encode(block) + b"\n"
+
+    def feed(self, data):
+        *lines, self._rest = (self._rest + data).split(b"\n")
+        try:
+            return [self._block(json.loads(line)) for line in lines]
+        except (ValueError, KeyError) as error:
+            raise RemoteProtocolError(repr(error)) from None
+
+    def _block(self, fields):
+        hashes = bytes.fromhex(fields["previous"]), bytes.fromhex(fields["p_o_w"])
+        return Announcement(base64.b64decode(fields["data"]), *hashes)
+
+
+class EarlierMiner(BaseCore):
+    """It echoes its tip, asks with its ancestors, and answers a known block with 32 more."""
+
+    def __init__(self):
+        super().__init__()
+        self.blocks, self.heights, self.chain = {}, {ROOT: -1}, []
+        self.heard, self.answered, self.asked_at, self.errors = {}, {}, -1.0, []
+
+    def on_started(self, event):
+        for record in event.records:
+            self._add(GossipBlock.of(record, 1))
+        self._echo()
+
+    def on_connected(self, event):
+        self.heard[event.peer] = self.now
+
+    def on_disconnected(self, event):
+        self.heard.pop(event.peer, None)
+
+    def on_erred(self, event):
+        self.errors.append(event.reason)
+
+    def _send(self, peer, blocks):
+        for number in self.heard if peer == node.STRANGER else [peer]:
+            self.do(*[node.Send(number, block.announcement) for block in blocks])
+
+    def _echo(self):
+        self.at(self.now + 1, self._echo)
+        for peer, heard_at in self.heard.items():
+            self._send(peer, self.chain[-1:] + self.chain[: self.now >= heard_at + 3])
+
+    def _add(self, block):
+        self.blocks[block.id], self.heights[block.id] = block, self.heights[block.parent] + 1
+        if self.heights[block.id] == len(self.chain):
+            self.chain.append(None)
+            while block and self.chain[self.heights[block.id]] is not block:
+                self.chain[self.heights[block.id]], block = block, self.blocks.get(block.parent)
+
+    def on_received(self, event):
+        block, peer = GossipBlock.of(event.message, 1), event.peer
+        if peer in self.heard:
+            self.heard[peer] = self.now
+        if block.id in self.blocks:
+            height, (until, since) = self.heights[block.id], self.answered.get(peer, (-1, -1))
+            if height >= until or self.now >= since + 0.25:
+                self._send(peer, self.chain[height + 1 : height + 33])
+                self.answered[peer] = height + 32, self.now
+        elif block.parent in self.heights:
+            self._add(block)
+        elif self.now >= self.asked_at + 0.1:
+            self.asked_at = self.now
+            steps = [0, *(2**power for power in range(20)), len(self.chain) - 1]
+            self._send(peer, [self.chain[~step] for step in steps if 0 <= step < len(self.chain)])
+
+
+@pytest.mark.parametrize("knows_ours", [True, False])
+@pytest.mark.parametrize(("ours", "theirs"), [(300, 0), (0, 300), (200, 300), (31, 30)])
+def test_an_earlier_release_agrees_with_ours_and_gets_nothing_but_blocks(ours, theirs, knows_ours):
+    network = Network()
+    chains = [blocks_of(b"%d" % n, min(n, 10), n) for n in (ours, theirs)]
+    network.add("ours", ["earlier"], chains[0], wires=(GossipLines, EarlierLines))
+    peers = ["ours"] if knows_ours else []
+    network.add("earlier", peers, chains[1], make=EarlierMiner)
+    network.seconds_to_agree()
+    assert network.busiest_link() < 2000
+    assert not network.world.core("earlier").errors
