@@ -37,7 +37,8 @@ class Star:
                 address=f"0.0.0.0:{name.rpartition(':')[2]}",
             )
             make = partial(self.make, settings)
-            self.world.add(name, make, listens=True, dials=dials, wires=WIRES)
+            clock = {"clock_offset_seconds": -1000.0 if number % 2 else 1000.0}
+            self.world.add(name, make, listens=True, dials=dials, wires=WIRES, **clock)
         for name in self.others if pause else ():
             self.world.crash(name)
         for name in self.others if pause else ():

@@ -16,6 +16,7 @@ connection first. An address that was only named never displaces one that was re
 from __future__ import annotations
 
 import ipaddress
+import math
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable
 
@@ -61,7 +62,7 @@ class _Known(msgspec.Struct, eq=False):
     source: str
     is_kept: bool = False
     node: bytes = b""
-    call_at: float = 0.0
+    call_at: float = -math.inf
     backoff: Backoff = msgspec.field(default_factory=lambda: Backoff(1.0, RENEW_SECONDS))
 
 
