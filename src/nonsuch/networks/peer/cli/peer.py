@@ -394,8 +394,6 @@ class _Prompt:
                 self._submit_line(line, node)
 
     def _submit_line(self, line: str, node: Node) -> None:
-        if not line.strip():
-            return
         try:
             request = self._protocol.parse(line, template=self._template)
         except LocalError as error:
