@@ -54,11 +54,13 @@ from nonsuch.networks.gossip.tcp_fallback import (
     CALLERS_MAX,
     CALLERS_PER_HOST_MAX,
     CALLS_MAX,
+    SYNC_CALLS_MAX,
     PEERS_MAX,
 )
 from nonsuch.networks.gossip.wire import DATAGRAM_BYTES_MAX
 from nonsuch.networks.peer.dialects.messages import BLOCKS_MAX as DIALECT_BLOCKS_MAX
 from nonsuch.networks.peer.dialects.messages import REQUEST_BYTES_MAX as DIALECT_BYTES_MAX
+from nonsuch.networks.peer.discovery import ADDRESSES_KNOWN_MAX, PEERS_WANTED, RENEW_SECONDS
 from nonsuch.networks.peer.ledger import WAITING_BYTES_MAX
 from nonsuch.networks.peer.messages import BLOCKS_MAX, HEADERS_MAX, TRANSACTIONS_MAX
 from nonsuch.networks.peer.mining import TEMPLATES_MAX
@@ -197,6 +199,9 @@ ROWS = {
         "Size of the mempool": WAITING_BYTES_MAX,
         "Transaction rate": (TRANSACTIONS_RATE, "per second"),
         "Request rate": (QUESTIONS_RATE, "per second"),
+        "Connections with `--discover`": (PEERS_WANTED, "peers"),
+        "Known addresses": (ADDRESSES_KNOWN_MAX, "addresses"),
+        "Change of a connection": RENEW_SECONDS,
         "Block templates": (TEMPLATES_MAX, "templates"),
         "Headers in a message": (HEADERS_MAX, "headers"),
         "Blocks in a message": (BLOCKS_MAX, "blocks"),
@@ -212,7 +217,8 @@ ROWS = {
         "Waiting payloads": (PAYLOADS_MAX, PAYLOAD_BYTES_MAX, "payloads"),
         "Time between blocks": GossipSettings.block_seconds,
         "Peers": (PEERS_MAX, "peers"),
-        "TCP to peers": (CALLS_MAX, "connections"),
+        "TCP to silent peers": (CALLS_MAX, "connections"),
+        "Further TCP to peers with another chain": (SYNC_CALLS_MAX, "connections"),
         "TCP from peers": (CALLERS_MAX, CALLERS_PER_HOST_MAX, "connections"),
         "Echo of the tip": GossipSettings.echo_seconds,
         "Forwarding rate": (FORWARD_RATE, "blocks per second"),

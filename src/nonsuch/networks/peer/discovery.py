@@ -34,7 +34,7 @@ CALLED_MIN = 3
 """Peers that it calls itself in any case, so that callers cannot be its only peers."""
 
 ADDRESSES_KNOWN_MAX = 128
-"""Reached addresses that it keeps, and as many that others have only named."""
+"""Reached addresses that a peer keeps, and as many that others have only named."""
 
 CROWD_MIN = 16
 """A smaller crowd counts as this large. Otherwise a few addresses would get most calls."""
@@ -49,7 +49,7 @@ REVIEW_SECONDS = 1.0
 """Time between two decisions about calls and connections."""
 
 RENEW_SECONDS = 30.0
-"""Time until it replaces one connection, and the longest wait before it calls an address again."""
+"""Time until a peer replaces one connection, and the longest wait to call an address again."""
 
 
 class _Known(msgspec.Struct, eq=False):
