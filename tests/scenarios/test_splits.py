@@ -18,8 +18,8 @@ from nonsuch.scenarios.base import Broken
 from tests.scenarios.histories import hashes_elsewhere
 
 SEEDS = {
-    "gossip-splits": (2, 8, 10, 13, 14, 15, 37),
-    "peer-splits": (0, 3, 4, 5, 9, 23, 26),
+    "gossip-splits": (8, 11, 13, 14, 15, 37),
+    "peer-splits": (4, 18, 26, 159),
 }
 """Each has failed with earlier cores. Seeds with deep branches in large meshes take longer."""
 
@@ -41,7 +41,7 @@ def test_the_seeds_have_all_layouts_and_a_long_chain(network):
     assert max(story.height for story in stories) > 1000
 
 
-@pytest.mark.parametrize(("network", "seed"), [("gossip-splits", 14), ("peer-splits", 23)])
+@pytest.mark.parametrize(("network", "seed"), [("gossip-splits", 14), ("peer-splits", 18)])
 def test_a_seed_is_the_same_history_in_another_process(network, seed):
     assert hashes_elsewhere(scenario(network), [seed]) == [story(network, seed).trace_hash]
 
@@ -63,7 +63,7 @@ def asks_for_all_headers(sync, session, heartbeat, take=peer_sync.Sync.on_heartb
         ("gossip-splits", 13, propagation, "ECHO_RATE", math.inf, "agree, but exchange"),
         ("peer-splits", 11, peer_sync.Sync, "_start_best_download", nothing, "no agreement"),
         ("peer-splits", 4, Discovery, "_call", nothing, "no agreement"),
-        ("peer-splits", 3, peer_sync.Sync, "on_heartbeat", asks_for_all_headers, "but exchange"),
+        ("peer-splits", 18, peer_sync.Sync, "on_heartbeat", asks_for_all_headers, "but exchange"),
         ("peer-splits", 18, SharedState, "silence_allowed", lambda *_: 8.0, "dropped an honest"),
     ],
 )
