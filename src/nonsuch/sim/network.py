@@ -252,9 +252,6 @@ class Network:
             return
         host.dialling.add(address)
         target = self._hosts.get(target_name)
-        if target is None and host.first:  # A node names datagram peers that may be added later.
-            self._fail_dial_at(host, address, self._random_arrival(), "no route")
-            return
         if target is None:
             raise LocalError(f"{name} dials {target_name}, which is not in this world")
         when = self._random_arrival() + self._access_delay(host, target)

@@ -99,7 +99,7 @@ class Miner(BaseCore):
         self.tree = BlockTree(ROOT, self._validate_genesis, orphans=ORPHANS, beats_tip=_beats_tip)
         self._propagation = Propagation(self, self.tree, settings)
         self._sync = Sync(self._propagation)
-        self._connections = PeerConnections(self._propagation, self._sync, settings)
+        self._connections = PeerConnections(self._propagation, self._sync, calls=settings.calls)
         self._third_party = ThirdPartyMiners(self._propagation, settings)
         self._gaps = GapWatcher(self._third_party, settings, self._mine_on_tip, self._on_new_blocks)
         # Payloads have numbers from 1, since two may be equal. `_own` has that of each own block.

@@ -35,7 +35,6 @@ from nonsuch.errors import LocalError
 from nonsuch.networks.gossip import facts
 from nonsuch.networks.gossip.messages import Hello
 from nonsuch.networks.gossip.propagation import Peer, Propagation, is_heard_lately
-from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.networks.gossip.statistics import NeighbourStatistics
 from nonsuch.networks.gossip.sync import Sync
 from nonsuch.networks.gossip.wire import GossipLines
@@ -116,15 +115,12 @@ class _TcpLink(msgspec.Struct, eq=False):
 
 
 class PeerConnections:
-    """The configured peers, and all connections. Without `settings.calls`, no peer is called."""
+    """The configured peers, and all connections. Without `calls`, no peer is called."""
 
-    def __init__(self, propagation: Propagation, sync: Sync, settings: GossipSettings) -> None:
+    def __init__(self, propagation: Propagation, sync: Sync, *, calls: bool) -> None:
         self._propagation, self._core, self._sync = propagation, propagation.core, sync
         propagation.request_call = self._request_call
-        self._calls = settings.calls
-        # A large simulation has rare echoes, and must not wake each miner every second either.
-        self._pause_seconds = max(REVIEW_SECONDS, settings.echo_seconds * settings.uniform)
-        self._silent_seconds = SILENT_SECONDS + self._pause_seconds - REVIEW_SECONDS
+        self._calls = calls
         self._alone_at = math.inf
         self.is_alone = False
         self._configured: dict[str, _ConfiguredPeer] = {}
@@ -156,15 +152,14 @@ class PeerConnections:
         if len(self) >= PEERS_MAX:
             raise LocalError(f"more than {PEERS_MAX} peers")
         self._propagation.add_peer(peer)
-        wait = self._silent_seconds if peer.repeats else REVIEW_SECONDS
+        wait = SILENT_SECONDS if peer.repeats else REVIEW_SECONDS
         self._configured[peer.address] = _ConfiguredPeer(peer, self._core.now + wait)
         self._alone_at = self._core.now + ALONE_SECONDS
         self._schedule_review()
 
     def _schedule_review(self) -> None:
-        when = self._core.now + (REVIEW_SECONDS if self._links else self._pause_seconds)
-        if (self._links or self._calls) and when < self._core.planned_at(self._review_links):
-            self._core.at(when, self._review_links)
+        if (self._links or self._calls) and self._core.planned_at(self._review_links) == math.inf:
+            self._core.at(self._core.now + REVIEW_SECONDS, self._review_links)
 
     def _review_links(self) -> None:
         self._schedule_review()
@@ -201,7 +196,7 @@ class PeerConnections:
                 self._emit_rate_limited(facts.PeerConnected(peer.address, called is not None))
 
     def _is_silent(self, entry: _ConfiguredPeer) -> bool:
-        return entry.peer.is_silent(self._core.now, self._silent_seconds)
+        return entry.peer.is_silent(self._core.now, SILENT_SECONDS)
 
     def _request_call(self, peer: Peer) -> None:
         entry = self._configured.get(peer.address)
@@ -235,9 +230,8 @@ class PeerConnections:
     def _report_if_alone(self) -> None:
         now, propagation = self._core.now, self._propagation
         others = (*propagation.peers.values(), propagation.strangers)
-        seconds = ALONE_SECONDS + self._pause_seconds
         is_alone = now >= self._alone_at and all(
-            peer.is_silent(now, seconds) and not is_heard_lately(peer, now) for peer in others
+            peer.is_silent(now, ALONE_SECONDS) and not is_heard_lately(peer, now) for peer in others
         )
         if is_alone != self.is_alone:
             self.is_alone = is_alone

@@ -34,7 +34,6 @@ class GossipSimulation(SimulatedFleet):
             echo_seconds=self.less_often(1.0),
             answer_seconds=max(GossipSettings().answer_seconds, self._delay),
             uniform=True,
-            calls=True,
         )
         return Miner(settings)
 
