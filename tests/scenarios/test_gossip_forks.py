@@ -124,6 +124,19 @@ def test_long_blocks_pass_a_path_that_drops_long_datagrams():
     assert network.busiest_link() < 2000
 
 
+@pytest.mark.slow
+def test_a_long_block_crosses_the_only_bridge_between_groups_that_hear_no_datagram():
+    network, long = Network(link=AccessLink(datagram_bytes_max=1280)), bytes(2000)
+    for group, other in ("ab", "ba"):
+        names = [f"{group}{number}" for number in range(10)]
+        for name in names:
+            peers = [peer for peer in names if peer != name] + [f"{other}0"] * (name == names[0])
+            network.add(name, peers, [GossipBlock(long, ROOT, bytes(8), 1)])
+    network.world.run(10)
+    network.mine("a5", long)
+    assert network.seconds_to_agree() < 45
+
+
 # An earlier release, as its manual describes it.
 
 

@@ -15,7 +15,7 @@ from __future__ import annotations
 from typing import TypeVar
 
 from nonsuch.chain.block import Block
-from nonsuch.chain.tree import LOCATOR_MAX, BlockTree
+from nonsuch.chain.tree import LOCATOR_MAX, BlockTree, Entry
 
 B = TypeVar("B", bound=Block)
 
@@ -32,7 +32,8 @@ def locator_after(tree: BlockTree[B], last: bytes | None) -> list[bytes]:
     if entry is None:
         return tree.locator()
     if not tree.on_best(entry):
-        return [entry.block.id, *tree.locator(LOCATOR_MAX - 1)]
+        ids = dict.fromkeys((_end_of_branch(entry).block.id, entry.block.id))
+        return [*ids, *tree.locator(LOCATOR_MAX - 2)]
     heights = {known.height for known in map(tree.entry, tree.locator()) if known}
     step = SKIPPED_BLOCKS_MIN
     while entry.height + step < tree.height:
@@ -42,3 +43,10 @@ def locator_after(tree: BlockTree[B], last: bytes | None) -> list[bytes]:
     below = [height for height in heights if height < entry.height]
     chosen = sorted([*above, entry.height, *below], reverse=True)[:LOCATOR_MAX]
     return [tree.best(height).block.id for height in chosen]
+
+
+def _end_of_branch(entry: Entry[B]) -> Entry[B]:
+    """A download before a restart, or from another peer, may have got further on this branch."""
+    while entry.children:
+        entry = max(entry.children, key=lambda child: bool(child.children))
+    return entry

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from nonsuch.chain.tree import SIBLINGS_MAX
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.gossip import facts, propagation
 from nonsuch.networks.gossip.messages import ROOT, AskBlocks, BatchEnd, Heartbeat, Hello
@@ -141,6 +142,22 @@ def test_the_next_connection_continues_where_a_lost_one_has_ended():
     assert (peer, request.locator[0]) == (B, BLOCKS[99].id)
 
 
+def test_after_a_restart_a_download_skips_the_stored_part_of_its_branch():
+    hand = miner([BLOCKS[0], *chain(600, BLOCKS[0].id, b"ours"), *BLOCKS[1:500]])
+    hand.happens(Received(A, LONGER))
+    ((_, request),) = messages(batch(hand, A, BLOCKS[1:100]), AskBlocks)
+    assert BLOCKS[499].id in request.locator
+
+
+def test_a_requested_block_is_taken_although_it_was_evicted():
+    siblings = [mined(b"sibling %d" % number, BLOCKS[0].id) for number in range(SIBLINGS_MAX)]
+    hand = miner([BLOCKS[0], siblings[0], BLOCKS[1], *siblings[1:]])
+    assert BLOCKS[1].id in hand.core.tree.evicted
+    hand.happens(Received(A, LONGER))
+    batch(hand, A, BLOCKS[1:5])
+    assert hand.stands_on(BLOCKS[4])
+
+
 @pytest.mark.parametrize("height", [3, 9])
 def test_a_branch_that_is_not_longer_is_neither_fetched_nor_adopted(height):
     hand, theirs = miner(BLOCKS[:10]), chain(20, b"?" * 32, b"theirs")
@@ -257,6 +274,14 @@ def test_the_answer_to_our_answer_is_not_answered():
     assert sent(hand.hear(BLOCKS[32]))[0] == (1, BLOCKS[33].announcement)
     hand.waits(1)
     assert not sent(hand.hear_all(BLOCKS[34:66]))
+
+
+def test_the_genesis_that_a_peer_echoes_with_our_tip_is_answered_once():
+    hand = miner(BLOCKS, callers=(), echo_seconds=1000)
+    for _ in range(100):
+        hand.hear_all([BLOCKS[-1], BLOCKS[0]])
+        hand.waits(1)
+    assert len(sent(hand.effects)) == 32
 
 
 def test_the_rest_of_a_branch_that_a_peer_has_left_is_not_adopted():

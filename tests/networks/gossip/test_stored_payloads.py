@@ -8,7 +8,7 @@ import pytest
 from nonsuch.chain.tree import branch
 from nonsuch.networks.gossip import facts
 from nonsuch.networks.gossip.messages import Payload, decode_record, encode_record
-from nonsuch.node import LOCAL, Received
+from nonsuch.node import LOCAL, Persist, Received, Send
 from tests.networks.gossip.hand import Hand, chain, kept, mined, stored
 
 (GENESIS,) = chain(1)
@@ -72,6 +72,13 @@ def test_stale_payloads_are_mined_again_whenever_the_miner_restarts(steps, lines
             story.mine(1)
     assert story.mine() == LINES
     assert story.hand.core.chain_share().own == len(LINES)
+
+
+def test_a_payload_is_on_disk_before_a_peer_gets_it():
+    story = Restarts()
+    story.restart([b"tea"])
+    kinds = [type(effect) for effect in story.hand.mine() if isinstance(effect, Persist | Send)]
+    assert kinds[:2] == [Persist, Send]
 
 
 def test_the_text_of_a_block_does_not_make_it_an_own_one():

@@ -194,7 +194,8 @@ class Miner(BaseCore):
         if self._must_fetch_parent(block, peer):
             self._propagation.request_call(peer)
             return
-        changes = self.tree.connect(block, source=peer.number, now=self.now)
+        # A requested block is taken even if it was evicted.
+        changes = self.tree.connect(block, source=peer.number, now=self.now, wanted=peer.is_ahead)
         if not isinstance(changes[0], Duplicate | Invalid):
             self._sync.note_new_block(peer, block)
         self._on_new_blocks(changes, peer, block)
@@ -228,9 +229,12 @@ class Miner(BaseCore):
                     self._gaps.on_beginning_found(change.block)
                     self._requeue_payloads(change)
                 case Extended() | Reorged() | SideBranch():
-                    self._on_block_added(change, peer, is_fresh=change.block is sent)
                     if not self._is_stored(change.block):
                         records.append(self._record_of(change.block))
+                    if records and self._own.get(change.block.id):
+                        # After a crash, a payload that only peers have would be mined twice.
+                        self.keep(CHAIN_SUBJECT, records.pop())
+                    self._on_block_added(change, peer, is_fresh=change.block is sent)
                 case Orphaned():
                     self._gaps.on_orphan(change.block, peer)
                     self._propagation.ask_for_parents(peer)

@@ -65,9 +65,9 @@ SYNC_SECONDS_MAX = 1.0
 SHOWN_SECONDS = 2.0
 """For this long after a peer has sent a block of our chain, answers begin behind that block."""
 
-BEGINNING_SECONDS = 9.0
-"""Time after an answer until a lower block counts as a question again. A miner that lacks its
-beginning asks every ten seconds."""
+BEGINNING_SECONDS, GENESIS_SECONDS = 9.0, 600.0
+"""Time after an answer until a lower block counts as a question again: a miner that lacks its
+beginning asks every ten seconds. The genesis is more often the echo to a silent peer."""
 
 ECHO_RATE = 400
 """Bytes a second of the echoes to one peer: a long tip is echoed less often."""
@@ -131,6 +131,7 @@ class Peer(msgspec.Struct, eq=False):
     shown: Entry[GossipBlock] | None = None
     shown_at: float = -math.inf
     old_count: int = 0
+    genesis_at: float = -math.inf
     heard_at: float = -math.inf
     late_seconds: float = 0.0
     last_sent: bytes = b""
@@ -210,7 +211,7 @@ class Propagation:
             peer.takes_requests &= peer.repeats
             peer.fresh_count += 1
         peer.heard_at, peer.last_sent = now, block.id
-        peer.late_seconds = max(0.0, block.datagram_bytes / ECHO_RATE - 1.0)
+        peer.late_seconds = _late_seconds(block)
 
     def mark_repeating(self, peer: Peer) -> None:
         """Note that a peer runs a program like this one. A silent peer still counts as such."""
@@ -282,6 +283,7 @@ class Propagation:
         """Pass on a new block."""
         now, block = self.core.now, entry.block
         if entry is self.tree.tip:
+            self._echoed_at = -math.inf  # Peers must know a long tip before the long pause.
             self.schedule(self._silent_echo_seconds, self._resend_tip_to_silent)
         if self._forward_budget.spend(now):
             peers = [peer for peer in self.peers.values() if peer.repeats and peer is not sender]
@@ -368,7 +370,9 @@ class Propagation:
     def _shown_above(self, peer: Peer, entry: Entry[GossipBlock]) -> Entry[GossipBlock] | None:
         """The highest block of our chain that the peer has sent lately, if it tells more."""
         shown, tree = peer.shown, self.tree
-        if shown is None or self.core.now >= peer.shown_at + SHOWN_SECONDS:
+        if shown is None or self.core.now >= peer.shown_at + SHOWN_SECONDS + _late_seconds(
+            shown.block
+        ):
             return None
         is_higher = shown.height > entry.height or not tree.on_best(entry)
         return shown if is_higher and tree.on_best(shown) else None
@@ -380,8 +384,12 @@ class Propagation:
         """
         peer.old_count += 1
         continues = peer.old_count == 1 and entry.height == peer.answered_to
-        is_new = self.core.now >= peer.answered_at + BEGINNING_SECONDS
-        return continues or (is_new and entry.height + 1 < self.tree.height)
+        now = self.core.now
+        is_new = now >= peer.answered_at + BEGINNING_SECONDS and entry.height + 1 < self.tree.height
+        if is_new and entry.parent is None:
+            is_new = now >= peer.genesis_at + GENESIS_SECONDS
+            peer.genesis_at = now if is_new else peer.genesis_at
+        return continues or is_new
 
     def next_batch(self, peer: Peer, entry: Entry[GossipBlock]) -> list[GossipBlock]:
         """The blocks of an answer, which are charged to the peer's budget; perhaps none."""
@@ -434,6 +442,11 @@ class Propagation:
         announcements = [block.announcement for block in blocks]
         numbers = (peer.number for peer in peers if peer.call is None or not peer.call.is_ahead)
         self.core.do(*[Send(number, message) for number in numbers for message in announcements])
+
+
+def _late_seconds(tip: GossipBlock) -> float:
+    """How much longer than usual the pause after the echo of this block is."""
+    return max(0.0, tip.datagram_bytes / ECHO_RATE - 1.0)
 
 
 def _gets_echoes(peer: Peer) -> bool:

@@ -74,6 +74,9 @@ REPORTED_SECONDS = 5.0
 """A connection is reported if it is open for this long after its first block and its last request.
 Between miners whose datagrams arrive, it ends within three seconds."""
 
+TURN_SECONDS = 30.0
+"""A call ends after this time if all calls are open, and other silent peers wait for one."""
+
 ALONE_SECONDS = 15.0
 """Time after the start until a miner reports that it hears none of its peers."""
 
@@ -226,6 +229,14 @@ class PeerConnections:
                 count += 1
                 entry.call_at, entry.was_silent = math.inf, self._is_silent(entry)
                 self._core.do(Dial(entry.peer.address))
+        if any(entry.call_at < math.inf for entry in due):
+            self._end_oldest_call()
+
+    def _end_oldest_call(self) -> None:
+        """If all calls are open, give other silent peers a turn: one may be the only bridge."""
+        calls = [link for link in self._links.values() if link.called and not link.peer.is_ahead]
+        if len(calls) >= CALLS_MAX and self._core.now >= calls[0].since + TURN_SECONDS:
+            self._core.close(calls[0].peer.number, "other silent peers wait for a call")
 
     def _report_if_alone(self) -> None:
         now, propagation = self._core.now, self._propagation
