@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from nonsuch.chain.tree import SIBLINGS_MAX
 from nonsuch.chain.validation import AHEAD_SECONDS_MAX, MEDIAN_BLOCKS
+from nonsuch.core import SLOWEST_RATE
 from nonsuch.live.sockets.connections import DIAL_SECONDS, KEEP_ALIVE_SECONDS, WRITE_BYTES_MAX
 from nonsuch.live.sockets.handshakes import HANDSHAKE_SECONDS, HANDSHAKES_MAX, PENDING_MAX
 from nonsuch.live.sockets.listeners import BACKLOG
@@ -44,6 +45,7 @@ from nonsuch.networks.contest.marks import PARENTS_MAX
 from nonsuch.networks.contest.settings import ZERO_BITS_MAX, ContestSettings
 from nonsuch.networks.contest.wire import LINE_BYTES_MAX
 from nonsuch.networks.coordinator.coordinator import AGENTS_DESCRIBED_MAX
+from nonsuch.networks.coordinator.ledger import RECENT_BLOCKS
 from nonsuch.networks.coordinator.settings import AgentSettings, CoordinatorSettings
 from nonsuch.networks.coordinator.template import STRIDES_MAX
 from nonsuch.networks.gossip.messages import DATA_BYTES_MAX
@@ -54,8 +56,8 @@ from nonsuch.networks.gossip.tcp_fallback import (
     CALLERS_MAX,
     CALLERS_PER_HOST_MAX,
     CALLS_MAX,
-    SYNC_CALLS_MAX,
     PEERS_MAX,
+    SYNC_CALLS_MAX,
 )
 from nonsuch.networks.gossip.wire import DATAGRAM_BYTES_MAX
 from nonsuch.networks.peer.dialects.messages import BLOCKS_MAX as DIALECT_BLOCKS_MAX
@@ -66,6 +68,7 @@ from nonsuch.networks.peer.messages import BLOCKS_MAX, HEADERS_MAX, TRANSACTIONS
 from nonsuch.networks.peer.mining import TEMPLATES_MAX
 from nonsuch.networks.peer.settings import NEIGHBOURS_MAX, PeerSettings
 from nonsuch.networks.peer.shared_state import QUESTIONS_RATE, TRANSACTIONS_RATE
+from nonsuch.networks.peer.sync import DOWNLOADS_MAX
 from nonsuch.networks.peer.wire import CLIENT_BYTES_MAX
 from nonsuch.networks.peer.wire import FRAME_BYTES_MAX as PEER_FRAME_BYTES_MAX
 from nonsuch.networks.pool.liteminer.gob import DATA_BYTES_MAX as LITEMINER_BYTES_MAX
@@ -202,6 +205,7 @@ ROWS = {
         "Connections with `--discover`": (PEERS_WANTED, "peers"),
         "Known addresses": (ADDRESSES_KNOWN_MAX, "addresses"),
         "Change of a connection": RENEW_SECONDS,
+        "Downloads": (DOWNLOADS_MAX, "peers"),
         "Block templates": (TEMPLATES_MAX, "templates"),
         "Headers in a message": (HEADERS_MAX, "headers"),
         "Blocks in a message": (BLOCKS_MAX, "blocks"),
@@ -234,6 +238,7 @@ ROWS = {
         "Half-life": CoordinatorSettings.half_life_seconds,
         "Agents": (CoordinatorSettings.agents_max, "agents"),
         "Agents with one Merkle root": (STRIDES_MAX, "agents"),
+        "Blocks in memory": (RECENT_BLOCKS, "blocks"),
         "Listed agents": (AGENTS_DESCRIBED_MAX, "agents"),
         "Time to send a header": CoordinatorSettings.half_seconds,
         "Timestamp of an answer": CoordinatorSettings.ahead_seconds_max,
@@ -305,6 +310,7 @@ ROWS = {
         "Connecting": DIAL_SECONDS,
         "TCP keep-alive": KEEP_ALIVE_SECONDS,
         "Unread data": WRITE_BYTES_MAX,
+        "Slowest line": (SLOWEST_RATE, "bytes per second"),
         "Backlog": (BACKLOG, "connections"),
         "Clients before a TLS handshake": (PENDING_MAX, "clients"),
         "TLS handshakes": (HANDSHAKES_MAX, "handshakes"),

@@ -157,8 +157,8 @@ class BaseCore(node.Checked):
                 self.on_started(event)
             case node.Stopping():
                 self.on_stopping(event)
-            case node.Receiving():
-                pass  # `handle` has noted its time.
+            case _:
+                pass  # `handle` has taken `Receiving`.
 
     def _on_local_message(self, message: object) -> None:
         if isinstance(message, node.Clock):

@@ -73,6 +73,8 @@ class Sync:
                 self._answer(peer, message)
             case BatchEnd():
                 self._on_batch_end(peer, message.last)
+            case _:
+                pass
 
     def remove(self, peer: Peer) -> None:
         """Forget a peer whose connection has ended."""

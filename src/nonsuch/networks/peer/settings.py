@@ -74,7 +74,7 @@ class PeerSettings(Settings, frozen=True):
     """A client that is silent for this long is disconnected. Clients send no heartbeats."""
 
     sync_seconds: Annotated[float, SECONDS] = 10.0
-    """A peer that was asked for headers or blocks must send them within this time."""
+    """A peer that was asked for headers or blocks must begin to send them within this time."""
 
     connections_max: Annotated[int, COUNT] = 512
     """Connections at once; the peer refuses further ones."""
