@@ -139,7 +139,8 @@ def test_the_next_connection_continues_where_a_lost_one_has_ended():
     assert asked(hand.happens(Received(A, LONGER)) + hand.happens(Received(B, LONGER))) == [A]
     hand.hear_all(BLOCKS[1:100], A)
     ((peer, request),) = messages(hand.happens(Disconnected(A, "reset")), AskBlocks)
-    assert (peer, request.locator[0]) == (B, BLOCKS[99].id)
+    assert peer == B
+    assert BLOCKS[99].id in request.locator
 
 
 def test_after_a_restart_a_download_skips_the_stored_part_of_its_branch():
@@ -205,6 +206,32 @@ def test_a_miner_without_a_beginning_asks_a_peer_with_the_same_tip_for_it():
     effects = hand.happens(Received(A, Heartbeat(BLOCKS[21].id, 21)))
     assert messages(effects, AskBlocks) == [(A, AskBlocks((BLOCKS[1].id, BLOCKS[0].id)))]
     assert told(batch(hand, A, BLOCKS[2:22]), facts.BeginningFound)
+
+
+def test_the_download_of_a_beginning_goes_on_when_it_outweighs_the_adopted_branch():
+    hand = miner([*BLOCKS[:2], *BLOCKS[680:699]])
+    hand.happens(Received(A, LONGER))
+    hand.hear_all([*BLOCKS[2:300], BLOCKS[699]], A)
+    ((_, request),) = messages(hand.happens(Received(A, BatchEnd(BLOCKS[299].id))), AskBlocks)
+    assert max(hand.core.tree.entry(id_).height for id_ in request.locator) == 299
+    assert BLOCKS[699].id not in request.locator
+
+
+def test_the_datagrams_of_a_caller_that_then_fetches_our_chain_are_not_adopted():
+    hand = miner(BLOCKS[:100], peers=0)
+    hand.hear_all(chain(20, b"?" * 32, b"student"), STRANGER)
+    hand.waits(5)
+    hand.happens(Received(A, AskBlocks(())))
+    hand.waits(100)
+    assert hand.stands_on(BLOCKS[99])
+
+
+def test_a_third_party_miner_is_answered_by_the_peer_whose_blocks_we_fetched():
+    hand = miner(BLOCKS[:2], peers=2, uniform=False)
+    hand.hear(BLOCKS[1], peer=2)
+    hand.hear_all(BLOCKS[2:5], A)
+    effects = hand.hear(mined(b"late", BLOCKS[1].id), peer=1) + hand.waits(0.5)
+    assert 1 not in dict(sent(effects))
 
 
 def test_a_newcomer_adopts_the_chain_of_a_peer_that_lacks_the_beginning():
@@ -304,6 +331,16 @@ def test_a_long_tip_is_echoed_rarely_and_its_sender_is_not_silent():
     effects = [effect for _ in range(10) for effect in hand.hear(long) + hand.waits(15)]
     assert len(sent(effects)) == 10
     assert not dials(effects)
+
+
+def test_an_earlier_release_gets_a_long_tip_each_second():
+    long = mined(bytes(4096))
+    hand = miner([long], callers=(), calls=True)
+    hand.waits(5)
+    call(hand, A, "10.0.0.1:5000", "host-1:5000")
+    hand.hear(long, A)
+    hand.waits(1)
+    assert [peer for peer, _ in sent(hand.waits(5))].count(1) == 5
 
 
 # Alone.

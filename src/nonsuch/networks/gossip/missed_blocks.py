@@ -147,7 +147,8 @@ class GapWatcher:
         self._silent_seconds = min(max(silent, GREETED_SECONDS), ABSENT_SECONDS)
         self._gap: _Gap | None = None
         self._lead = 0
-        self._helped_at = self._orphan_at = -math.inf
+        self._helped_at = -math.inf
+        self._orphan_at = [-math.inf, -math.inf]  # The latest of a peer, and of a stranger.
         self._listens = self._was_away = self.is_paused = False
         # The work of each tip and when it came. Pairs would take 48 more bytes for each block.
         self._tips: deque[int] = deque(maxlen=TIPS_MAX)
@@ -180,7 +181,7 @@ class GapWatcher:
         if peer.repeats and peer is not self._propagation.strangers:
             return
         now, follows_loss = self._core.now, block.parent not in self._tree.orphans
-        self._orphan_at = now
+        self._orphan_at[peer is self._propagation.strangers] = now
         if self._gap is None and follows_loss:
             self._gap = _Gap(now, None if self._was_away else self._tree.height)
         if (gap := self._gap) is not None:
@@ -333,11 +334,16 @@ class GapWatcher:
             and branch.work > self._work_added_since(branch.since)
             and now >= quiet_since + max(ADOPTED_SECONDS, QUIET_BLOCKS * pace)
             and self._work_balance + branch.work > 0
-            and (self._orphan_at >= branch.since or self._has_peer_on_orphans())
+            and self._is_in_use(branch)
         )
 
-    def _has_peer_on_orphans(self) -> bool:
-        """Otherwise the orphans from our kind are the rest of a branch that it has left."""
+    def _is_in_use(self, branch: Awaiting) -> bool:
+        """Otherwise a node of our kind has left it. A stranger that then asks is such a node."""
+        of_peer, of_stranger = self._orphan_at
+        if of_peer >= branch.since or of_stranger >= max(
+            branch.since, self._propagation.requested_at
+        ):
+            return True
         peers = self._propagation.repeating_peers()
         return any(peer.last_sent in self._tree.orphans for peer in peers)
 

@@ -116,6 +116,7 @@ class Peer(msgspec.Struct, eq=False):
     connected: bool = False
     repeats: bool = False
     takes_requests: bool = False
+    is_earlier_release: bool = False
     is_ahead: bool = False
     call: Peer | None = None
     fresh_count: int = 0
@@ -148,7 +149,8 @@ class Peer(msgspec.Struct, eq=False):
 class Propagation:
     """Decides which blocks of one tree the peers that repeat get, and when.
 
-    `request_call`, which `PeerConnections` sets, asks for a connection to a peer.
+    `request_call`, which `PeerConnections` sets, asks for a connection to a peer. The latest
+    request for blocks came at `requested_at`.
     """
 
     request_call: Callable[[Peer], None]
@@ -163,7 +165,7 @@ class Propagation:
         self._forward_budget = Budget(FORWARD_RATE, FORWARD_BURST)
         self.peers: dict[int, Peer] = {}
         self.strangers = Peer(STRANGER, "strangers", budget=Budget(STRANGER_RATE, STRANGER_BURST))
-        self._genesis_at = self._echoed_at = -math.inf
+        self._genesis_at = self._echoed_at = self.requested_at = -math.inf
         self._came_at: BoundedDict[bytes, float] = BoundedDict(RECENT_BLOCKS)
         self._last_came_at = -math.inf
 
@@ -246,10 +248,12 @@ class Propagation:
     def _resend_tip_to_active(self) -> None:
         self.schedule(self._echo_seconds, self._resend_tip_to_active)
         now = self.core.now
+        peers = [peer for peer in self.repeating_peers() if _is_peer_active(peer, now)]
         if now >= self._echoed_at + datagram_bytes(self.tip_blocks()) / ECHO_RATE:
             self._echoed_at = now
-            peers = self.repeating_peers()
-            self._resend_tip([peer for peer in peers if _is_peer_active(peer, now)])
+        else:  # An earlier release would take the long pause for silence.
+            peers = [peer for peer in peers if peer.connected or peer.is_earlier_release]
+        self._resend_tip(peers)
 
     def _resend_tip_to_silent(self) -> None:
         """The pauses between these echoes get longer and longer."""

@@ -126,7 +126,8 @@ class Sync:
         for source in sources:
             self._note_need(source)
         waiting = [s for s in sources if s.waits_since < math.inf and now >= s.ask_at]
-        is_busy = any(source.is_asked for source in sources)
+        asked = (max(s.peer.asked_at, self._progress_at) for s in sources if s.is_asked)
+        is_busy = any(now < since + STALLED_SECONDS for since in asked)
         for source in sorted(waiting, key=lambda source: source.waits_since):
             stalled_at = max(source.waits_since, self._progress_at) + STALLED_SECONDS
             if not is_busy or now >= min(stalled_at, source.waits_since + WAIT_SECONDS_MAX):
@@ -142,9 +143,9 @@ class Sync:
         claims, tree = source.claims, self._tree
         if claims.height < 0 or claims.tip == source.last:
             return False
-        if self._may_have_our_beginning(source):
-            return True
-        return claims.tip not in tree and (claims.height > tree.height or not claims.is_whole)
+        if not claims.is_whole:
+            return claims.tip not in tree
+        return claims.height > tree.height or self._may_have_our_beginning(source)
 
     def _may_have_our_beginning(self, source: _Source) -> bool:
         return source.claims.is_whole and not self._propagation.has_whole_chain
@@ -155,8 +156,9 @@ class Sync:
         if self._may_have_our_beginning(source):
             locator = [block.id for block in self._propagation.beginning_locator()]
         else:
-            # Another peer may have brought more of the same branch.
-            locator = [self._newest, *locator_after(self._tree, source.last)]
+            locator = locator_after(self._tree, source.last)
+        if not self._tree.adopted:  # Otherwise the answer could skip a missing beginning.
+            locator.append(self._newest)  # Another peer may have brought more of the branch.
         ids = dict.fromkeys(filter(None, [source.last, *locator]))
         self._core.send(source.peer.number, AskBlocks((*ids,)))
 
@@ -169,7 +171,7 @@ class Sync:
         fork = max(shared, key=lambda entry: entry.height, default=None)
         start = tree.root if fork is None else fork.block.id
         blocks = trim_to_batch(tree.successors(start, ANSWER_BLOCKS))
-        peer.answered_at = core.now
+        peer.answered_at = self._propagation.requested_at = core.now
         if peer.budget.spend(core.now, datagram_bytes(blocks)):
             self._propagation.send_blocks([peer], blocks)
             core.send(peer.number, BatchEnd(blocks[-1].id if blocks else start))

@@ -177,19 +177,16 @@ class PeerConnections:
     def _close_or_report_link(self, link: _TcpLink) -> None:
         peer, called, now = link.peer, link.called, self._core.now
         used_at = now if peer.is_ahead else max(peer.asked_at, peer.answered_at)
-        is_idle = link.works_since < now and (
-            not peer.takes_requests or now >= used_at + IDLE_SECONDS
-        )
+        is_used = peer.takes_requests and now < used_at + IDLE_SECONDS
         heard_at = max(peer.heard_at, link.since, self._core.receiving_at(peer.number))
         if link.works_since == math.inf and peer.heard_at >= link.since:
             link.works_since = now
             if called is not None:
                 called.pauses.reset()
                 called.peer.takes_requests = peer.takes_requests
+                called.peer.is_earlier_release = not peer.takes_requests
                 self._propagation.mark_repeating(called.peer)
-        elif (
-            called and is_idle and called.peer.heard_at > link.since and not self._is_silent(called)
-        ):
+        elif not is_used and self._is_replaced_by_datagrams(link):
             self._core.close(peer.number, "its datagrams arrive again")
         elif now >= max(heard_at, self._core.resumed_at) + QUIET_SECONDS:
             self._core.close(peer.number, f"silent for {QUIET_SECONDS:g} s")
@@ -197,6 +194,13 @@ class PeerConnections:
             link.is_reported = self._propagation.tree.tip is not None
             if link.is_reported:
                 self._emit_rate_limited(facts.PeerConnected(peer.address, called is not None))
+
+    def _is_replaced_by_datagrams(self, link: _TcpLink) -> bool:
+        """A call first waits for its answer, which a full line may delay."""
+        called = link.called
+        if called is None or link.works_since == math.inf:
+            return False
+        return called.peer.heard_at > link.since and not self._is_silent(called)
 
     def _is_silent(self, entry: _ConfiguredPeer) -> bool:
         return entry.peer.is_silent(self._core.now, SILENT_SECONDS)

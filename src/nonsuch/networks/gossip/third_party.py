@@ -28,7 +28,7 @@ from typing import NamedTuple
 from nonsuch.basics.token_buckets import Budget
 from nonsuch.chain.tree import Entry, branch
 from nonsuch.networks.gossip.messages import GossipBlock
-from nonsuch.networks.gossip.propagation import Peer, Propagation
+from nonsuch.networks.gossip.propagation import Peer, Propagation, is_heard_lately
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.node import DEADLINE_SECONDS_MAX, LOCAL
 
@@ -121,9 +121,17 @@ class ThirdPartyMiners:
     def forward(self, entry: Entry[GossipBlock], sender: Peer) -> None:
         """Send a new block to third-party miners, but only if it is our own."""
         if entry is self._tree.tip:
-            self.is_ours_to_answer = sender.connected or not sender.repeats
+            self.is_ours_to_answer = not sender.repeats or (
+                sender.connected and self._is_outsider(sender)
+            )
         if sender.number == LOCAL:
             self._send_own_block(entry)
+
+    def _is_outsider(self, sender: Peer) -> bool:
+        """Whether a connection cannot be that of a miner which knows our third-party miners."""
+        now, peers = self._core.now, self.propagation.repeating_peers()
+        is_heard = any(not peer.connected and is_heard_lately(peer, now) for peer in peers)
+        return not (sender.takes_requests and is_heard)
 
     def answer(self, peer: Peer, entry: Entry[GossipBlock]) -> None:
         """Like `Propagation.answer` for a branch with less work, but also to third-party miners."""
