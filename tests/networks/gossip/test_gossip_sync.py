@@ -191,6 +191,24 @@ def test_of_two_downloads_of_one_branch_the_slower_one_waits():
     assert asked(batch(hand, B, BLOCKS[1:300]) + batch(hand, A, BLOCKS[1:300])) == [B]
 
 
+def test_a_peer_whose_batch_was_overtaken_waits_twice_as_long():
+    hand = miner(BLOCKS[:1], (A, B))
+    hand.happens(Received(A, LONGER))
+    hand.happens(Received(B, LONGER))
+    hand.waits(3)
+    batch(hand, A, BLOCKS[1:300])
+    batch(hand, B, BLOCKS[1:300])
+    assert [asked(hand.waits(5)), asked(hand.waits(1))] == [[], [B]]
+
+
+def test_of_a_long_download_only_the_last_blocks_are_forwarded():
+    hand = miner(BLOCKS[:1], echo_seconds=1000)
+    hand.happens(Received(A, LONGER))
+    batch(hand, A, BLOCKS[1:])
+    hand.waits(1)
+    assert {*hand.heights(1)} == {0, *range(667, 700)}, "a silent peer also gets the genesis"
+
+
 def test_a_peer_with_empty_answers_is_asked_less_and_less_often():
     hand, times = miner(BLOCKS[:1]), []
     for second in range(200):

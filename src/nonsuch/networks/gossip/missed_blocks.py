@@ -30,6 +30,7 @@ branch without its beginning (`BlockTree.adopt`) if all of this holds:
 4. The others have shown more work than we have done since our start, on our chain and on theirs.
    What we mine before we know where they are does not count.
 5. A third-party miner has sent orphans in this time, or the tip of a node of our kind is an orphan.
+6. We are not fetching a chain, which may have the branch's beginning.
 
 **Attacks.** An attacker can open a gap with blocks on a parent that does not exist. Nodes of our
 kind still get all blocks, and each block of another miner on our chain ends a pause. If several of
@@ -318,7 +319,7 @@ class GapWatcher:
         return self._tree.tip.chainwork - before
 
     def _may_adopt(self, branch: Awaiting) -> bool:
-        """Whether the five rules for an adoption hold."""
+        """Whether the rules for an adoption hold."""
         now = self._core.now
         # If blocks come fast, the first ones of the branch were evicted meanwhile.
         since = min(branch.since, self._gap.since if self._gap else math.inf)
@@ -335,6 +336,7 @@ class GapWatcher:
             and now >= quiet_since + max(ADOPTED_SECONDS, QUIET_BLOCKS * pace)
             and self._work_balance + branch.work > 0
             and self._is_in_use(branch)
+            and not any(peer.is_ahead for peer in self._propagation.peers.values())
         )
 
     def _is_in_use(self, branch: Awaiting) -> bool:

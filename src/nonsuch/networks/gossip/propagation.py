@@ -1,7 +1,7 @@
 """Which blocks are sent to which peer, and when. A lost datagram costs time, but never the chain.
 
 * **Forward.** A new block goes to all peers but its sender. If blocks come too fast, only the last
-  one does.
+  one does. Of a long download, only the last blocks do.
 * **Echo.** The tip is sent again from time to time, so that peers notice what was lost.
 
 If a block shows that a peer's chain differs from ours, the miner calls that peer
@@ -108,7 +108,8 @@ class Peer(msgspec.Struct, eq=False):
 
     A peer that is `connected` is reached over TCP, all others by datagrams. Answers spend its
     `budget`. `last_sent` is its last block, `last_built` the last new one with a known parent.
-    If it `is_ahead`, we fetch blocks from it. `call` is our open connection to a datagram peer.
+    If it `is_ahead`, we fetch its chain, whose `height` it has told. `call` is our open connection
+    to a datagram peer.
     """
 
     number: int
@@ -118,6 +119,8 @@ class Peer(msgspec.Struct, eq=False):
     takes_requests: bool = False
     is_earlier_release: bool = False
     is_ahead: bool = False
+    height: int = -1
+    used_until: float = -math.inf
     call: Peer | None = None
     fresh_count: int = 0
     budget: Budget = msgspec.field(default_factory=lambda: Budget(ANSWER_RATE, ANSWER_BURST))
@@ -289,6 +292,8 @@ class Propagation:
         if entry is self.tree.tip:
             self._echoed_at = -math.inf  # Peers must know a long tip before the long pause.
             self.schedule(self._silent_echo_seconds, self._resend_tip_to_silent)
+        if sender.is_ahead and sender.height > entry.height + FORWARD_BURST:
+            return  # The old blocks of a download would fill a slow line. Peers can request them.
         if self._forward_budget.spend(now):
             peers = [peer for peer in self.peers.values() if peer.repeats and peer is not sender]
             self.send_blocks(peers, [block])

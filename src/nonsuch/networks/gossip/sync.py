@@ -33,7 +33,14 @@ BUDGET_SECONDS = 0.02
 
 STALLED_SECONDS, WAIT_SECONDS_MAX = 3.0, 30.0
 """Another peer is asked as well if no batch has brought a new block for the first time, or if that
-peer has waited for the second."""
+peer has waited for the second. Both double for a peer whose batch another one has overtaken."""
+
+PATIENCE_MAX = 64
+"""The largest factor for these times. On a slow line, each further batch costs seconds."""
+
+IDLE_SECONDS, NEXT_REQUEST_SECONDS = 2.0, 30.0
+"""How long a call stays open after a download, and after a batch that is not the last: on a slow
+line, the next request comes late."""
 
 USELESS_SECONDS_MAX = 60.0
 """Longest pause before a peer is asked again whose batches are empty or invalid."""
@@ -51,6 +58,7 @@ class _Source(msgspec.Struct, eq=False):
     newest: bytes = b""
     is_asked: bool = False
     waits_since: float = math.inf
+    patience: int = 1
     ask_at: float = -math.inf
     pauses: Backoff = msgspec.field(default_factory=lambda: Backoff(1.0, USELESS_SECONDS_MAX))
 
@@ -61,7 +69,7 @@ class Sync:
     def __init__(self, propagation: Propagation) -> None:
         self._propagation, self._core, self._tree = propagation, propagation.core, propagation.tree
         self._sources: dict[int, _Source] = {}
-        self._newest = b""
+        self._latest = b""
         self._progress_at = -math.inf
 
     def take(self, peer: Peer, message: object) -> None:
@@ -93,7 +101,7 @@ class Sync:
         source = self._sources.setdefault(peer.number, _Source(peer, heartbeat))
         if source.claims.is_whole != heartbeat.is_whole:
             source.last = b""
-        source.claims, peer.last_sent = heartbeat, heartbeat.tip
+        source.claims, peer.last_sent, peer.height = heartbeat, heartbeat.tip, heartbeat.height
         self._note_need(source)
         if peer.is_ahead and not source.is_asked:
             self.review()
@@ -102,7 +110,7 @@ class Sync:
         """Note that a peer was the first to send this block."""
         source = self._sources.get(peer.number)
         if source is not None and source.is_asked:
-            self._newest = source.newest = block.id
+            self._latest = source.newest = block.id
             self._progress_at = self._core.now
 
     def _on_batch_end(self, peer: Peer, last: bytes) -> None:
@@ -113,9 +121,15 @@ class Sync:
         source.is_asked, source.last = False, last
         if is_useful:
             source.pauses.reset()
+            self._latest = last
         else:
             source.ask_at = self._core.now + source.pauses.next_seconds(0.0)
-        if is_useful and last == source.newest and self._has_missing_blocks(source):
+        is_first = last == source.newest
+        has_rival = any(other.is_asked for other in self._sources.values())
+        source.patience = (
+            min(2 * source.patience, PATIENCE_MAX) if has_rival and not is_first else 1
+        )
+        if is_useful and is_first and self._has_missing_blocks(source):
             self._ask(source)
         else:
             self.review()
@@ -127,10 +141,11 @@ class Sync:
             self._note_need(source)
         waiting = [s for s in sources if s.waits_since < math.inf and now >= s.ask_at]
         asked = (max(s.peer.asked_at, self._progress_at) for s in sources if s.is_asked)
-        is_busy = any(now < since + STALLED_SECONDS for since in asked)
+        is_busy = any(now < since + WAIT_SECONDS_MAX for since in asked)
         for source in sorted(waiting, key=lambda source: source.waits_since):
-            stalled_at = max(source.waits_since, self._progress_at) + STALLED_SECONDS
-            if not is_busy or now >= min(stalled_at, source.waits_since + WAIT_SECONDS_MAX):
+            waited = (now - source.waits_since) / source.patience
+            stalled = min(waited, (now - self._progress_at) / source.patience)
+            if not is_busy or stalled >= STALLED_SECONDS or waited >= WAIT_SECONDS_MAX:
                 self._ask(source)
                 is_busy = True
 
@@ -138,6 +153,8 @@ class Sync:
         waits = not source.is_asked and self._has_missing_blocks(source)
         source.waits_since = min(source.waits_since, self._core.now) if waits else math.inf
         source.peer.is_ahead = waits or source.is_asked
+        if source.peer.is_ahead:
+            source.peer.used_until = max(source.peer.used_until, self._core.now + IDLE_SECONDS)
 
     def _has_missing_blocks(self, source: _Source) -> bool:
         claims, tree = source.claims, self._tree
@@ -156,9 +173,10 @@ class Sync:
         if self._may_have_our_beginning(source):
             locator = [block.id for block in self._propagation.beginning_locator()]
         else:
-            locator = locator_after(self._tree, source.last)
-        if not self._tree.adopted:  # Otherwise the answer could skip a missing beginning.
-            locator.append(self._newest)  # Another peer may have brought more of the branch.
+            # Another connection may have brought more of the branch. With an adopted branch, its
+            # latest block could make the answer skip the missing beginning.
+            latest = b"" if self._tree.adopted else self._latest
+            locator = [latest, *locator_after(self._tree, source.last or latest)]
         ids = dict.fromkeys(filter(None, [source.last, *locator]))
         self._core.send(source.peer.number, AskBlocks((*ids,)))
 
@@ -171,7 +189,9 @@ class Sync:
         fork = max(shared, key=lambda entry: entry.height, default=None)
         start = tree.root if fork is None else fork.block.id
         blocks = trim_to_batch(tree.successors(start, ANSWER_BLOCKS))
-        peer.answered_at = self._propagation.requested_at = core.now
+        has_more = bool(blocks) and tree.entry(blocks[-1].id) is not tree.tip
+        self._propagation.requested_at = core.now
+        peer.used_until = core.now + (NEXT_REQUEST_SECONDS if has_more else IDLE_SECONDS)
         if peer.budget.spend(core.now, datagram_bytes(blocks)):
             self._propagation.send_blocks([peer], blocks)
             core.send(peer.number, BatchEnd(blocks[-1].id if blocks else start))

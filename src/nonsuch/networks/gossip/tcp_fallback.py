@@ -67,9 +67,6 @@ second."""
 QUIET_SECONDS = 10.0
 """A connection ends after this time without a byte."""
 
-IDLE_SECONDS = 2.0
-"""A call stays open for this long after a request, because more may follow."""
-
 REPORTED_SECONDS = 5.0
 """A connection is reported if it is open for this long after its first block and its last request.
 Between miners whose datagrams arrive, it ends within three seconds."""
@@ -176,8 +173,6 @@ class PeerConnections:
 
     def _close_or_report_link(self, link: _TcpLink) -> None:
         peer, called, now = link.peer, link.called, self._core.now
-        used_at = now if peer.is_ahead else max(peer.asked_at, peer.answered_at)
-        is_used = peer.takes_requests and now < used_at + IDLE_SECONDS
         heard_at = max(peer.heard_at, link.since, self._core.receiving_at(peer.number))
         if link.works_since == math.inf and peer.heard_at >= link.since:
             link.works_since = now
@@ -186,11 +181,14 @@ class PeerConnections:
                 called.peer.takes_requests = peer.takes_requests
                 called.peer.is_earlier_release = not peer.takes_requests
                 self._propagation.mark_repeating(called.peer)
-        elif not is_used and self._is_replaced_by_datagrams(link):
+        elif now >= peer.used_until and self._is_replaced_by_datagrams(link):
             self._core.close(peer.number, "its datagrams arrive again")
         elif now >= max(heard_at, self._core.resumed_at) + QUIET_SECONDS:
             self._core.close(peer.number, f"silent for {QUIET_SECONDS:g} s")
-        elif not link.is_reported and now >= max(link.works_since, used_at) + REPORTED_SECONDS:
+        elif (
+            not link.is_reported
+            and now >= max(link.works_since, peer.used_until) + REPORTED_SECONDS
+        ):
             link.is_reported = self._propagation.tree.tip is not None
             if link.is_reported:
                 self._emit_rate_limited(facts.PeerConnected(peer.address, called is not None))
