@@ -209,6 +209,16 @@ def test_of_a_long_download_only_the_last_blocks_are_forwarded():
     assert {*hand.heights(1)} == {0, *range(667, 700)}, "a silent peer also gets the genesis"
 
 
+def test_the_miner_pauses_only_while_a_long_download_extends_its_chain():
+    hand = miner(BLOCKS[:1], mines=True)
+    hand.happens(Received(A, LONGER))
+    assert hand.core.searches, "a claim costs no work"
+    batch(hand, A, BLOCKS[1:300])
+    assert not hand.core.searches
+    hand.waits(2)
+    assert hand.core.searches
+
+
 def test_a_peer_with_empty_answers_is_asked_less_and_less_often():
     hand, times = miner(BLOCKS[:1]), []
     for second in range(200):

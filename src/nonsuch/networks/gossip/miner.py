@@ -72,6 +72,9 @@ PAYLOAD_BYTES_MAX = 2**24
 REPORT_SECONDS = 10.0
 """Least time between two reports about the same misbehaving peer."""
 
+DOWNLOAD_SECONDS = 2.0
+"""The pause after a long download has extended the chain: the next batch makes any block stale."""
+
 CHECKED_BLOCKS, CHECKED_EVERY = 32, 64
 
 CHAIN_SUBJECT = "chain"
@@ -131,6 +134,11 @@ class Miner(BaseCore):
         nonces = range(self._settings.first_nonce, NONCE_COUNT_MAX)
         self.do(node.Search(self._task, puzzle, nonces, First(self._settings.target)))
 
+    def _wait_before_search(self, seconds: float) -> None:
+        until = self.planned_at(self._mine_on_tip)
+        if until == math.inf or until < self.now + seconds:
+            self.at(self.now + seconds, self._mine_on_tip)
+
     def on_searched(self, event: node.Searched) -> None:
         """Publish the block."""
         template = self._template
@@ -143,7 +151,7 @@ class Miner(BaseCore):
         block = GossipBlock(template.data, template.parent, p_o_w, self._work)
         check_work(block.rank, self._settings.target)
         if self._settings.block_seconds:
-            self.at(self.now + self._settings.block_seconds, self._mine_on_tip)
+            self._wait_before_search(self._settings.block_seconds)
         self._note_own_block(block, template)
         self._add_own_block(block)
 
@@ -267,6 +275,8 @@ class Miner(BaseCore):
         self._gaps.on_block_added(block, peer, is_fresh=is_fresh)
         self._propagation.note_arrival(block)
         self._forward(entry, peer)
+        if entry is self.tree.tip and peer.is_far_ahead_of(entry):
+            self._wait_before_search(DOWNLOAD_SECONDS)
         self._propagation.note_sync_progress(peer, block)
         lags = is_fresh and isinstance(change, SideBranch) and self._has_less_work(entry)
         if lags and not self._propagation.is_syncing(peer):

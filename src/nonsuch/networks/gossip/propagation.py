@@ -53,8 +53,8 @@ BATCH_BYTES = 2**16
 LOCATOR_BLOCKS = 24
 """Ancestors in one locator: enough for four million blocks."""
 
-ASK_SECONDS = 0.1
-"""Least time between two questions to a peer while the tip stays the same."""
+ASK_SECONDS, ASK_SECONDS_MAX = 0.1, 10.0
+"""Time between two questions to a peer while the tip stays the same. It doubles without answers."""
 
 SYNC_SECONDS = 0.05
 """If a peer that sends us missing blocks is silent for this long, it gets its last block back."""
@@ -127,6 +127,7 @@ class Peer(msgspec.Struct, eq=False):
     answered_at: float = -math.inf
     answered_to: int = -1
     asked_at: float = -math.inf
+    ask_seconds: float = 0.0
     asked_tip: bytes = b""
     progress: int = 0
     latest: GossipBlock | None = None
@@ -143,6 +144,10 @@ class Peer(msgspec.Struct, eq=False):
     echoed_at: float = -math.inf
     offences: int = 0
     reported_at: float = -math.inf
+
+    def is_far_ahead_of(self, entry: Entry[GossipBlock]) -> bool:
+        """Whether this block is part of a long download from the peer, and many more follow."""
+        return self.is_ahead and self.height > entry.height + FORWARD_BURST
 
     def is_silent(self, now: float, seconds: float) -> bool:
         """Whether it has sent nothing for this long, besides the pause after a long block."""
@@ -292,7 +297,7 @@ class Propagation:
         if entry is self.tree.tip:
             self._echoed_at = -math.inf  # Peers must know a long tip before the long pause.
             self.schedule(self._silent_echo_seconds, self._resend_tip_to_silent)
-        if sender.is_ahead and sender.height > entry.height + FORWARD_BURST:
+        if sender.is_far_ahead_of(entry):
             return  # The old blocks of a download would fill a slow line. Peers can request them.
         if self._forward_budget.spend(now):
             peers = [peer for peer in self.peers.values() if peer.repeats and peer is not sender]
@@ -306,9 +311,9 @@ class Propagation:
             self.schedule(FORWARD_SECONDS, self._forward_last_block)
 
     def note_sync_progress(self, peer: Peer, block: GossipBlock) -> None:
-        """Note that a peer sent a missing block. After a whole batch, ask for more."""
+        """Note that a peer sent a block of its branch. After a whole batch, ask for more."""
         if self.is_syncing(peer):
-            peer.progress += 1
+            peer.progress, peer.ask_seconds = peer.progress + 1, ASK_SECONDS
             peer.latest, peer.fetched, peer.fetched_at = block, block.id, self.core.now
             if peer.progress >= BATCH_BLOCKS:
                 self._ask_for_next_batch(peer)
@@ -320,11 +325,12 @@ class Propagation:
         self.request_call(peer)
         now, tip, receivers = self.core.now, self.tree.tip, self._repeating_senders(peer)
         tip_id = tip.block.id if tip else b""
-        is_new = tip_id != peer.asked_tip and not peer.progress
-        if not receivers or (now < peer.asked_at + ASK_SECONDS and not is_new):
+        is_new = tip_id != peer.asked_tip and not peer.progress and peer.ask_seconds <= ASK_SECONDS
+        if not receivers or (now < peer.asked_at + peer.ask_seconds and not is_new):
             return
         peer.asked_at, peer.asked_tip = now, tip_id
         self._start_sync(peer)
+        peer.ask_seconds = min(max(2 * peer.ask_seconds, ASK_SECONDS), ASK_SECONDS_MAX)
         is_answering = now < peer.fetched_at + SYNC_SECONDS_MAX
         ids = [peer.fetched] if is_answering else locator_after(self.tree, peer.fetched)
         entries = map(self.tree.entry, ids)
@@ -363,9 +369,8 @@ class Propagation:
         if not receivers:
             return
         if not self.tree.on_best(entry):
-            fetched = self.tree.entry(peer.fetched)
-            if fetched is None or fetched.height < entry.height:
-                peer.fetched = entry.block.id
+            if self._is_long_known(entry.block):  # An answer may begin with blocks that we have.
+                self.note_sync_progress(peer, entry.block)
         elif peer is self.strangers:
             receivers = [other for other in receivers if not self._shown_above(other, entry)]
         elif not self._shown_above(peer, entry):
