@@ -113,6 +113,13 @@ class OrphanPool(Generic[B]):
         orphan = self._orphans.get(block_id)
         return None if orphan is None else orphan.since
 
+    def missing_ancestor(self, block_id: bytes) -> bytes | None:
+        """The parent for which this block's branch waits; None if the block does not wait here."""
+        parent = None
+        while (orphan := self._orphans.get(block_id)) is not None:
+            parent = block_id = orphan.block.parent
+        return parent
+
     def wait_for(self, parent: bytes) -> bool:
         """Whether a block waits for this parent."""
         return parent in self._by_parent

@@ -158,7 +158,7 @@ def test_a_branch_needs_30_seconds_and_four_blocks_or_eight_to_replace_a_chain(k
     hand.waits(20)
     hand.hear_all(WHOLE[10 : 10 + count])
     hand.waits(0.5)
-    hand.hear_all([mined(b"stray", bytes([number]) * 32) for number in (1, 2)])
+    hand.hear_all([mined(b"stray", bytes([number]) * 32) for number in (1, 2)], peer=2)
     hand.waits(0.5)
     assert adopted_at(hand) == when
 

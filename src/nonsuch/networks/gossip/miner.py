@@ -291,7 +291,8 @@ class Miner(BaseCore):
 
     def _help_catch_up(self, peer: Peer, entry: Entry[GossipBlock], *, lags: bool) -> None:
         """Send a peer what follows its block. It `lags` if it has built on a shorter branch."""
-        if lags and self._third_party.is_ours_to_answer and not peer.takes_requests:
+        may_be_third_party = not peer.repeats or peer is self._propagation.strangers
+        if lags and may_be_third_party and self._third_party.is_ours_to_answer:
             self._third_party.answer(peer, entry)
         else:
             self._propagation.answer(peer, entry)

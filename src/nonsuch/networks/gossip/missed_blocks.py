@@ -29,7 +29,7 @@ branch without its beginning (`BlockTree.adopt`) if all of this holds:
    longer: `QUIET_BLOCKS` times as long as they need for a block on average.
 4. The others have shown more work than we have done since our start, on our chain and on theirs.
    What we mine before we know where they are does not count.
-5. A third-party miner has sent orphans in this time, or the tip of a node of our kind is an orphan.
+5. A third-party miner has sent orphans in this time, or a node of our kind has its tip there.
 6. We are not fetching a chain, which may have the branch's beginning.
 
 **Attacks.** An attacker can open a gap with blocks on a parent that does not exist. Nodes of our
@@ -307,7 +307,8 @@ class GapWatcher:
         if orphans:
             self._schedule_review()
         for parent in orphans.missing(len(orphans)):
-            if self._adopts and (branch := orphans.awaiting(parent)) and self._may_adopt(branch):
+            branch = orphans.awaiting(parent) if self._adopts else None
+            if branch and self._may_adopt(branch) and self._is_in_use(parent, branch):
                 self._adopt_branch(parent)
                 return
 
@@ -319,7 +320,7 @@ class GapWatcher:
         return self._tree.tip.chainwork - before
 
     def _may_adopt(self, branch: Awaiting) -> bool:
-        """Whether the rules for an adoption hold."""
+        """Whether the rules for an adoption hold, except the fifth."""
         now = self._core.now
         # If blocks come fast, the first ones of the branch were evicted meanwhile.
         since = min(branch.since, self._gap.since if self._gap else math.inf)
@@ -335,19 +336,17 @@ class GapWatcher:
             and branch.work > self._work_added_since(branch.since)
             and now >= quiet_since + max(ADOPTED_SECONDS, QUIET_BLOCKS * pace)
             and self._work_balance + branch.work > 0
-            and self._is_in_use(branch)
             and not any(peer.is_ahead for peer in self._propagation.peers.values())
         )
 
-    def _is_in_use(self, branch: Awaiting) -> bool:
+    def _is_in_use(self, parent: bytes, branch: Awaiting) -> bool:
         """Otherwise a node of our kind has left it. A stranger that then asks is such a node."""
         of_peer, of_stranger = self._orphan_at
-        if of_peer >= branch.since or of_stranger >= max(
-            branch.since, self._propagation.requested_at
-        ):
+        has_asked = of_stranger < self._propagation.requested_at
+        if of_peer >= branch.since or (of_stranger >= branch.since and not has_asked):
             return True
         peers = self._propagation.repeating_peers()
-        return any(peer.last_sent in self._tree.orphans for peer in peers)
+        return any(self._tree.orphans.missing_ancestor(peer.last_sent) == parent for peer in peers)
 
     def _adopt_branch(self, parent: bytes) -> None:
         changes = self._tree.adopt(parent)

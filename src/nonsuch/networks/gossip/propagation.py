@@ -281,7 +281,8 @@ class Propagation:
         if self.tree.height >= 1:
             now, seconds = self.core.now, SILENT_ECHOES * self._echo_seconds
             askers = (peer for peer in peers if not peer.takes_requests and peer.call is None)
-            silent = [peer for peer in askers if peer.is_silent(now, seconds)]
+            # One lost echo of a long tip is no silence.
+            silent = [peer for peer in askers if peer.is_silent(now, seconds + peer.late_seconds)]
             self.send_blocks(silent, [self.tree.best(self.tree.lowest).block])
 
     def note_arrival(self, block: GossipBlock) -> None:
@@ -369,7 +370,9 @@ class Propagation:
         if not receivers:
             return
         if not self.tree.on_best(entry):
-            if self._is_long_known(entry.block):  # An answer may begin with blocks that we have.
+            # An answer may begin with blocks that we have.
+            agrees = self._shown_above(peer, entry) is self.tree.tip
+            if not agrees and self._is_long_known(entry.block):
                 self.note_sync_progress(peer, entry.block)
         elif peer is self.strangers:
             receivers = [other for other in receivers if not self._shown_above(other, entry)]
@@ -384,9 +387,8 @@ class Propagation:
     def _shown_above(self, peer: Peer, entry: Entry[GossipBlock]) -> Entry[GossipBlock] | None:
         """The highest block of our chain that the peer has sent lately, if it tells more."""
         shown, tree = peer.shown, self.tree
-        if shown is None or self.core.now >= peer.shown_at + SHOWN_SECONDS + _late_seconds(
-            shown.block
-        ):
+        age_seconds = self.core.now - peer.shown_at
+        if shown is None or age_seconds >= SHOWN_SECONDS + 2 * _late_seconds(shown.block):
             return None
         is_higher = shown.height > entry.height or not tree.on_best(entry)
         return shown if is_higher and tree.on_best(shown) else None
