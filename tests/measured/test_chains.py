@@ -173,6 +173,7 @@ def compare_peer(compare: Compared, outside: Outside, disks: Disks, name: str) -
     dialled = [other for other in others if other in outside.network._fleet._members[name].calls]
     compare(now, connections=len(others), peers=len(others), callers=len({*others} - {*dialled}))
     compare(now, neighbours=len({*dialled}), neighbours_reached=len({*dialled}))
+    compare(now, discovered=0)  # No peer of this fleet has `--discover`.
     assert f" {len({*others})} of {len({*others})} neighbours " in _status_text(now)
     for other in peer.neighbours():
         beats = [
