@@ -201,7 +201,7 @@ def folded(observations, **about):
 
 
 def test_a_replay_has_the_same_rows_although_it_looks_only_at_the_end():
-    network = Simulation("peer", nodes=3, seed=2)
+    network = Simulation("peer", nodes=3, seed=1)
     network.cut("peer-1")
     network.transact("Alice pays Bob 5", to="peer-1")
     network.run(120)
