@@ -391,6 +391,18 @@ def test_pools_are_reconciled_by_what_is_missing() -> None:
     )
 
 
+@pytest.mark.parametrize(("lead", "is_asked"), [(64, True), (65, False)])
+def test_a_peer_that_is_far_behind_is_not_asked_for_its_mempool(lead: int, is_asked: bool) -> None:
+    desk, behind = Desk(), Desk()
+    peer = desk.joined()
+    for block in make_blocks(desk.peer.ledger.genesis, lead):
+        desk.hears(peer, messages.AnnounceBlock(block.form))
+    assert desk.peer.ledger.tip.height == lead
+    behind.submits(1)
+    questions = sent(desk.hears(peer, behind.peer._propagation.heartbeat()), peer)
+    assert questions == [messages.AskTransactions(b"")] * is_asked
+
+
 # Blocks.
 
 

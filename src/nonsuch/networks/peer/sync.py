@@ -127,9 +127,13 @@ class Sync:
         session.claim = Claim(int.from_bytes(message.work, "big"), message.tip)
         ledger = self._peer.ledger
         asks_at = session.asks_at + len(ledger.waiting) / KEYS_RATE
+        # A peer that is far behind would answer with what our chain has confirmed. That would fill
+        # its line at each heartbeat, and delay its requests for blocks.
+        is_near = message.height + messages.BLOCKS_MAX >= ledger.tip.height
+        may_ask = is_near and self._peer.now >= asks_at
         if self._has_better_chain(session):
             self._start_best_download()
-        elif message.waiting and message.digest != ledger.digest and self._peer.now >= asks_at:
+        elif may_ask and message.waiting and message.digest != ledger.digest:
             session.asks_at = self._peer.now + ASK_AGAIN_SECONDS
             self._propagation.ask_transactions(session)
 
