@@ -198,9 +198,9 @@ class Discovery:
 
     # Passing them on.
 
-    def _plan_news(self) -> None:
+    def _plan_news(self, seconds: float = REVIEW_SECONDS) -> None:
         peer = self._peer
-        peer.at(min(peer.planned_at(self._send_news), peer.now + REVIEW_SECONDS), self._send_news)
+        peer.at(min(peer.planned_at(self._send_news), peer.now + seconds), self._send_news)
 
     def _send_news(self) -> None:
         for session in self._peer.peers():
@@ -208,6 +208,7 @@ class Discovery:
                 self._send_addresses(session)
 
     def _send_addresses(self, session: PeerSession) -> None:
+        self._plan_news(RENEW_SECONDS)  # During a partition, the receiver may forget them.
         peer = self._peer
         nodes = {known.address: known.node for known in self._known.values() if known.node}
         if not peer.settings.discover:
