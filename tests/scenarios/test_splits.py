@@ -19,7 +19,7 @@ from tests.scenarios.histories import hashes_elsewhere
 
 SEEDS = {
     "gossip-splits": (8, 11, 12, 13, 14, 15, 37, 50, 105, 135, 297, 849, 861),
-    "peer-splits": (4, 18, 26, 101, 159, 267),
+    "peer-splits": (4, 18, 26, 101, 159, 267, 326),
 }
 """Each has failed with earlier cores. Seeds with deep branches in large meshes take longer."""
 

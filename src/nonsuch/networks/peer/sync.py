@@ -292,6 +292,9 @@ class Sync:
             self._end_download(download, is_overtaken=True)
 
     def _continue_download(self, download: _Download) -> None:
+        claim = download.session.claim
+        if claim is not None and claim.tip in self._peer.ledger.tree:
+            download.plan.clear()  # We have these blocks, or the peer has left their branch.
         self._request_blocks(download)
         if download.requested:
             return
