@@ -16,12 +16,13 @@ what cannot be a secret.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from functools import lru_cache
 from typing import TypeVar
 
 import msgspec
 
+from nonsuch.basics import bech32
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin.base58 import from_base58check, to_base58check
 
@@ -43,10 +44,6 @@ ADDRESS_CHARACTERS_MAX = 90
 _BASE58_BYTES = 21
 """What an address in base58 has: a version and a hash."""
 
-_BECH32 = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
-_CHECKSUM_SYMBOLS = 6
-_GENERATORS = (0x3B6A57B2, 0x26508E6D, 0x1EA119FA, 0x3D4233DD, 0x2A1462B3)
-_BECH32_RESIDUE, _BECH32M_RESIDUE = 1, 0x2BC830A3
 _VERSION_MAX = 16
 
 _SEGWIT = re.compile(r"(?i:bc|tb|bcrt)1[0-9A-Za-z]*")
@@ -217,13 +214,8 @@ def _encode_base58(version: int, digest: bytes) -> str:
 
 
 def _encode_segwit(human: str, version: int, program: bytes) -> str:
-    size = -(-8 * len(program) // 5)
-    number = int.from_bytes(program, "big") << 5 * size - 8 * len(program)
-    symbols = [version, *(number >> 5 * index & 31 for index in reversed(range(size)))]
-    residue = _bech32_checksum(human, [*symbols, *bytes(_CHECKSUM_SYMBOLS)])
-    residue ^= _BECH32M_RESIDUE if version else _BECH32_RESIDUE
-    symbols += (residue >> 5 * index & 31 for index in reversed(range(_CHECKSUM_SYMBOLS)))
-    return f"{human}1" + "".join(_BECH32[symbol] for symbol in symbols)
+    symbols = [version, *bech32.to_symbols(program)]
+    return bech32.encode(human, symbols, bech32.BECH32M if version else bech32.BECH32)
 
 
 def _parse_base58_address(text: str) -> Address:
@@ -247,43 +239,17 @@ def _parse_segwit_address(text: str) -> Address:
             f"{text} is not a valid address: it has upper-case and lower-case letters; write it in"
             " lower case, or copy it from your wallet again"
         )
-    human, _, rest = text.lower().rpartition("1")
-    symbols = [_BECH32.find(character) for character in rest]
-    if human not in _HUMAN_PARTS or len(symbols) <= _CHECKSUM_SYMBOLS or -1 in symbols:
+    human, symbols, residue = bech32.decode(text)
+    if human not in _HUMAN_PARTS or not symbols:
         raise _mistyped_error(text)
-    version, *data = symbols[:-_CHECKSUM_SYMBOLS]
-    residue = _BECH32M_RESIDUE if version else _BECH32_RESIDUE
-    if _bech32_checksum(human, symbols) != residue or version > _VERSION_MAX:
+    version, *data = symbols
+    if residue != (bech32.BECH32M if version else bech32.BECH32) or version > _VERSION_MAX:
         raise _mistyped_error(text)
-    program = _symbols_to_bytes(data)
+    program = bech32.to_bytes(data)
     if program is None or not _is_valid_program_size(version, len(program)):
         raise _mistyped_error(text)
     opcode = 0x50 + version if version else 0
     return Address(bytes([opcode, len(program)]) + program, _HUMAN_PARTS[human])
-
-
-def _bech32_checksum(human: str, symbols: Iterable[int]) -> int:
-    """The checksum of BIP 173 over a whole address: a constant, if it has no typing error."""
-    codes = human.encode()
-    residue = 1
-    for value in (*(code >> 5 for code in codes), 0, *(code & 31 for code in codes), *symbols):
-        top = residue >> 25
-        residue = (residue & 0x1FFFFFF) << 5 ^ value
-        for bit, generator in enumerate(_GENERATORS):
-            if top >> bit & 1:
-                residue ^= generator
-    return residue
-
-
-def _symbols_to_bytes(symbols: list[int]) -> bytes | None:
-    """Symbols of five bits as bytes. None unless fewer than five zero bits are left over."""
-    number = 0
-    for symbol in symbols:
-        number = number << 5 | symbol
-    size, spare = divmod(5 * len(symbols), 8)
-    if spare >= 5 or number & (1 << spare) - 1:
-        return None
-    return (number >> spare).to_bytes(size, "big")
 
 
 def _is_valid_program_size(version: int, size: int) -> bool:
