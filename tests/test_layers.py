@@ -86,7 +86,7 @@ PARTS = {
     **{each: each for each in ("cli", "fleets", "web", "scenarios")},
     "plan": "scenarios",
     "check": "checking",
-    **dict.fromkeys(("bitcoind", "ledgers", "submitting"), "drivers"),
+    **dict.fromkeys(("bitcoind", "ledgers", "submitting", "wallet_files"), "drivers"),
 }
 """The areas of these files and folders in the folder of a network, or in `study/`.
 

@@ -10,7 +10,7 @@ from nonsuch.chain.tree import Reorged
 from nonsuch.networks.peer.block import Block
 from nonsuch.networks.peer.client_requests import ClientRequests
 from nonsuch.networks.peer.clock_skew import ClockSkew
-from nonsuch.networks.peer.ledger import PeerLedger
+from nonsuch.networks.peer.committed_ledger import PeerLedger
 from nonsuch.networks.peer.messages import SubmitTransaction
 from nonsuch.networks.peer.scenarios.cheats import CHEATS
 from nonsuch.networks.peer.scenarios.peer import Broken, PeerScenario

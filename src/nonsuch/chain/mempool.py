@@ -4,8 +4,8 @@ A transaction is anything with a key and a size; its ledger gives it a meaning. 
 mempool when a block of the best chain includes it. If that block is disconnected, the transaction
 returns to the front, since it has waited longest.
 
-**Bounds.** When `count_max` or `bytes_max` is reached, new transactions are refused. Transactions
-pay no fees, so there is no reason to prefer a new one. Transactions that a reorganisation brings
+**Bounds.** When `count_max` or `bytes_max` is reached, new transactions are refused, whatever
+their fees: an accepted transaction keeps its room. Transactions that a reorganisation brings
 back may exceed both bounds: they were accepted once, must not be lost, and are in memory already,
 in blocks that took work. Nothing is added until the mempool has shrunk.
 """
@@ -83,6 +83,13 @@ class Mempool(Generic[K, T]):
     def add(self, key: K, transaction: T, size: int) -> None:
         """Add a new transaction at the end. Raises `TransactionKnown` or `MempoolFull`."""
         size = whole_number(size, "size")
+        self.check_room(key, size)
+        self._entries[key] = _MempoolEntry(transaction, size)
+        self.bytes += size
+
+    def check_room(self, key: K, size: int) -> None:
+        """Raise what `add` would raise, for example before a signature is verified."""
+        size = whole_number(size, "size")
         if key in self._entries:
             raise TransactionKnown("the transaction is already in the mempool")
         if len(self._entries) >= self._count_max:
@@ -94,8 +101,6 @@ class Mempool(Generic[K, T]):
                 f"{self.bytes} of {self._bytes_max} bytes are taken;"
                 f" there is no room for {shown(size)}"
             )
-        self._entries[key] = _MempoolEntry(transaction, size)
-        self.bytes += size
 
     def confirm(self, keys: Iterable[K]) -> None:
         """Remove the transactions with these keys, since a block includes them."""

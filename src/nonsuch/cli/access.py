@@ -159,11 +159,12 @@ def _read_secret_file(file: Path, name: str) -> bytes:
     """The first `SECRET_BYTES_MAX` bytes of a file that only its owner should read."""
     with as_local_error(f"cannot read the {name} from {file}", file):
         content = first_bytes(file, SECRET_BYTES_MAX)
-        _warn_if_others_can_read(file)
+        warn_if_others_can_read(file)
     return content
 
 
-def _warn_if_others_can_read(file: Path) -> None:
+def warn_if_others_can_read(file: Path) -> None:
+    """Print once how to make a secret file private, unless it is."""
     if commands := ", then ".join(map(quoting.join_command, hiding_commands(file))):
         name = quoting.quote(str(file))
         _warn_once(f"nonsuch: other users of this machine can read {name}: {commands}")
@@ -185,7 +186,7 @@ def server_tls(certificate: Path | None, key: Path | None) -> ssl.SSLContext | N
     secret = key or certificate  # One file can hold both.
     try:
         context.load_cert_chain(certificate, key)
-        _warn_if_others_can_read(secret)
+        warn_if_others_can_read(secret)
     except OSError as error:
         what = f"the certificate {certificate} with the key in {secret}"
         raise _tls_file_error(what, error, "both must be PEM, and belong together") from None
@@ -223,7 +224,7 @@ class Access(NamedTuple):
         """Make it from options and the environment. Messages call the address `what`."""
         pool, file = invitations.read_address(address)
         if file is not None:
-            _warn_if_others_can_read(file)
+            warn_if_others_can_read(file)
         elif address.endswith((".txt", ".invitation")):
             _warn_once("nonsuch: to read the invitation from a file, write file: before its name")
         text, in_address = without_key(pool) if isinstance(pool, str) else (str(pool.address), "")

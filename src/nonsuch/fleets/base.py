@@ -74,6 +74,9 @@ class ControlledFleet(Fleet, ABC):
     plan: Plan
     nodes_max: int
 
+    with_coins = ""
+    """The import path of the class that `nonsuch up --coins` takes instead, if there is one."""
+
     def __init__(
         self,
         about: About,
@@ -445,7 +448,7 @@ class ControlledFleet(Fleet, ABC):
                 self.tell(fact)
             await asyncio.sleep(REPORT_SECONDS)
 
-    def _update_about(self, **changed: str | float | None) -> None:
+    def _update_about(self, **changed: object) -> None:
         """Change these fields of the description, also for browsers."""
         self._about = msgspec.structs.replace(self._about, **changed)
         if self.is_shown:

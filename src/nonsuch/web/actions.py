@@ -18,8 +18,17 @@ from msgspec import Meta
 
 from nonsuch.errors import LocalError, UnknownJob, check_text, shown
 from nonsuch.web.feed import TooManyClients
-from nonsuch.web.fleet import SENDER, Fleet, JobOver, NotAdmitted, UnknownNode, Unsupported
+from nonsuch.web.fleet import (
+    SENDER,
+    CoinOrder,
+    Fleet,
+    JobOver,
+    NotAdmitted,
+    UnknownNode,
+    Unsupported,
+)
 from nonsuch.web.rows import Direction
+from nonsuch.web.tables import EXACT_MAX
 from nonsuch.work.target import ZERO_DIGITS_MAX
 
 NAME_CHARACTERS_MAX = 128
@@ -127,6 +136,17 @@ class PeerTransaction(ApiRequest, frozen=True):
     sender: Name = SENDER
 
 
+class NewPayment(ApiRequest, frozen=True):
+    """A payment between named wallets, for the peer `node` or any. It may be `forged`."""
+
+    payer: Name
+    payee: Name
+    amount: Annotated[int, Meta(ge=1, le=EXACT_MAX)]
+    fee: Annotated[int, Meta(ge=0, le=EXACT_MAX)] = 0
+    node: Name | None = None
+    forged: bool = False
+
+
 class Directed(ApiRequest, frozen=True):
     """What a contest should do, the person whom it should mute, and the task that should begin."""
 
@@ -223,6 +243,12 @@ ACTIONS = {
         "Send a transaction to one peer, or as another sender.",
         PeerTransaction,
         lambda fleet, body: fleet.transact_at(body.node, body.sender, body.text),
+    ),
+    "/api/payments": Action(
+        "pay_coins",
+        "Pay coins from one wallet to another.",
+        NewPayment,
+        lambda fleet, body: fleet.pay_coins(CoinOrder(**msgspec.structs.asdict(body))),
     ),
     "/api/reorganise": Action(
         "reorganise",

@@ -7,6 +7,7 @@ others. The page's buttons call the actions of `Fleet` and nothing else.
 from __future__ import annotations
 
 from pathlib import Path
+from typing import NamedTuple
 
 from nonsuch.errors import LocalError
 from nonsuch.reporting import Fact
@@ -120,6 +121,17 @@ class Asked(Fact, frozen=True):
     text: str
 
 
+class CoinOrder(NamedTuple):
+    """A payment between named wallets, for the peer `node`. If `forged`, another key signs it."""
+
+    payer: str
+    payee: str
+    amount: int
+    fee: int = 0
+    node: str | None = None
+    forged: bool = False
+
+
 class Fleet:
     """A network that can be watched and controlled. Each action returns a sentence about it.
 
@@ -207,6 +219,10 @@ class Fleet:
     async def transact_at(self, name: str | None, sender: str, text: str) -> str:
         """Send a transaction of this sender to the peer with this name; for None, to any."""
         raise self._unsupported("take a transaction for one node, or from another sender")
+
+    async def pay_coins(self, order: CoinOrder) -> str:
+        """Sign a payment, and send it to a peer."""
+        raise self._unsupported("pay coins: only `up --network peer --coins` has wallets")
 
     async def reorganise(self) -> str:
         """Replace the last blocks of a Bitcoin chain by a longer branch."""

@@ -43,6 +43,7 @@ class About(msgspec.Struct):
     the role `hub`. A picture takes these three from the network's plan.
 
     A `public` picture is for readers without the token, and leaves out what is personal.
+    A visitor can pay from the `wallets` with these names.
     """
 
     network: str
@@ -69,6 +70,7 @@ class About(msgspec.Struct):
     public: bool = False
     past: bool = False
     asked_speed: float = 1.0
+    wallets: tuple[str, ...] = ()
 
 
 class Node(msgspec.Struct):

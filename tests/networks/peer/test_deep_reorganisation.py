@@ -3,7 +3,7 @@
 import pytest
 
 from nonsuch.chain.tree import BlockTree, Invalid, Reorged, SideBranch
-from nonsuch.networks.peer.ledger import PeerLedger
+from nonsuch.networks.peer.committed_ledger import PeerLedger
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.work.target import Target
 from tests.networks.peer.blocks import make_blocks

@@ -27,8 +27,9 @@ from nonsuch.chain.validation import (
 )
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, Block, Transaction, genesis_block
+from nonsuch.networks.peer.committed_ledger import PeerLedger, TransactionTooNew
 from nonsuch.networks.peer.consensus_rules import WrongTransaction
-from nonsuch.networks.peer.ledger import PeerLedger, TransactionConfirmed, TransactionTooNew
+from nonsuch.networks.peer.ledger import TransactionConfirmed
 from nonsuch.networks.peer.records import BlockKept
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.work.target import Target
@@ -73,7 +74,7 @@ def test_a_chain_grows(ledger: PeerLedger) -> None:
     assert ledger.tip.block is blocks[-1]
     assert all(ledger.is_confirmed(key) for block in blocks for key in block.keys)
     assert not ledger.is_confirmed(blocks[0].keys[0][:8] + bytes(24)), "it only begins like one"
-    assert (ledger.reorgs, ledger.take_confirmed()) == (0, [])
+    assert (ledger.reorgs, list(ledger.take_records())) == (0, [])
 
 
 def test_a_block_without_its_parent_is_not_kept(ledger):
@@ -124,11 +125,11 @@ def test_only_the_best_chain_confirms_a_transaction(ledger):
     assert ledger.submit(side.transactions[0], UNIX) == side.keys[0]
     put(ledger, best, side)
     ledger.submit(side.transactions[1], UNIX)
-    assert (len(ledger.waiting), ledger.take_confirmed()) == (2, [])
+    assert (len(ledger.waiting), list(ledger.take_records())) == (2, [])
     ledger.submit(said(0), UNIX)
     put(ledger, *make_blocks(best, 1, transactions=side.transactions))
     put(ledger, *make_blocks(ledger.tip.block, 1, transactions=[*map(said, range(5))]))
-    assert ledger.take_confirmed() == [*side.keys[:2], said(0).key]
+    assert list(ledger.take_records()) == [*side.keys[:2], said(0).key]
     assert all(map(ledger.is_confirmed, side.keys))
 
 
@@ -212,8 +213,8 @@ def test_a_block_takes_the_first_five_and_the_sixth_waits(ledger: PeerLedger) ->
     (block,) = make_blocks(ledger.genesis, 1, transactions=template.transactions)
     put(ledger, block)
     assert list(ledger.waiting) == [said(5)]
-    assert ledger.take_confirmed() == list(block.keys)
-    assert ledger.take_confirmed() == []
+    assert list(ledger.take_records()) == list(block.keys)
+    assert list(ledger.take_records()) == []
     assert not ledger.is_next(template)
     with pytest.raises(TransactionConfirmed, match=r"^the transaction is already in the chain$"):
         ledger.submit(said(0), UNIX)
@@ -240,7 +241,7 @@ def test_a_reorganisation_confirms_what_waits_in_any_block_of_the_new_branch(led
     (last,) = make_blocks(new, 1)
     keys = [ledger.submit(block.transactions[2], UNIX) for block in (new, last)]
     put(ledger, old, new, last)
-    assert (ledger.take_confirmed(), list(ledger.waiting)) == (keys, transactions_of(old))
+    assert (list(ledger.take_records()), list(ledger.waiting)) == (keys, transactions_of(old))
     assert ledger.waiting.bytes == sum(transaction.size for transaction in old.transactions)
 
 

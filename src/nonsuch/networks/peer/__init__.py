@@ -1,21 +1,29 @@
-"""Peer: servers that pass transactions on, put five to a block, and agree on one chain.
+"""Peer: servers that pass transactions on, mine them into blocks, and agree on one chain.
 
-There are two rules. Read first:
+There are three rules. Read first:
 
 1. `original.py`: the assignment's rule, which a peer follows with `--dialect text` or `pickle`.
-2. `consensus_rules.py`: ours, the committed rule: what makes a block valid.
-3. `ledger.py`: which chain wins under our rule, and what becomes of each transaction.
+2. `consensus_rules.py`: the committed rule, our default: what makes a block valid.
+3. `coins/rule.py`: the coin rule, with signed payments, which a peer follows with `--coins`.
 
-`dialects/peer.py` is the core for the first rule, and `peer.py` for ours.
+`dialects/peer.py` is the core for the first rule, and `peer.py` for the others.
 """
 
 from nonsuch.registry import Command, Network
+
+_WALLET = {
+    "new": Command(".cli.wallet:new", "Make a wallet"),
+    "balance": Command(".cli.wallet:balance", "Show the coins and payments of an address"),
+    "pay": Command(".cli.wallet:pay", "Pay coins to an address"),
+    "payment": Command(".cli.wallet:payment", "Look up a payment by its id"),
+}
 
 NETWORK = Network(
     __name__,
     {
         "peer": Command(".cli.peer:peer", "Run a peer with a blockchain of transactions"),
         "ask": Command(".cli.peer:ask", "Send a request to a peer"),
+        "wallet": Command(".cli.wallet:wallet", "Keep and pay the coins of peers", _WALLET),
     },
     section="Other networks",
     plan=".plan:PLAN",
@@ -23,6 +31,7 @@ NETWORK = Network(
     simulated=".fleets.simulated:PeerSimulation",
     scenarios={
         "peer": ".scenarios.peer:PeerScenario",
+        "peer-coins": ".scenarios.coins:CoinScenario",
         "peer-splits": ".scenarios.splits:PeerSplitScenario",
         "peer-published": ".scenarios.mixed:MixedPeerScenario",
     },

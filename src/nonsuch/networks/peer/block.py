@@ -1,4 +1,4 @@
-"""Transactions, headers and blocks of the committed rule.
+"""Transactions, headers and blocks of the committed rule, and of the coin rule.
 
     version 4 · previous 32 · root 32 · timestamp 8 · bits 4 · nonce 8        a header, big-endian
 
@@ -23,12 +23,13 @@ import functools
 import hashlib
 import struct
 from collections.abc import Iterable, Sequence
-from typing import Annotated
+from typing import Annotated, NamedTuple
 
 import msgspec
 from msgspec import Meta
 
 from nonsuch.basics.bounded_dict import BoundedDict
+from nonsuch.chain.tree import Entry
 from nonsuch.chain.validation import InvalidBlock, check_root, merkle_root
 from nonsuch.errors import LocalError
 from nonsuch.work.nonce import Raw
@@ -36,10 +37,16 @@ from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target
 
 VERSION = 1
-"""Version of the rules that a block follows."""
+"""Version of a block under the committed rule."""
 
 BLOCK_TRANSACTIONS = 5
-"""Transactions in every block except a genesis."""
+"""Transactions in every block of the committed rule, except a genesis."""
+
+FORM_TRANSACTIONS_MAX, PAYMENT_BYTES_MAX = 2048, 512
+"""What can be decoded under any rule. Each rule has lower limits."""
+
+SHORT_BLOCK_BYTES = 2048
+"""All blocks of the committed rule are shorter."""
 
 SENDER_CHARACTERS = 8
 CONTENT_CHARACTERS_MAX = 70
@@ -73,6 +80,9 @@ BODIES_MAX = 256
 """Blocks whose transactions and keys are cached: half a megabyte. Blocks from our own disk have a
 second cache of this size."""
 
+LONG_BODIES_MAX = 4
+"""The same for blocks that are not short. Each may take half a megabyte."""
+
 _NUMBERS_BYTES = 16
 """Most bytes that a transaction's timestamp and the lengths of its texts take."""
 
@@ -98,16 +108,34 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False):
         return _NUMBERS_BYTES + SENDER_CHARACTERS + len(self.content.encode())
 
 
-def keys_of(transactions: Iterable[Transaction]) -> tuple[bytes, ...]:
+PaymentBytes = Annotated[bytes, Meta(max_length=PAYMENT_BYTES_MAX)]
+
+AnyTransaction = Transaction | PaymentBytes
+"""Under the coin rule, a transaction is bytes (`coins/payment.py`)."""
+
+
+def key_of(transaction: AnyTransaction) -> bytes:
+    """The hash that identifies a transaction."""
+    if isinstance(transaction, bytes):
+        return hashlib.sha256(transaction).digest()
+    return transaction.key
+
+
+def size_of(transaction: AnyTransaction) -> int:
+    """The bytes of a transaction, as the mempool counts them."""
+    return len(transaction) if isinstance(transaction, bytes) else transaction.size
+
+
+def keys_of(transactions: Iterable[AnyTransaction]) -> tuple[bytes, ...]:
     """The keys of several transactions."""
-    return tuple(transaction.key for transaction in transactions)
+    return tuple(map(key_of, transactions))
 
 
 class BlockForm(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A block as it is sent and stored. Nothing of it has been hashed yet."""
 
     header: HeaderBytes
-    transactions: Annotated[tuple[Transaction, ...], Meta(max_length=BLOCK_TRANSACTIONS)]
+    transactions: Annotated[tuple[AnyTransaction, ...], Meta(max_length=FORM_TRANSACTIONS_MAX)]
 
 
 _encoder = msgspec.msgpack.Encoder()
@@ -144,10 +172,10 @@ class Block(msgspec.Struct, frozen=True, eq=False, gc=False):
     work: int
 
     @classmethod
-    def of(cls, header: Header, transactions: tuple[Transaction, ...]) -> Block:
+    def of(cls, header: Header, transactions: tuple[AnyTransaction, ...]) -> Block:
         """The block of a header and its transactions. This computes their keys."""
         data = _encoder.encode(BlockForm(header.data, transactions))
-        _bodies[data] = transactions, keys_of(transactions)
+        _cache_for(data)[data] = transactions, keys_of(transactions)
         return cls(data, header.id, work_of_bits(header.bits))
 
     @property
@@ -188,13 +216,13 @@ class Block(msgspec.Struct, frozen=True, eq=False, gc=False):
     @property
     def body(self) -> Body:
         """Its transactions and their keys."""
-        body = _bodies.get(self.data)
+        body = _cache_for(self.data).get(self.data)
         if body is None:
-            body = _bodies[self.data] = read_body(self.data)
+            body = _cache_for(self.data)[self.data] = read_body(self.data)
         return body
 
     @property
-    def transactions(self) -> tuple[Transaction, ...]:
+    def transactions(self) -> tuple[AnyTransaction, ...]:
         """Its transactions."""
         return self.body[0]
 
@@ -238,20 +266,48 @@ class KeptBlock(Block, frozen=True, eq=False, gc=False):
         return _read_stored_body(self.data)
 
 
+class BranchEnd(NamedTuple):
+    """What the next header depends on: a branch's last header, and the work of the whole branch.
+
+    `interval` is the time from the parent of that header, in seconds; None for a genesis.
+    """
+
+    header: Header
+    interval: int | None
+    work: int
+
+    @classmethod
+    def of(cls, entry: Entry[Block]) -> BranchEnd:
+        """The end of the branch that leads to this entry."""
+        header, parent = entry.block.header, entry.parent
+        interval = None if parent is None else header.timestamp - parent.block.timestamp
+        return cls(header, interval, entry.chainwork)
+
+    def after(self, header: Header) -> BranchEnd:
+        """The end of this branch with one more valid header."""
+        interval = header.timestamp - self.header.timestamp
+        return BranchEnd(header, interval, self.work + work_of_bits(header.bits))
+
+
 class Template:
     """A block without its nonce."""
 
     __slots__ = ("bits", "parent", "prefix", "timestamp", "transactions")
 
     def __init__(
-        self, parent: bytes, transactions: Sequence[Transaction], timestamp: int, bits: int
+        self,
+        parent: bytes,
+        transactions: Sequence[AnyTransaction],
+        timestamp: int,
+        bits: int,
+        version: int = VERSION,
     ) -> None:
         self.parent = parent
         self.transactions = tuple(transactions)
         self.timestamp = timestamp
         self.bits = bits
         root = merkle_root(keys_of(self.transactions))
-        data = _LAYOUT.pack(VERSION, parent, root, timestamp, bits, 0)
+        data = _LAYOUT.pack(version, parent, root, timestamp, bits, 0)
         self.prefix = data[:-NONCE_BYTES]
 
     @property
@@ -268,17 +324,17 @@ class Template:
         return Block.of(self.header(nonce), self.transactions)
 
 
-def genesis_block(network: str, target: Target) -> Block:
-    """The first block of the network with this name and target. Raises `LocalError` for no name."""
+def genesis_block(network: str, target: Target, version: int = VERSION, *rules: bytes) -> Block:
+    """The first block of a network; `rules` are further leaves. Raises `LocalError` for no name."""
     if not network:
         raise LocalError("the network's name is empty")
-    root = merkle_root([network.encode()])
-    return Block.of(Header(_LAYOUT.pack(VERSION, ROOT, root, 0, target.bits, 0)), ())
+    root = merkle_root([network.encode(), *rules])
+    return Block.of(Header(_LAYOUT.pack(version, ROOT, root, 0, target.bits, 0)), ())
 
 
 @functools.lru_cache(maxsize=64)
 def target_of_bits(bits: int) -> Target:
-    """`Target.from_bits`, cached: all blocks of a network have the same bits."""
+    """`Target.from_bits`, cached: each block needs it several times."""
     return Target.from_bits(bits)
 
 
@@ -288,7 +344,7 @@ def work_of_bits(bits: int) -> int:
     return target_of_bits(bits).work
 
 
-Body = tuple[tuple[Transaction, ...], tuple[bytes, ...]]
+Body = tuple[tuple[AnyTransaction, ...], tuple[bytes, ...]]
 """Transactions and their keys."""
 
 
@@ -309,7 +365,12 @@ def read_body(data: bytes) -> Body:
 
 
 _bodies: BoundedDict[bytes, Body] = BoundedDict(BODIES_MAX)
-"""The latest decoded blocks, by their bytes."""
+_long_bodies: BoundedDict[bytes, Body] = BoundedDict(LONG_BODIES_MAX)
+
+
+def _cache_for(data: bytes) -> BoundedDict[bytes, Body]:
+    """The latest decoded blocks of about this length, by their bytes."""
+    return _bodies if len(data) < SHORT_BLOCK_BYTES else _long_bodies
 
 
 @functools.lru_cache(maxsize=BODIES_MAX)

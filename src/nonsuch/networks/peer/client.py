@@ -52,6 +52,9 @@ _ANSWERS: dict[type[Request], type[Answer]] = {
     messages.AskChain: messages.Chain,
     messages.AskStatus: messages.Status,
     messages.Stop: messages.Stopped,
+    messages.SubmitPayment: messages.Verdict,
+    messages.AskAccount: messages.Account,
+    messages.AskPayment: messages.PaymentStatus,
     dialect.Transaction: dialect.Verdict,
     dialect.Unacceptable: dialect.Verdict,
     dialect.GetProof: dialect.Proof,
@@ -93,7 +96,9 @@ class PeerClient(Caller):
         super().__init__()
         self._request = request
         is_dialect = isinstance(request, dialect.Request)
-        self._first_message = request if is_dialect else messages.Hello("client", name=name)
+        rule = messages.COIN_RULE if isinstance(request, messages.WalletRequest) else messages.RULE
+        hello = messages.Hello("client", name=name, rule=rule)
+        self._first_message = request if is_dialect else hello
         self._patient = patient
         self._contact_seconds = contact_seconds
         self._give_up_at = math.inf

@@ -1,7 +1,8 @@
 """The requests of clients and of the node's own user. Each request has one answer.
 
 `tx` submits a transaction, `pb` shows blocks, `hb` shows the peer's state, `gp` and `up` are for
-miners, and `cc` stops the peer. Only a client on the same machine may stop it.
+miners, and `cc` stops the peer. Only a client on the same machine may stop it. Wallets send
+`pay`, `account?` and `payment?`.
 
 A client may send its next request before it has the last answer. So a request above the rate limit
 gets an answer too, in its turn: a refusal.
@@ -13,9 +14,11 @@ import msgspec
 
 from nonsuch.chain.mempool import TransactionKnown, TransactionRefused
 from nonsuch.networks.peer import facts, messages
-from nonsuch.networks.peer.block import MICROSECONDS, Block, Transaction
+from nonsuch.networks.peer.block import MICROSECONDS, AnyTransaction, Block, Transaction
 from nonsuch.networks.peer.clock_skew import ClockSkew
-from nonsuch.networks.peer.consensus_rules import WrongTransaction
+from nonsuch.networks.peer.coins import lookups
+from nonsuch.networks.peer.coins.ledger import CoinLedger
+from nonsuch.networks.peer.consensus_rules import WITHOUT_COINS, WrongTransaction
 from nonsuch.networks.peer.ledger import TransactionConfirmed
 from nonsuch.networks.peer.mining import Mining
 from nonsuch.networks.peer.propagation import Propagation
@@ -66,19 +69,36 @@ class ClientRequests:
                 return self._status_answer()
             case messages.Stop():
                 return self._stop_answer(address, may_stop=may_stop)
+            case messages.SubmitPayment():
+                return self._verdict_on(request.payment, address)
+            case messages.AskAccount() | messages.AskPayment():
+                return self._lookup_answer(request)
+
+    def _lookup_answer(
+        self, request: messages.AskAccount | messages.AskPayment
+    ) -> messages.Message:
+        ledger = self._peer.ledger
+        if not isinstance(ledger, CoinLedger):
+            return messages.Refused(WITHOUT_COINS)
+        if isinstance(request, messages.AskAccount):
+            return lookups.account(ledger, request.key)
+        return lookups.payment_status(ledger, request.id)
 
     def _submit_transaction(
         self, request: messages.SubmitTransaction, address: str
     ) -> messages.Verdict:
         timestamp = request.timestamp or self._next_timestamp()
-        transaction = Transaction(request.sender, request.content, timestamp)
+        return self._verdict_on(Transaction(request.sender, request.content, timestamp), address)
+
+    def _verdict_on(self, transaction: AnyTransaction, address: str) -> messages.Verdict:
         try:
             self._propagation.take_transaction(transaction, address)
         except (TransactionKnown, TransactionConfirmed):
             return messages.Verdict(True, "it was accepted before")
         except (TransactionRefused, WrongTransaction) as error:
             self._peer.counts["refused"] += 1
-            texts = request.sender[: messages.TEXT_MAX], request.content[: messages.TEXT_MAX]
+            sender, content = self._peer.ledger.describe(transaction)
+            texts = sender[: messages.TEXT_MAX], content[: messages.TEXT_MAX]
             self._peer.emit(facts.TransactionRefused(*texts, str(error), address))
             return messages.Verdict(False, str(error))
         return messages.Verdict(True, self._clock_skew.warning)
@@ -109,7 +129,8 @@ class ClientRequests:
     def _requested_blocks(self, request: messages.AskChain) -> list[Block]:
         tree = self._peer.ledger.tree
         stop = min(request.start + min(request.count, messages.CHAIN_BLOCKS_MAX), tree.height + 1)
-        return [tree.best(height).block for height in range(request.start, stop)]
+        blocks = (tree.best(height).block for height in range(request.start, stop))
+        return [*messages.fitting_blocks(blocks)]
 
     def _chain_answer(self, request: messages.AskChain) -> messages.Chain:
         """Equal requests get the same message object, which the wire has then already encoded."""
@@ -131,7 +152,7 @@ class ClientRequests:
 def refusal_of(request: messages.Request) -> messages.Message:
     """The answer to a request above the rate limit: the request's own "no", or `Refused`."""
     match request:
-        case messages.SubmitTransaction():
+        case messages.SubmitTransaction() | messages.SubmitPayment():
             return messages.Verdict(False, TOO_FAST)
         case messages.OfferProof():
             return messages.Reward(False, TOO_FAST)

@@ -26,12 +26,13 @@ from nonsuch.chain.tree import Entry, branch
 from nonsuch.chain.validation import AHEAD_SECONDS_MAX
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import Block
-from nonsuch.networks.peer.ledger import PeerLedger
+from nonsuch.networks.peer.ledger import Ledger
 from nonsuch.networks.peer.shared_state import PeerSession, SharedState
 
 FAR_SECONDS = AHEAD_SECONDS_MAX / 4
 """Clocks that differ by more are reported. At twice this time, peers can stop mining on the blocks
-of another; at four times this time, they refuse them."""
+of another; at four times this time, they refuse them. A rule with a shorter limit reports clocks
+that differ by half of its limit."""
 
 COMPARE_SECONDS = 1.0
 """Delay from noticing a wrong clock to comparing all clocks: more peers may connect soon."""
@@ -45,6 +46,7 @@ class ClockSkew:
 
     def __init__(self, peer: SharedState) -> None:
         self._peer = peer
+        self._far_seconds = min(FAR_SECONDS, peer.ledger.ahead_seconds_max / 2)
         self._budget = Budget(REPORTS_RATE, REPORTS_BURST)
         # When each wrong clock was reported last: by the peer, and whether its clock is surely
         # the wrong one.
@@ -56,7 +58,7 @@ class ClockSkew:
         peer = self._peer
         if unix:
             session.clock = unix - peer.now
-        differs = abs(self._seconds_ahead(session)) > FAR_SECONDS
+        differs = abs(self._seconds_ahead(session)) > self._far_seconds
         strange = differs or bool(self._reported_at) or peer.ledger.is_ahead_of(peer.unix)
         if strange and peer.planned_at(self._compare_clocks) == math.inf:
             peer.at(peer.now + COMPARE_SECONDS, self._compare_clocks)
@@ -76,25 +78,26 @@ class ClockSkew:
         peers = sorted(self._peer.peers(), key=lambda session: session.is_configured)
         by_node = {session.node: session for session in peers if session.clock is not None}
         voters = [session for session in by_node.values() if session.is_configured]
-        right = _majority_time([0.0, *map(self._seconds_ahead, voters or by_node.values())])
+        clocks = [0.0, *map(self._seconds_ahead, voters or by_node.values())]
+        right = _majority_time(clocks, self._far_seconds)
         wrong = list(self._wrong_clock_facts(by_node.values(), right))
         self._emit_wrong_clocks(wrong, is_sure=right is not None)
         farthest = max(map(self._seconds_ahead, by_node.values()), key=abs, default=0.0)
-        self.warning = _clock_warning_for_client(right, farthest)
-        if by_node and right is not None and abs(right) <= FAR_SECONDS:
+        self.warning = _clock_warning_for_client(right, farthest, self._far_seconds)
+        if by_node and right is not None and abs(right) <= self._far_seconds:
             self._drop_future_blocks()
 
     def _wrong_clock_facts(
         self, sessions: Iterable[PeerSession], right: float | None
     ) -> Iterator[facts.ClocksDiffer]:
         """A report for each wrong clock. `right` is the right time, if there is a majority."""
-        if right is not None and abs(right) > FAR_SECONDS:
+        if right is not None and abs(right) > self._far_seconds:
             advice = f"the clock of this machine is {_format_skew(-right)}: set it, {OR_ELSE}"
             yield facts.ClocksDiffer(THIS_PEER, round(-right), advice)
             return
         for session in sessions:
             ahead = self._seconds_ahead(session)
-            if abs(ahead - (right or 0.0)) <= FAR_SECONDS:
+            if abs(ahead - (right or 0.0)) <= self._far_seconds:
                 continue
             advice = f"the clock there is {_format_skew(ahead)}: set it, {OR_ELSE}"
             if right is None:
@@ -128,23 +131,23 @@ class ClockSkew:
             peer.emit(facts.Reorganised(left, joined, fork, name, new.tip.height))
 
 
-def _majority_time(clocks: Sequence[float]) -> float | None:
+def _majority_time(clocks: Sequence[float], far_seconds: float) -> float | None:
     """The time that more than half of these clocks show, or None."""
     middle = sorted(clocks)[len(clocks) // 2]
-    agreeing = sum(abs(clock - middle) <= FAR_SECONDS for clock in clocks)
+    agreeing = sum(abs(clock - middle) <= far_seconds for clock in clocks)
     return middle if 2 * agreeing > len(clocks) else None
 
 
-def _is_on_best_chain(ledger: PeerLedger, entry: Entry[Block]) -> bool:
+def _is_on_best_chain(ledger: Ledger, entry: Entry[Block]) -> bool:
     here = ledger.tree.entry(entry.block.id)
     return here is not None and ledger.tree.on_best(here)
 
 
-def _clock_warning_for_client(right: float | None, farthest: float) -> str:
+def _clock_warning_for_client(right: float | None, farthest: float, far_seconds: float) -> str:
     """The warning for a client's transaction; empty if other peers will take its block."""
     if right is None:
         where = f"the clocks of this peer and another are {format_span(farthest)} apart"
-    elif abs(right) > FAR_SECONDS:
+    elif abs(right) > far_seconds:
         where = f"the clock of this peer is {_format_skew(-right)}"
     else:
         return ""
@@ -156,7 +159,9 @@ def _format_skew(ahead: float) -> str:
 
 
 def format_span(seconds: float) -> str:
-    """A time in minutes, hours or days, such as `3 h 5 min`."""
+    """A time in seconds, minutes, hours or days, such as `3 h 5 min`."""
+    if abs(seconds) < 120:
+        return f"{abs(seconds):.0f} s"
     hours, minutes = divmod(round(abs(seconds) / 60), 60)
     if hours >= 48:
         return f"{hours // 24} days"

@@ -7,8 +7,8 @@ So the proof *commits* to the block: any change costs the work of this block and
 again. The proofs of the original rule (`original.py`) commit to nothing.
 
 Here a transaction, a header and a body are each checked alone. A header is checked before its body
-is requested, and a body against its header before the block joins the tree. `ledger.py` has the
-rules that need the chain, and says which chain wins.
+is requested, and a body against its header before the block joins the tree. `committed_ledger.py`
+has the rules that need the chain, and says which chain wins.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from nonsuch.networks.peer.block import (
     CONTENT_CHARACTERS_MAX,
     TIMESTAMP_MAX,
     VERSION,
+    AnyTransaction,
     Block,
     Header,
     Transaction,
@@ -32,6 +33,8 @@ from nonsuch.networks.peer.block import (
 # peers must agree.
 _SENDER = re.compile("[a-zA-Z]{4}[0-9]{4}")
 _UNPRINTABLE = re.compile("[|\x00-\x1f\x7f-\x9f\u2028\u2029\ud800-\udfff]")
+
+WITHOUT_COINS = "this peer has no coins: use one that runs with --coins"
 
 
 class WrongTransaction(validation.InvalidBlock):
@@ -50,19 +53,27 @@ def transaction_fault(sender: str, content: str) -> str:
     """The rule that a sender or a content breaks; empty if both are valid."""
     if not _SENDER.fullmatch(sender):
         return "a sender is four letters and four digits, such as abcd1234"
-    if len(content) > CONTENT_CHARACTERS_MAX:
-        return f"a content has at most {CONTENT_CHARACTERS_MAX} characters"
-    if _UNPRINTABLE.search(content):
-        return "a content may not have a bar (|) or control characters"
+    return text_fault("content", content)
+
+
+def text_fault(noun: str, text: str) -> str:
+    """The rule that a transaction's content or a payment's note breaks; empty if it is valid."""
+    if len(text) > CONTENT_CHARACTERS_MAX:
+        return f"a {noun} has at most {CONTENT_CHARACTERS_MAX} characters"
+    if _UNPRINTABLE.search(text):
+        return f"a {noun} may not have a bar (|) or control characters"
     return ""
 
 
-def check_transaction(transaction: Transaction) -> None:
-    """Raise `WrongTransaction` if the sender, the content or the timestamp is invalid."""
+def check_transaction(transaction: AnyTransaction) -> Transaction:
+    """Return it. Raises `WrongTransaction` if the sender, content or timestamp is invalid."""
+    if isinstance(transaction, bytes):
+        raise WrongTransaction(WITHOUT_COINS)
     if fault := transaction_fault(transaction.sender, transaction.content):
         raise WrongTransaction(fault)
     if not 0 <= transaction.timestamp <= TIMESTAMP_MAX:
         raise WrongTransaction("a timestamp must lie between the years 1970 and 9999")
+    return transaction
 
 
 def check_header(header: Header, bits: int) -> None:

@@ -5,9 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from nonsuch import reporting
-from nonsuch.chain.facts import BlockContent
 from nonsuch.chain.facts import Reorganised as Reorganised
-from nonsuch.networks.peer.block import Block
 
 CONTENTS_MAX = 20
 """Of the blocks that join a chain at once, a peer reports the content of the last ones only."""
@@ -150,11 +148,28 @@ class TipMoved(reporting.Fact, frozen=True):
     waiting: int
 
 
-def content_of(block: Block, height: int) -> BlockContent:
-    """The event that says what a block contains."""
-    data = lines_of((entry.sender, entry.content) for entry in block.transactions)
-    keys = tuple(key.hex() for key in block.keys)
-    return BlockContent(block.id.hex(), height, block.parent.hex(), block.header.nonce, data, keys)
+class PaymentDropped(reporting.Fact, frozen=True):
+    """A waiting payment, or one of a block that has left the chain, does not fit the new chain."""
+
+    key: str
+    content: str
+    reason: str
+
+
+class Balances(reporting.Fact, frozen=True):
+    """Under the coin rule, the coins of the watched addresses at a new tip, by their names."""
+
+    is_frequent = True
+
+    coins: dict[str, int]
+
+
+class OnlyValidating(reporting.Fact, frozen=True):
+    """A peer with coins has no address for rewards, so it does not mine."""
+
+    sentence = reporting.Sentence(" only validates: {advice}.")
+
+    advice: str
 
 
 def lines_of(transactions: Iterable[Iterable[str]]) -> str:

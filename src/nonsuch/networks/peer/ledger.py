@@ -5,24 +5,23 @@ says which blocks of the tree may contain it, and a block that repeats a transac
 is invalid. A waiting transaction is never in the best chain: those in a new block leave the
 mempool, and those that a reorganisation takes out of the chain go back to its front.
 
-**There is one tip.** The branch with most work is the best chain. If two have the same work, the
-one whose last block has the smaller id wins; which came first does not matter. So peers that know
-the same blocks have the same tip at once. They need not wait for the next block, which may take
-long because it needs five transactions.
-
-**Time goes forward.** A block's timestamp lies above the median of the eleven before it, and at
-most two hours ahead of our clock.
+**The rule** is all that differs between two kinds of peer: the form of a transaction, the checks of
+a block, the winner of a tie, and the next block. `committed_ledger.py` has the default rule, and
+`coins/ledger.py` the coin rule.
 """
 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Collection, Iterable, Iterator
+import math
+from abc import ABC, abstractmethod
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import islice
 
 import msgspec
 
 from nonsuch.chain import validation
+from nonsuch.chain.facts import BlockContent
 from nonsuch.chain.index import CandidateIndex, Candidates
 from nonsuch.chain.mempool import Mempool, TransactionRefused
 from nonsuch.chain.orphans import OrphanLimits
@@ -30,22 +29,23 @@ from nonsuch.chain.tree import BlockTree, Change, Entry, Extended, Reorged, Side
 from nonsuch.chain.validation import AHEAD_SECONDS_MAX
 from nonsuch.errors import LocalError, RecordsRefused
 from nonsuch.networks.peer.block import (
-    BLOCK_TRANSACTIONS,
-    MICROSECONDS,
     ROOT,
+    AnyTransaction,
     Block,
+    BranchEnd,
     Header,
-    KeptBlock,
     Template,
-    Transaction,
-    genesis_block,
-    read_body,
+    key_of,
+    keys_of,
     read_header,
+    size_of,
     target_of_bits,
 )
-from nonsuch.networks.peer.consensus_rules import check_header, check_keys, check_transaction
+from nonsuch.networks.peer.consensus_rules import (
+    WrongTransaction,
+)
 from nonsuch.networks.peer.messages import KNOWN_MAX, SHORT_KEY_BYTES
-from nonsuch.networks.peer.records import BlockKept, unpack_keys
+from nonsuch.networks.peer.records import BlockKept, PaymentDropped, TransactionPooled
 from nonsuch.networks.peer.settings import PeerSettings
 
 CORRECTED_SECONDS = 60.0
@@ -54,32 +54,48 @@ CORRECTED_SECONDS = 60.0
 WAITING_BYTES_MAX = 2**22
 """Most bytes in the mempool: five thousand of the longest transactions take half of it."""
 
+DESCRIBED_MAX = 25
+"""Transactions of a block that its event describes: more than a dashboard shows."""
+
 
 class TransactionConfirmed(TransactionRefused):
     """The transaction is already in the best chain."""
 
 
-class TransactionTooNew(TransactionRefused):
-    """The transaction's time is in the future, or our clock is wrong."""
-
-
-class PeerLedger:
+class Ledger(ABC):
     """A tree of blocks and the waiting transactions. `unix` is always Unix time in seconds."""
 
-    def __init__(self, settings: PeerSettings) -> None:
+    rule_name: str
+    """The name of the rule in a hello."""
+
+    genesis_options = "--network"
+    """The options beside --target on which the genesis depends."""
+
+    ahead_seconds_max = AHEAD_SECONDS_MAX
+    """How far a block may be dated ahead of our clock."""
+
+    has_fixed_target = True
+    """Whether all blocks have the same work."""
+
+    has_short_blocks = True
+    """Whether all blocks of a request fit into one answer."""
+
+    renew_seconds = math.inf
+    """Time after which a search takes a new template, even if its own is still for the tip."""
+
+    def __init__(self, settings: PeerSettings, genesis: Block) -> None:
         self._settings = settings
-        self.genesis = genesis_block(settings.network, settings.target)
-        self.bits = self.genesis.header.bits
-        self._work = self.genesis.work
+        self.genesis = genesis
+        self.bits = genesis.header.bits
         # A block is checked against the index of its branch, so its parent must be known: the tree
         # keeps no orphans, and missing blocks are fetched in order.
         no_orphans = OrphanLimits(count=0, bytes=0, per_source=0)
         self.tree: BlockTree[Block] = BlockTree(
-            ROOT, self._validate_in_branch, orphans=no_orphans, forget=self._remove_from_index
+            ROOT, self._validate, orphans=no_orphans, forget=self._remove_from_index
         )
-        self.waiting: Mempool[bytes, Transaction] = Mempool(settings.waiting_max, WAITING_BYTES_MAX)
+        self.waiting = Mempool[bytes, AnyTransaction](settings.waiting_max, WAITING_BYTES_MAX)
         self.reorgs = 0
-        self._confirmed: list[bytes] = []
+        self._records: dict[bytes, PaymentDropped | None] = {}
         # Entries by the numbers that the index uses; None if the tree has forgotten the entry.
         self._entries: list[Entry[Block] | None] = []
         self._index = CandidateIndex()
@@ -100,38 +116,56 @@ class PeerLedger:
     def is_better(self, work: int, tip: bytes) -> bool:
         """Whether a chain with this work and this last block would replace ours."""
         ours = self.tip
-        return work > ours.chainwork or (work == ours.chainwork and tip < ours.block.id)
+        return work > ours.chainwork or (work == ours.chainwork and self._wins_tie(tip))
+
+    def _wins_tie(self, block_id: bytes) -> bool:
+        return False
 
     def is_confirmed(self, key: bytes) -> bool:
         """Whether the transaction with this key is in the best chain."""
-        return any(map(self.tree.on_best, self._blocks_holding(self._index.candidates((key,)))))
+        return any(map(self.tree.on_best, self.blocks_with(key)))
 
-    # Blocks.
+    def blocks_with(self, key: bytes) -> Iterator[Entry[Block]]:
+        """The blocks of all branches that contain the transaction with this key."""
+        return self._blocks_holding(self._index.candidates((key,)))
+
+    # Blocks. Each check raises `InvalidBlock`.
+
+    @abstractmethod
+    def check_header(self, header: Header) -> None:
+        """Check a header alone."""
+
+    def check_successor(self, header: Header, parent: BranchEnd) -> None:  # noqa: B027
+        """Check a header in its branch, whose blocks may not have come yet."""
+
+    @abstractmethod
+    def check_body(self, block: Block) -> None:
+        """Check the transactions of a block alone."""
+
+    @abstractmethod
+    def _validate_in_branch(self, block: Block, parent: Entry[Block]) -> None:
+        """Check all that depends on the block's branch, or on our clock."""
+
+    def is_worth_keeping(self, work: int) -> bool:
+        """Whether a branch with this work has paid for the memory of its blocks."""
+        return True
 
     def connect(
         self, block: Block, source: int, unix: float, *, wanted: bool = True
     ) -> list[Change[Block]]:
-        """Add a block that `consensus_rules.py` has validated alone; see `BlockTree.connect`."""
+        """Add a block whose header and body were checked alone; see `BlockTree.connect`."""
         self._unix = unix
-        prefer = block.id < self.tip.block.id
+        prefer = self._wins_tie(block.id)
         changes = self.tree.connect(block, source=source, now=unix, prefer=prefer, wanted=wanted)
         for change in changes:
             self._on_tree_change(change)
         return changes
 
-    def _validate_in_branch(self, block: Block, parent: Entry[Block] | None) -> None:
+    def _validate(self, block: Block, parent: Entry[Block] | None) -> None:
         if parent is None:
             validation.check_genesis(block.id, self.genesis.id)
-            return
-        validation.check_timestamp(block.timestamp, _recent_timestamps(parent), self._unix)
-        self._refuse_duplicates(self._index.candidates(block.keys), parent)
-
-    def _refuse_duplicates(self, candidates: Candidates, parent: Entry[Block]) -> None:
-        """Raise `DoubleTransaction` if the branch that ends in `parent` has one of these."""
-        for holder in self._blocks_holding(candidates):
-            if self.tree.includes(parent, holder):
-                height = holder.height
-                raise validation.DoubleTransaction(f"a transaction is already in block {height}")
+        else:
+            self._validate_in_branch(block, parent)
 
     def _on_tree_change(self, change: Change[Block]) -> None:
         if isinstance(change, Extended | Reorged | SideBranch):
@@ -139,7 +173,7 @@ class PeerLedger:
             assert entry is not None, "the block has just joined the tree"
             self._add_to_index(entry)
             if isinstance(change, Extended):
-                self._confirm_transactions(change.block.keys)
+                self._on_extended(change.block)
             elif isinstance(change, Reorged):
                 self.reorgs += 1
                 self._on_reorg(change)
@@ -163,57 +197,61 @@ class PeerLedger:
             if key in entry.block.keys:
                 yield entry
 
+    def _on_extended(self, block: Block) -> None:
+        self._confirm_transactions(block.keys)
+
     def _on_reorg(self, change: Reorged[Block]) -> None:
         """Transactions that left the chain wait again, unless the new branch has them too."""
         joined = dict.fromkeys(key for block in change.connected for key in block.keys)
-        left = _transactions_in(reversed(change.disconnected))
-        returning = [item for item in left if item[0] not in joined]
+        left = self._returning(reversed(change.disconnected))
         self._confirm_transactions(joined)
-        self.waiting.restore(returning)
+        self._put_in_front(transaction for transaction in left if key_of(transaction) not in joined)
+
+    def _returning(self, blocks: Iterable[Block]) -> Iterator[AnyTransaction]:
+        """The transactions of these blocks that another block could take."""
+        return (transaction for block in blocks for transaction in block.transactions)
+
+    def _put_in_front(self, transactions: Iterable[AnyTransaction]) -> None:
+        self.waiting.restore((key_of(one), one, size_of(one)) for one in transactions)
+        self._clear_caches()
 
     def _confirm_transactions(self, keys: Collection[bytes]) -> None:
         if not self.waiting:
             return
-        self._confirmed += [key for key in keys if key in self.waiting]
+        self._records |= {key: None for key in keys if key in self.waiting}
         self.waiting.confirm(keys)
 
-    def take_confirmed(self) -> list[bytes]:
-        """The keys of transactions that have moved from the mempool to the chain, each once."""
-        confirmed, self._confirmed = self._confirmed, []
-        return confirmed
+    def take_records(self) -> dict[bytes, PaymentDropped | None]:
+        """The new record of each transaction that has left the mempool; None if it needs none."""
+        records, self._records = self._records, {}
+        return records
 
     # Transactions.
 
-    def submit(self, transaction: Transaction, unix: float) -> bytes:
+    def submit(self, transaction: AnyTransaction, unix: float) -> bytes:
         """Let a transaction wait for a block. Returns its key.
 
-        Raises `WrongTransaction`, `TransactionTooNew`, `TransactionConfirmed`, `TransactionKnown`
-        or `MempoolFull`.
+        Raises `WrongTransaction`, or a `TransactionRefused` such as `TransactionConfirmed`.
         """
-        check_transaction(transaction)
-        ahead = transaction.timestamp / MICROSECONDS - unix
-        if ahead > AHEAD_SECONDS_MAX:
-            raise TransactionTooNew(
-                f"the transaction's time is {ahead / 3600:.1f} h ahead of this peer's clock: set"
-                " the clock that is wrong"
-            )
-        key = transaction.key
-        if self.is_confirmed(key):
-            raise TransactionConfirmed("the transaction is already in the chain")
-        self.waiting.add(key, transaction, transaction.size)
+        key = key_of(transaction)
+        self._admit(transaction, key, unix)
+        self.waiting.add(key, transaction, size_of(transaction))
         self._clear_caches()
         return key
 
-    def restore(self, transactions: Iterable[Transaction]) -> list[bytes]:
+    @abstractmethod
+    def _admit(self, transaction: AnyTransaction, key: bytes, unix: float) -> None:
+        """Raise what `submit` raises, unless the transaction may wait."""
+
+    def restore(self, transactions: Iterable[AnyTransaction]) -> list[bytes]:
         """Transactions from disk wait again, in this order, even if there are more than the limit.
 
         Returns the keys of those that are already in the best chain.
         """
-        keyed = [(transaction.key, transaction, transaction.size) for transaction in transactions]
-        confirmed = [key for key, _, _ in keyed if self.is_confirmed(key)]
+        keyed = {key_of(transaction): transaction for transaction in transactions}
+        confirmed = [key for key in keyed if self.is_confirmed(key)]
         gone = set(confirmed)
-        self.waiting.restore(item for item in keyed if item[0] not in gone)
-        self._clear_caches()
+        self._put_in_front(keyed[key] for key in keyed if key not in gone)
         return confirmed
 
     @property
@@ -228,7 +266,7 @@ class PeerLedger:
         """The short keys of all waiting transactions, joined, as `AskTransactions` sends them."""
         return b"".join(key[:SHORT_KEY_BYTES] for key in self._waiting_keys()[:KNOWN_MAX])
 
-    def unknown_to(self, short_keys: bytes, limit: int) -> tuple[Transaction, ...]:
+    def unknown_to(self, short_keys: bytes, limit: int) -> tuple[AnyTransaction, ...]:
         """Up to `limit` waiting transactions whose short keys are not in `short_keys`."""
         size = SHORT_KEY_BYTES
         short = {short_keys[at : at + size] for at in range(0, len(short_keys), size)}
@@ -238,46 +276,78 @@ class PeerLedger:
 
     def _waiting_keys(self) -> list[bytes]:
         if self._keys is None:
-            self._keys = [transaction.key for transaction in self.waiting]
+            self._keys = [*keys_of(self.waiting)]
         return self._keys
 
     def _clear_caches(self) -> None:
         self._digest = self._keys = None
         self._is_checked = False
 
+    # For people.
+
+    def describe(self, transaction: AnyTransaction) -> tuple[str, str]:
+        """The sender and the content of a transaction, valid or not."""
+        if isinstance(transaction, bytes):
+            return "", transaction.hex()
+        return transaction.sender, transaction.content
+
+    def line_of(self, transaction: AnyTransaction) -> str:
+        """A valid transaction as one line."""
+        return ": ".join(self.describe(transaction))
+
+    def content_of(self, block: Block, height: int) -> BlockContent:
+        """The event that says what a block contains."""
+        data = "\n".join(map(self.line_of, block.transactions[:DESCRIBED_MAX]))
+        keys, nonce = tuple(key.hex() for key in block.keys), block.header.nonce
+        return BlockContent(block.id.hex(), height, block.parent.hex(), nonce, data, keys)
+
     # The next block.
 
+    @abstractmethod
     def template(self, unix: float) -> Template | None:
-        """The block to search for on the tip; None while fewer than five transactions wait.
-
-        It is also None if blocks came so fast that the next one would be too far in the future: a
-        timestamp must be above the median of the previous ones.
-        """
-        transactions = self.waiting.first(BLOCK_TRANSACTIONS)
-        times = sorted(_recent_timestamps(self.tip))
-        timestamp = max(int(unix), times[len(times) // 2] + 1)
-        if len(transactions) < BLOCK_TRANSACTIONS or timestamp > unix + AHEAD_SECONDS_MAX / 2:
-            return None
-        return Template(self.tip.block.id, transactions, timestamp, self.bits)
+        """The block to search for on the tip; None if there is nothing to mine now."""
 
     @property
+    @abstractmethod
     def could_mine(self) -> bool:
-        """Whether enough transactions wait for a block."""
-        return len(self.waiting) >= BLOCK_TRANSACTIONS
+        """Whether only the time can prevent a template."""
+
+    @property
+    def idle_reason(self) -> str:
+        """Why the peer has no template; empty if too few transactions wait."""
+        return ""
 
     def is_next(self, template: Template) -> bool:
-        """Whether a template is still for the next block: same tip, same first transactions."""
-        first = self.waiting.first(BLOCK_TRANSACTIONS)
-        return template.parent == self.tip.block.id and template.transactions == tuple(first)
+        """Whether a template is still for the next block."""
+        return template.parent == self.tip.block.id
 
     # After a restart, or after the clock was set back.
+
+    def restore_records(self, stored: Sequence[object]) -> None:
+        """Restore the tree and the mempool from a journal. Raises `RecordsRefused`."""
+        self.restore_blocks(record for record in stored if isinstance(record, BlockKept))
+        pooled = [record.transaction for record in stored if isinstance(record, TransactionPooled)]
+        try:
+            for transaction in pooled:
+                self._check_transaction(transaction)
+        except WrongTransaction as error:
+            raise RecordsRefused(f"a transaction in the journal is invalid: {error}") from None
+        self._records = dict.fromkeys(self.restore(pooled))  # Their blocks are on disk as well.
+        self._review_mempool()
+
+    @abstractmethod
+    def _check_transaction(self, transaction: AnyTransaction) -> None:
+        """Raise `WrongTransaction` if a transaction has an invalid form."""
+
+    def _review_mempool(self) -> None:  # noqa: B027
+        """Drop the waiting transactions that the best chain has made invalid."""
 
     def restore_blocks(self, records: Iterable[BlockKept]) -> None:
         """Add the blocks from our own disk; `records.py` says what is checked again.
 
         Call this before any transaction waits. If it raises `LocalError`, the ledger is unusable.
         """
-        tree, entries, bits = self.tree, self._entries, self.bits
+        tree, entries = self.tree, self._entries
         tip, number = self.tip, 0
         left: list[tuple[Block, ...]] = []
         try:
@@ -286,7 +356,7 @@ class PeerLedger:
                 header = read_header(record.data)
                 if number == 1:
                     self._refuse_other_rules(header)
-                check_header(header, bits)
+                self.check_header(header)
                 if header.parent == tip.block.id:
                     tip = tree.append(self._index_stored_block(record, header, tip))
                     entries.append(tip)
@@ -306,25 +376,25 @@ class PeerLedger:
             raise LocalError(f"it has other target bits; use --target {target_of_bits(first.bits)}")
         if first.parent not in self.tree:
             raise LocalError(
-                "its parent is missing; if the chain was made with another --network than"
-                f" {self._settings.network!r}, use that name"
+                f"its parent is missing; if the chain was made with another {self.genesis_options},"
+                " use that value"
             )
 
     def is_ahead_of(self, unix: float) -> bool:
         """Whether the chain ends in blocks that are too new: our clock was set back since then."""
-        return max(_recent_timestamps(self.tip)) > unix + AHEAD_SECONDS_MAX + CORRECTED_SECONDS
+        return max(recent_timestamps(self.tip)) > unix + self.ahead_seconds_max + CORRECTED_SECONDS
 
-    def without_future(self, unix: float) -> PeerLedger:
+    def without_future(self, unix: float) -> Ledger:
         """A ledger like this one, but without blocks that are too new, and all that follow them.
 
         The transactions in these blocks wait again.
         """
-        ledger, tree = PeerLedger(self._settings), self.tree
+        ledger, tree = self._new_ledger(), self.tree
         records: list[BlockKept] = []
         left: dict[bytes, Entry[Block]] = {}
         for entry in islice(tree, 1, None):  # The first is the genesis.
             block = entry.block
-            if block.timestamp > unix + AHEAD_SECONDS_MAX or block.parent in left:
+            if block.timestamp > unix + self.ahead_seconds_max or block.parent in left:
                 left[block.id] = entry
             else:
                 records.append(BlockKept.of(block))
@@ -333,18 +403,23 @@ class PeerLedger:
         ledger.restore(self.waiting)
         chain = [entry.block for entry in left.values() if tree.on_best(entry)]
         ledger._return_to_mempool([tuple(reversed(chain))])
+        ledger._review_mempool()
         return ledger
 
+    @abstractmethod
+    def _new_ledger(self) -> Ledger:
+        """A ledger of the same rule, with only the genesis."""
+
+    @abstractmethod
+    def _read_stored_block(
+        self, record: BlockKept, header: Header, parent: Entry[Block]
+    ) -> tuple[Block, Sequence[bytes]]:
+        """The block in a record, and the keys of its transactions or their beginnings."""
+
     def _index_stored_block(self, record: BlockKept, header: Header, parent: Entry[Block]) -> Block:
-        order = len(self._entries)
-        if record.keys:
-            self._index.add(unpack_keys(record.keys), order)
-            return KeptBlock(record.data, header.id, self._work)
-        _, keys = read_body(record.data)
-        check_keys(keys, header.root)
-        self._refuse_duplicates(self._index.candidates(keys), parent)
-        self._index.add(keys, order)
-        return Block(record.data, header.id, self._work)
+        block, keys = self._read_stored_block(record, header, parent)
+        self._index.add(keys, len(self._entries))
+        return block
 
     def _restore_side_block(self, record: BlockKept, header: Header) -> Change[Block]:
         tree = self.tree
@@ -352,22 +427,26 @@ class PeerLedger:
         if parent is None:
             raise LocalError("its parent is missing")
         block = self._index_stored_block(record, header, parent)
-        change = tree.restore(block, parent, prefer=header.id < self.tip.block.id)
+        change = tree.restore(block, parent, prefer=self._wins_tie(header.id))
         self._entries.append(tree.entry(header.id))
         return change
 
     def _return_to_mempool(self, left: list[tuple[Block, ...]]) -> None:
         # In the order of separate reorganisations: the blocks that left last come first.
         blocks = dict.fromkeys(block for reorg in reversed(left) for block in reversed(reorg))
-        items = _transactions_in(blocks)
-        self.waiting.restore(item for item in items if not self.is_confirmed(item[0]))
-        self._clear_caches()
+        self._put_in_front(one for one in self._returning(blocks) if not self._is_settled(one))
+
+    def _is_settled(self, transaction: AnyTransaction) -> bool:
+        """Whether a transaction of a block that once left the chain need not wait again."""
+        return self.is_confirmed(key_of(transaction))
 
     def check(self) -> None:
         """Assert every invariant, unless nothing has changed since the last check."""
-        if self._is_checked:
-            return
-        self._is_checked = True
+        if not self._is_checked:
+            self._is_checked = True
+            self._check_state()
+
+    def _check_state(self) -> None:
         tree = self.tree
         tree.check()
         tip = self.tip
@@ -391,13 +470,6 @@ class PeerLedger:
         assert index == self._index, "the index names other blocks"
 
 
-def _transactions_in(blocks: Iterable[Block]) -> Iterator[tuple[bytes, Transaction, int]]:
-    """The transactions of these blocks, in the form that `Mempool` takes."""
-    for block in blocks:
-        for transaction, key in zip(*block.body, strict=True):
-            yield key, transaction, transaction.size
-
-
-def _recent_timestamps(entry: Entry[Block]) -> Iterator[int]:
+def recent_timestamps(entry: Entry[Block]) -> Iterator[int]:
     """The timestamps whose median the next block must exceed."""
     return (ancestor.block.timestamp for ancestor in branch(entry, validation.MEDIAN_BLOCKS))

@@ -5,7 +5,9 @@
     peer ↔ peer          Heartbeat · AskHeaders · Headers · AskBlocks · Blocks · AnnounceBlock
                          AskTransactions · Transactions · Addresses
     client → peer        SubmitTransaction · AskTemplate · OfferProof · AskChain · AskStatus · Stop
+                         SubmitPayment · AskAccount · AskPayment
     peer → client        Verdict · Template · Reward · Chain · Status · Stopped
+                         Account · PaymentStatus
 
 A connection begins with `Hello`; nothing is answered before it. Peers are equal: each sends its
 state in heartbeats, and a peer that lacks something asks for it. A client's requests are answered
@@ -18,30 +20,45 @@ lie.
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from typing import Annotated, Literal
 
 import msgspec
 from msgspec import Meta
 
-from nonsuch.networks.peer.block import HEADER_BYTES, ID_BYTES, BlockForm, HeaderBytes, Transaction
+from nonsuch.networks.peer.block import (
+    HEADER_BYTES,
+    ID_BYTES,
+    AnyTransaction,
+    Block,
+    BlockForm,
+    HeaderBytes,
+    PaymentBytes,
+)
 
 PROTOCOL = "nonsuch-peer"
 VERSION = 1
 
-RULE = "committed"
-"""The rule of proof that this wire uses."""
+RULE, COIN_RULE = "committed", "coin"
+"""The rules that peers with this wire follow."""
 
 HEADERS_MAX = 2000
 """Headers in one message, as in Bitcoin. They take 180 KB."""
 
 BLOCKS_MAX = 64
-"""Blocks in one message. They take 110 KB if all their transactions have the greatest length."""
+"""Blocks in one message. Under the committed rule they take at most 110 KB."""
+
+BLOCKS_BYTES_MAX = 260_000
+"""Their bytes, which must fit a frame. One block of the coin rule may have nearly as many."""
+
+LATEST_PAYMENTS_MAX = 20
+"""Payments that the answer about an account lists."""
 
 LOCATOR_MAX = 33
 """Ids in one locator: those of the tree, and the last block of the previous answer."""
 
 TRANSACTIONS_MAX = 256
-"""Transactions in one message. They take 80 KB if all have the greatest length."""
+"""Transactions in one message. They take 115 KB if all have the greatest length."""
 
 KNOWN_MAX = 20_000
 """Transactions that one request can name; a mempool holds 5000 by default."""
@@ -157,7 +174,7 @@ class AskBlocks(_Message, frozen=True, tag="blocks?"):
 
 
 class Blocks(_Message, frozen=True, tag="blocks"):
-    """Those of the requested blocks that I have, in the order of the request."""
+    """Those of the requested blocks that I have, in the order of the request, as many as fit."""
 
     blocks: Annotated[tuple[BlockForm, ...], Meta(max_length=BLOCKS_MAX)]
 
@@ -177,7 +194,7 @@ class AskTransactions(_Message, frozen=True, tag="transactions?"):
 class Transactions(_Message, frozen=True, tag="transactions"):
     """Transactions from my mempool."""
 
-    transactions: Annotated[tuple[Transaction, ...], Meta(max_length=TRANSACTIONS_MAX)]
+    transactions: Annotated[tuple[AnyTransaction, ...], Meta(max_length=TRANSACTIONS_MAX)]
 
 
 # Client → peer.
@@ -221,6 +238,24 @@ class Stop(_Message, frozen=True, tag="cc"):
     """Stop. Only a client on the peer's own machine may ask for this."""
 
 
+class SubmitPayment(_Message, frozen=True, tag="pay"):
+    """Put this signed payment into a block. A repeated one is accepted again, but is paid once."""
+
+    payment: PaymentBytes
+
+
+class AskAccount(_Message, frozen=True, tag="account?"):
+    """Send me the coins and the latest payments of this public key."""
+
+    key: Id
+
+
+class AskPayment(_Message, frozen=True, tag="payment?"):
+    """Send me the state of the payment with this id."""
+
+    id: Id
+
+
 # Peer → client.
 
 
@@ -235,8 +270,8 @@ class Template(_Message, frozen=True, tag="template"):
     """A block without its nonce, whose eight bytes follow `prefix`, big-endian.
 
     Its hash must meet the target that `bits` encode. A client offers a proof with this `number`; 0
-    means that too few transactions wait, so there is nothing to search for. `proof` is the nonce of
-    the last block.
+    means that there is nothing to search for: for this `reason`, or else because too few
+    transactions wait. `proof` is the nonce of the last block.
     """
 
     number: Number
@@ -244,6 +279,7 @@ class Template(_Message, frozen=True, tag="template"):
     prefix: Annotated[bytes, Meta(max_length=HEADER_BYTES)]
     bits: Number
     proof: Number
+    reason: Reason = ""
 
 
 class Reward(_Message, frozen=True, tag="reward"):
@@ -273,10 +309,56 @@ class Stopped(_Message, frozen=True, tag="stopped"):
     reason: Reason = ""
 
 
-Request = SubmitTransaction | AskTemplate | OfferProof | AskChain | AskStatus | Stop
+class PaymentStatus(_Message, frozen=True, tag="payment"):
+    """A confirmed payment is in this `block`. A dropped or replaced one has a `reason`.
+
+    It is "replaced" if the best chain has a rival: another payment with its sequence number.
+    """
+
+    state: Literal["unknown", "waiting", "confirmed", "dropped", "replaced"]
+    payment: PaymentBytes = b""
+    block: Annotated[bytes, Meta(max_length=ID_BYTES)] = b""
+    height: Number = 0
+    confirmations: Number = 0
+    reason: Reason = ""
+
+    @property
+    def is_alive(self) -> bool:
+        """Whether the payment is in the best chain or in the mempool."""
+        return self.state in ("waiting", "confirmed")
+
+
+class Account(_Message, frozen=True, tag="account"):
+    """A key's `balance` at this `height`, in the `network` with this genesis id.
+
+    After its waiting payments, it has `spendable` coins and this next `sequence` number.
+    """
+
+    network: Id
+    height: Number
+    balance: Number
+    spendable: Number
+    sequence: Number
+    payments: Annotated[tuple[PaymentStatus, ...], Meta(max_length=LATEST_PAYMENTS_MAX)]
+
+
+def fitting_blocks(blocks: Iterable[Block]) -> Iterator[Block]:
+    """The first of these blocks, as many as fit into one message."""
+    size = 0
+    for block in blocks:
+        size += block.size
+        if size > BLOCKS_BYTES_MAX:
+            return
+        yield block
+
+
+WalletRequest = SubmitPayment | AskAccount | AskPayment
+"""What only a peer with coins answers."""
+
+Request = SubmitTransaction | AskTemplate | OfferProof | AskChain | AskStatus | Stop | WalletRequest
 """What clients may ask."""
 
-Answer = Verdict | Template | Reward | Chain | Status | Stopped
+Answer = Verdict | Template | Reward | Chain | Status | Stopped | Account | PaymentStatus
 """What a peer answers."""
 
 _OfBlocks = AskHeaders | Headers | AskBlocks | Blocks | AnnounceBlock

@@ -1,9 +1,9 @@
 """Making blocks: by this peer's own search, or with a client that searches.
 
-When five transactions wait, the first five make a block without a nonce. The search for its nonce
-ends as soon as it is no longer the next block, because the tip or the first five have changed. Two
-peers may search for the same block, so each begins at a random nonce and they do not repeat each
-other's work.
+The ledger makes a template: a block without a nonce. The search for its nonce ends as soon as it is
+no longer the next block, for example because the tip has changed. Under the coin rule it also ends
+each second, so that the block has the present time and the new payments. Two peers may search for
+the same block, so each begins at a random nonce and they do not repeat each other's work.
 """
 
 from __future__ import annotations
@@ -14,7 +14,6 @@ from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import LocalError, shown
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import NONCE_COUNT, Template, target_of_bits
-from nonsuch.networks.peer.consensus_rules import check_header
 from nonsuch.networks.peer.propagation import Propagation
 from nonsuch.networks.peer.shared_state import SharedState
 from nonsuch.node import Cancel, Search, Searched
@@ -33,7 +32,6 @@ class Mining:
     def __init__(self, peer: SharedState, propagation: Propagation) -> None:
         self._peer = peer
         self._propagation = propagation
-        self._goal = First(target_of_bits(peer.ledger.bits))
         self._task = 0
         self._template: Template | None = None
         self._templates: BoundedDict[int, Template] = BoundedDict(TEMPLATES_MAX)
@@ -65,10 +63,12 @@ class Mining:
         self._task += 1
         first = self._peer.rng.randrange(NONCE_COUNT // 2)
         nonces = range(first, NONCE_COUNT)
-        self._peer.do(Search(self._task, template.puzzle, nonces, self._goal))
+        goal = First(target_of_bits(template.bits))
+        self._peer.do(Search(self._task, template.puzzle, nonces, goal))
+        self._peer.at(self._peer.now + self._peer.ledger.renew_seconds, self.stop)
 
     def stop(self) -> None:
-        """Stop the search."""
+        """Stop the search. `update` begins the next one."""
         if self._template is not None:
             self._template = None
             self._peer.do(Cancel(self._task))
@@ -90,7 +90,7 @@ class Mining:
 
         Raises `InvalidBlock` if the nonce is not a proof.
         """
-        check_header(template.header(nonce), self._peer.ledger.bits)
+        self._peer.ledger.check_header(template.header(nonce))
         block = template.block(nonce)
         change = self._propagation.take_block(block, None)[0]
         if not isinstance(change, Extended):
@@ -108,10 +108,12 @@ class Mining:
         height, proof = ledger.tip.height + 1, ledger.tip.block.header.nonce
         template = ledger.template(self._peer.unix)
         if template is None:
-            return messages.Template(0, height, b"", ledger.bits, proof)
+            return messages.Template(0, height, b"", ledger.bits, proof, ledger.idle_reason)
         self._template_number += 1
         self._templates[self._template_number] = template
-        return messages.Template(self._template_number, height, template.prefix, ledger.bits, proof)
+        return messages.Template(
+            self._template_number, height, template.prefix, template.bits, proof
+        )
 
     def take_proof(self, message: messages.OfferProof) -> messages.Reward:
         """Take a client's proof."""

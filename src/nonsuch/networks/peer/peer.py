@@ -1,4 +1,4 @@
-"""A peer: it takes transactions, passes them on, mines them five to a block, and checks everything.
+"""A peer: it takes transactions, passes them on, mines them into blocks, and checks everything.
 
     client ──tx──▶ on disk ──Accepted──▶ client
                      │ passed on once                       what others have and we lack
@@ -11,8 +11,8 @@ This file receives the events of the core, and hands them to the parts: `propaga
 what is new, `sync.py` fetches what is missing, `mining.py` makes blocks, and `ledger.py` is the
 chain itself, without any messages. `client_requests.py` answers clients; `clock_skew.py` and
 `id_conflicts.py` find mistakes that people must correct, and `discovery.py` finds other peers. This
-peer follows the committed rule (`consensus_rules.py`); `dialects/peer.py` follows the assignment's
-original rule (`original.py`).
+peer follows the committed rule (`consensus_rules.py`), as drawn above, or the coin rule
+(`coins/rule.py`). `dialects/peer.py` follows the assignment's original rule (`original.py`).
 
 **What is on disk when.** A transaction is `Accepted` when it is on disk, and a proof is rewarded
 when its block is on disk. What comes from other peers is stored too, but no answer waits for it.
@@ -23,12 +23,10 @@ from __future__ import annotations
 import random
 
 from nonsuch.core import Unexpected
-from nonsuch.errors import RecordsRefused
-from nonsuch.networks.peer import facts, messages, records
-from nonsuch.networks.peer.block import Transaction
+from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.client_requests import TOO_FAST, ClientRequests, is_local, refusal_of
 from nonsuch.networks.peer.clock_skew import ClockSkew
-from nonsuch.networks.peer.consensus_rules import WrongTransaction, check_transaction
+from nonsuch.networks.peer.consensus_rules import WITHOUT_COINS
 from nonsuch.networks.peer.discovery import Discovery
 from nonsuch.networks.peer.id_conflicts import IdConflicts
 from nonsuch.networks.peer.mining import Mining
@@ -63,11 +61,10 @@ class Peer(SharedState):
     def on_started(self, event: Started) -> None:
         """Restore the tree and the mempool; `records.py` says what is checked."""
         ledger, stored = self.ledger, event.records
-        ledger.restore_blocks(record for record in stored if isinstance(record, records.BlockKept))
-        ledger.take_confirmed()
-        pooled = (record for record in stored if isinstance(record, records.TransactionPooled))
-        for key in ledger.restore(_validated_from_journal(record.transaction) for record in pooled):
-            self.replace(records.transaction_subject(key), None)  # Its block is on disk as well.
+        ledger.restore_records(stored)
+        self._propagation.save_mempool_changes()
+        if self.settings.coins and not self.settings.pay_to:
+            self.emit(facts.OnlyValidating("to mine, start it with --pay-to ADDRESS"))
         if stored:
             tip, waiting = ledger.tip, len(ledger.waiting)
             self.emit(facts.Restored(len(ledger.tree), tip.height, waiting, tip.block.id.hex()))
@@ -95,7 +92,8 @@ class Peer(SharedState):
     def opened(self, session: PeerSession) -> None:
         """The end that has called says hello."""
         if session.link is not None:
-            hello = messages.Hello("peer", self.ledger.genesis.id, self.node, self.settings.name)
+            ledger, name = self.ledger, self.settings.name
+            hello = messages.Hello("peer", ledger.genesis.id, self.node, name, ledger.rule_name)
             self.send(session.number, hello)
 
     def met_itself(self, session: PeerSession) -> None:
@@ -126,6 +124,7 @@ class Peer(SharedState):
                 self._on_peer_joined(session)
         elif isinstance(message, messages.Refused) and session.link is not None:
             self._discovery.forget(session.known_address)
+            session.link.refused(message.reason)
             self.drop(session, f"it says: {message.reason}")
         else:
             raise Unexpected(message, "before a hello")
@@ -145,7 +144,14 @@ class Peer(SharedState):
 
     def _refusal_reason(self, hello: messages.Hello) -> str:
         """Why a peer or client cannot take part; empty if it can."""
-        ours = (messages.PROTOCOL, messages.VERSION, messages.RULE)
+        rule = self.ledger.rule_name
+        if hello.role == "client" and hello.rule == messages.RULE:
+            rule = hello.rule  # The requests of `nonsuch ask` are the same under both rules.
+        if {rule, hello.rule} == {messages.RULE, messages.COIN_RULE}:
+            if hello.role == "client":
+                return WITHOUT_COINS
+            return f"this peer follows the {rule} rule: start all peers with --coins, or none"
+        ours = (messages.PROTOCOL, messages.VERSION, rule)
         theirs = (hello.protocol, hello.version, hello.rule)
         if ours != theirs:
             their_words, our_words = (
@@ -153,7 +159,8 @@ class Peer(SharedState):
             )
             return f"this peer speaks {our_words}, not {their_words}"
         if hello.role == "peer" and hello.network != self.ledger.genesis.id:
-            return "this peer belongs to another network: the name or the target differs"
+            interval = ", the block interval" if self.settings.coins else ""
+            return f"this peer belongs to another network: the name{interval} or the target differs"
         return ""
 
     def _on_peer_joined(self, session: PeerSession) -> None:
@@ -201,7 +208,7 @@ class Peer(SharedState):
     def _on_client_message(self, session: PeerSession, message: object) -> None:
         if not isinstance(message, messages.Request):
             raise Unexpected(message, "from a client")
-        is_transaction = isinstance(message, messages.SubmitTransaction)
+        is_transaction = isinstance(message, messages.SubmitTransaction | messages.SubmitPayment)
         shown_bytes = self._requests.shown_bytes(message)
         if session.may_ask(self.now, shown_bytes, is_transaction=is_transaction):
             self._answer_request(session.number, message, session.address)
@@ -253,11 +260,3 @@ class Peer(SharedState):
         self._discovery.check()
         self._sync.check()
         self._mining.check()
-
-
-def _validated_from_journal(transaction: Transaction) -> Transaction:
-    try:
-        check_transaction(transaction)
-    except WrongTransaction as error:
-        raise RecordsRefused(f"a transaction in the journal is invalid: {error}") from None
-    return transaction

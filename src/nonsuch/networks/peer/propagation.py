@@ -23,8 +23,10 @@ from nonsuch.chain.mempool import TransactionRefused
 from nonsuch.chain.tree import Change, Extended, Invalid, Reorged, SideBranch, branch
 from nonsuch.chain.validation import TimestampTooNew
 from nonsuch.networks.peer import facts, messages, records
-from nonsuch.networks.peer.block import Block, Transaction
+from nonsuch.networks.peer.block import AnyTransaction, Block
 from nonsuch.networks.peer.clock_skew import ClockSkew
+from nonsuch.networks.peer.coins import lookups
+from nonsuch.networks.peer.coins.ledger import CoinLedger
 from nonsuch.networks.peer.consensus_rules import WrongTransaction
 from nonsuch.networks.peer.shared_state import HEARTBEAT_SECONDS_MIN, PeerSession, SharedState
 from nonsuch.node import LOCAL
@@ -102,14 +104,23 @@ class Propagation:
         if peer.ledger.tip is not before and announces:
             form = peer.ledger.tip.block.form
             self.send_to(self._peers_except(session), messages.AnnounceBlock(form))
+            if not peer.ledger.has_fixed_target:  # The block does not show the work of its chain.
+                self.send_to(self._peers_except(session), self.heartbeat())
         for change in changes:
             self._on_tree_change(change)
         if session is not None and announces and isinstance(changes[0], Extended):
             name, parent, height = block.id.hex(), block.parent.hex(), peer.ledger.tip.height
             peer.emit(facts.BlockAccepted(name, parent, height, session.address))
-        for key in peer.ledger.take_confirmed():
-            peer.replace(records.transaction_subject(key), None)  # Its block is on disk.
+        self.save_mempool_changes()
         return changes
+
+    def save_mempool_changes(self) -> None:
+        """Write to disk which transactions have left the mempool, and report the dropped ones."""
+        peer, ledger = self._peer, self._peer.ledger
+        for key, record in ledger.take_records().items():
+            peer.replace(records.transaction_subject(key), record)
+            if record is not None and isinstance(ledger, CoinLedger):
+                peer.emit(lookups.dropped_fact(ledger, record.payment))
 
     def _on_tree_change(self, change: Change[Block]) -> None:
         match change:
@@ -139,14 +150,17 @@ class Propagation:
         peer, tip = self._peer, self._peer.ledger.tip
         if tip.block.id == self._reported_tip:
             return
+        self.save_mempool_changes()  # A corrected clock moves the tip without a new block.
         for entry in reversed([*branch(tip, min(self._joined_count, facts.CONTENTS_MAX))]):
-            peer.emit(facts.content_of(entry.block, entry.height))
+            peer.emit(peer.ledger.content_of(entry.block, entry.height))
         self._reported_tip, self._joined_count = tip.block.id, 0
+        if isinstance(peer.ledger, CoinLedger):
+            peer.emit(lookups.balances_fact(peer.ledger))
         peer.emit(facts.TipMoved(tip.block.id.hex(), tip.height, len(peer.ledger.waiting)))
 
     # Transactions.
 
-    def take_transaction(self, transaction: Transaction, address: str) -> None:
+    def take_transaction(self, transaction: AnyTransaction, address: str) -> None:
         """Accept, pass on and store a client's transaction. Raises what `Ledger.submit` raises."""
         key = self._peer.ledger.submit(transaction, self._peer.unix)
         self.send_to(self._peer.peers(), messages.Transactions((transaction,)))
@@ -157,7 +171,7 @@ class Propagation:
         peer = self._peer
         if not session.transactions.spend(peer.now, len(message.transactions)):
             return
-        new: dict[bytes, Transaction] = {}
+        new: dict[bytes, AnyTransaction] = {}
         for transaction in message.transactions:
             try:
                 new[peer.ledger.submit(transaction, peer.unix)] = transaction
@@ -174,12 +188,12 @@ class Propagation:
             self.ask_transactions(session)  # The message was full, so there may be more.
 
     def _save_transaction(
-        self, key: bytes, transaction: Transaction, address: str, *, from_client: bool
+        self, key: bytes, transaction: AnyTransaction, address: str, *, from_client: bool
     ) -> None:
         peer = self._peer
         peer.counts["accepted"] += 1
         peer.replace(records.transaction_subject(key), records.TransactionPooled(transaction))
-        texts, waiting = (transaction.sender, transaction.content), len(peer.ledger.waiting)
+        texts, waiting = peer.ledger.describe(transaction), len(peer.ledger.waiting)
         peer.emit(facts.TransactionAccepted(*texts, waiting, address, key.hex(), from_client))
 
     def ask_transactions(self, session: PeerSession) -> None:

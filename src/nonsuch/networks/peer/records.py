@@ -22,7 +22,8 @@ times as long as to send it; they disconnect a peer that sends them a wrong bloc
 this peer, and no other, could accept a transaction twice.
 
 Records of earlier versions have neither keys nor a digest. Reading them takes longer, because root
-and repetition are checked at once.
+and repetition are checked at once. Blocks of the coin rule have such records too: the accounts need
+all payments at the start, so the root is checked then. Signatures are not verified again.
 """
 
 from __future__ import annotations
@@ -33,7 +34,13 @@ import struct
 import msgspec
 
 from nonsuch.chain.index import KEY_BYTES
-from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, Block, Transaction
+from nonsuch.networks.peer.block import (
+    BLOCK_TRANSACTIONS,
+    VERSION,
+    AnyTransaction,
+    Block,
+    PaymentBytes,
+)
 
 CHAIN_SUBJECT = "chain"
 
@@ -41,7 +48,7 @@ CHAIN_SUBJECT = "chain"
 class BlockKept(msgspec.Struct, frozen=True, gc=False):
     """A block that joined the tree: `Block.data`, and the beginnings of its keys, joined.
 
-    A record without keys is from an earlier version; nothing shows that it is unchanged.
+    A record without keys has no digest either, so its transactions must be hashed again.
     """
 
     data: bytes
@@ -50,13 +57,21 @@ class BlockKept(msgspec.Struct, frozen=True, gc=False):
     @classmethod
     def of(cls, block: Block) -> BlockKept:
         """The record of a block that was checked."""
+        if block.header.version != VERSION:
+            return cls(block.data)
         return cls(block.data, b"".join([key[:KEY_BYTES] for key in block.keys]))
 
 
 class TransactionPooled(msgspec.Struct, frozen=True, array_like=True, tag=1):
     """An accepted transaction that waits for a block."""
 
-    transaction: Transaction
+    transaction: AnyTransaction
+
+
+class PaymentDropped(msgspec.Struct, frozen=True, array_like=True, tag=4):
+    """A payment that has waited, but no longer fits its payer's account."""
+
+    payment: PaymentBytes
 
 
 class AddressKept(msgspec.Struct, frozen=True, array_like=True, tag=3):
@@ -90,7 +105,7 @@ _KEYS = slice(-_DIGEST_BYTES - 2 - _KEYS_BYTES, -_DIGEST_BYTES - 2)
 _DATA = slice(len(_BEGINS), _KEYS.start - 2)
 
 _encoder = msgspec.msgpack.Encoder()
-_decoder = msgspec.msgpack.Decoder(TransactionPooled | AddressKept)
+_decoder = msgspec.msgpack.Decoder(TransactionPooled | PaymentDropped | AddressKept)
 
 
 def unpack_keys(keys: bytes) -> tuple[bytes, ...]:

@@ -17,6 +17,9 @@ NEIGHBOURS_MAX = 64
 WORK_MAX = 2**63
 """Most expected hashes for a block, so that the work of any chain fits a message's 32 bytes."""
 
+WATCHED_MAX = 64
+"""Addresses whose balances a peer reports with each tip."""
+
 PEER_TARGET = Target.from_work(2**22)
 
 
@@ -48,7 +51,7 @@ class PeerSettings(Settings, frozen=True):
     """The highest hash of a valid block, rounded to what Bitcoin's compact bits can express."""
 
     mines: Annotated[bool, Setting("Mine the transactions of the mempool")] = True
-    """Whether the peer searches for a block when its mempool has five transactions."""
+    """Whether the peer searches for blocks itself."""
 
     discover: Annotated[bool, Setting("Also connect to the peers that other peers know")] = False
     """Whether the peer calls the addresses that other peers name, and keeps them on disk."""
@@ -85,8 +88,27 @@ class PeerSettings(Settings, frozen=True):
     error_budget: Annotated[int, COUNT] = 1000
     """The peer closes a connection whose errors cost more. The budget refills in an hour."""
 
+    coins: bool = False
+    """Whether the peer follows the coin rule. `target` is then the easiest target."""
+
+    block_seconds: Annotated[
+        int,
+        Setting("Block interval with --coins, the same for all peers", "S", least=1, most=86_400),
+    ] = 10
+    """With coins, the average time between blocks that the difficulty adjustment aims at."""
+
+    pay_to: str = ""
+    """With coins, the address that gets the rewards. Without one, the peer only validates."""
+
+    watched: tuple[tuple[str, str], ...] = ()
+    """With coins, names and addresses whose balances the peer reports. A name may be empty."""
+
     def __post_init__(self) -> None:
         super().__post_init__()
+        if len(self.watched) > WATCHED_MAX:
+            raise LocalError(
+                f"{len(self.watched)} addresses are watched; the limit is {WATCHED_MAX}"
+            )
         if len(self.neighbours) > NEIGHBOURS_MAX:
             raise LocalError(
                 f"{len(self.neighbours)} neighbours are configured; the limit is {NEIGHBOURS_MAX}"

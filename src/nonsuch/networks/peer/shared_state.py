@@ -29,8 +29,10 @@ from nonsuch.basics.token_buckets import Budget
 from nonsuch.core import Link, Server
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
+from nonsuch.networks.peer.coins.ledger import CoinLedger
+from nonsuch.networks.peer.committed_ledger import PeerLedger
 from nonsuch.networks.peer.dialects import messages as dialect
-from nonsuch.networks.peer.ledger import PeerLedger
+from nonsuch.networks.peer.ledger import Ledger
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.statistics import NeighbourStatistics, PeerStatistics, Standing
 from nonsuch.node import Connected
@@ -153,6 +155,12 @@ class Neighbour(Link):
             name=address,
         )
         self.configured_id = self.known_as = configured_id
+        self._refusal = ""
+
+    def refused(self, reason: str) -> None:
+        """Report a new reason for a refusal, even if the neighbour was already reported as lost."""
+        if self.is_configured and reason != self._refusal:
+            self.told, self._refusal = False, reason
 
 
 class BasePeer(Server[PeerSession]):
@@ -307,7 +315,12 @@ class SharedState(BasePeer):
         super().__init__(settings, rng, origin_seconds)
         self.node = rng.randbytes(messages.NODE_BYTES)
         self.address = settings.address
-        self.ledger = PeerLedger(self.settings)  # It is replaced if our clock is corrected.
+        self.ledger = new_ledger(self.settings)  # It is replaced if our clock is corrected.
+
+
+def new_ledger(settings: PeerSettings) -> Ledger:
+    """An empty ledger with the rule of these settings."""
+    return CoinLedger(settings) if settings.coins else PeerLedger(settings)
 
 
 def _peer_key(session: PeerSession) -> tuple[str, str]:

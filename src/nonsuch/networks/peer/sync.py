@@ -14,7 +14,8 @@ drips bytes looks just like a slow line. So a long download goes on, and another
 as its *rival*. A download ends when it is overtaken: its answer has only blocks that we have.
 
 A branch may be of any length, and is fetched in rounds. Each round begins after the last block of
-the previous one (`chain/sync.py`). A round without a new header is the last.
+the previous one (`chain/sync.py`). A round without a new header is the last. If targets vary,
+cheap headers prove little. Then a round takes headers until they show nearly the work of our chain.
 """
 
 from __future__ import annotations
@@ -30,20 +31,30 @@ from nonsuch.chain.tree import Duplicate, Extended, Reorged, SideBranch
 from nonsuch.chain.validation import WrongParent, check_parent
 from nonsuch.errors import RemoteError
 from nonsuch.networks.peer import facts, messages
-from nonsuch.networks.peer.block import Block, BlockForm, Header
-from nonsuch.networks.peer.consensus_rules import check_body, check_header
+from nonsuch.networks.peer.block import (
+    SHORT_BLOCK_BYTES,
+    Block,
+    BlockForm,
+    BranchEnd,
+    Header,
+    work_of_bits,
+)
 from nonsuch.networks.peer.propagation import Propagation
 from nonsuch.networks.peer.shared_state import Claim, PeerSession, SharedState
 
 WINDOW_BLOCKS = 2 * messages.BLOCKS_MAX
 """Blocks requested at once: two messages, so that one is checked while the next arrives."""
 
+PLAN_BLOCKS_MAX = 2**18
+"""Headers within which a branch must show enough work: a month of blocks that take ten seconds.
+Their ids take 20 MB."""
+
 RIVAL_WAITS = (2, 4, 8, 16, 32, 64, 128)
 """After how many `sync_seconds` the next rival is asked; the last number repeats. They grow because
 our own line may be the slow one: then each rival wastes one message of headers and one window."""
 
 DOWNLOADS_MAX = 16
-"""Downloads at once, each with up to half a megabyte of headers. One more ends the oldest."""
+"""Downloads at once. One more ends the oldest."""
 
 LAPSE_COST = 100
 """What a lapse costs: after ten within an hour the connection is ended."""
@@ -68,16 +79,18 @@ class Lapse(RemoteError):
 class _Download(msgspec.Struct, eq=False):
     """What is being fetched from one peer.
 
-    `plan` has headers whose blocks must still be requested, `requested` those whose blocks were
-    requested. If both are empty, headers were requested. `last` is the id of the last header.
+    `plan` has the ids of blocks that must still be requested, `requested` of those that were. If
+    `requested` is empty, headers were requested; with a `plan`, they must follow its `end`. `last`
+    is the id of the last header.
     """
 
     session: PeerSession
     began: float
     blocks: int = 0
-    plan: deque[Header] = msgspec.field(default_factory=deque)
-    requested: dict[bytes, Header] = msgspec.field(default_factory=dict)
+    plan: deque[bytes] = msgspec.field(default_factory=deque)
+    requested: dict[bytes, bool] = msgspec.field(default_factory=dict)
     last: bytes | None = None
+    end: BranchEnd | None = None
 
 
 class Sync:
@@ -139,24 +152,26 @@ class Sync:
 
     def on_block_announced(self, session: PeerSession, form: BlockForm) -> None:
         """Take a new block that a peer announces. Raises `InvalidBlock`."""
-        header = Header(form.header)
-        tree = self._peer.ledger.tree
-        if header.id in tree:
+        header, ledger = Header(form.header), self._peer.ledger
+        if header.id in ledger.tree:
             return
-        check_header(header, self._peer.ledger.bits)
-        block = Block.of(header, form.transactions)
-        if header.parent not in tree:
-            # Its parent is unknown, so the peer seems to have a chain with more work.
-            work = self._peer.ledger.tip.chainwork + block.work
-            if session.claim is None or session.claim.work < work:
-                session.claim = Claim(work, block.id)
+        ledger.check_header(header)
+        parent, work = ledger.tree.entry(header.parent), work_of_bits(header.bits)
+        if parent is None:
+            # The peer seems to have a chain with more work. If targets vary, a heartbeat follows.
+            work += ledger.tip.chainwork
+            if ledger.has_fixed_target and (session.claim is None or session.claim.work < work):
+                session.claim = Claim(work, header.id)
             self._start_best_download()
             return
-        check_body(block)
-        changes = self._propagation.take_block(block, session)
-        if isinstance(changes[0], SideBranch):
-            # The peer seems to be behind, so send it our state.
-            self._propagation.send_to([session], self._propagation.heartbeat())
+        if ledger.is_worth_keeping(parent.chainwork + work):
+            ledger.check_successor(header, BranchEnd.of(parent))
+            block = Block.of(header, form.transactions)
+            ledger.check_body(block)
+            if not isinstance(self._propagation.take_block(block, session)[0], SideBranch):
+                return
+        # The peer seems to be behind, so send it our state.
+        self._propagation.send_to([session], self._propagation.heartbeat())
 
     def settle(self) -> None:
         """After each event: choose another peer if the one that we fetch from has gone."""
@@ -198,6 +213,8 @@ class Sync:
 
     def _request_headers(self, download: _Download) -> None:
         locator = locator_after(self._peer.ledger.tree, download.last)
+        if download.plan:
+            locator.insert(0, download.plan[-1])
         self._send_request(download, messages.AskHeaders(tuple(locator)))
 
     def answer_headers(self, session: PeerSession, message: messages.AskHeaders) -> None:
@@ -211,16 +228,25 @@ class Sync:
     def on_headers(self, session: PeerSession, message: messages.Headers) -> None:
         """Take the requested headers. Raises `InvalidBlock`."""
         download = self._downloads.get(session.number)
-        if download is None or download.plan or download.requested:
+        if download is None or download.requested:
             self._peer.charge(session, UNASKED_COST, "headers that were not requested")
             return
-        headers = [Header(data) for data in message.headers]
-        self._validate_headers(headers)
-        new = [header for header in headers if header.id not in self._peer.ledger.tree]
-        if new:
-            download.plan.extend(new)
-            download.last = new[-1].id
+        headers, ledger = [Header(data) for data in message.headers], self._peer.ledger
+        if download.plan and not (headers and headers[0].parent == download.plan[-1]):
+            self._abort_download(download, None)  # The peer may have left that branch meanwhile.
+            return
+        end = download.end = self._validate_headers(
+            headers, download.end if download.plan else None
+        )
+        download.plan.extend(header.id for header in headers if header.id not in ledger.tree)
+        if end is None or end.header.id in ledger.tree:
+            download.plan.clear()
+        if end and download.plan and ledger.is_worth_keeping(end.work):
+            download.last = end.header.id
             self._request_blocks(download)
+        elif len(download.plan) >= PLAN_BLOCKS_MAX:
+            why = f"{len(download.plan):,} headers of its branch have less work than our chain"
+            self._abort_download(download, Lapse(why))
         elif len(headers) == messages.HEADERS_MAX and self._headers_advance(download, headers[-1]):
             download.last = headers[-1].id
             self._request_headers(download)
@@ -230,38 +256,44 @@ class Sync:
             self._end_download(download)
             self._start_best_download()
 
-    def _validate_headers(self, headers: list[Header]) -> None:
-        """Check each header's work and parent; the first must follow a block that we have."""
-        if headers and headers[0].parent not in self._peer.ledger.tree:
-            raise WrongParent("the first header does not follow a known block")
-        previous = None
+    def _validate_headers(self, headers: list[Header], end: BranchEnd | None) -> BranchEnd | None:
+        """Check headers that follow `end`, or else a block that we have. Returns their own end."""
+        ledger = self._peer.ledger
         for header in headers:
-            check_header(header, self._peer.ledger.bits)
-            if previous is not None:
-                check_parent(header.parent, previous.id)
-            previous = header
+            if end is None:
+                if (parent := ledger.tree.entry(header.parent)) is None:
+                    raise WrongParent("the first header does not follow a known block")
+                end = BranchEnd.of(parent)
+            ledger.check_header(header)
+            check_parent(header.parent, end.header.id)
+            ledger.check_successor(header, end)
+            end = end.after(header)
+        return end
 
     def _headers_advance(self, download: _Download, header: Header) -> bool:
-        """Whether these known headers are higher than the last ones, so that the rounds end."""
+        """Whether these headers are new, or higher than the last ones, so that the rounds end."""
         tree = self._peer.ledger.tree
         last = None if download.last is None else tree.entry(download.last)
         entry = tree.entry(header.id)
-        return entry is not None and (last is None or entry.height > last.height)
+        return entry is None or last is None or entry.height > last.height
 
     # Blocks.
 
     def _request_blocks(self, download: _Download) -> None:
-        while download.plan and len(download.requested) <= WINDOW_BLOCKS - messages.BLOCKS_MAX:
+        window = WINDOW_BLOCKS if self._peer.ledger.has_short_blocks else messages.BLOCKS_MAX
+        while download.plan and len(download.requested) <= window - messages.BLOCKS_MAX:
             count = min(messages.BLOCKS_MAX, len(download.plan))
-            batch = [download.plan.popleft() for _ in range(count)]
-            download.requested.update((header.id, header) for header in batch)
-            self._send_request(download, messages.AskBlocks(tuple(header.id for header in batch)))
+            batch = tuple(download.plan.popleft() for _ in range(count))
+            download.requested |= dict.fromkeys(batch, True)
+            self._send_request(download, messages.AskBlocks(batch))
 
     def answer_blocks(self, session: PeerSession, message: messages.AskBlocks) -> None:
         """Send a peer the blocks that it asks for."""
-        if session.blocks.spend(self._peer.now, 1 + len(message.ids)):
-            entries = map(self._peer.ledger.tree.entry, message.ids)
-            forms = tuple(entry.block.unchecked_form for entry in entries if entry is not None)
+        entries = filter(None, map(self._peer.ledger.tree.entry, message.ids))
+        blocks = [*messages.fitting_blocks(entry.block for entry in entries)]
+        length_cost = sum(block.size // SHORT_BLOCK_BYTES for block in blocks)
+        if session.blocks.spend(self._peer.now, 1 + len(message.ids) + length_cost):
+            forms = tuple(block.unchecked_form for block in blocks)
             self._peer.send(session.number, messages.Blocks(forms))
 
     def on_blocks(self, session: PeerSession, message: messages.Blocks) -> None:
@@ -270,11 +302,11 @@ class Sync:
         unasked = asked = is_news = False
         for form in message.blocks:
             header = Header(form.header)
-            if download is None or download.requested.pop(header.id, None) is None:
+            if download is None or not download.requested.pop(header.id, False):
                 unasked = True
                 continue
             block = Block.of(header, form.transactions)
-            check_body(block)
+            self._peer.ledger.check_body(block)
             change = self._propagation.take_block(block, session, announces=False)[0]
             if not isinstance(change, Extended | Reorged | SideBranch | Duplicate):
                 # The error is already charged. A block from the future may be valid later.
@@ -292,6 +324,9 @@ class Sync:
             self._end_download(download, is_overtaken=True)
 
     def _continue_download(self, download: _Download) -> None:
+        if not self._peer.ledger.has_short_blocks:  # The answer had no room for the others.
+            download.plan.extendleft(reversed(download.requested))
+            download.requested.clear()
         claim = download.session.claim
         if claim is not None and claim.tip in self._peer.ledger.tree:
             download.plan.clear()  # We have these blocks, or the peer has left their branch.
@@ -332,4 +367,4 @@ class Sync:
             assert self._is_connected(download.session)
             assert download.session.role == "peer"
             assert len(download.requested) <= WINDOW_BLOCKS
-            assert len(download.plan) <= messages.HEADERS_MAX
+            assert len(download.plan) < PLAN_BLOCKS_MAX + messages.HEADERS_MAX

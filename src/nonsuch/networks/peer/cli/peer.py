@@ -29,20 +29,23 @@ from nonsuch.live.journal import Journal
 from nonsuch.live.run import run
 from nonsuch.live.sockets.interfaces import own_addresses
 from nonsuch.live.tcp import Address, Listener
-from nonsuch.networks.peer import facts, messages, records
+from nonsuch.networks.peer import messages, records
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, MICROSECONDS, BlockForm, Header
 from nonsuch.networks.peer.cli import requests
 from nonsuch.networks.peer.cli.neighbours import read_neighbours
+from nonsuch.networks.peer.cli.payment_output import payment_fields
 from nonsuch.networks.peer.cli.requests import read_status
+from nonsuch.networks.peer.cli.wallet import read_key
 from nonsuch.networks.peer.client import Answer, PeerClient, Request
+from nonsuch.networks.peer.coins.keys import address_of
 from nonsuch.networks.peer.dialects import ledger as dialect_records
 from nonsuch.networks.peer.dialects import messages as dialects
 from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.dialects.pickle import PICKLE, PickleClientWire, PickleServerWire
 from nonsuch.networks.peer.dialects.text import TEXT, TextClientWire, TextServerWire
-from nonsuch.networks.peer.ledger import PeerLedger
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.settings import PEER_PORT, PEER_TARGET, PeerSettings
+from nonsuch.networks.peer.shared_state import new_ledger
 from nonsuch.networks.peer.wire import PeerWire
 from nonsuch.node import FIRST_CONTACT_SECONDS, LOCAL, Received, Wire
 from nonsuch.text.addresses import HostPort
@@ -67,7 +70,16 @@ _WIRES: dict[str, tuple[Callable[[], Wire], Callable[[], Wire]]] = {
 
 Dialect = Annotated[str, option("NAME", "Protocol: nonsuch, or pickle or text for other programs")]
 
+USELESS_WITH_COINS = {"control": "a peer has no private key; pay with `nonsuch wallet pay`"}
+USELESS_WITHOUT_COINS = dict.fromkeys(("pay_to", "block_seconds", "watch"), "add --coins")
+
 SETTINGS = options.options_of(PeerSettings())
+
+
+def _options_for_others(typed: Mapping[str, object]) -> str:
+    """Other peers can call a discovered peer only if it listens for them."""
+    coins = " --coins --pay-to ADDRESS" if typed["coins"] else ""
+    return f"--discover --host 0.0.0.0 --insecure{coins}" if typed["dialect"] == OURS else ""
 
 
 @joinable(
@@ -75,12 +87,12 @@ SETTINGS = options.options_of(PeerSettings())
         "peers",
         WITHOUT_TOKEN,
         "{program} peer NAME 6000 {name}@{address}",
-        same=("network", "target", "dialect"),
-        # Other peers can call a discovered peer only if it listens for them.
-        more=lambda typed: "--discover --host 0.0.0.0 --insecure" * (typed["dialect"] == OURS),
+        same=("network", "target", "dialect", "block_seconds"),
+        more=_options_for_others,
     )
 )
 def peer(
+    context: options.Context,
     name: Annotated[str, argument("ID", "Name of this peer, such as A")],
     port: Annotated[int, options.port_argument("Port on which it listens")],
     config: Annotated[
@@ -97,12 +109,25 @@ def peer(
     dialect: Dialect = OURS,
     heartbeat_seconds: float = SETTINGS.heartbeat_seconds,
     insecure: Annotated[bool, options.insecure("peers and clients")] = False,
-    threads: options.Threads = None,
+    threads: Annotated[
+        int | None, options.threads(usual="one per processor; 1 with --coins")
+    ] = None,
     dashboard: options.Dashboard = None,
     control: options.Control = False,
     token_file: options.DashboardTokenFile = None,
     verbose: Annotated[bool, options.verbose("every transaction and connection")] = False,
     json: options.JsonLines = False,
+    coins: Annotated[
+        bool, options.flag("Signed payments and rewards, for all peers", "--coins")
+    ] = False,
+    pay_to: Annotated[
+        str | None, option("ADDRESS", "Address for the rewards, with --coins", usual="no mining")
+    ] = None,
+    block_seconds: int = SETTINGS.block_seconds,
+    watch: Annotated[
+        list[str] | None,
+        option("NAME=ADDRESS", "Wallet for the dashboard and logs; can be repeated"),
+    ] = None,
 ) -> int:
     """The peer accepts requests from its own prompt and from `nonsuch ask`.
 
@@ -113,15 +138,20 @@ def peer(
     chain. With --discover, it also connects to peers that its neighbours know, about eight in all.
     Ctrl-C or the request cc stops the peer.
 
+    With --coins, transactions are signed payments (see `nonsuch wallet`). The peer then mines all
+    the time, and --target is the easiest target of the difficulty adjustment.
+
     Example: nonsuch peer A 6000 a.txt
     """
     token = dashboard_token(dashboard, token_file, control=control)
     check_text(name, "ID")
     check_strangers(host, "peers", insecure=insecure)
     protocol = _Protocol(dialect)
-    if (control or discover) and not protocol.is_ours:
-        flag = "--control" if control else "--discover"
-        raise LocalError(f"{flag} needs the dialect {OURS}, not {dialect}")
+    for flag, is_set in {"--control": control, "--discover": discover, "--coins": coins}.items():
+        if is_set and not protocol.is_ours:
+            raise LocalError(f"{flag} needs the dialect {OURS}, not {dialect}")
+    options.refuse_useless(context, USELESS_WITH_COINS if coins else USELESS_WITHOUT_COINS)
+    miner = "" if pay_to is None else address_of(read_key(pay_to))
     neighbours = read_neighbours(config)
     settings = PeerSettings(
         name=name[: serving.NAME_CHARACTERS_MAX],
@@ -133,11 +163,15 @@ def peer(
         discover=discover,
         own_hosts=(host, *(own.address for own in own_addresses())),
         heartbeat_seconds=heartbeat_seconds,
+        coins=coins,
+        block_seconds=block_seconds,
+        pay_to=miner,
+        watched=_watched_wallets(watch or [], miner),
     )
     log = fact_logger(json=json, verbose=verbose or json)
+    core = protocol.core(settings)
     opened_journal = protocol.journal(journal, settings, name, port, log)
     prompt = _Prompt(protocol, json=json)
-    core = protocol.core(settings)
     title = f"Peer {settings.name}"
     chain_view = ChainView()
     watching = NodeDashboard(
@@ -149,7 +183,8 @@ def peer(
     )
     jobs: list[serving.Job] = [serving.send_time, prompt.read]
     if isinstance(core, Peer):
-        advice = "to slow it, lower --target for all peers, or send fewer transactions"
+        change = "raise --block-seconds" if coins else "lower --target"
+        advice = f"to slow it, {change} for all peers, or send fewer transactions"
         daily_cost = report_daily_cost(lambda: _chain_size(core), opened_journal, log, advice)
         jobs += _send_address, daily_cost
     return serving.Service(
@@ -160,9 +195,24 @@ def peer(
         listeners=[Listener(host, port, protocol.server_wire, write_bytes_max=WRITE_BYTES_MAX)],
         dial=_AnyAddress(protocol.client_wire),
         journal=opened_journal,
-        threads=threads,
+        threads=1 if coins and threads is None else threads,
         local=prompt.print_answer,
     ).run()
+
+
+def _watched_wallets(typed: list[str], miner: str) -> tuple[tuple[str, str], ...]:
+    """The names and addresses of --watch, and the address for the rewards."""
+    names: dict[str, str] = {}
+    for text in typed:
+        check_text(text, "--watch")
+        name, _, address = text.rpartition("=")
+        name = printable(name[: serving.NAME_CHARACTERS_MAX])
+        if name and name in names.values():
+            raise LocalError(f"--watch has the name {name!r} twice: choose another one")
+        names[address_of(read_key(address))] = name
+    if miner:
+        names.setdefault(miner, "")
+    return tuple((name, address) for address, name in names.items())
 
 
 def _chain_size(core: Peer) -> ChainSize:
@@ -215,7 +265,7 @@ class _SinglePeerFleet(Fleet):
 
 def _dashboard_reports(core: Peer | DialectPeer, chain: ChainView) -> Iterator[object]:
     if isinstance(core, Peer):
-        yield from chain.new(core.ledger.tree, facts.content_of)
+        yield from chain.new(core.ledger.tree, core.ledger.content_of)
     others = (
         NodeSeen(node.name, "peer", node.address, node.reached, node.tip or None, node.height)
         for node in core.neighbours()
@@ -250,7 +300,7 @@ def ask(
     core = PeerClient(question, serving.new_rng(), contact_seconds=FIRST_CONTACT_SECONDS)
     dial = Address(*remote, protocol.client_wire)
     signal = run(
-        lambda: Node(core, dial=dial, observe=lambda fact: _print_wait_reason(fact, remote))
+        lambda: Node(core, dial=dial, observe=lambda fact: requests.print_wait_reason(fact, remote))
     )
     if signal:
         return EXIT_SIGNAL + signal
@@ -258,17 +308,6 @@ def ask(
         raise _no_answer_error(core, remote, dialect)
     output.print(_answer_as_json(core.answer) if json else requests.format_answer(core.answer))
     return 0 if _is_success(core.answer) else EXIT_NO
-
-
-def _print_wait_reason(fact: object, address: HostPort) -> None:
-    match fact:
-        case facts.PeerAwaited(seconds=None, why=why):
-            text = f"no answer from the peer at {address} yet ({why}); asking again"
-        case facts.PeerAwaited(seconds=seconds):
-            text = f"no peer at {address} yet; trying for {seconds:g} s"
-        case _:
-            return
-    errors.print(f"nonsuch: {printable(text)}", dim=True)
 
 
 def _no_answer_error(core: PeerClient, address: HostPort, dialect: str) -> LocalError:
@@ -316,7 +355,10 @@ def _to_json_value(value: object) -> object:
             header = Header(value.header)
             names = ("id", "parent", "root", "timestamp", "bits", "nonce")
             parts = {name: getattr(header, name) for name in names}
-            return _to_json_value({**parts, "transactions": value.transactions})
+            listed = [
+                payment_fields(one) if isinstance(one, bytes) else one for one in value.transactions
+            ]
+            return _to_json_value({**parts, "transactions": listed})
         case msgspec.Struct():
             return {name: _to_json_value(getattr(value, name)) for name in value.__struct_fields__}
         case _:
@@ -346,7 +388,8 @@ class _Protocol:
     ) -> Journal | None:
         codec: ModuleType
         if self.is_ours:
-            codec, owner, rules = records, "peer", _chain_rules(settings)
+            codec, rules = records, _chain_rules(settings)
+            owner = "peer with --coins" if settings.coins else "peer"
         else:  # A dialect has no option that changes its rules.
             codec, owner = dialect_records, f"peer of the dialect {self._dialect}"
             rules = serving.ChainRules("", lambda _stored: None)
@@ -365,10 +408,12 @@ def _chain_rules(settings: PeerSettings) -> serving.ChainRules:
     def validate(stored: Iterable[object]) -> None:
         """The first block shows the target and the network."""
         blocks = (record for record in stored if isinstance(record, records.BlockKept))
-        PeerLedger(settings).restore_blocks(islice(blocks, 1))
+        new_ledger(settings).restore_blocks(islice(blocks, 1))
 
     target = Target.from_bits(settings.target.bits)
-    return serving.ChainRules(f"--target 0x{target} --network {settings.network}", validate)
+    interval = f"--block-seconds {settings.block_seconds} " if settings.coins else ""
+    text = f"{interval}--target 0x{target} --network {settings.network}"
+    return serving.ChainRules(text, validate)
 
 
 class _Prompt:

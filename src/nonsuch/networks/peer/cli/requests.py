@@ -19,20 +19,22 @@ import msgspec
 
 from nonsuch import LocalError
 from nonsuch.basics.numerals import whole_numeral
-from nonsuch.cli.terminal import printable
+from nonsuch.cli.terminal import errors, printable
 from nonsuch.errors import RemoteProtocolError, check_text
-from nonsuch.networks.peer import messages
+from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import (
     BLOCK_TRANSACTIONS,
     MICROSECONDS,
+    AnyTransaction,
     BlockForm,
     Header,
-    Transaction,
 )
 from nonsuch.networks.peer.client import Answer
+from nonsuch.networks.peer.coins.payment import payment_text
 from nonsuch.networks.peer.dialects import messages as dialect
 from nonsuch.networks.peer.messages import TEXT_MAX
 from nonsuch.networks.peer.statistics import NeighbourStatistics, PeerStatistics
+from nonsuch.text.addresses import HostPort
 from nonsuch.text.formatting import format_count, format_duration, plural
 
 WORDS = "tx SENDER CONTENT · pb [HEIGHT] · hb · gp · up [TEMPLATE] NONCE · cc"
@@ -111,6 +113,18 @@ def _parse_number(text: str) -> int:
     return number
 
 
+def print_wait_reason(fact: object, address: HostPort) -> None:
+    """Say why a client has no answer yet, if that is what this fact is about."""
+    match fact:
+        case facts.PeerAwaited(seconds=None, why=why):
+            text = f"no answer from the peer at {address} yet ({why}); asking again"
+        case facts.PeerAwaited(seconds=seconds):
+            text = f"no peer at {address} yet; trying for {seconds:g} s"
+        case _:
+            return
+    errors.print(f"nonsuch: {printable(text)}", dim=True)
+
+
 def format_answer(answer: Answer) -> str:
     """An answer as text, in the words of the original assignment if it has some."""
     return printable(_answer_text(answer), keep="\n")
@@ -131,6 +145,7 @@ def _answer_text(answer: Answer) -> str:
         case messages.Status(statistics=statistics):
             return _status_text(read_status(statistics))
         case _:
+            assert isinstance(answer, dialect.Answer), "only wallets get the other answers"
             return _dialect_answer_text(answer)
 
 
@@ -185,6 +200,8 @@ def _add_reason(text: str, reason: str) -> str:
 
 def _template_text(template: messages.Template) -> str:
     last = f"the last proof is {template.proof}"
+    if template.reason:
+        return f"{last}; the peer has nothing to mine: {template.reason}"
     if not template.number:
         return f"{last}; there is nothing to mine until the mempool has five transactions"
     return (
@@ -209,7 +226,9 @@ def _block_text(height: int, form: BlockForm) -> str:
     return _block_lines(first, header.parent.hex(), map(_transaction_text, form.transactions))
 
 
-def _transaction_text(transaction: Transaction) -> str:
+def _transaction_text(transaction: AnyTransaction) -> str:
+    if isinstance(transaction, bytes):
+        return payment_text(transaction)
     when = _time_text(transaction.timestamp)
     return f"{when}  {transaction.sender}  {transaction.content}"
 

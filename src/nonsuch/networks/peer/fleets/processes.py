@@ -6,15 +6,22 @@ from nonsuch.errors import LocalError
 from nonsuch.fleets.localhost import HOST
 from nonsuch.fleets.processes import Arguments, Ports, ProcessFleet, at
 from nonsuch.fleets.random_payments import Payment
+from nonsuch.live.run import answered_in_time
+from nonsuch.networks.peer.coins.keys import Wallet
+from nonsuch.networks.peer.fleets.coins import EASIEST_FACTOR, CoinFleet
+from nonsuch.networks.peer.messages import Account, AskAccount, SubmitPayment
 from nonsuch.networks.peer.plan import PLAN
-from nonsuch.networks.peer.submitting import submit_transaction
+from nonsuch.networks.peer.submitting import ask_peer, submit, submit_transaction
+from nonsuch.networks.peer.wallet_files import create_wallet, read_wallet
 from nonsuch.scenarios.plans import Member
+from nonsuch.web.fleet import CoinOrder
 
 
 class PeerProcesses(ProcessFleet):
     """Each peer is a process."""
 
     plan = PLAN
+    with_coins = ".fleets.processes:CoinProcesses"
 
     def arguments(self, member: Member, ports: Ports) -> Arguments:
         """See `ProcessFleet`."""
@@ -23,8 +30,11 @@ class PeerProcesses(ProcessFleet):
         lines = [str(len(ports)), *(f"{other} {address}" for other, address in neighbours)]
         config = self.host.write(f"{name}.conf", ("\n".join(lines) + "\n").encode())
         identity = (name, str(self.host.port(name)), str(config), "--host", HOST)
-        rules = ("--target", self.target, "--network", "dashboard")
+        rules = ("--target", self._easiest_target(), "--network", "dashboard")
         return "peer", *identity, *rules, *self.kept("--journal", f"{name}.journal"), *self.threads
+
+    def _easiest_target(self) -> str:
+        return self.target
 
     async def pay(self, payment: Payment) -> str:
         """Send it to one peer, once that listens."""
@@ -43,3 +53,47 @@ class PeerProcesses(ProcessFleet):
         except LocalError as error:
             raise LocalError(f"{name} did not accept the transaction: {error}") from None
         return f"{name} accepted the transaction."
+
+
+class CoinProcesses(CoinFleet, PeerProcesses):
+    """Peers with coins. The wallets are files in the network's folder."""
+
+    async def first_members(self) -> list[Member]:
+        """See `ProcessFleet`."""
+        self._open_wallets(self._wallet_file, self.host.rng)
+        return await super().first_members()
+
+    def _wallet_file(self, name: str) -> Wallet:
+        path = self.host.file(f"{name.lower()}.wallet")
+        return read_wallet(path) if path.exists() else create_wallet(path)
+
+    def _easiest_target(self) -> str:
+        return str(EASIEST_FACTOR * int(self.target))
+
+    def arguments(self, member: Member, ports: Ports) -> Arguments:
+        """See `ProcessFleet`."""
+        rules = "--coins", f"--block-seconds={self.plan.block.real:.0f}"
+        watched = (f"--watch={name}={address}" for name, address in self._addresses.items())
+        pay_to = f"--pay-to={self._miner_address(member.name)}"
+        return *super().arguments(member, ports), *rules, pay_to, *watched
+
+    def how_to_join(self) -> str:
+        """See `ProcessFleet`."""
+        return "the data folder has the wallets, such as alice.wallet"
+
+    async def pay(self, payment: Payment) -> str:
+        """Send an automatic payment instead of this text."""
+        return await self.pay_coins(self._random_order())
+
+    async def pay_coins(self, order: CoinOrder) -> str:
+        """See `Fleet`."""
+        name, question = self._receiver_of(order), AskAccount(self._key_of(order.payer))
+        await self.wait_for([name])
+        address = HOST, self.host.port(name)
+        try:
+            async with answered_in_time():
+                account = await ask_peer(question, Account, *address)
+            await submit(SubmitPayment(self._sign(order, account).data), *address)
+        except LocalError as error:
+            raise LocalError(f"{name} did not accept the payment: {error}") from None
+        return f"{name} accepted the payment."

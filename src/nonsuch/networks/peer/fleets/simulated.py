@@ -2,18 +2,27 @@
 
 from __future__ import annotations
 
-from nonsuch.errors import LocalError
+import msgspec
+
+from nonsuch.errors import LocalError, RemoteError
 from nonsuch.fleets.random_payments import Payment
 from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.networks.peer.block import MICROSECONDS
+from nonsuch.networks.peer.coins import lookups
+from nonsuch.networks.peer.coins.keys import KEY_BYTES, Wallet
+from nonsuch.networks.peer.coins.ledger import CoinLedger
 from nonsuch.networks.peer.consensus_rules import transaction_fault
-from nonsuch.networks.peer.messages import SubmitTransaction
+from nonsuch.networks.peer.fleets.coins import EASIEST_FACTOR, CoinFleet
+from nonsuch.networks.peer.messages import SubmitPayment, SubmitTransaction
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.plan import PLAN
 from nonsuch.networks.peer.scenarios.cheats import PeerCheat
+from nonsuch.networks.peer.scenarios.coin_cheats import CoinCheat
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import LOCAL, Core, Received
 from nonsuch.scenarios.plans import ORIGIN_SECONDS, Member
+from nonsuch.web.fleet import CoinOrder
+from nonsuch.work.target import Target
 
 TRANSACTIONS_PER_INTERVAL = 10
 """Twice as many as a block has, so that miners do not wait for transactions."""
@@ -26,6 +35,7 @@ class PeerSimulation(SimulatedFleet):
     """Each peer is a simulated machine."""
 
     plan = PLAN
+    with_coins = ".fleets.simulated:CoinSimulation"
 
     def prepare(self) -> None:
         """See `SimulatedFleet`."""
@@ -37,8 +47,13 @@ class PeerSimulation(SimulatedFleet):
 
     def core(self, member: Member) -> Core:
         """See `SimulatedFleet`."""
+        settings = self._settings_of(member)
+        self._peers[member.name] = honest = Peer(settings, self.world.new_rng(), ORIGIN_SECONDS)
+        return self._cheat(honest) if member.name in self.liars else honest
+
+    def _settings_of(self, member: Member) -> PeerSettings:
         usual = PeerSettings()
-        settings = PeerSettings(
+        return PeerSettings(
             name=member.name,
             neighbours=member.calls,
             target=self.target,
@@ -47,9 +62,8 @@ class PeerSimulation(SimulatedFleet):
             hello_seconds=self._timeout(usual.hello_seconds),
             sync_seconds=self._timeout(usual.sync_seconds),
         )
-        self._peers[member.name] = honest = Peer(settings, self.world.new_rng(), ORIGIN_SECONDS)
-        if member.name not in self.liars:
-            return honest
+
+    def _cheat(self, honest: Peer) -> Core:
         return PeerCheat(honest, "forges", self.world.new_rng(), 0.0)
 
     def is_busy(self) -> bool:
@@ -78,3 +92,47 @@ class PeerSimulation(SimulatedFleet):
             why = transaction_fault(*payment) or "its mempool is full, so wait for more blocks"
             raise LocalError(f"{name} refused the transaction: {why}")
         return f"{name} was given the transaction."
+
+
+class CoinSimulation(CoinFleet, PeerSimulation):
+    """Simulated peers with coins. The seed gives the keys."""
+
+    def prepare(self) -> None:
+        """See `SimulatedFleet`."""
+        super().prepare()
+        rng = self.world.new_rng()
+        self._open_wallets(lambda _: Wallet(rng.randbytes(KEY_BYTES)), rng)
+
+    def _settings_of(self, member: Member) -> PeerSettings:
+        return msgspec.structs.replace(
+            super()._settings_of(member),
+            target=Target.from_work(max(1, self.target.work // EASIEST_FACTOR)),
+            coins=True,
+            block_seconds=max(1, round(self.interval)),
+            pay_to=self._miner_address(member.name),
+            watched=tuple(self._addresses.items()),
+        )
+
+    def _cheat(self, honest: Peer) -> Core:
+        return CoinCheat(honest, "forges", self.world.new_rng())
+
+    def send(self, payment: Payment) -> str:
+        """Send an automatic payment instead of this text."""
+        return self._submit_order(self._random_order())
+
+    async def pay_coins(self, order: CoinOrder) -> str:
+        """See `Fleet`."""
+        return self._submit_order(order)
+
+    def _submit_order(self, order: CoinOrder) -> str:
+        name = self._receiver_of(order)
+        ledger = self._peers[name].ledger
+        assert isinstance(ledger, CoinLedger)
+        payment = self._sign(order, lookups.account(ledger, self._key_of(order.payer)))
+        self.world.deliver(name, Received(LOCAL, SubmitPayment(payment.data)))
+        try:  # The peer's answer may wait for its disk, and no time passes here.
+            if payment.id not in ledger.waiting:
+                ledger.check_payment(payment)
+        except RemoteError as error:
+            raise LocalError(f"{name} did not accept the payment: {error}") from None
+        return f"{name} accepted the payment."

@@ -19,9 +19,9 @@ from collections.abc import Callable, Iterator
 from functools import partial
 
 from nonsuch.networks.peer import facts, messages
-from nonsuch.networks.peer.block import MICROSECONDS, Transaction
+from nonsuch.networks.peer.block import MICROSECONDS, AnyTransaction, Transaction, key_of
 from nonsuch.networks.peer.client import PeerClient
-from nonsuch.networks.peer.ledger import PeerLedger
+from nonsuch.networks.peer.ledger import Ledger
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.plan import PLAN
 from nonsuch.networks.peer.scenarios.cheats import CHEATS, PeerCheat
@@ -74,13 +74,14 @@ class PeerScenario(Scenario[PeerStory]):
     network = "peer"
     plan = PLAN
     faults_max = 12
+    cheat_kinds: tuple[str, ...] = CHEATS
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
         rng = self.rng
-        self.cheats = tuple(rng.sample(CHEATS, rng.choice([0, 0, 1, 1, 2])))
+        self.cheats = tuple(rng.sample(self.cheat_kinds, rng.choice([0, 0, 1, 1, 2])))
         self._honest = self.member_names(rng.randint(2, 5))
-        self._clients: dict[str, tuple[str, Transaction]] = {}
+        self._clients: dict[str, tuple[str, AnyTransaction]] = {}
         self._add_nodes()
 
     def play(self) -> PeerStory:
@@ -152,7 +153,12 @@ class PeerScenario(Scenario[PeerStory]):
         sender, content = payment or (sender, f"{name} says hello")
         request = messages.SubmitTransaction(sender, content, timestamp)
         peer = rng.choice(self._honest)
-        self._clients[name] = peer, Transaction(sender, request.content, timestamp)
+        self._start_client(name, peer, request, Transaction(sender, content, timestamp))
+
+    def _start_client(
+        self, name: str, peer: str, request: messages.Request, transaction: AnyTransaction
+    ) -> None:
+        self._clients[name] = peer, transaction
         client = partial(PeerClient, request, patient=True)
         self.world.add(name, lambda: client(self.world.new_rng()), dials=peer)
 
@@ -205,7 +211,7 @@ class PeerScenario(Scenario[PeerStory]):
                     count = sum(entry.block.id in ours.tree for entry in chain)
                     yield f"{name} lacks the blocks of {other} after the first {count}"
 
-    def _ledger_of(self, name: str) -> PeerLedger:
+    def _ledger_of(self, name: str) -> Ledger:
         return self.world.core_of(name, Peer).ledger
 
     def _verdict_of(self, name: str) -> messages.Verdict | None:
@@ -220,9 +226,17 @@ class PeerScenario(Scenario[PeerStory]):
         return (
             all(ledger.tip.block.id == first.tip.block.id for ledger in ledgers)
             and all(ledger.digest == first.digest for ledger in ledgers)
-            and not first.could_mine
+            and self._has_mined_all()
             and all(self._verdict_of(name) is not None for name in self._clients)
         )
+
+    def _has_mined_all(self) -> bool:
+        return not self._ledger_of(self._honest[0]).could_mine
+
+    def _is_accounted_for(self, peer: str, key: bytes) -> bool:
+        """`Ledger.check` has made sure that a transaction is in only one of the two, once."""
+        ledger = self._ledger_of(peer)
+        return key in ledger.waiting or ledger.is_confirmed(key)
 
     def progress(self) -> str:
         """See `Scenario`."""
@@ -232,16 +246,14 @@ class PeerScenario(Scenario[PeerStory]):
         return f"{stands}, unanswered: {answers}"
 
     def _check_outcome(self) -> int:
-        ledger = self._ledger_of(self._honest[0])
         accepted: list[bytes] = []
-        for name, (_, transaction) in self._clients.items():
+        for name, (peer, transaction) in self._clients.items():
             verdict = self._verdict_of(name)
             assert verdict is not None
             if not verdict.accepted:
                 continue
-            key = transaction.key
-            # `PeerLedger.check` has made sure that it is in only one of them, once.
-            if key in accepted or not (key in ledger.waiting or ledger.is_confirmed(key)):
+            key = key_of(transaction)
+            if key in accepted or not self._is_accounted_for(peer, key):
                 raise Broken(f"{name}'s transaction was accepted, but is lost")
             accepted.append(key)
         conflicts = [*self.facts_of(facts.NeighbourMisnamed), *self.facts_of(facts.SameId)]

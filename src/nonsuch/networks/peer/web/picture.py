@@ -1,19 +1,23 @@
 """The picture of peers: that of a chain, with their neighbours, mempools and transactions.
 
 It follows the user's own transactions, each with a `Trail`. In a fleet, these are the transactions
-of `SENDER`. On the page of a single peer, they are those that clients have given to this peer.
+of `SENDER`, or of the visitor's wallets. On the page of a single peer, they are those that clients
+have given to this peer.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
+from itertools import islice
 
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.chain.facts import BlockContent
 from nonsuch.networks.peer import facts
-from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
+from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, FORM_TRANSACTIONS_MAX
+from nonsuch.networks.peer.ledger import DESCRIBED_MAX
 from nonsuch.networks.peer.messages import REASON_MAX, TEXT_MAX
-from nonsuch.networks.peer.web.rows import Mempool, OwnTransaction
+from nonsuch.networks.peer.settings import WATCHED_MAX
+from nonsuch.networks.peer.web.rows import Balances, Mempool, OwnTransaction
 from nonsuch.networks.peer.web.transaction_trails import MEMPOOL, Trail
 from nonsuch.web.fleet import SENDER
 from nonsuch.web.observations import Observation
@@ -43,14 +47,15 @@ class PeerPart(ChainPart):
         self._sent = 0
         self._have_trails_changed = False
         self.mempools = Table("mempools", Mempool, NODES_MAX)
+        self.balances = Table("balances", Balances, NODES_MAX)
         self.transactions = Table("transactions", OwnTransaction, TRAILS_MAX)
 
     def no_block(self) -> str:
-        """See `Part`. No peer searches before it has the transactions for a block."""
+        """See `Part`. Without coins, no peer searches before it has five transactions."""
         running = self._running_peers()
         counts = [row.waiting for row in self.mempools.rows.values() if row.node in running]
         most = max(counts, default=0)
-        if most >= BLOCK_TRANSACTIONS:
+        if most >= BLOCK_TRANSACTIONS or self.balances.rows:
             return super().no_block()
         needs = f"No block yet. A block needs {BLOCK_TRANSACTIONS} transactions"
         return f"{needs}, and the fullest mempool has {most}." if counts else f"{needs}."
@@ -66,7 +71,7 @@ class PeerPart(ChainPart):
         # Old recordings have no keys, and do not say what a block leaves in a mempool.
         if fact.key or now.node in self.mempools.rows:
             self._set_mempool_size(now.node, fact.waiting)
-        is_own = fact.from_client if self._board.about.row.reporter else fact.sender == SENDER
+        is_own = fact.from_client if self._board.about.row.reporter else self._is_user(fact.sender)
         if is_own and fact.key and fact.key not in self._keys:
             self._keys[fact.key] = None
             self._track_payment(now, fact.key, fact.content)
@@ -77,10 +82,23 @@ class PeerPart(ChainPart):
                 self._announce_payment(now, trail, f"waits in the mempool of {now.node}.")
 
     def _on_transaction_refused(self, now: Observation, fact: facts.TransactionRefused) -> None:
-        if self._board.about.row.reporter or fact.sender == SENDER:
+        if self._board.about.row.reporter or self._is_user(fact.sender):
             why = f"refused by {now.node}: {fact.reason[:REASON_MAX]}."
             trail = self._track_payment(now, f"refused {self._sent}", fact.content, f"It was {why}")
             self._announce_payment(now, trail, f"was {why}", "bad")
+
+    def _is_user(self, sender: str) -> bool:
+        return sender == SENDER or sender in self._board.about.row.wallets
+
+    def _on_payment_dropped(self, now: Observation, fact: facts.PaymentDropped) -> None:
+        if trail := self._trails.get(fact.key):
+            self._have_trails_changed = True
+            if trail.drop(now.node, reason := fact.reason[:REASON_MAX]):
+                self._announce_payment(now, trail, f"was dropped by {now.node}: {reason}.", "bad")
+
+    def _on_balances(self, now: Observation, fact: facts.Balances) -> None:
+        coins = {name[:TEXT_MAX]: fact.coins[name] for name in islice(fact.coins, WATCHED_MAX)}
+        self.balances.put(now.node, Balances(now.node, coins))
 
     def _track_payment(self, now: Observation, key: str, content: str, refusal: str = "") -> Trail:
         self._sent += 1
@@ -92,8 +110,9 @@ class PeerPart(ChainPart):
         block = self._update_block_row(now, fact)
         if block is None:
             return
-        keys = fact.keys[:BLOCK_TRANSACTIONS]
-        block.own = block.own or tuple(line for line, key in enumerate(keys) if key in self._keys)
+        keys = fact.keys[:FORM_TRANSACTIONS_MAX]
+        lines = enumerate(keys[:DESCRIBED_MAX])
+        block.own = block.own or tuple(line for line, key in lines if key in self._keys)
         for trail in filter(None, map(self._trails.get, keys)):
             self._have_trails_changed = True
             if trail.include(block):
@@ -118,7 +137,7 @@ class PeerPart(ChainPart):
 
     def _set_mempool_size(self, node: str, waiting: int) -> None:
         row = self.mempools.get(node) or Mempool(node, 0)
-        row.waiting = waiting
+        row.waiting, row.needed = waiting, 0 if self.balances.rows else BLOCK_TRANSACTIONS
         self.mempools.put(node, row)
 
     def _announce_payment(

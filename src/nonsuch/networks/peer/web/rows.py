@@ -9,20 +9,27 @@ import msgspec
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
 
 TrailState = Literal[
-    "refused", "waiting", "passed on", "in a block", "confirmed", "back in the mempool"
+    "refused", "waiting", "passed on", "in a block", "confirmed", "back in the mempool", "dropped"
 ]
 
 
 class Mempool(msgspec.Struct):
     """A peer has `waiting` transactions, and mines as soon as it has the `needed` number.
 
-    `own` has the numbers of the user's transactions among them.
+    `own` has the numbers of the user's transactions among them. With coins, `needed` is 0.
     """
 
     node: str
     waiting: int
     needed: int = BLOCK_TRANSACTIONS
     own: tuple[int, ...] = ()
+
+
+class Balances(msgspec.Struct):
+    """The coins of the named wallets, in the best chain of one peer."""
+
+    node: str
+    coins: dict[str, int]
 
 
 class OwnTransaction(msgspec.Struct):

@@ -2,7 +2,7 @@
 
 Peers report a transaction when it arrives, the blocks that join their chains, and their tips. The
 rest follows from the rule of `ledger.py`: a peer that has had a transaction keeps it either in its
-chain or in its mempool.
+chain or in its mempool, unless it reports that it has dropped a payment.
 """
 
 from __future__ import annotations
@@ -38,6 +38,7 @@ class Trail:
         self._content = content
         self._at = at
         self._refusal = refusal
+        self._drop_reason = ""
         self._state: TrailState = "refused" if refusal else "waiting"
         self._steps = deque[str | Block]([self._state], STEPS_MAX)
         self._blocks = BoundedDict[str, Block](BLOCKS_MAX)
@@ -50,6 +51,14 @@ class Trail:
         if self._state == "waiting" and len(self.locations) > 1 and not self._blocks:
             self._state = "passed on"
             self._steps.append(self._state)
+
+    def drop(self, node: str, reason: str) -> bool:
+        """Note that a peer has dropped the payment. Returns whether that is news."""
+        self.locations.pop(node, None)
+        self._drop_reason = reason
+        if is_news := self._steps[-1] != "dropped":
+            self._steps.append("dropped")
+        return is_news
 
     def include(self, block: Block) -> bool:
         """Note that a block contains the transaction. Returns whether that is new."""
@@ -114,6 +123,8 @@ class Trail:
             row.text = f"In block {block.height:,} of {peers}, which is not on the best chain."
         elif locations:
             row.text = f"In the mempool of {_format_peers(locations, running)}."
+        elif self._drop_reason:
+            row.state, row.text = "dropped", f"It is not paid: {self._drop_reason}."
         else:
             row.text = "No running peer has it."
         return row

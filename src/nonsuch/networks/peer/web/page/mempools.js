@@ -3,7 +3,7 @@
 
 import { maySteer } from "nonsuch/actions.js";
 import { html, panel, put, say, sync } from "nonsuch/dom.js";
-import { byName, count, isGone } from "nonsuch/format.js";
+import { byName, count, isGone, plural } from "nonsuch/format.js";
 import { OWN } from "nonsuch/draw/block.js";
 import { troubleOf } from "nonsuch/draw/glance.js";
 import { node, noBlock } from "nonsuch/draw/words.js";
@@ -57,11 +57,12 @@ export function mempools(page) {
     const peer = store.table("nodes").get(row.node) ?? {};
     const { waiting, needed, own } = isGone(peer) ? { waiting: 0, needed: row.needed, own: [] } : row;
     const rest = waiting > needed ? `, and ${count(waiting - needed)} more` : " for the next block";
+    const filled = needed ? `${Math.min(waiting, needed)} of ${needed}${rest}` : plural(waiting, "payment");
     put(name.children[0], { class: `swatch ${colours.of(row.node)}` });
     [...slots.children].forEach((slot, index) => put(slot, { class: index < waiting ? "full" : null }));
-    say(waits.children[0], isGone(peer) ? troubleOf(peer) : `${Math.min(waiting, needed)} of ${needed}${rest}`);
+    say(waits.children[0], isGone(peer) ? troubleOf(peer) : filled);
     say(waits.children[1], marksOf(own));
-    put(button, { hidden: !maySteer(store.about), disabled: isGone(peer) || waiting >= needed });
+    put(button, { hidden: !maySteer(store.about) || !needed, disabled: isGone(peer) || waiting >= needed });
   }
 
   /** @param {import("nonsuch/store.js").Changes} changes */
@@ -69,7 +70,7 @@ export function mempools(page) {
     if (!changes.any("mempools", "nodes", "about")) return;
     const rows = [...store.table("mempools").values()].sort((left, right) => byName(left.node, right.node));
     root.hidden = !rows.length;
-    sync(list, rows.slice(0, LISTED), (row) => row.node, make, update);
+    sync(list, rows.slice(0, LISTED), (row) => `${row.node} ${row.needed}`, make, update);
     more.hidden = rows.length <= LISTED;
     say(more, `The first ${LISTED} of ${count(rows.length)} peers.`);
   }

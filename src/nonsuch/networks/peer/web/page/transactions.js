@@ -6,6 +6,7 @@ import { html, panel, put, say, sync } from "nonsuch/dom.js";
 import { byName, isolated, plural, whole } from "nonsuch/format.js";
 import { OWN } from "nonsuch/draw/block.js";
 import { transaction } from "nonsuch/draw/transaction.js";
+import { paymentForm } from "./wallets.js";
 
 /** @typedef {import("nonsuch/store.js").Row} Row */
 
@@ -18,7 +19,7 @@ export function ownTransactions(page, open) {
   const { store } = page;
   const receiver = html("select", { name: "node" });
   const to = html("label", {}, "To", receiver);
-  const form = transaction(page, {
+  let form = transaction(page, {
     fields: [to],
     send: (text) => send(page, { text, node: receiver.value || null }),
   });
@@ -55,6 +56,7 @@ export function ownTransactions(page, open) {
   function draw(changes) {
     const { about } = store;
     const rows = [...store.table("transactions").values()].sort((left, right) => right.number - left.number);
+    if (about.wallets?.length && !form.matches(".pay")) form.replaceWith((form = paymentForm(page, receiver)));
     form.hidden = !mayAct(about);
     to.hidden = !maySteer(about);
     root.hidden = form.hidden && !rows.length;

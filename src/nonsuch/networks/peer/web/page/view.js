@@ -8,6 +8,10 @@ import { chain } from "nonsuch/draw/chain.js";
 import { known, tree } from "nonsuch/draw/tree.js";
 import { awaited, mempools } from "./mempools.js";
 import { ownTransactions } from "./transactions.js";
+import { wallets } from "./wallets.js";
+
+/** @type {import("nonsuch/views.js").Condition} */
+const mayPay = (about) => maySteer(about) && about.wallets?.length > 0;
 
 /** @type {import("nonsuch/views.js").View} */
 export default {
@@ -18,6 +22,9 @@ export default {
     "Two blocks with the same parent are a fork. The nodes reach consensus by the longest-chain rule: the branch with the most work wins, and the other is stale.",
   ],
   tries: [
+    [mayPay, "Let Alice pay Bob, and follow the payment (★). The peers mine for Alice and David."],
+    [mayPay, "Spend the same coins twice: cut a peer off (⋯ beside its name), pay Bob through it and Carol through another, and reconnect it."],
+    [mayPay, "Click “Forge” to pay without the payer’s key."],
     [mayAct, "Send a transaction, and follow it (★). A peer mines a block as soon as its mempool has five."],
     [maySteer, "Cut a peer off (⋯ beside its name), and reconnect it some blocks later. Which branch wins after this partition?"],
     [maySteer, "Kill a peer, and restart it later: it gets the blocks that it has missed."],
@@ -34,10 +41,12 @@ function draw(page, root) {
   const forest = tree(page, { ...known(store), empty: () => awaited(store) });
   const own = ownTransactions(page, forest.select);
   const waiting = mempools(page);
-  root.append(html("div", { class: "following" }, own.form, own.root, waiting.root));
+  const coins = wallets(page);
+  root.append(html("div", { class: "following" }, own.form, own.root, coins.root, waiting.root));
   const blocks = chain(page, root, { forest });
   const slow = paced(page.ask, READABLE_SECONDS, (changes) => {
     own.draw(changes);
+    coins.draw(changes);
     waiting.draw(changes);
   });
   return (changes, elapsed) => {

@@ -1,0 +1,33 @@
+"""Payments as commands print them. They come from a peer, so their bytes may be invalid."""
+
+from __future__ import annotations
+
+from nonsuch.networks.peer.block import key_of
+from nonsuch.networks.peer.coins.keys import address_of
+from nonsuch.networks.peer.coins.payment import COINBASE, PAYMENT_BYTES_MIN, Payment
+from nonsuch.networks.peer.messages import PaymentStatus
+from nonsuch.text.formatting import plural
+
+
+def payment_fields(data: bytes) -> dict[str, object]:
+    """A payment or a coinbase for `--json`."""
+    fields: dict[str, object] = {"id": key_of(data).hex()}
+    if len(data) == COINBASE.size:
+        fields["miner"] = address_of(COINBASE.unpack(data)[0])
+    elif len(data) >= PAYMENT_BYTES_MIN:
+        payment = Payment.of(data)
+        fields |= {"payer": address_of(payment.payer), "payee": address_of(payment.payee)}
+        fields |= {"amount": payment.amount, "fee": payment.fee, "sequence": payment.sequence}
+        fields["note"] = payment.note
+    return fields
+
+
+def state_text(status: PaymentStatus) -> str:
+    """What has become of a payment."""
+    return {
+        "unknown": "unknown to this peer; check the id, or ask another peer",
+        "waiting": "waits in the mempool",
+        "confirmed": f"{plural(status.confirmations, 'confirmation')}, in block {status.height:,}",
+        "dropped": f"not paid, but dropped from the mempool: {status.reason}",
+        "replaced": f"not paid: {status.reason}",
+    }[status.state]

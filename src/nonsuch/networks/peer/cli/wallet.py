@@ -1,0 +1,251 @@
+"""`nonsuch wallet`: make a wallet, pay, and ask a peer about balances and payments.
+
+Only signed payments and public keys reach the peer. A command signs one payment, and after a lost
+answer sends the same bytes again, so it never pays twice.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+from collections.abc import Awaitable, Callable
+from functools import partial
+from pathlib import Path
+from typing import Annotated, TypeVar
+
+import click
+import msgspec
+
+from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options, serving
+from nonsuch.cli.access import parse_address, warn_if_others_can_read
+from nonsuch.cli.options import Declared, argument, option
+from nonsuch.cli.terminal import errors, output, print_result, printable, warn
+from nonsuch.errors import LocalError
+from nonsuch.live.run import run_until_signal
+from nonsuch.networks.peer import messages
+from nonsuch.networks.peer.cli.payment_output import payment_fields, state_text
+from nonsuch.networks.peer.cli.requests import print_wait_reason
+from nonsuch.networks.peer.coins.keys import ADDRESS_PREFIX, Wallet, address_of, read_address
+from nonsuch.networks.peer.coins.payment import COINS_MAX, Payment, Transfer, payment_text
+from nonsuch.networks.peer.coins.rule import PaymentRefused, check_account
+from nonsuch.networks.peer.consensus_rules import text_fault
+from nonsuch.networks.peer.messages import PaymentStatus
+from nonsuch.networks.peer.settings import PEER_PORT
+from nonsuch.networks.peer.submitting import ask_peer
+from nonsuch.networks.peer.wallet_files import create_wallet, read_wallet
+from nonsuch.node import FIRST_CONTACT_SECONDS
+from nonsuch.text.formatting import plural
+
+POLL_SECONDS = 0.25
+"""Time between two questions about a payment: a quarter of the shortest block interval."""
+
+REMIND_POLLS = 240
+"""After this many questions without news, a minute, the command says that it still waits."""
+
+A = TypeVar("A", bound=messages.Answer)
+
+PeerAddress = Annotated[str, option("[HOST:]PORT", "Address of a peer that runs with --coins")]
+Wait = Annotated[int, option("N", "Number of confirmations to wait for", least=0)]
+
+
+def wallet(context: click.Context) -> int:
+    """A wallet has the private key for an address. Its coins are for study, and have no value.
+
+    Example: nonsuch wallet new alice.wallet
+    """
+    click.echo(context.get_help())
+    return 0
+
+
+def new(
+    file: Annotated[Path, argument("FILE", "New file for the private key")],
+    json: options.Json = False,
+) -> int:
+    """The command prints the address. Only you can read the file, and it is never overwritten.
+
+    Example: nonsuch wallet new alice.wallet
+    """
+    address = create_wallet(file).address
+    _print_answer({"address": address}, address, json=json)
+    return 0
+
+
+def balance(
+    owner: Annotated[str, argument("ADDRESS", "Address, or file of a wallet")],
+    peer: PeerAddress = str(PEER_PORT),
+    json: options.Json = False,
+) -> int:
+    """The balance is that of the peer's best chain. The latest 20 payments follow, newest first.
+
+    Example: nonsuch wallet balance alice.wallet --peer 6000
+    """
+    key, session = read_key(owner), _Session(peer, json=json)
+    return _run(partial(session.show_account, key))
+
+
+def pay(
+    file: Annotated[Path, argument("WALLET", "File of the wallet that pays")],
+    payee: Annotated[str, argument("ADDRESS", "Address that gets the coins")],
+    amount: Annotated[
+        int, Declared("AMOUNT", "Number of whole coins", least=1, most=COINS_MAX, is_argument=True)
+    ],
+    fee: Annotated[int, option("N", "Coins for the miner", least=0, most=COINS_MAX)] = 0,
+    note: Annotated[str, option("TEXT", "Public text of up to 70 characters", usual=False)] = "",
+    peer: PeerAddress = str(PEER_PORT),
+    wait: Wait = 0,
+    json: options.Json = False,
+) -> int:
+    """The command prints the id of the payment, and sends it until the peer answers.
+
+    The exit code is 1 if the peer refuses the payment, or drops it during --wait.
+
+    Example: nonsuch wallet pay alice.wallet ADDRESS 5 --peer 6000 --wait 3
+    """
+    if fault := text_fault("note", note):
+        raise LocalError(f"--note is invalid: {fault}")
+    payer, session = _open_wallet(file), _Session(peer, json=json)
+    transfer = Transfer(payer.key, read_key(payee), amount, fee, note)
+    return _run(partial(session.pay, payer, transfer, wait))
+
+
+def payment(
+    payment_id: Annotated[str, argument("ID", "Id that `wallet pay` has printed")],
+    peer: PeerAddress = str(PEER_PORT),
+    wait: Wait = 0,
+    json: options.Json = False,
+) -> int:
+    """The exit code is 1 if the payment is neither in the peer's chain nor in its mempool.
+
+    Example: nonsuch wallet payment ID --peer 6000
+    """
+    if not re.fullmatch("[0-9a-fA-F]{64}", payment_id.strip()):
+        raise LocalError(f"ID must be 64 hex digits, not {payment_id[:80]!r}: copy it again")
+    return _run(partial(_Session(peer, json=json).look_up, bytes.fromhex(payment_id), wait))
+
+
+def read_key(text: str) -> bytes:
+    """The public key of an address, or of the wallet in a file. Raises `LocalError`."""
+    word = text.strip().lower()
+    # A file that is named like an address must not redirect a payment.
+    is_address = word.startswith(f"{ADDRESS_PREFIX}1") and word.isalnum()
+    is_file = os.path.exists(text) or word.endswith(".wallet")  # noqa: PTH110 (it never raises)
+    return _open_wallet(Path(text)).key if is_file and not is_address else read_address(text)
+
+
+def _open_wallet(file: Path) -> Wallet:
+    opened = read_wallet(file)
+    warn_if_others_can_read(file)
+    return opened
+
+
+def _run(work: Callable[[], Awaitable[bool]]) -> int:
+    """The exit code of work that returns whether it has succeeded."""
+    outcomes = []
+
+    async def run() -> None:
+        outcomes.append(await work())
+
+    if signal := run_until_signal(run):
+        return EXIT_SIGNAL + signal
+    return 0 if outcomes[0] else EXIT_NO
+
+
+def _print_answer(fields: dict[str, object], text: str, *, json: bool) -> None:
+    print_result(fields, partial(output.print, printable(text, keep="\n")), json=json)
+
+
+class _Session:
+    """The requests of one command. With `json`, its lines for people go to standard error."""
+
+    def __init__(self, peer: str, *, json: bool) -> None:
+        self._peer = parse_address(peer, "--peer", PEER_PORT)
+        self._json = json
+        self._has_reached = False
+
+    async def _ask(self, request: messages.Request, kind: type[A]) -> A:
+        """After its first answer, the peer may be away for any time: it may have our payment."""
+        try:
+            answer = await ask_peer(
+                request,
+                kind,
+                *self._peer,
+                patient=self._has_reached,
+                contact_seconds=FIRST_CONTACT_SECONDS,
+                observe=lambda fact: print_wait_reason(fact, self._peer),
+            )
+        except LocalError as error:
+            raise LocalError(f"cannot use the peer at {self._peer}: {error}") from None
+        self._has_reached = True
+        return answer
+
+    def _say(self, text: str) -> None:
+        (errors if self._json else output).print(printable(text))
+
+    async def show_account(self, key: bytes) -> bool:
+        account = await self._ask(messages.AskAccount(key), messages.Account)
+        text = (
+            f"{address_of(key)} has {plural(account.balance, 'coin')} at height {account.height:,}"
+        )
+        if account.spendable != account.balance:
+            text += f"; its waiting payments leave {account.spendable:,}"
+        listed = [_status_fields(status) for status in account.payments]
+        for status, fields in zip(account.payments, listed, strict=True):
+            text += f"\n{fields['id']}\n  {payment_text(status.payment)}: {state_text(status)}"
+        fields = {"address": address_of(key), **msgspec.structs.asdict(account)}
+        fields |= {"network": account.network.hex(), "payments": listed}
+        _print_answer(fields, text, json=self._json)
+        return True
+
+    async def pay(self, payer: Wallet, transfer: Transfer, confirmations: int) -> bool:
+        account = await self._ask(messages.AskAccount(payer.key), messages.Account)
+        signed = transfer.sign(payer, account.network, account.sequence, serving.new_rng())
+        try:  # A refused payment could become valid later, so no peer should get it.
+            check_account(signed, account.spendable, account.sequence)
+        except PaymentRefused as error:
+            return self._refused(signed, f"{error}; pay less, or wait for more coins")
+        self._say(signed.id.hex())
+        verdict = await self._ask(messages.SubmitPayment(signed.data), messages.Verdict)
+        if not verdict.accepted:
+            return self._refused(signed, f"{verdict.reason}; run the command again")
+        if verdict.reason:
+            warn(verdict.reason)
+        return await self._follow(signed.id, PaymentStatus("waiting", signed.data), confirmations)
+
+    def _refused(self, signed: Payment, reason: str) -> bool:
+        errors.print(printable(f"nonsuch: nothing was paid: {reason}"))
+        if self._json:
+            fields = payment_fields(signed.data) | {"state": "refused", "reason": reason}
+            _print_answer(fields, "", json=True)
+        return False
+
+    async def look_up(self, key: bytes, confirmations: int) -> bool:
+        status = await self._ask(messages.AskPayment(key), PaymentStatus)
+        if status.payment:
+            self._say(payment_text(status.payment))
+        return await self._follow(key, status, confirmations)
+
+    async def _follow(self, key: bytes, status: PaymentStatus, confirmations: int) -> bool:
+        """Show each change of a payment, until it has its confirmations or has failed."""
+        self._say(state_text(status))
+        while status.is_alive and status.confirmations < confirmations:
+            before, status = status, await self._next_status(key, status)
+            if before.block not in (b"", status.block):
+                self._say(f"a reorganisation took it out of block {before.height:,}")
+            self._say(state_text(status))
+        if self._json:
+            _print_answer(_status_fields(status) | {"id": key.hex()}, "", json=True)
+        return status.is_alive
+
+    async def _next_status(self, key: bytes, before: PaymentStatus) -> PaymentStatus:
+        while True:
+            for _ in range(REMIND_POLLS):
+                await asyncio.sleep(POLL_SECONDS)
+                if (status := await self._ask(messages.AskPayment(key), PaymentStatus)) != before:
+                    return status
+            warn("still waiting for a block; check that a peer mines, with --pay-to")
+
+
+def _status_fields(status: PaymentStatus) -> dict[str, object]:
+    fields = payment_fields(status.payment) | msgspec.structs.asdict(status)
+    return fields | {"payment": status.payment.hex(), "block": status.block.hex()}

@@ -1,0 +1,84 @@
+"""The balance and the sequence number of each key, after one block of the tree.
+
+A block is undone by arithmetic, so a reorganisation needs no further records.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TypeAlias
+
+from nonsuch.chain.tree import Entry
+from nonsuch.networks.peer.block import Block
+from nonsuch.networks.peer.coins.payment import Payment, miner_and_payments
+from nonsuch.networks.peer.coins.rule import balance_changes
+
+_History: TypeAlias = "tuple[Entry[Block], _History | None]"
+"""A linked list of blocks, the latest first. Copies of the accounts share it."""
+
+
+class Accounts:
+    """The accounts after the block `at`, at first a genesis. `balances` has no zeros."""
+
+    def __init__(self, at: Entry[Block]) -> None:
+        self.at = at
+        self.balances: dict[bytes, int] = {}
+        self._sequences: dict[bytes, int] = {}
+        self._histories: dict[bytes, _History] = {}
+
+    def of(self, key: bytes) -> tuple[int, int]:
+        """The balance of a key, and the sequence number of its next payment."""
+        return self.balances.get(key, 0), self._sequences.get(key, 0)
+
+    def blocks_of(self, key: bytes) -> Iterator[Entry[Block]]:
+        """The blocks with a payment from or to this key, the latest first."""
+        history = self._histories.get(key)
+        while history is not None:
+            entry, history = history
+            yield entry
+
+    def copy(self) -> Accounts:
+        """The same accounts, which can move to another branch."""
+        other = Accounts(self.at)
+        other.balances, other._sequences = self.balances.copy(), self._sequences.copy()
+        other._histories = self._histories.copy()
+        return other
+
+    def move_to(self, entry: Entry[Block]) -> None:
+        """Undo the blocks down to the fork, and apply those from there up to this entry."""
+        here, there, joining = self.at, entry, []
+        while here is not there:
+            if here.height >= there.height:
+                self._book(here, -1)
+                here = _parent_of(here)
+            else:
+                joining.append(there)
+                there = _parent_of(there)
+        for joined in reversed(joining):
+            self._book(joined, 1)
+        self.at = entry
+
+    def _book(self, entry: Entry[Block], sign: int) -> None:
+        miner, encoded = miner_and_payments(entry.block)
+        payments = [Payment.of(data) for data in encoded]
+        for key, coins in balance_changes(miner, payments):
+            _add(self.balances, key, sign * coins)
+        for payment in payments:
+            _add(self._sequences, payment.payer, sign)
+        histories = self._histories
+        for key in {key for payment in payments for key in (payment.payer, payment.payee)}:
+            if sign == 1:
+                histories[key] = entry, histories.get(key)
+            elif earlier := histories.pop(key)[1]:
+                histories[key] = earlier
+
+
+def _add(numbers: dict[bytes, int], key: bytes, change: int) -> None:
+    numbers[key] = numbers.get(key, 0) + change
+    if not numbers[key]:
+        del numbers[key]
+
+
+def _parent_of(entry: Entry[Block]) -> Entry[Block]:
+    assert entry.parent is not None, "all branches have the same genesis"
+    return entry.parent

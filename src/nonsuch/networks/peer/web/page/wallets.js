@@ -1,0 +1,76 @@
+// @ts-check
+/** Under the coin rule: the balances of the named wallets, and the form that pays from one. */
+
+import { html, panel, say, sync } from "nonsuch/dom.js";
+import { byName, count, isGone, isolated } from "nonsuch/format.js";
+
+const CUT_LISTED = 3; // peers that are cut off, each with a column
+
+/** @typedef {import("nonsuch/store.js").Row} Row */
+
+/** @param {import("nonsuch/views.js").Page} page @param {HTMLSelectElement} receiver */
+export function paymentForm({ store, act }, receiver) {
+  /** @type {string[]} */
+  const names = store.about.wallets;
+  /** @param {string} name @param {number} chosen */
+  const wallet = (name, chosen) =>
+    html("select", { name }, ...names.map((text, index) => html("option", { selected: index === chosen }, text)));
+  const [payer, payee] = [wallet("payer", 0), wallet("payee", 1)];
+  const amount = html("input", { name: "amount", type: "number", min: 1, value: 5, required: true });
+  const forge = html("button", { type: "submit", title: "Sign with a key that is not the payer’s" }, "Forge");
+  const form = html(
+    "form",
+    { class: "ask pay", "aria-label": "Pay coins" },
+    html("label", {}, "From", payer),
+    html("label", {}, "To", payee),
+    html("label", {}, "Coins", amount),
+    html("label", {}, "Through", receiver),
+    html("button", { type: "submit", class: "main" }, "Pay"),
+    forge,
+  );
+  form.addEventListener("submit", (event) => {
+    event.preventDefault();
+    const order = { payer: payer.value, payee: payee.value, amount: amount.valueAsNumber };
+    act("/api/payments", { ...order, node: receiver.value || null, forged: event.submitter === forge }, !store.about.paused);
+  });
+  return form;
+}
+
+/** One column for the connected peers, and one for each peer that is cut off.
+ * @param {import("nonsuch/store.js").Store} store @returns {Row[]} */
+function columnsOf(store) {
+  /** @type {Row[]} */
+  const peers = [...store.table("balances").values()].map((row) => ({ ...store.table("nodes").get(row.node), ...row }));
+  const running = peers.filter((peer) => !isGone(peer)).sort((left, right) => byName(left.node, right.node));
+  const cut = running.filter((peer) => peer.cut).slice(0, CUT_LISTED);
+  const highest = running.filter((peer) => !peer.cut).sort((left, right) => right.height - left.height);
+  return [
+    ...highest.slice(0, 1).map(({ coins }) => ({ coins, title: cut.length ? "Connected peers" : "Coins" })),
+    ...cut.map(({ coins, node }) => ({ coins, title: `${node}, cut off` })),
+  ];
+}
+
+/** @param {import("nonsuch/views.js").Page} page */
+export function wallets({ store }) {
+  const [head, body] = [html("tr"), html("tbody")];
+  const table = html("table", { class: "wallets" }, html("thead", {}, head), body);
+  const root = panel("Wallets", html("div", { class: "scroll", tabindex: 0, role: "group", "aria-label": "The balances" }, table));
+
+  /** @param {Element} line @param {string[]} texts */
+  function fill(line, texts) {
+    const cell = (/** @type {number} */ index) => html(index && line !== head ? "td" : "th", { class: index ? "number" : null });
+    sync(line, texts.keys(), String, cell, (element, index) => say(element, isolated(texts[index])));
+  }
+
+  /** @param {import("nonsuch/store.js").Changes} changes */
+  function draw(changes) {
+    if (!changes.any("balances", "nodes", "about")) return;
+    const columns = columnsOf(store);
+    const names = Object.keys(columns[0]?.coins ?? {});
+    root.hidden = !names.length;
+    fill(head, ["Wallet", ...columns.map(({ title }) => title)]);
+    sync(body, names, String, () => html("tr"), (line, name) => fill(line, [name, ...columns.map(({ coins }) => count(coins[name] ?? 0))]));
+  }
+
+  return { root, draw };
+}
