@@ -60,6 +60,7 @@ from nonsuch.networks.gossip.tcp_fallback import (
     SYNC_CALLS_MAX,
 )
 from nonsuch.networks.gossip.wire import DATAGRAM_BYTES_MAX
+from nonsuch.networks.peer.coins.ledger import DROPPED_MAX
 from nonsuch.networks.peer.dialects.messages import BLOCKS_MAX as DIALECT_BLOCKS_MAX
 from nonsuch.networks.peer.dialects.messages import REQUEST_BYTES_MAX as DIALECT_BYTES_MAX
 from nonsuch.networks.peer.discovery import ADDRESSES_KNOWN_MAX, PEERS_WANTED, RENEW_SECONDS
@@ -68,7 +69,7 @@ from nonsuch.networks.peer.messages import BLOCKS_MAX, HEADERS_MAX, TRANSACTIONS
 from nonsuch.networks.peer.mining import TEMPLATES_MAX
 from nonsuch.networks.peer.settings import NEIGHBOURS_MAX, PeerSettings
 from nonsuch.networks.peer.shared_state import QUESTIONS_RATE, TRANSACTIONS_RATE
-from nonsuch.networks.peer.sync import DOWNLOADS_MAX
+from nonsuch.networks.peer.sync import DOWNLOADS_MAX, PLAN_BLOCKS_MAX
 from nonsuch.networks.peer.wire import CLIENT_BYTES_MAX
 from nonsuch.networks.peer.wire import FRAME_BYTES_MAX as PEER_FRAME_BYTES_MAX
 from nonsuch.networks.pool.liteminer.gob import DATA_BYTES_MAX as LITEMINER_BYTES_MAX
@@ -206,6 +207,8 @@ ROWS = {
         "Known addresses": (ADDRESSES_KNOWN_MAX, "addresses"),
         "Change of a connection": RENEW_SECONDS,
         "Downloads": (DOWNLOADS_MAX, "peers"),
+        "Branch with less work": (PLAN_BLOCKS_MAX, "headers"),
+        "Dropped payments": (DROPPED_MAX, "payments"),
         "Block templates": (TEMPLATES_MAX, "templates"),
         "Headers in a message": (HEADERS_MAX, "headers"),
         "Blocks in a message": (BLOCKS_MAX, "blocks"),
