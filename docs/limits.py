@@ -208,6 +208,7 @@ ROWS = {
         "Change of a connection": RENEW_SECONDS,
         "Downloads": (DOWNLOADS_MAX, "peers"),
         "Branch with less work": (PLAN_BLOCKS_MAX, "headers"),
+        "Block interval with `--coins`": PeerSettings.block_seconds,
         "Dropped payments": (DROPPED_MAX, "payments"),
         "Block templates": (TEMPLATES_MAX, "templates"),
         "Headers in a message": (HEADERS_MAX, "headers"),

@@ -27,6 +27,7 @@ from nonsuch.networks.peer.block import (
     KeptBlock,
     Template,
     genesis_block,
+    key_of,
     read_body,
 )
 from nonsuch.networks.peer.consensus_rules import (
@@ -75,15 +76,16 @@ class PeerLedger(Ledger):
                 height = holder.height
                 raise validation.DoubleTransaction(f"a transaction is already in block {height}")
 
-    def _admit(self, transaction: AnyTransaction, key: bytes, unix: float) -> None:
+    def _admit(self, transaction: AnyTransaction, unix: float) -> bytes:
         ahead = check_transaction(transaction).timestamp / MICROSECONDS - unix
         if ahead > AHEAD_SECONDS_MAX:
             raise TransactionTooNew(
                 f"the transaction's time is {ahead / 3600:.1f} h ahead of this peer's clock: set"
                 " the clock that is wrong"
             )
-        if self.is_confirmed(key):
+        if self.is_confirmed(key := key_of(transaction)):
             raise TransactionConfirmed("the transaction is already in the chain")
+        return key
 
     # The next block.
 

@@ -233,18 +233,17 @@ class Ledger(ABC):
 
         Raises `WrongTransaction`, or a `TransactionRefused` such as `TransactionConfirmed`.
         """
-        key = key_of(transaction)
-        self._admit(transaction, key, unix)
+        key = self._admit(transaction, unix)
         self.waiting.add(key, transaction, size_of(transaction))
         self._clear_caches()
         return key
 
     @abstractmethod
-    def _admit(self, transaction: AnyTransaction, key: bytes, unix: float) -> None:
-        """Raise what `submit` raises, unless the transaction may wait."""
+    def _admit(self, transaction: AnyTransaction, unix: float) -> bytes:
+        """The key of a transaction that may wait. Raises what `submit` raises."""
 
     def restore(self, transactions: Iterable[AnyTransaction]) -> list[bytes]:
-        """Transactions from disk wait again, in this order, even if there are more than the limit.
+        """Earlier transactions wait again, in this order, even if there are more than the limit.
 
         Returns the keys of those that are already in the best chain.
         """
@@ -402,7 +401,7 @@ class Ledger(ABC):
         ledger.reorgs = self.reorgs + 1
         ledger.restore(self.waiting)
         chain = [entry.block for entry in left.values() if tree.on_best(entry)]
-        ledger._return_to_mempool([tuple(reversed(chain))])
+        ledger.restore(self._returning(chain))
         ledger._review_mempool()
         return ledger
 

@@ -233,7 +233,7 @@ class Sync:
             return
         headers, ledger = [Header(data) for data in message.headers], self._peer.ledger
         if download.plan and not (headers and headers[0].parent == download.plan[-1]):
-            self._abort_download(download, None)  # The peer may have left that branch meanwhile.
+            self._abort_download(download, Lapse("it does not continue its branch"))
             return
         end = download.end = self._validate_headers(
             headers, download.end if download.plan else None

@@ -37,7 +37,7 @@ def create_wallet(path: Path) -> Wallet:
 def read_wallet(path: Path) -> Wallet:
     """The wallet in a file. Raises `LocalError`, which shows nothing of the file's content."""
     private_class, _, _ = load_cryptography()
-    from cryptography.exceptions import UnsupportedAlgorithm
+    from cryptography.exceptions import InternalError, UnsupportedAlgorithm
     from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
     text = read_text(path, WALLET_BYTES_MAX)
@@ -46,7 +46,7 @@ def read_wallet(path: Path) -> Wallet:
         key = load_pem_private_key("\n".join(lines).encode(), password=None)
     except TypeError:
         raise LocalError(f"{path} has a password: remove it with `openssl pkey`") from None
-    except (ValueError, UnsupportedAlgorithm):
+    except (ValueError, InternalError, UnsupportedAlgorithm):
         key = None
     if not isinstance(key, private_class):
         raise LocalError(f"{path} is damaged or not a wallet (no Ed25519 key): restore a copy")

@@ -28,6 +28,6 @@ def state_text(status: PaymentStatus) -> str:
         "unknown": "unknown to this peer; check the id, or ask another peer",
         "waiting": "waits in the mempool",
         "confirmed": f"{plural(status.confirmations, 'confirmation')}, in block {status.height:,}",
-        "dropped": f"not paid, but dropped from the mempool: {status.reason}",
+        "dropped": f"dropped, and not paid so far: {status.reason}",
         "replaced": f"not paid: {status.reason}",
     }[status.state]

@@ -24,12 +24,14 @@ from nonsuch.cli.terminal import errors, output, print_result, printable, warn
 from nonsuch.errors import LocalError
 from nonsuch.live.run import run_until_signal
 from nonsuch.networks.peer import messages
+from nonsuch.networks.peer.block import key_of
 from nonsuch.networks.peer.cli.payment_output import payment_fields, state_text
 from nonsuch.networks.peer.cli.requests import print_wait_reason
 from nonsuch.networks.peer.coins.keys import ADDRESS_PREFIX, Wallet, address_of, read_address
 from nonsuch.networks.peer.coins.payment import COINS_MAX, Payment, Transfer, payment_text
 from nonsuch.networks.peer.coins.rule import PaymentRefused, check_account
 from nonsuch.networks.peer.consensus_rules import text_fault
+from nonsuch.networks.peer.facts import PeerAwaited
 from nonsuch.networks.peer.messages import PaymentStatus
 from nonsuch.networks.peer.settings import PEER_PORT
 from nonsuch.networks.peer.submitting import ask_peer
@@ -41,7 +43,8 @@ POLL_SECONDS = 0.25
 """Time between two questions about a payment: a quarter of the shortest block interval."""
 
 REMIND_POLLS = 240
-"""After this many questions without news, a minute, the command says that it still waits."""
+"""After this many questions without news, a minute, the command says that it still waits, or gives
+a dropped payment up."""
 
 A = TypeVar("A", bound=messages.Answer)
 
@@ -98,7 +101,7 @@ def pay(
 ) -> int:
     """The command prints the id of the payment, and sends it until the peer answers.
 
-    The exit code is 1 if the peer refuses the payment, or drops it during --wait.
+    The exit code is 1 if the peer refuses the payment, or if a rival wins during --wait.
 
     Example: nonsuch wallet pay alice.wallet ADDRESS 5 --peer 6000 --wait 3
     """
@@ -117,9 +120,11 @@ def payment(
 ) -> int:
     """The exit code is 1 if the payment is neither in the peer's chain nor in its mempool.
 
+    With --wait, the command sends a dropped payment again for a minute.
+
     Example: nonsuch wallet payment ID --peer 6000
     """
-    if not re.fullmatch("[0-9a-fA-F]{64}", payment_id.strip()):
+    if not re.fullmatch("[0-9a-fA-F]{64}", payment_id := payment_id.strip()):
         raise LocalError(f"ID must be 64 hex digits, not {payment_id[:80]!r}: copy it again")
     return _run(partial(_Session(peer, json=json).look_up, bytes.fromhex(payment_id), wait))
 
@@ -161,7 +166,7 @@ class _Session:
     def __init__(self, peer: str, *, json: bool) -> None:
         self._peer = parse_address(peer, "--peer", PEER_PORT)
         self._json = json
-        self._has_reached = False
+        self._has_reached = self._may_have_repeated = False
 
     async def _ask(self, request: messages.Request, kind: type[A]) -> A:
         """After its first answer, the peer may be away for any time: it may have our payment."""
@@ -172,12 +177,16 @@ class _Session:
                 *self._peer,
                 patient=self._has_reached,
                 contact_seconds=FIRST_CONTACT_SECONDS,
-                observe=lambda fact: print_wait_reason(fact, self._peer),
+                observe=self._observe,
             )
         except LocalError as error:
             raise LocalError(f"cannot use the peer at {self._peer}: {error}") from None
         self._has_reached = True
         return answer
+
+    def _observe(self, fact: object) -> None:
+        self._may_have_repeated |= self._has_reached and isinstance(fact, PeerAwaited)
+        print_wait_reason(fact, self._peer)
 
     def _say(self, text: str) -> None:
         (errors if self._json else output).print(printable(text))
@@ -206,11 +215,14 @@ class _Session:
             return self._refused(signed, f"{error}; pay less, or wait for more coins")
         self._say(signed.id.hex())
         verdict = await self._ask(messages.SubmitPayment(signed.data), messages.Verdict)
-        if not verdict.accepted:
+        if not verdict.accepted and not self._may_have_repeated:
             return self._refused(signed, f"{verdict.reason}; run the command again")
-        if verdict.reason:
+        status = PaymentStatus("waiting", signed.data)
+        if not verdict.accepted:  # The peer may have passed an earlier copy on.
+            status = PaymentStatus("dropped", signed.data, reason=verdict.reason)
+        elif verdict.reason:
             warn(verdict.reason)
-        return await self._follow(signed.id, PaymentStatus("waiting", signed.data), confirmations)
+        return await self._follow(signed.id, status, confirmations)
 
     def _refused(self, signed: Payment, reason: str) -> bool:
         errors.print(printable(f"nonsuch: nothing was paid: {reason}"))
@@ -228,22 +240,33 @@ class _Session:
     async def _follow(self, key: bytes, status: PaymentStatus, confirmations: int) -> bool:
         """Show each change of a payment, until it has its confirmations or has failed."""
         self._say(state_text(status))
-        while status.is_alive and status.confirmations < confirmations:
-            before, status = status, await self._next_status(key, status)
+        data = status.payment
+        while data and status.state != "replaced" and status.confirmations < confirmations:
+            before, status = status, await self._next_status(data, status)
             if before.block not in (b"", status.block):
                 self._say(f"a reorganisation took it out of block {before.height:,}")
-            self._say(state_text(status))
+            if status != before:
+                self._say(state_text(status))
+            elif status.is_alive:
+                warn("still waiting for a block; check that a peer mines, with --pay-to")
+            else:
+                break
+        if data and not status.is_alive:
+            warn("another branch may still confirm it: look its id up before you pay again")
         if self._json:
             _print_answer(_status_fields(status) | {"id": key.hex()}, "", json=True)
         return status.is_alive
 
-    async def _next_status(self, key: bytes, before: PaymentStatus) -> PaymentStatus:
-        while True:
-            for _ in range(REMIND_POLLS):
-                await asyncio.sleep(POLL_SECONDS)
-                if (status := await self._ask(messages.AskPayment(key), PaymentStatus)) != before:
-                    return status
-            warn("still waiting for a block; check that a peer mines, with --pay-to")
+    async def _next_status(self, data: bytes, before: PaymentStatus) -> PaymentStatus:
+        """Wait for news, for a limited time. A dropped payment may fit again after a block."""
+        for _ in range(REMIND_POLLS):
+            await asyncio.sleep(POLL_SECONDS)
+            if not before.is_alive:
+                await self._ask(messages.SubmitPayment(data), messages.Verdict)
+            status = await self._ask(messages.AskPayment(key_of(data)), PaymentStatus)
+            if status != before:
+                return status
+        return before
 
 
 def _status_fields(status: PaymentStatus) -> dict[str, object]:

@@ -161,22 +161,23 @@ class CoinLedger(Ledger):
 
     # Payments.
 
-    def _admit(self, transaction: AnyTransaction, key: bytes, unix: float) -> None:
+    def _admit(self, transaction: AnyTransaction, unix: float) -> bytes:
         payment = rule.read_payment(transaction)
         self.check_payment(payment)
         self.queues.append(payment)
-        self.dropped.pop(key, None)
+        self.dropped.pop(key := payment.id, None)
+        return key
 
     def check_payment(self, payment: Payment) -> None:
         """Raise what `submit` would raise for a well-formed payment."""
         key = payment.id
-        holders = self._possible_holders((key,))
-        blocks = [entry for entry in holders if payment.data in entry.block.form.transactions]
+        # Any peer can repeat old payments, so no block is decoded for them.
+        blocks = [one for one in self._possible_holders((key,)) if payment.data in one.block.data]
         if any(map(self.tree.on_best, blocks)):
             raise TransactionConfirmed("the payment is already in the chain")
         self.waiting.check_room(key, len(payment.data))
         rule.check_account(payment, *self.queues.account_of(payment.payer))
-        if not blocks:
+        if not any(payment.data in entry.block.form.transactions for entry in blocks):
             rule.check_signature(payment, self.genesis.id)
 
     def _confirm_transactions(self, keys: Collection[bytes]) -> None:

@@ -2,27 +2,28 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from itertools import chain, islice
+from typing import cast
 
 from nonsuch.chain.tree import Entry
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import Block
 from nonsuch.networks.peer.coins.ledger import CoinLedger
-from nonsuch.networks.peer.coins.payment import Payment, miner_and_payments
+from nonsuch.networks.peer.coins.payment import PAYEE, PAYER, Payment, miner_and_payments
 from nonsuch.networks.peer.coins.rule import PaymentRefused, check_account
 from nonsuch.networks.peer.messages import PaymentStatus
 
 
 def account(ledger: CoinLedger, key: bytes) -> messages.Account:
     """The coins of a key, and its latest payments: first those that wait."""
-    waiting = [data for data in ledger.waiting if isinstance(data, bytes) and _names(data, key)]
+    waiting = _involving(key, cast("Iterable[bytes]", ledger.waiting))
     confirmed = (
         _confirmed(ledger, data, entry)
         for entry in ledger.accounts.blocks_of(key)
-        for data in reversed(miner_and_payments(entry.block)[1])
-        if _names(data, key)
+        for data in _involving(key, miner_and_payments(entry.block)[1])
     )
-    statuses = chain((PaymentStatus("waiting", data) for data in reversed(waiting)), confirmed)
+    statuses = chain((PaymentStatus("waiting", data) for data in waiting), confirmed)
     latest = tuple(islice(statuses, messages.LATEST_PAYMENTS_MAX))
     balance, _ = ledger.accounts.of(key)
     spendable, sequence = ledger.queues.account_of(key)
@@ -30,9 +31,9 @@ def account(ledger: CoinLedger, key: bytes) -> messages.Account:
     return messages.Account(network, height, balance, spendable, sequence, latest)
 
 
-def _names(data: bytes, key: bytes) -> bool:
-    """Whether this key is the payer or the payee in the bytes of a payment."""
-    return data.startswith(key) or data.startswith(key, len(key))
+def _involving(key: bytes, payments: Iterable[bytes]) -> list[bytes]:
+    """The payments from or to this key, the last one first."""
+    return [data for data in payments if data[PAYER] == key or data[PAYEE] == key][::-1]
 
 
 def payment_status(ledger: CoinLedger, key: bytes) -> PaymentStatus:
@@ -65,7 +66,7 @@ def dropped_status(ledger: CoinLedger, payment: Payment) -> PaymentStatus:
         check_account(payment, *ledger.queues.account_of(payment.payer))
     except PaymentRefused as error:
         return PaymentStatus("dropped", payment.data, reason=str(error))
-    return PaymentStatus("dropped", payment.data, reason="the chain changed, but it would fit now")
+    return PaymentStatus("dropped", payment.data, reason="it is valid, and can be sent again")
 
 
 def dropped_fact(ledger: CoinLedger, data: bytes) -> facts.PaymentDropped:

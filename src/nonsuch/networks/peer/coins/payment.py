@@ -20,6 +20,7 @@ from nonsuch.networks.peer.block import Block, key_of
 from nonsuch.networks.peer.coins.keys import KEY_BYTES, SIGNATURE_BYTES, Wallet, short_address
 
 FIELDS = struct.Struct(">32s32sQQQQ")
+PAYER, PAYEE = slice(KEY_BYTES), slice(KEY_BYTES, 2 * KEY_BYTES)
 COINBASE = struct.Struct(">32sQ")
 
 PAYMENT_BYTES_MIN = FIELDS.size + SIGNATURE_BYTES
