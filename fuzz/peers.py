@@ -10,6 +10,7 @@ the exit code is 1. (`fuzz/peer.py` tests the dialects.)
 
 from __future__ import annotations
 
+import contextlib
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from random import Random
@@ -17,11 +18,18 @@ from random import Random
 from fuzz.mutation import mutated_streams, run
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, HEADER_BYTES, BlockForm, Transaction
+from nonsuch.networks.peer.cli.payment_output import payment_fields
+from nonsuch.networks.peer.coins import rule
+from nonsuch.networks.peer.coins.payment import COINBASE, FIELDS, payment_text
+from nonsuch.networks.peer.consensus_rules import WrongTransaction
 from nonsuch.networks.peer.messages import (
+    Account,
     AnnounceBlock,
+    AskAccount,
     AskBlocks,
     AskChain,
     AskHeaders,
+    AskPayment,
     AskStatus,
     AskTransactions,
     Blocks,
@@ -31,10 +39,12 @@ from nonsuch.networks.peer.messages import (
     Hello,
     Message,
     OfferProof,
+    PaymentStatus,
     Refused,
     Reward,
     Status,
     Stop,
+    SubmitPayment,
     SubmitTransaction,
     Template,
     Transactions,
@@ -70,7 +80,32 @@ def outcome(segments: Iterable[bytes], dialled: bool) -> list[bytes] | str:
     said = [PeerWire(dialled=True).encode(message) for message in messages]
     for message, again in zip(messages, said, strict=True):
         assert PeerWire(dialled=True).feed(again) == [message]
+        if isinstance(message, SubmitPayment | PaymentStatus):
+            read_payment(message.payment)
     return said
+
+
+def read_payment(data: bytes) -> None:
+    """Any bytes can be shown, and no made-up payment passes the rule."""
+    payment_text(data).encode()
+    payment_fields(data)
+    with contextlib.suppress(WrongTransaction):
+        rule.check_signature(rule.read_payment(data), bytes(32))
+        raise AssertionError("a random signature is valid")
+
+
+def payment(random: Random) -> bytes:
+    note = "ž" * random.randint(0, 70)
+    return random.randbytes(FIELDS.size) + note.encode() + random.randbytes(64)
+
+
+def coin_form(random: Random) -> BlockForm:
+    coinbase = random.randbytes(COINBASE.size)
+    return BlockForm(random.randbytes(HEADER_BYTES), (coinbase, payment(random)))
+
+
+def status(random: Random) -> PaymentStatus:
+    return PaymentStatus("confirmed", payment(random), random.randbytes(32), 7, 2, "a reason")
 
 
 def form(random: Random) -> BlockForm:
@@ -111,6 +146,13 @@ MAKERS: list[Callable[[Random], Message]] = [
     lambda _: Reward(False, "no"),
     lambda random: Chain(0, 1, (form(random),)),
     lambda _: Status(b"{}"),
+    lambda random: AnnounceBlock(coin_form(random)),
+    lambda random: Transactions((payment(random),)),
+    lambda random: SubmitPayment(payment(random)),
+    lambda random: AskAccount(random.randbytes(32)),
+    lambda random: AskPayment(random.randbytes(32)),
+    lambda random: Account(random.randbytes(32), 9, 50, 45, 1, (status(random),)),
+    status,
 ]
 
 

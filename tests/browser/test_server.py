@@ -109,7 +109,9 @@ async def _nothing() -> None:
 
 
 @contextmanager
-def _visit(chromium: Browser, address: str, refusals: int = 0) -> Iterator[Page]:
+def _visit(
+    chromium: Browser, address: str, refusals: int = 0, status: str = "409 (Conflict)"
+) -> Iterator[Page]:
     """A page without complaints, but for the line that each refused request writes."""
     complaints: list[str] = []
     with chromium.new_context() as context:
@@ -120,7 +122,7 @@ def _visit(chromium: Browser, address: str, refusals: int = 0) -> Iterator[Page]
         page.on("pageerror", lambda error: complaints.append(str(error)))
         page.goto(address)
         yield page
-    assert ["409 (Conflict)" in text for text in complaints] == [True] * refusals, complaints
+    assert [status in text for text in complaints] == [True] * refusals, complaints
 
 
 def test_a_pool_is_watched_and_a_miner_killed(chromium: Browser) -> None:

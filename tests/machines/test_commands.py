@@ -95,6 +95,14 @@ STORIES = {
         runs("peer A {0} neighbours.txt", "listening"),
         Line('ask {0} tx abcd1234 "a first transaction"', "Accepted"),
     ],
+    "coins": [
+        Line("wallet", "balance"),
+        Line("wallet new a.wallet", "ns1"),
+        runs("peer A {0} neighbours.txt --coins --pay-to a.wallet --journal j", "block mined"),
+        Line("wallet pay a.wallet a.wallet 5 --peer {0} --wait 1", "confirmation"),
+        Line("wallet balance a.wallet --peer {0}", "coins"),
+        Line(f"wallet payment {'0' * 64} --peer {{0}}", "unknown", 1),
+    ],
     "gossip": [runs("gossip 127.0.0.1:{0} 127.0.0.1:{1} genesis", "block")],
     "coordinator": [
         runs(f"coordinator --port {{0}} --target {2**240}", "listening"),

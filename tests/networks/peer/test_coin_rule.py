@@ -1,0 +1,189 @@
+"""What makes a payment and a block valid under the coin rule, and what the manual says of it."""
+
+from __future__ import annotations
+
+import itertools
+import re
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from nonsuch.basics import bech32
+from nonsuch.chain.validation import InsufficientWork, InvalidBlock, TimestampTooNew
+from nonsuch.errors import LocalError
+from nonsuch.networks.peer.block import Block, BranchEnd, Template, Transaction, target_of_bits
+from nonsuch.networks.peer.coins import keys, rule
+from nonsuch.networks.peer.coins.ledger import CoinLedger
+from nonsuch.networks.peer.coins.payment import COINBASE, FIELDS, Transfer, payment_text
+from nonsuch.networks.peer.settings import PeerSettings
+from tests.networks.peer import coin_verifier
+from tests.networks.peer.coins import (
+    ALICE,
+    BOB,
+    CAROL,
+    EASIEST,
+    FUNDED,
+    GENESIS,
+    MINER,
+    Desk,
+    pay,
+)
+from tests.networks.peer.pair import UNIX
+
+IDENTITY = SimpleNamespace(key=bytes([1]) + bytes(31))
+NOT_UTF_8 = FIELDS.pack(ALICE.key, BOB.key, 1, 0, 0, 0) + b"\xff"
+
+INVALID_PAYMENTS = {
+    "signature is not the payer's": pay(ALICE, BOB, 5, signer=BOB),
+    "for another network": pay(ALICE, BOB, 5, genesis=bytes(32)),
+    "can spend 50 coins, but the payment needs 51": pay(ALICE, BOB, 50, fee=1),
+    "needs 18,446,744,073,709,551,617": pay(ALICE, BOB, 2**64 - 1, fee=2),
+    "can spend 0 coins": pay(MINER, BOB, 1),
+    "sequence number 0 is missing": pay(ALICE, BOB, 5, 1),
+    "amount is 0": pay(ALICE, BOB, 0),
+    "payee has a key of small order": pay(ALICE, IDENTITY, 1),
+    "payer or the payee has a key": pay(IDENTITY, BOB, 1, signer=BOB),
+    "a note has at most 70": pay(ALICE, BOB, 1, note="x" * 71),
+    "a note may not have": pay(ALICE, BOB, 1, note="\x1b[2J"),
+    "control characters": NOT_UTF_8 + ALICE.private_key.sign(GENESIS.id + NOT_UTF_8),
+    "at least 160 bytes, not 159": pay(ALICE, BOB, 1)[:-1],
+}
+
+INVALID_BLOCKS = {reason: FUNDED.mine(data) for reason, data in INVALID_PAYMENTS.items()} | {
+    "already has the sequence number 0": FUNDED.mine(*[pay(ALICE, BOB, 1)] * 2),
+    "block 3 has an invalid payment": FUNDED.mine(pay(ALICE, BOB, 1)).mine(pay(ALICE, BOB, 1)),
+    "can spend 9 coins": FUNDED.mine(*(pay(ALICE, BOB, 20, n, fee=n) for n in range(3))),
+    "the payment needs 3": FUNDED.mine(pay(BOB, CAROL, 3), pay(ALICE, BOB, 5)),
+    "dated before its parent": FUNDED.mine(seconds=-1),
+    "has version 1": FUNDED.mine(version=1),
+    "too easy": FUNDED.mine(bits=EASIEST.bits + 1),
+    "has target bits": FUNDED.mine(seconds=9).mine(bits=EASIEST.bits),
+    "does not begin": FUNDED.mine(transactions=[]),
+    "begin with a coinbase": FUNDED.mine(transactions=[pay(ALICE, BOB, 1)]),
+    "not have the height 2": FUNDED.mine(transactions=[COINBASE.pack(BOB.key, 1)]),
+    "miner has a key of small order": FUNDED.mine(miner=IDENTITY),
+}
+
+
+@pytest.mark.parametrize("reason", INVALID_PAYMENTS)
+def test_an_invalid_payment_is_refused_with_its_reason(reason):
+    desk = Desk(FUNDED)
+    assert reason in desk.refusal(INVALID_PAYMENTS[reason])
+    assert not desk.ledger.waiting
+
+
+@pytest.mark.parametrize("reason", INVALID_BLOCKS)
+def test_the_peer_and_the_verifier_refuse_an_invalid_block(reason):
+    desk, chain = Desk(), INVALID_BLOCKS[reason]
+    with pytest.raises(InvalidBlock, match=reason):
+        desk.takes(chain)
+    with pytest.raises(InvalidBlock, match=reason):  # From now on, its header is enough.
+        desk.ledger.check_header(chain.tip.header)
+    assert desk.ledger.tip.block.id == chain.tip.parent
+    assert sum(desk.balances(ALICE, BOB, MINER)) == 50 * (len(chain.blocks) - 1)
+    with pytest.raises(AssertionError):
+        coin_verifier.balances(
+            [(b.header_data, [*b.transactions]) for b in (GENESIS, *chain.blocks)]
+        )
+
+
+def test_coins_move_on_within_a_block_and_the_miner_gets_the_fees():
+    payments = [
+        pay(ALICE, BOB, 20, fee=2, note="\N{COIN}" * 70),
+        pay(ALICE, ALICE, 28, 1),
+        pay(ALICE, BOB, 28, 2),
+        pay(BOB, CAROL, 47, fee=1),
+    ]
+    desk = Desk(FUNDED.mine(*payments, seconds=0))
+    assert desk.balances(ALICE, BOB, CAROL, MINER) == [0, 0, 47, 53]
+
+
+def test_a_false_body_does_not_spoil_a_valid_header():
+    desk, chain = Desk(FUNDED), FUNDED.mine(pay(ALICE, BOB, 5))
+    coinbase, text = chain.tip.transactions[0], Transaction("abcd1234", "", 0)
+    for reason, body in {
+        "root": (coinbase,),
+        "signed": (coinbase, text),
+        "coinbase": (text,),
+    }.items():
+        with pytest.raises(InvalidBlock, match=reason):
+            desk.ledger.check_body(Block.of(chain.tip.header, body))
+    desk.takes(chain)
+    assert desk.balances(BOB) == [5]
+
+
+def test_a_header_needs_valid_bits_and_their_work():
+    with pytest.raises(InvalidBlock, match="bits 00000000 are invalid"):
+        rule.check_header(Template(GENESIS.id, [], 0, 0, 2).header(0), EASIEST)
+    with pytest.raises(InsufficientWork):
+        rule.check_header(Template(GENESIS.id, [], 0, 0x1D00FFFF, 2).header(0), EASIEST)
+
+
+def test_a_block_has_at_most_250_000_bytes_of_payments():
+    payments = [pay(ALICE, BOB, 1, note="x" * 40)] * 1249
+    rule.check_body(FUNDED.mine(*payments, payments[0]).tip)
+    with pytest.raises(InvalidBlock, match="250001 bytes"):
+        rule.check_body(FUNDED.mine(*payments, pay(ALICE, BOB, 1, note="x" * 41)).tip)
+
+
+def test_a_block_that_is_too_new_is_valid_a_second_later():
+    desk, chain = Desk(), FUNDED.mine(timestamp=int(UNIX) + 31)
+    with pytest.raises(TimestampTooNew):
+        desk.takes(chain)
+    desk.waits(1)
+    desk.takes(chain)
+    assert desk.ledger.tip.height == 2
+
+
+@pytest.mark.parametrize(("interval", "factor"), [(None, 1), (0, 0.95), (10, 1), (210, 2)])
+def test_the_target_follows_the_interval_of_the_parent(interval, factor):
+    header = Template(GENESIS.id, [], 0, 0x1D400000, 2).header(0)
+    bits = rule.next_bits(BranchEnd(header, interval, 0), 10, EASIEST)
+    ratio = target_of_bits(bits).value / target_of_bits(header.bits).value
+    assert ratio == pytest.approx(factor, rel=1e-4)
+
+
+def test_the_most_work_wins_and_in_a_tie_the_first():
+    ties = FUNDED.mine(miner=BOB), FUNDED.mine(miner=CAROL)
+    for first, second in itertools.permutations(ties):
+        assert Desk(first, second).ledger.tip.block.id == first.tip.id
+    longer, heavier = FUNDED.grow(22), FUNDED.grow(20, seconds=0, miner=BOB)
+    for chains in itertools.permutations((longer, heavier)):
+        assert Desk(*chains).balances(BOB, MINER) == [1000, 0]
+
+
+def test_the_example_of_the_manual_has_the_right_bytes():
+    page = (Path(__file__).parents[3] / "docs/networks/peer.md").read_text(encoding="utf-8")
+    genesis = CoinLedger(PeerSettings(coins=True)).genesis.id
+    salt = SimpleNamespace(getrandbits={64: 7}.get)
+    payment = Transfer(ALICE.key, BOB.key, 5, 1, "tea").sign(ALICE, genesis, 0, salt)
+    lines = f"genesis{genesis.hex()}payer{ALICE.address}payment{payment.data.hex()}"
+    assert f"{lines}id{payment.id.hex()}" in re.sub(r"\s", "", page)
+    names = ALICE.address[:11], BOB.address[:11]
+    assert payment_text(payment.data) == "{}… pays {}… 5, fee 1 (tea)".format(*names)
+
+
+def test_the_keys_of_small_order_are_those_of_the_curve():
+    assert len(keys.SMALL_ORDER_KEYS) == 14
+    assert all(map(coin_verifier.is_small_order, keys.SMALL_ORDER_KEYS))
+    with pytest.raises(LocalError, match="small order"):
+        keys.read_address(keys.address_of(IDENTITY.key))
+
+
+def test_each_typing_error_in_an_address_is_found():
+    address, symbols = ALICE.address, bech32.to_symbols(ALICE.key)
+    assert address == coin_verifier.address(ALICE.key)
+    assert keys.read_address(f" {address.upper()}\n") == ALICE.key
+    wrong = {
+        bech32.encode("ns", symbols, bech32.BECH32),
+        bech32.encode("ns", [0] * 8, bech32.BECH32M),
+    }
+    for at, typed, skipped in itertools.product(range(3, 62), ("", *"qp1bü\udcff"), (0, 1)):
+        wrong.add(address[:at] + typed + address[at + skipped :])
+    for text in wrong - {address}:
+        with pytest.raises(LocalError, match="missing or wrong character"):
+            keys.read_address(text)
+    for text, shown in {"b" * 20: "b" * 20, "s" * 21: "ssss…"}.items():
+        with pytest.raises(LocalError, match=f"^'{shown}' is not an address"):
+            keys.read_address(text)

@@ -1,0 +1,192 @@
+"""Wallets and peers with coins as real processes, also with `kill -9`."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from nonsuch.live.journal import Journal
+from nonsuch.networks.peer import messages, records
+from nonsuch.networks.peer.block import key_of
+from nonsuch.networks.peer.submitting import ask_peer
+from nonsuch.networks.peer.wallet_files import create_wallet
+from nonsuch.node import Persist
+from tests.cli.conftest import run_here
+from tests.networks.peer import coin_verifier
+from tests.networks.peer.coins import ALICE, BOB, CAROL, EASIEST, FUNDED, Chain, pay
+from tests.ports import free_port
+from tests.processes.conftest import EVENT_SECONDS
+from tests.processes.test_up import Command
+
+
+class CoinPeer:
+    """A peer whose journal has this chain."""
+
+    def __init__(self, network, name, chain, *options, neighbour=None):
+        self.network, self.port, path = network, free_port(), network.folder / name
+        with contextlib.closing(
+            Journal(path, records.encode_record, records.decode_record)
+        ) as file:
+            file.commit(Persist(records.CHAIN_SUBJECT, record) for record in chain.records)
+        config = network.folder / f"{name}.config"
+        config.write_text(f"1\nA {neighbour.port}" if neighbour else "0")
+        self.command = ["peer", name, str(self.port), str(config), "--journal", str(path), "--json"]
+        self.command += ["--coins", "--target", str(EASIEST.value), *options]
+        self.start()
+
+    def start(self):
+        self.process = self.network.start(*self.command)
+        self.process.wait_for("listening")
+
+    def kill_and_start(self):
+        self.process.kill()
+        self.start()
+
+    def ask(self, request):
+        answer = ask_peer(request, messages.Answer, "127.0.0.1", self.port, patient=True)
+        return asyncio.run(asyncio.wait_for(answer, EVENT_SECONDS))
+
+    def state(self, data):
+        return self.ask(messages.AskPayment(key_of(data))).state
+
+    def wallet(self, *words):
+        return "wallet", *map(str, words), "--peer", str(self.port)
+
+    def verified_balances(self):
+        blocks = []
+        while forms := self.ask(messages.AskChain(len(blocks), 64)).blocks:
+            blocks += [(form.header, [*form.transactions]) for form in forms]
+        return coin_verifier.balances(blocks)
+
+
+def wait_until(condition):
+    until = time.monotonic() + EVENT_SECONDS
+    while not condition():
+        assert time.monotonic() < until
+        time.sleep(0.05)
+
+
+def test_a_lone_payment_is_confirmed_and_two_equal_commands_do_not_share_one(network):
+    file, rules = network.folder / "a.wallet", ("--block-seconds", "1")
+    address = run_here("wallet", "new", str(file)).output.strip()
+    miner = CoinPeer(network, "A", Chain(), *rules, "--pay-to", address)
+    other = CoinPeer(network, "B", Chain(), *rules, neighbour=miner)
+    other.process.wait_for("block accepted")
+    line = other.wallet("pay", file, BOB.address, 5, "--wait", 3, "--json")
+    commands = [network.start(*line) for _ in range(3)]
+    paid = [json.loads(command.output) for command in commands if command.wait() == 0]
+    assert sum("nothing was paid" in command.errors for command in commands) == 3 - len(paid)
+    assert min(payment["confirmations"] for payment in paid) >= 3
+    account = json.loads(run_here(*miner.wallet("balance", BOB.address, "--json")).output)
+    assert (account["address"], account["balance"]) == (BOB.address, 5 * len(paid))
+    assert {one["id"] for one in account["payments"]} == {one["id"] for one in paid}
+    assert "confirmations, in block" in run_here(*miner.wallet("payment", paid[0]["id"])).output
+    chain = json.loads(
+        run_here("ask", str(miner.port), "pb", str(paid[0]["height"]), "--json").output
+    )
+    coinbase, payment, *_ = chain["blocks"][0]["transactions"]
+    assert (coinbase["miner"], payment["payee"]) == (address, BOB.address)
+    poor = run_here(*other.wallet("pay", file, BOB.address, 10**9))
+    assert (poor.code, poor.output) == (1, "")
+    assert "nothing was paid: the payer can spend" in poor.errors
+
+
+def test_a_wallet_that_waits_sees_a_restart_a_reorganisation_and_a_rival(network):
+    owner = create_wallet(file := network.folder / "a.wallet")
+    funded = Chain().mine(miner=owner)
+    peer = CoinPeer(network, "A", funded)
+    command = network.start(*peer.wallet("pay", file, BOB.address, 5, "--wait", 9, "--json"))
+    command.wait_for_complaint("waits in the mempool")
+    peer.process.kill()
+    command.wait_for_complaint("asking again")
+    peer.start()
+    [waiting] = peer.ask(messages.AskAccount(BOB.key)).payments
+    steps = {
+        "1 confirmation, in block 2": funded.mine(waiting.payment),
+        "a reorganisation took it out of block 2\nwaits": funded.grow(2),
+        "not paid: a rival payment": funded.grow(2).mine(pay(owner, CAROL, 50)),
+    }
+    for name, (words, chain) in zip("BCD", steps.items(), strict=True):
+        CoinPeer(network, name, chain, neighbour=peer)
+        command.wait_for_complaint(words)
+    assert (command.wait(), json.loads(command.output)["state"]) == (1, "replaced")
+
+
+def test_a_wallet_sends_a_dropped_payment_again_until_it_fits(network, monkeypatch):
+    monkeypatch.setattr("nonsuch.networks.peer.cli.wallet.REMIND_POLLS", 1)
+    data, poor = pay(ALICE, BOB, 5), Chain().grow(3)
+    peer = CoinPeer(network, "A", FUNDED.mine(data))
+    CoinPeer(network, "B", poor, neighbour=peer)
+    line = peer.wallet("payment", peer.process.wait_for("payment dropped")["key"], "--wait", 1)
+    answer = run_here(*line)
+    assert answer.code == 1
+    assert "dropped, and not paid so far: the payer can spend 0 coins" in answer.output
+    command = network.start(*line)
+    CoinPeer(network, "C", poor, "--pay-to", ALICE.address, neighbour=peer)
+    assert command.wait() == 0
+    assert peer.verified_balances()[BOB.key] == 5
+
+
+def test_kills_during_payments_lose_none_and_pay_none_twice(network):
+    peer = CoinPeer(network, "A", FUNDED.grow(5, miner=ALICE), "--pay-to", CAROL.address)
+    payments = [pay(ALICE, BOB, 1, sequence) for sequence in range(200)]
+    with ThreadPoolExecutor(1) as wallet:
+        verdicts = wallet.map(peer.ask, map(messages.SubmitPayment, payments))
+        for count in (3, 7, 13, 20):
+            for _ in range(count):
+                assert next(verdicts).accepted
+            peer.kill_and_start()
+        assert all(verdict.accepted for verdict in verdicts)
+    peer.kill_and_start()
+    wait_until(lambda: peer.state(payments[-1]) == "confirmed")
+    assert peer.verified_balances()[BOB.key] == 200
+
+
+@pytest.mark.parametrize("event", ["peer joined", "reorganised"])
+def test_a_kill_during_a_reorganisation_loses_no_payment(network, event):
+    common, payments = FUNDED.mine(miner=CAROL), [pay(ALICE, BOB, 1, at) for at in range(30)]
+    loser, rival = pay(CAROL, BOB, 50), pay(CAROL, ALICE, 50)
+    peer = CoinPeer(network, "A", common.mine(*payments[:20]).grow(500))
+    assert all(peer.ask(messages.SubmitPayment(data)).accepted for data in (*payments, loser))
+    heavier = common.mine(*payments[:10], rival).grow(2000)
+    CoinPeer(network, "B", heavier, neighbour=peer)
+    peer.process.wait_for(event)
+    peer.kill_and_start()
+    wait_until(lambda: peer.ask(messages.AskAccount(BOB.key)).height == len(heavier.blocks))
+    assert [*map(peer.state, (*payments, loser))] == ["confirmed"] * 10 + ["waiting"] * 20 + [
+        "replaced"
+    ]
+    peer.command += ["--pay-to", CAROL.address]
+    peer.kill_and_start()
+    wait_until(lambda: peer.state(payments[-1]) == "confirmed")
+    assert peer.verified_balances()[BOB.key] == 30
+
+
+def test_a_wallet_at_a_peer_without_coins_says_so(network):
+    network.start("peer", "A", str(network.port), f"B@{free_port()}", "--journal", "off")
+    answer = run_here("wallet", "balance", BOB.address, "--peer", str(network.port))
+    assert answer.code == 2
+    assert "this peer has no coins: use one that runs with --coins" in answer.errors
+
+
+def test_up_pays_from_its_page_and_keeps_its_wallets(tmp_path):
+    def coins(name):
+        rows = json.loads(up.ask("GET", "/api/picture")[1])["set"].get("balances", {})
+        return rows["peer-1"]["coins"][name] if "peer-1" in rows else 0
+
+    line = "up --network peer --coins --control --nodes 1 --data kept --port 0"
+    order = {"payer": "Alice", "payee": "Bob", "amount": 5}
+    for total in (5, 10):
+        with contextlib.closing(Command(tmp_path, *line.split())) as up:
+            up.open()
+            wait_until(lambda: coins("Alice"))
+            assert b"signature" in up.ask("POST", "/api/payments", order | {"forged": True})[1]
+            assert b"no wallet" in up.ask("POST", "/api/payments", order | {"payee": "Eve"})[1]
+            assert up.do("payments", order) == "peer-1 accepted the payment."
+            wait_until(lambda total=total: coins("Bob") == total)
+            up.do("nodes/peer-1/kill")
