@@ -27,7 +27,7 @@
                                    and actionlint if it is installed; --fix corrects what they can;
                                    --isolated installs them in .venv-check, and not in .venv
     python3 dev.py bench ARGS...   measure the search kernel on this machine
-    python3 dev.py bench pool      measure the pool; likewise bitcoin, chain, check, clients,
+    python3 dev.py bench pool      measure the pool; likewise bitcoin, chain, check, clients, coins,
                                    coordinator, engines, flood, forms, functions, gossip, gpu,
                                    hashes, journal, mutation, peer, play, scale, slow_paths, small,
                                    speedup, start, stratum2, study, tabs, variants and web
@@ -121,6 +121,7 @@ BENCHMARKS = (
     "chain",
     "check",
     "clients",
+    "coins",
     "coordinator",
     "engines",
     "flood",

@@ -57,7 +57,14 @@ AREAS = {
         "networks/pool",
     ),
     "race": Area("networks/race", "ledger races ledger_requests ledger_position", "networks/race"),
-    "peer": Area("networks/peer", "original consensus_rules ledger", "networks/peer"),
+    "peer": Area(
+        "networks/peer", "original consensus_rules ledger committed_ledger", "networks/peer"
+    ),
+    "coins": Area(
+        "networks/peer/coins",
+        "rule ledger accounts payer_queues payment keys lookups",
+        "networks/peer/test_coin_*.py",
+    ),
     "gossip": Area("networks/gossip", "miner propagation", "networks/gossip"),
     "coordinator": Area(
         "networks/coordinator", "coordinator agent ledger template", "networks/coordinator"

@@ -94,12 +94,14 @@ def said(rng: random.Random, timestamp: int) -> Transaction:
 class PeerProcess:
     """`nonsuch peer` on a free port, with at most one neighbour."""
 
-    def __init__(self, folder: Path, name: str, journal: Path, neighbour: int | None) -> None:
+    def __init__(
+        self, folder: Path, name: str, journal: Path, neighbour: int | None, *options: str
+    ) -> None:
         config = folder / f"{name}.config"
         config.write_text("0\n" if neighbour is None else f"1\nother {neighbour}\n")
         command = [sys.executable, "-m", "nonsuch", "peer", name, "0", str(config), "--json"]
         command += ["--journal", str(journal), "--target", str(EASY.value), "--no-mine"]
-        command += ["--heartbeat-seconds", str(BEAT_SECONDS)]
+        command += ["--heartbeat-seconds", str(BEAT_SECONDS), *options]
         self.log = folder / f"{name}.log"
         with self.log.open("wb") as file:
             self.process = subprocess.Popen(command, stdout=file, stdin=subprocess.DEVNULL)
