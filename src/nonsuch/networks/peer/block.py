@@ -174,7 +174,8 @@ class Block(msgspec.Struct, frozen=True, eq=False, gc=False):
     @classmethod
     def of(cls, header: Header, transactions: tuple[AnyTransaction, ...]) -> Block:
         """The block of a header and its transactions. This computes their keys."""
-        data = _encoder.encode(BlockForm(header.data, transactions))
+        # A copy, because the encoder's result keeps up to half as many spare bytes.
+        data = bytes(memoryview(_encoder.encode(BlockForm(header.data, transactions))))
         _cache_for(data)[data] = transactions, keys_of(transactions)
         return cls(data, header.id, work_of_bits(header.bits))
 

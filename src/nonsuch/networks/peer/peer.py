@@ -226,7 +226,7 @@ class Peer(SharedState):
             self._propagation.send_to(self.peers(), self._propagation.heartbeat())
 
     def _answer_request(self, number: int, request: messages.Request, address: str) -> None:
-        may_stop = number == LOCAL or is_local(address)
+        may_stop = isinstance(request, messages.Stop) and (number == LOCAL or is_local(address))
         answer = self._requests.answer(request, address, may_stop=may_stop)
         self.send(number, answer)
         if isinstance(answer, messages.Stopped) and not answer.reason:

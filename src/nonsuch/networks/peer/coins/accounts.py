@@ -65,10 +65,10 @@ class Accounts:
             _add(self.balances, key, sign * coins)
         for payment in payments:
             _add(self._sequences, payment.payer, sign)
-        histories = self._histories
+        histories, first = self._histories, (entry, None)  # New keys share it, to save memory.
         for key in {key for payment in payments for key in (payment.payer, payment.payee)}:
             if sign == 1:
-                histories[key] = entry, histories.get(key)
+                histories[key] = (entry, histories[key]) if key in histories else first
             elif earlier := histories.pop(key)[1]:
                 histories[key] = earlier
 

@@ -74,6 +74,7 @@ def address_of(key: bytes) -> str:
     return bech32.encode(ADDRESS_PREFIX, bech32.to_symbols(key), bech32.BECH32M)
 
 
+@functools.lru_cache
 def short_address(key: bytes) -> str:
     """The beginning of an address, for logs and lists."""
     return bech32.without_checksum(ADDRESS_PREFIX, bech32.to_symbols(key[:5])) + "…"
