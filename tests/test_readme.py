@@ -180,7 +180,8 @@ def test_the_program_s_options_are_really_found() -> None:
     chains = {"gossip", "peer", "ask", "coordinator", "agent"}
     bitcoin = {"bitcoin", "bitcoin pool", "bitcoin miner", "bitcoin node", "bitcoin doctor"}
     bitcoin |= {"bitcoin audit"}
-    assert set(OPTIONS) == alone | pool | race | chains | bitcoin
+    wallet = {"wallet", "wallet new", "wallet balance", "wallet pay", "wallet payment"}
+    assert set(OPTIONS) == alone | pool | race | chains | wallet | bitcoin
     assert {"--upto", "-n", "--json", "--help", "-h"} <= OPTIONS["solve"]
 
 

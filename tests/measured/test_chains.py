@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 import math
 from collections import Counter
@@ -14,6 +15,7 @@ from nonsuch.networks.gossip.statistics import GossipStatistics
 from nonsuch.networks.gossip.statistics import NeighbourStatistics as GossipNeighbour
 from nonsuch.networks.peer.block import Block, BlockForm, Header
 from nonsuch.networks.peer.cli.requests import _status_text
+from nonsuch.networks.peer.fleets.simulated import CoinSimulation
 from nonsuch.networks.peer.messages import Heartbeat
 from nonsuch.networks.peer.records import BlockKept, TransactionPooled
 from nonsuch.networks.peer.statistics import NeighbourStatistics, PeerStatistics
@@ -21,6 +23,7 @@ from nonsuch.networks.peer.web import rows as peer_rows
 from nonsuch.web import rows
 from nonsuch.web.tables import whole
 from tests.measured.outside import Compared, Outside, compare_machine, compare_share, roughly, soon
+from tests.networks.peer.coins import verified_balances
 
 RATES = [40, 30, 20, 10]
 
@@ -154,10 +157,26 @@ def test_every_number_of_peers_is_counted_from_outside_too(monkeypatch) -> None:
     compare_page(compare, outside, disks)
     for name in disks.tips:
         compare_peer(compare, outside, disks, name)
-    # The tests of a followed transaction compare these.
-    for kind in (peer_rows.Mempool, peer_rows.OwnTransaction):
+    # The tests of a followed transaction and of balances compare these.
+    for kind in (peer_rows.Mempool, peer_rows.OwnTransaction, peer_rows.Balances):
         compare.elsewhere(kind, *kind.__struct_fields__)
     assert compare.missing(outside, PeerStatistics, NeighbourStatistics) == []
+
+
+def test_the_balances_on_the_page_are_those_of_the_verifier(tmp_path) -> None:
+    async def run():
+        fleet = CoinSimulation(3, seed=1, speed=1, rate=20.0, recordings=tmp_path, control=True)
+        await fleet.start()
+        await fleet.cut("peer-3")
+        fleet.advance(200)
+        return fleet
+
+    fleet = asyncio.run(run())
+    rows = fleet.feed.picture.part.balances.rows
+    assert rows["peer-1"].coins["Erika"] > rows["peer-3"].coins["Erika"]
+    for node, row in rows.items():
+        shown = {fleet._key_of(name): coins for name, coins in row.coins.items() if coins}
+        assert shown == verified_balances(fleet.world.core(node).ledger)
 
 
 def compare_peer(compare: Compared, outside: Outside, disks: Disks, name: str) -> None:

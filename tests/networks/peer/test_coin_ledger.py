@@ -14,6 +14,7 @@ from nonsuch.networks.peer.block import Block, Header, key_of, target_of_bits
 from nonsuch.networks.peer.coins import rule
 from nonsuch.networks.peer.coins.accounts import Accounts
 from nonsuch.networks.peer.coins.ledger import CoinLedger
+from nonsuch.networks.peer.ledger import TransactionConfirmed
 from nonsuch.node import LOCAL, Clock, Received, Tick
 from tests.networks.peer.coins import (
     ALICE,
@@ -76,12 +77,27 @@ def test_a_signature_is_verified_once_and_after_all_other_checks(monkeypatch):
     desk.refusal(TO_CAROL)
     desk.takes(FUNDED.mine(TO_BOB))
     desk.takes(FUNDED.mine(TO_BOB, second, miner=BOB))
-    assert desk.status(second).reason == "it is valid, and can be sent again"
+    assert desk.status(second) == messages.PaymentStatus(
+        "dropped", second, reason="it is valid, and can be sent again"
+    )
     desk.accepts(second, *(pay(ALICE, BOB, 1, sequence) for sequence in range(2, 6)))
     assert "no room" in desk.refusal(pay(ALICE, BOB, 1, 6))
     desk.takes(FUNDED.grow(2))
     desk.restart()
     assert len(calls) == len(desk.ledger.waiting) == 6
+
+
+def test_a_block_with_payments_of_a_stale_block_and_the_mempool_needs_no_signature(monkeypatch):
+    ledger, funded, onward = CoinLedger(settings()), FUNDED.mine(miner=BOB), pay(BOB, CAROL, 1)
+    assert ledger.is_worth_keeping(2 * GENESIS.work)
+    for block in (*funded.mine().blocks, funded.mine(TO_BOB).tip):
+        ledger.connect(block, 1, UNIX)
+    key = ledger.submit(onward, UNIX)
+    calls = count_calls(monkeypatch, rule, "is_signed")
+    ledger.connect(funded.mine().mine(TO_BOB, onward).tip, 1, UNIX)
+    assert (calls, ledger.take_records()) == ([], {key: None})
+    with pytest.raises(TransactionConfirmed, match="already in the chain"):
+        ledger.submit(onward, UNIX)
 
 
 def test_a_block_takes_higher_fees_first_and_each_payer_in_order(monkeypatch):

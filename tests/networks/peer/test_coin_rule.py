@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import re
+import sys
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -160,8 +161,22 @@ def test_the_example_of_the_manual_has_the_right_bytes():
     payment = Transfer(ALICE.key, BOB.key, 5, 1, "tea").sign(ALICE, genesis, 0, salt)
     lines = f"genesis{genesis.hex()}payer{ALICE.address}payment{payment.data.hex()}"
     assert f"{lines}id{payment.id.hex()}" in re.sub(r"\s", "", page)
+    keys.short_address.cache_clear()
+    assert payment_text(payment.data[:159]) == "an incomplete payment"
     names = ALICE.address[:11], BOB.address[:11]
     assert payment_text(payment.data) == "{}… pays {}… 5, fee 1 (tea)".format(*names)
+
+
+def test_keys_need_cryptography_and_are_those_of_rfc_8032(monkeypatch):
+    keys.load_cryptography.cache_clear()
+    with monkeypatch.context() as patch:
+        patch.setitem(sys.modules, "cryptography.exceptions", None)
+        with pytest.raises(LocalError, match="coins need the package cryptography"):
+            CoinLedger(PeerSettings(coins=True))
+    secret = "9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60"  # 7.1, test 1
+    wallet = keys.Wallet(bytes.fromhex(secret))
+    assert wallet.key.hex() == "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a"
+    assert wallet.address == coin_verifier.address(wallet.key)
 
 
 def test_the_keys_of_small_order_are_those_of_the_curve():
@@ -182,7 +197,7 @@ def test_each_typing_error_in_an_address_is_found():
     for at, typed, skipped in itertools.product(range(3, 62), ("", *"qp1bü\udcff"), (0, 1)):
         wrong.add(address[:at] + typed + address[at + skipped :])
     for text in wrong - {address}:
-        with pytest.raises(LocalError, match="missing or wrong character"):
+        with pytest.raises(LocalError, match=r"missing or wrong character: copy it again$"):
             keys.read_address(text)
     for text, shown in {"b" * 20: "b" * 20, "s" * 21: "ssss…"}.items():
         with pytest.raises(LocalError, match=f"^'{shown}' is not an address"):

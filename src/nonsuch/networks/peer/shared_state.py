@@ -158,9 +158,10 @@ class Neighbour(Link):
         self._refusal = ""
 
     def refused(self, reason: str) -> None:
-        """Report a new reason for a refusal, even if the neighbour was already reported as lost."""
-        if self.is_configured and reason != self._refusal:
-            self.told, self._refusal = False, reason
+        """Report a new reason for a refusal, if the neighbour was already reported as lost."""
+        if self.told and self.is_configured and reason != self._refusal:
+            self._core.emit(facts.PeerDropped(self.address, f"it says: {reason}"))
+        self._refusal = reason
 
 
 class BasePeer(Server[PeerSession]):
