@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 from nonsuch import reporting
+from nonsuch.chain.facts import BlockContent
 from nonsuch.chain.facts import Reorganised as Reorganised
+from nonsuch.networks.peer.block import AnyTransaction, Block
 
 CONTENTS_MAX = 20
 """Of the blocks that join a chain at once, a peer reports the content of the last ones only."""
+
+DESCRIBED_MAX = 25
+"""Transactions of a block that its event describes: more than a dashboard shows."""
 
 
 class Restored(reporting.Fact, frozen=True):
@@ -170,6 +175,13 @@ class OnlyValidating(reporting.Fact, frozen=True):
     sentence = reporting.Sentence(" only validates: {advice}.")
 
     advice: str
+
+
+def content_of(block: Block, height: int, line_of: Callable[[AnyTransaction], str]) -> BlockContent:
+    """The event that says what a block contains."""
+    data = "\n".join(map(line_of, block.transactions[:DESCRIBED_MAX]))
+    keys = tuple(key.hex() for key in block.keys)
+    return BlockContent(block.id.hex(), height, block.parent.hex(), block.header.nonce, data, keys)
 
 
 def lines_of(transactions: Iterable[Iterable[str]]) -> str:

@@ -21,7 +21,6 @@ from itertools import islice
 import msgspec
 
 from nonsuch.chain import validation
-from nonsuch.chain.facts import BlockContent
 from nonsuch.chain.index import CandidateIndex, Candidates
 from nonsuch.chain.mempool import Mempool, TransactionRefused
 from nonsuch.chain.orphans import OrphanLimits
@@ -53,9 +52,6 @@ CORRECTED_SECONDS = 60.0
 
 WAITING_BYTES_MAX = 2**22
 """Most bytes in the mempool: five thousand of the longest transactions take half of it."""
-
-DESCRIBED_MAX = 25
-"""Transactions of a block that its event describes: more than a dashboard shows."""
 
 
 class TransactionConfirmed(TransactionRefused):
@@ -293,12 +289,6 @@ class Ledger(ABC):
     def line_of(self, transaction: AnyTransaction) -> str:
         """A valid transaction as one line."""
         return ": ".join(self.describe(transaction))
-
-    def content_of(self, block: Block, height: int) -> BlockContent:
-        """The event that says what a block contains."""
-        data = "\n".join(map(self.line_of, block.transactions[:DESCRIBED_MAX]))
-        keys, nonce = tuple(key.hex() for key in block.keys), block.header.nonce
-        return BlockContent(block.id.hex(), height, block.parent.hex(), nonce, data, keys)
 
     # The next block.
 

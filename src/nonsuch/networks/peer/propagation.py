@@ -152,7 +152,7 @@ class Propagation:
             return
         self.save_mempool_changes()  # A corrected clock moves the tip without a new block.
         for entry in reversed([*branch(tip, min(self._joined_count, facts.CONTENTS_MAX))]):
-            peer.emit(peer.ledger.content_of(entry.block, entry.height))
+            peer.emit(facts.content_of(entry.block, entry.height, peer.ledger.line_of))
         self._reported_tip, self._joined_count = tip.block.id, 0
         if isinstance(peer.ledger, CoinLedger):
             peer.emit(lookups.balances_fact(peer.ledger))

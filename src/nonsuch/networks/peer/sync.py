@@ -235,9 +235,8 @@ class Sync:
         if download.plan and not (headers and headers[0].parent == download.plan[-1]):
             self._abort_download(download, Lapse("it does not continue its branch"))
             return
-        end = download.end = self._validate_headers(
-            headers, download.end if download.plan else None
-        )
+        before = download.end if download.plan else None
+        end = download.end = self._validate_headers(headers, before)
         download.plan.extend(header.id for header in headers if header.id not in ledger.tree)
         if end is None or end.header.id in ledger.tree:
             download.plan.clear()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import partial
 from itertools import islice
 from pathlib import Path
 from types import ModuleType
@@ -29,7 +30,7 @@ from nonsuch.live.journal import Journal
 from nonsuch.live.run import run
 from nonsuch.live.sockets.interfaces import own_addresses
 from nonsuch.live.tcp import Address, Listener
-from nonsuch.networks.peer import messages, records
+from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, MICROSECONDS, BlockForm, Header
 from nonsuch.networks.peer.cli import requests
 from nonsuch.networks.peer.cli.neighbours import read_neighbours
@@ -265,7 +266,9 @@ class _SinglePeerFleet(Fleet):
 
 def _dashboard_reports(core: Peer | DialectPeer, chain: ChainView) -> Iterator[object]:
     if isinstance(core, Peer):
-        yield from chain.new(core.ledger.tree, core.ledger.content_of)
+        yield from chain.new(
+            core.ledger.tree, partial(facts.content_of, line_of=core.ledger.line_of)
+        )
     others = (
         NodeSeen(node.name, "peer", node.address, node.reached, node.tip or None, node.height)
         for node in core.neighbours()

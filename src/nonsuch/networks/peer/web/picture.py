@@ -14,7 +14,6 @@ from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.chain.facts import BlockContent
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, FORM_TRANSACTIONS_MAX
-from nonsuch.networks.peer.ledger import DESCRIBED_MAX
 from nonsuch.networks.peer.messages import REASON_MAX, TEXT_MAX
 from nonsuch.networks.peer.settings import WATCHED_MAX
 from nonsuch.networks.peer.web.rows import Balances, Mempool, OwnTransaction
@@ -111,7 +110,7 @@ class PeerPart(ChainPart):
         if block is None:
             return
         keys = fact.keys[:FORM_TRANSACTIONS_MAX]
-        lines = enumerate(keys[:DESCRIBED_MAX])
+        lines = enumerate(keys[: facts.DESCRIBED_MAX])
         block.own = block.own or tuple(line for line, key in lines if key in self._keys)
         for trail in filter(None, map(self._trails.get, keys)):
             self._have_trails_changed = True
