@@ -64,9 +64,6 @@ class Ledger(ABC):
     rule_name: str
     """The name of the rule in a hello."""
 
-    genesis_options = "--network"
-    """The options beside --target on which the genesis depends."""
-
     ahead_seconds_max = AHEAD_SECONDS_MAX
     """How far a block may be dated ahead of our clock."""
 
@@ -365,9 +362,12 @@ class Ledger(ABC):
             raise LocalError(f"it has other target bits; use --target {target_of_bits(first.bits)}")
         if first.parent not in self.tree:
             raise LocalError(
-                f"its parent is missing; if the chain was made with another {self.genesis_options},"
+                f"its parent is missing; if the chain was made with {self._other_genesis_text()},"
                 " use that value"
             )
+
+    def _other_genesis_text(self) -> str:
+        return f"another --network than {self._settings.network!r}"
 
     def is_ahead_of(self, unix: float) -> bool:
         """Whether the chain ends in blocks that are too new: our clock was set back since then."""

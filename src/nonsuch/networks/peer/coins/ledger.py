@@ -70,7 +70,6 @@ class CoinLedger(Ledger):
     """
 
     rule_name = messages.COIN_RULE
-    genesis_options = "--network or --block-seconds"
     ahead_seconds_max = rule.AHEAD_SECONDS_MAX
     has_fixed_target = has_short_blocks = False
     renew_seconds = 1.0
@@ -259,6 +258,10 @@ class CoinLedger(Ledger):
         dropped = (record.payment for record in stored if isinstance(record, PaymentDropped))
         self.dropped = {key_of(data): data for data in dropped}
         super().restore_records(stored)
+
+    def _other_genesis_text(self) -> str:
+        seconds = self._settings.block_seconds
+        return f"{super()._other_genesis_text()} or other --block-seconds than {seconds}"
 
     def _check_transaction(self, transaction: AnyTransaction) -> None:
         rule.read_payment(transaction)
