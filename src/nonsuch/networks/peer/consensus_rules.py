@@ -81,11 +81,21 @@ def check_header(header: Header, bits: int) -> None:
 
     Raises `WrongVersion`, `WrongTarget`, `InsufficientWork`.
     """
-    if header.version != VERSION:
-        raise validation.WrongVersion(f"the block has version {header.version}, not {VERSION}")
+    check_version(header, VERSION)
+    check_bits(header, bits)
+    validation.check_work(header.rank, target_of_bits(bits))
+
+
+def check_version(header: Header, version: int) -> None:
+    """Raise `WrongVersion` unless the header has this version."""
+    if header.version != version:
+        raise validation.WrongVersion(f"the block has version {header.version}, not {version}")
+
+
+def check_bits(header: Header, bits: int) -> None:
+    """Raise `WrongTarget` unless the header has these target bits."""
     if header.bits != bits:
         raise validation.WrongTarget(f"the block has target bits {header.bits:08x}, not {bits:08x}")
-    validation.check_work(header.rank, target_of_bits(bits))
 
 
 def check_body(block: Block) -> None:

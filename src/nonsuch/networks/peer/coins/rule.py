@@ -35,7 +35,12 @@ from nonsuch.networks.peer.coins.payment import (
     Payment,
     miner_and_payments,
 )
-from nonsuch.networks.peer.consensus_rules import WrongTransaction, text_fault
+from nonsuch.networks.peer.consensus_rules import (
+    WrongTransaction,
+    check_bits,
+    check_version,
+    text_fault,
+)
 from nonsuch.text.formatting import plural
 from nonsuch.work.target import Target
 
@@ -114,8 +119,7 @@ def check_signature(payment: Payment, genesis: bytes) -> None:
 
 def check_header(header: Header, easiest: Target) -> None:
     """Raise `InvalidBlock` unless the header has our version, and meets a target that we allow."""
-    if header.version != VERSION:
-        raise validation.WrongVersion(f"the block has version {header.version}, not {VERSION}")
+    check_version(header, VERSION)
     try:
         target = target_of_bits(header.bits)
     except LocalError:
@@ -155,8 +159,7 @@ def check_successor(header: Header, parent: BranchEnd, block_seconds: int, easie
     """Raise `InvalidBlock` if the header is dated before its parent, or has the wrong target."""
     if header.timestamp < parent.header.timestamp:
         raise validation.TimestampTooOld("the block is dated before its parent")
-    if header.bits != (bits := next_bits(parent, block_seconds, easiest)):
-        raise validation.WrongTarget(f"the block has target bits {header.bits:08x}, not {bits:08x}")
+    check_bits(header, next_bits(parent, block_seconds, easiest))
 
 
 def check_clock(timestamp: int, unix: float) -> None:
