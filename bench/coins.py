@@ -128,6 +128,17 @@ def newcomer(folder: Path, payments: list[bytes]) -> dict[str, float]:
     return {"verify": loop.rate, "ratio": rate / loop.rate, "restart": restart, "memory": memory}
 
 
+def newcomers(folder: Path, payments: list[bytes]) -> dict[str, float]:
+    """Validate all payments once, between ten validations of a tenth: one of those is too short."""
+    tenths = [payments[: len(payments) // 10]] * 5
+    runs = [
+        newcomer(Path(tempfile.mkdtemp(dir=folder)), one) for one in (*tenths, payments, *tenths)
+    ]
+    whole = runs.pop(len(tenths))
+    tenth_ratio = statistics.harmonic_mean(run["ratio"] for run in runs)
+    return whole | {"growth": 10 * tenth_ratio / whole["ratio"]}
+
+
 def mining_peer(folder: Path, payments: list[bytes]) -> dict[str, float]:
     """A client sends payments in batches, and mines a block for each with `gp` and `up`."""
     write_chain(folder / "peer", len(payments), [])
@@ -158,10 +169,10 @@ def main() -> None:
     count, rng = parser.parse_args().payments, random.Random(1)
     transfers = (Transfer(PAYER.key, rng.randbytes(32), 1) for _ in range(count))
     payments = [one.sign(PAYER, GENESIS, at, rng).data for at, one in enumerate(transfers)]
-    tenth, whole = medians(newcomer, payments[: count // 10]), medians(newcomer, payments)
+    whole = medians(newcomers, payments)
     report("the library's verify", f"{whole['verify']:,.0f} /s", "")
     report(f"a newcomer validates {count:,} payments ÷ verify", f"{whole['ratio']:.2f}", "≥ 0.7")
-    report("… its time ÷ that for a tenth", f"{10 * tenth['ratio'] / whole['ratio']:.1f}", "≤ 11")
+    report("… its time ÷ that for a tenth", f"{whole['growth']:.1f}", "≤ 11")
     report("… memory per payment", f"{whole['memory']:.0f} B", "≤ 500 B")
     report("a restart ÷ that validation, both with the start", f"{whole['restart']:.2f}", "≤ 0.2")
     taken = medians(mining_peer, payments)
