@@ -71,6 +71,7 @@ def forget(ledger, payment):
         ("predates", rule, "check_successor", nothing, "dated before"),
         ("postdates", rule, "check_clock", nothing, "too far ahead|not agree"),
         ("", CoinLedger, "_drop", forget, "accepted, but is lost"),
+        ("", CoinLedger, "_returning", lambda *_: (), "accepted, but is lost"),
     ],
 )
 def test_a_missing_check_is_found(monkeypatch, cheat, owner, name, bug, words):

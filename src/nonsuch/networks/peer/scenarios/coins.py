@@ -86,7 +86,7 @@ class CoinScenario(PeerScenario):
         return not self._ledger_of(self._honest[0]).waiting
 
     def _is_accounted_for(self, peer: str, key: bytes) -> bool:
-        return lookups.payment_status(self._ledger_of(peer), key).state != "unknown"
+        return key in self._ledger_of(peer).dropped or super()._is_accounted_for(peer, key)
 
     def _check_outcome(self) -> int:
         first, *others = map(self._ledger_of, self._honest)
