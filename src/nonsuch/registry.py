@@ -65,6 +65,7 @@ class Network:
     - `roles`: classes based on `Role`, by their names in `nonsuch check`;
     - `picture`: a class based on `Part`, which makes the dashboard's rows of its facts;
     - `solver`: a function that has the network search for `nonsuch solve --pool`;
+    - `search_client`: a function that makes the client for the `--pool` of other nodes;
     - `records`: for each kind of node, the module that reads its journals of format 1.
 
     `view` is the folder in the package that has `view.js`, which draws the rows in the browser.
@@ -88,6 +89,7 @@ class Network:
     downloads: tuple[str, ...] = ()
     roles: Mapping[str, str] = field(default_factory=dict)
     demo: str = ""
+    search_client: str = ""
 
     @property
     def page(self) -> Path | None:
