@@ -66,7 +66,8 @@ class Network:
     - `picture`: a class based on `Part`, which makes the dashboard's rows of its facts;
     - `solver`: a function that has the network search for `nonsuch solve --pool`;
     - `search_client`: a function that makes the client for the `--pool` of other nodes;
-    - `records`: for each kind of node, the module that reads its journals of format 1.
+    - `records`: for each kind of node, the module that reads its journals of format 1;
+    - `verifiers`: for each kind of node with a chain, its `Verifier` for `nonsuch journal verify`.
 
     `view` is the folder in the package that has `view.js`, which draws the rows in the browser.
     By default the dashboard shows a chain of blocks. `pages` says what further pages have: the
@@ -90,6 +91,7 @@ class Network:
     roles: Mapping[str, str] = field(default_factory=dict)
     demo: str = ""
     search_client: str = ""
+    verifiers: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def page(self) -> Path | None:
