@@ -177,6 +177,7 @@ def test_the_program_s_options_are_really_found() -> None:
     race = {"race", "race node", "race keeper", "race ledger", "race send"}
     alone |= {"up", "replay", "learn", "contest", "contest check", "contest students", "files"}
     alone |= {"journal", "journal backup", "journal mend", "journal restore", "token"}
+    alone |= {"journal verify"}
     chains = {"gossip", "peer", "ask", "coordinator", "agent"}
     bitcoin = {"bitcoin", "bitcoin pool", "bitcoin miner", "bitcoin node", "bitcoin doctor"}
     bitcoin |= {"bitcoin audit"}

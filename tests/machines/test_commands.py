@@ -105,8 +105,9 @@ STORIES = {
     ],
     "gossip": [runs("gossip 127.0.0.1:{0} 127.0.0.1:{1} genesis", "block")],
     "coordinator": [
-        runs(f"coordinator --port {{0}} --target {2**240}", "listening"),
+        runs(f"coordinator --port {{0}} --target {2**240} --journal chain", "listening"),
         runs(f"agent {POOL} --verbose", "solved"),
+        Line(f"journal verify chain --target {2**240}"),
     ],
     "bitcoin": [runs("bitcoin --host 0.0.0.0 --port {0} --dashboard {1}", "block won")],
     "bitcoin's parts": [

@@ -36,11 +36,12 @@ _GENERAL = {
         "replay": Command(".replay:replay", "Show a recording in a browser"),
         "journal": Command(
             ".journal:journal",
-            "Back up, restore or repair a journal",
+            "Back up, restore, repair or verify a journal",
             {
                 "backup": Command(".journal:back_up_journal", "Copy a journal"),
                 "restore": Command(".journal:restore_journal", "Replace a journal by a copy"),
                 "mend": Command(".journal:mend_journal", "Repair a damaged journal"),
+                "verify": Command(".journal_verify:verify_journal", "Check every rule of a chain"),
             },
         ),
         "token": Command(".token:token", "Write a new token into a file"),

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
@@ -47,6 +47,16 @@ def records_of(journal: Path) -> tuple[bytes, ...]:
     """The records of a journal, which a node may be using. Raises `LocalError`."""
     with as_local_error(f"cannot read {journal}"), temporary_folder() as folder:
         return tuple(entry.record or b"" for entry in _read_entries(journal, folder)[1])
+
+
+@contextlib.contextmanager
+def open_records(journal: Path) -> Iterator[tuple[str, int, Iterator[bytes]]]:
+    """Like `records_of`, but one by one, after the journal's owner and their number."""
+    with (
+        as_local_error(f"cannot read {journal}"),
+        _open_entries(journal) as (owner, count, entries),
+    ):
+        yield owner, count(), (entry.record or b"" for entry in entries)
 
 
 def restore(copy: Path, journal: Path) -> tuple[Contents, Path | None]:
@@ -93,6 +103,15 @@ def _read_entries(
     source: Path, folder: Path, *, mends: bool = False
 ) -> tuple[str, list[JournalEntry]]:
     """The owner and the entries of a journal that a node may be writing."""
+    with _open_entries(source, folder, mends=mends) as (owner, _, entries):
+        return owner, list(entries)
+
+
+@contextlib.contextmanager
+def _open_entries(
+    source: Path, folder: Path | None = None, *, mends: bool = False
+) -> Iterator[tuple[str, Callable[[], int], Iterator[JournalEntry]]]:
+    """The owner, a function that counts the entries before any is taken, and the entries."""
     if source.is_dir():  # Windows would say that a right is missing.
         raise LocalError(f"cannot use {source}: it is a folder")
     with retry_while_in_use(lambda: source.open("rb"), source) as file:
@@ -100,19 +119,19 @@ def _read_entries(
             if sqlite_format.is_sqlite(source):
                 path = Path(os.path.realpath(source))
                 with sqlite_format.merged_copy(path, file, folder, mends=mends) as (_, old):
-                    return old.owner, list(old.entries)
+                    yield old.owner, lambda: old.entry_count, old.entries
+                return
             if not os.fstat(file.fileno()).st_size:
                 raise Unreadable("it is empty")
             reader = Reader(file)
             damage = reader.read(stops_at_damage=mends)
-            entries = list(entries_of(reader.kept()))
+            if mends and damage is None:
+                raise LocalError(f"the journal {source} is not damaged: there is nothing to repair")
+            yield reader.owner, lambda: sum(1 for _ in reader.kept()), entries_of(reader.kept())
         except (Damaged, sqlite_format.LogDamaged) as error:
             raise LocalError(f"the journal {source} is damaged: {error}") from None
         except Unreadable as error:
             raise LocalError(f"cannot use {source}: {error}") from None
-    if mends and damage is None:
-        raise LocalError(f"the journal {source} is not damaged: there is nothing to repair")
-    return reader.owner, entries
 
 
 def _write_journal(

@@ -55,6 +55,7 @@ class OldJournal(NamedTuple):
     owner: str
     entries: Iterator[JournalEntry]
     """They are read from the merged copy, one by one: a journal may be larger than the memory."""
+    entry_count: int
 
 
 def is_sqlite(journal: Path) -> bool:
@@ -78,11 +79,12 @@ def lock_unused(journal: Path) -> Iterator[BinaryIO]:
 
 @contextlib.contextmanager
 def merged_copy(
-    journal: Path, file: BinaryIO, folder: Path, *, mends: bool = False
+    journal: Path, file: BinaryIO, folder: Path | None, *, mends: bool = False
 ) -> Iterator[tuple[Path, OldJournal]]:
     """A journal and its log as one new file in `folder`, and what it has.
 
     `file` is the open journal. With `mends`, a log may be damaged: SQLite uses it up to the damage.
+    Without a `folder`, the copy is in the system's folder for temporary files.
     """
     with temporary_folder(folder) as temporary:
         new = temporary / "journal"
@@ -108,7 +110,7 @@ def merged_copy(
         with os.fdopen(open_file(new, 0), "r+b") as whole:
             sync(whole.fileno())
         with contextlib.closing(_entries_in_file(new, count)) as entries:
-            yield new, OldJournal(owner, entries)
+            yield new, OldJournal(owner, entries, count)
 
 
 def _entries_in_file(path: Path, count: int) -> Generator[JournalEntry]:

@@ -19,6 +19,7 @@ NETWORK = Network(
     scenarios={"coordinator": ".scenarios.coordinator:CoordinatorScenario"},
     picture=".web.picture:CoordinatorPart",
     records={"coordinator": ".records"},
+    verifiers={"coordinator": ".verification:VERIFIER"},
     view="web/page",
     roles={"coordinator": ".check.coordinator:CoordinatorRole", "agent": ".check.agent:AgentRole"},
 )

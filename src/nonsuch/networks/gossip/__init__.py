@@ -27,5 +27,6 @@ NETWORK = Network(
     roles={"gossip": ".check.role:GossipMiner"},
     picture=".web.picture:GossipPart",
     records={"gossip miner": ".messages"},
+    verifiers={"gossip miner": ".verification:VERIFIER"},
     view="web/page",
 )

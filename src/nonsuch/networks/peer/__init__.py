@@ -39,4 +39,11 @@ NETWORK = Network(
     view="web/page",
     picture=".web.picture:PeerPart",
     records={"peer of a dialect": ".dialects.ledger", "peer": ".records"},
+    verifiers={
+        "peer": ".verification:COMMITTED",
+        "peer with --coins": ".verification:COINS",
+        "peer of a dialect": ".verification:DIALECT",
+        "peer of the dialect pickle": ".verification:DIALECT",
+        "peer of the dialect text": ".verification:DIALECT",
+    },
 )

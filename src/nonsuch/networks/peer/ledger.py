@@ -24,7 +24,16 @@ from nonsuch.chain import validation
 from nonsuch.chain.index import CandidateIndex, Candidates
 from nonsuch.chain.mempool import Mempool, TransactionRefused
 from nonsuch.chain.orphans import OrphanLimits
-from nonsuch.chain.tree import BlockTree, Change, Entry, Extended, Reorged, SideBranch, branch
+from nonsuch.chain.tree import (
+    BlockTree,
+    Change,
+    Entry,
+    Extended,
+    Invalid,
+    Reorged,
+    SideBranch,
+    branch,
+)
 from nonsuch.chain.validation import AHEAD_SECONDS_MAX
 from nonsuch.errors import LocalError, RecordsRefused
 from nonsuch.networks.peer.block import (
@@ -36,6 +45,7 @@ from nonsuch.networks.peer.block import (
     Template,
     key_of,
     keys_of,
+    read_body,
     read_header,
     size_of,
     target_of_bits,
@@ -355,6 +365,23 @@ class Ledger(ABC):
             raise RecordsRefused(f"block {number} of the journal is invalid: {error}") from None
         self.reorgs += len(left)
         self._return_to_mempool(left)
+
+    def restore_untrusted(self, record: BlockKept, header: Header, unix: float) -> None:
+        """Add a stored block with all checks. Raises `InvalidBlock` and `msgspec.DecodeError`."""
+        if len(self.tree) == 1:
+            try:
+                self._refuse_other_rules(header)
+            except LocalError as error:
+                raise validation.WrongGenesis(str(error)) from None
+        self.check_header(header)
+        if header.parent not in self.tree:
+            raise validation.WrongParent("its parent is missing")
+        block = Block.of(header, read_body(record.data)[0])
+        self.check_body(block)
+        if record.keys and record.keys != BlockKept.of(block).keys:
+            raise WrongTransaction("the keys in its record are not those of its transactions")
+        if isinstance(change := self.connect(block, 0, unix)[0], Invalid):
+            raise change.error
 
     def _refuse_other_rules(self, first: Header) -> None:
         """The genesis depends on the network's name, which the journal does not have."""

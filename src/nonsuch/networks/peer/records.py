@@ -24,6 +24,8 @@ this peer, and no other, could accept a transaction twice.
 Records of earlier versions have neither keys nor a digest. Reading them takes longer, because root
 and repetition are checked at once. Blocks of the coin rule have such records too: the accounts need
 all payments at the start, so the root is checked then. Signatures are not verified again.
+
+`nonsuch journal verify` checks all rules again (`verification.py`).
 """
 
 from __future__ import annotations

@@ -1,0 +1,62 @@
+"""Checks a gossip miner's store: as a restart does, and also the sizes, which the wire checks.
+
+A block may come before its parent, since a miner can adopt a branch without its beginning
+(`missed_blocks.py`). But in the end the best chain must reach a genesis: otherwise a store from
+which blocks were removed would pass.
+"""
+
+from __future__ import annotations
+
+from nonsuch.chain.validation import InvalidBlock, WrongParent, check_work
+from nonsuch.chain.verification import BrokenRule, StoredChain, ValidChain, Verifier
+from nonsuch.errors import RemoteProtocolError
+from nonsuch.networks.gossip.messages import (
+    ROOT,
+    Announcement,
+    GossipBlock,
+    OwnBlock,
+    decode_record,
+)
+from nonsuch.networks.gossip.miner import Miner
+from nonsuch.networks.gossip.settings import GossipSettings
+from nonsuch.networks.gossip.wire import GossipWire
+
+
+class _VerifyingMiner(Miner):
+    """It never starts, but builds the same tree as the miner that wrote the store."""
+
+    def verify(self, stored: StoredChain) -> ValidChain | BrokenRule:
+        wire, earlier = GossipWire(), dict[bytes, GossipBlock]()
+        for record in stored.records:
+            assert isinstance(record, Announcement)
+            block = GossipBlock.of(record, self._work)
+            if isinstance(record, OwnBlock):  # It wins a tie.
+                self._own[block.id] = 0
+            try:
+                wire.feed(wire.encode(record))
+                check_work(block.rank, self._settings.target)
+                self._restore_block(block, earlier)
+            except (InvalidBlock, RemoteProtocolError) as error:
+                return self._broken_rule(block, getattr(error, "rule", "size"), str(error))
+        return self._best_chain()
+
+    def _best_chain(self) -> ValidChain | BrokenRule:
+        tree, tip = self.tree, self.tree.tip
+        if tip is None:
+            return ValidChain()
+        if (first := tree.best(tree.lowest).block).parent != ROOT:
+            reason = "its parent is missing; the miner may have missed blocks of third-party miners"
+            return self._broken_rule(first, WrongParent.rule, reason)
+        return ValidChain(tip.height, tip.block.id.hex(), tip.chainwork, len(tree) - tip.height - 1)
+
+    def _broken_rule(self, block: GossipBlock, rule: str, reason: str) -> BrokenRule:
+        parent = self.tree.entry(block.parent)
+        height = parent.height + 1 if parent else 0 if block.parent == ROOT else None
+        return BrokenRule(height, block.id.hex(), rule, reason)
+
+
+def _verify(stored: StoredChain) -> ValidChain | BrokenRule:
+    return _VerifyingMiner(GossipSettings(**stored.options)).verify(stored)  # type: ignore[arg-type]
+
+
+VERIFIER = Verifier(_verify, decode_record, ("target", "genesis_hash"))

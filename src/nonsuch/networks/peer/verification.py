@@ -1,0 +1,65 @@
+"""Checks each block in a peer's journal as a block from another peer. A restart checks less."""
+
+from __future__ import annotations
+
+import msgspec
+
+from nonsuch.chain.validation import InvalidBlock
+from nonsuch.chain.verification import BrokenRule, StoredChain, ValidChain, Verifier
+from nonsuch.errors import LocalError
+from nonsuch.networks.peer.block import read_header
+from nonsuch.networks.peer.dialects import ledger as dialect_records
+from nonsuch.networks.peer.original import GENESIS_HASHES, GENESIS_INDEX
+from nonsuch.networks.peer.original_chain import OriginalChain
+from nonsuch.networks.peer.records import BlockKept, decode_record
+from nonsuch.networks.peer.settings import PeerSettings
+from nonsuch.networks.peer.shared_state import new_ledger
+from nonsuch.work.presets import PEER_TARGET
+
+
+def _verify(stored: StoredChain) -> ValidChain | BrokenRule:
+    options = {**stored.options, "coins": stored.owner.endswith("--coins")}
+    ledger = new_ledger(PeerSettings(**options))  # type: ignore[arg-type]
+    for record in (record for record in stored.records if isinstance(record, BlockKept)):
+        height, block_id = None, ""
+        try:
+            header = read_header(record.data)
+            parent = ledger.tree.entry(header.parent)
+            height, block_id = parent.height + 1 if parent else None, header.id.hex()
+            ledger.restore_untrusted(record, header, stored.unix)
+        except (InvalidBlock, msgspec.DecodeError) as error:
+            return BrokenRule(height, block_id, getattr(error, "rule", "form"), str(error))
+    tree, tip = ledger.tree, ledger.tip
+    return ValidChain(tip.height, tip.block.id.hex(), tip.chainwork, len(tree) - tip.height - 1)
+
+
+def _verify_dialect(stored: StoredChain) -> ValidChain | BrokenRule:
+    chain = OriginalChain(_dialect_of(stored), "")
+    blocks = [one.block for one in stored.records if isinstance(one, dialect_records.ChainBlock)]
+    for position, block in enumerate(sorted(blocks, key=lambda block: block.index)):
+        height = block.index - GENESIS_INDEX
+        # Journals of early releases have no genesis.
+        add = chain.begin if position == height == 0 else chain.append
+        try:
+            add(block)
+        except (InvalidBlock, ValueError) as error:  # The latter if times are missing.
+            return BrokenRule(
+                height, block.current_hash, getattr(error, "rule", "form"), str(error)
+            )
+    return ValidChain(chain.height, chain.tip.current_hash, chain.height * PEER_TARGET.work)
+
+
+def _dialect_of(stored: StoredChain) -> str:
+    """A journal of format 1 does not name its dialect."""
+    named = stored.owner.split()[-1]
+    possible = [named] if named in GENESIS_HASHES else [*GENESIS_HASHES]
+    if (dialect := str(stored.options.get("dialect", named))) not in possible:
+        raise LocalError(
+            f"a {stored.owner} wrote the journal: use --dialect {' or '.join(possible)}"
+        )
+    return dialect
+
+
+COMMITTED = Verifier(_verify, decode_record, ("target", "network"))
+COINS = Verifier(_verify, decode_record, ("target", "network", "coins", "block_seconds"))
+DIALECT = Verifier(_verify_dialect, dialect_records.decode_record, ("dialect",))
