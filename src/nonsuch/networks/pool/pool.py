@@ -234,6 +234,7 @@ class Pool(JobLifecycle):
             version, rate = messages.JOB_VERSION, self.settings.requests_max
             welcome = replace(welcome, job_version=version, jobs_max=jobs, requests_max=rate)
             peer.budget, peer.takes_clear = Budget(rate, rate), hello.takes_clear
+            peer.is_transient = hello.is_transient
         self.send(peer.number, welcome)
         if miner is not None:
             miners = len(self.roster.miners)
@@ -334,7 +335,7 @@ class Pool(JobLifecycle):
         """
         if peer.miner is not None:
             return not peer.miner.evidence and not peer.miner.leases
-        return bool(self.clients.watched.get(peer.number))
+        return bool(self.clients.watched.get(peer.number)) and not peer.is_transient
 
     def _revoke_from_silent(self, miner: MinerRecord, seconds: float) -> None:
         """Take all leases from a silent miner. One that cannot stop them is disconnected."""

@@ -123,6 +123,7 @@ class ClientJobs:
             raise self.refusal(peer, submit, str(error)) from None
         self.answers.forget(submit.job)
         job = self.open[submit.job] = ClientJob(self, opened, owner=peer.number, puzzle=puzzle)
+        job.is_remembered = not peer.is_transient
         job.uses_reserve = self.limits.is_at_limit(job.user)
         self.limits.count(job, 1)
         job.add_watcher(peer, fetches=not submit.detached)
@@ -282,6 +283,9 @@ class ClientJobs:
 class ClientJob(Job):
     """A job that the connection `owner` has submitted. It has `written` records in the journal."""
 
+    is_remembered = True
+    """Whether the pool keeps its answer or its id afterwards. A miner of blocks has thousands."""
+
     def __init__(
         self,
         jobs: ClientJobs,
@@ -394,8 +398,11 @@ class ClientJob(Job):
         for number in self.watchers:
             del self._jobs.watched[number][self]
             self._jobs.due[number].pop(self, None)
-        if self.ended:
+        if not self.is_remembered:
+            pool.replace(self._subject, None)
+        elif self.ended:
             self._jobs.answers.mark_gone(records.JobGone(self.id, expired=False, user=self.user))
+        if self.ended:
             self._notify_watchers(messages.Ended(self.id, self.ended, "cancelled"))
             pool.emit(facts.JobEnded(self.id, self.ended, *self.ended_by))
         else:
@@ -407,9 +414,10 @@ class ClientJob(Job):
         seconds = pool.now - self.began_at
         fetched = any(watcher.fetches for watcher in self.watchers.values())
         closed = records.JobClosed(self.opened, nonce, hashes, seconds, tuple(more), fetched)
-        pool.replace(self._subject, closed)
         pool.counts["finished"] += 1
-        self._jobs.answers.keep(closed, self.order)
+        if self.is_remembered:
+            pool.replace(self._subject, closed)
+            self._jobs.answers.keep(closed, self.order)
         status = closed.status
         self._notify_watchers(status, closed.answer)
         digest = "" if nonce is None else self.hasher.prove(nonce).hexdigest
@@ -424,7 +432,7 @@ class ClientJob(Job):
 
 def _job_opened_record(peer: PoolSession, submit: messages.Submit) -> records.JobOpened:
     question = submit.job, submit.puzzle, submit.first, submit.last, submit.target
-    owner = peer.can_return, peer.person, peer.owner
+    owner = peer.can_return and not peer.is_transient, peer.person, peer.owner
     return records.JobOpened(*question, *owner, submit.count, submit.priority)
 
 

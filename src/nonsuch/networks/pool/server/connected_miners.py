@@ -65,6 +65,7 @@ class PoolSession(Session, eq=False, kw_only=True):
     puzzle_version: int = messages.PUZZLE_VERSION
     miner: MinerRecord | None = None
     takes_clear: bool = False
+    is_transient: bool = False
     budget: Budget = msgspec.field(default_factory=lambda: Budget(WORDS_MAX, WORDS_MAX))
 
     @property
