@@ -15,10 +15,11 @@ import sys
 from collections.abc import Callable, Iterable, Iterator
 from random import Random
 
+from nonsuch.networks.peer.cli.payment_output import payment_fields
+
 from fuzz.mutation import mutated_streams, run
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, HEADER_BYTES, BlockForm, Transaction
-from nonsuch.networks.peer.cli.payment_output import payment_fields
 from nonsuch.networks.peer.coins import rule
 from nonsuch.networks.peer.coins.payment import COINBASE, FIELDS, payment_text
 from nonsuch.networks.peer.consensus_rules import WrongTransaction
@@ -31,6 +32,7 @@ from nonsuch.networks.peer.messages import (
     AskHeaders,
     AskPayment,
     AskStatus,
+    AskTransaction,
     AskTransactions,
     Blocks,
     Chain,
@@ -151,6 +153,7 @@ MAKERS: list[Callable[[Random], Message]] = [
     lambda random: SubmitPayment(payment(random)),
     lambda random: AskAccount(random.randbytes(32)),
     lambda random: AskPayment(random.randbytes(32)),
+    lambda random: AskTransaction(random.randbytes(32)),
     lambda random: Account(random.randbytes(32), 9, 50, 45, 1, (status(random),)),
     status,
 ]

@@ -377,6 +377,7 @@ IGNORED = {
         "on_stopping",
     },
     "gossip.miner.Miner": {"on_advanced"},
+    "gossip.verification._VerifyingMiner": {"on_advanced"},
     "peer.client.PeerClient": {"on_local", "on_searched", "on_advanced"},
     "peer.dialects.peer.DialectPeer": {"on_advanced"},
     "peer.peer.Peer": {"on_advanced"},
@@ -385,6 +386,7 @@ IGNORED = {
     "pool.relay.Relay": {"on_local"},
     "pool.relay.RelayPool": {"on_advanced", "on_stopping"},
     "pool.job_tracker.JobTracker": {"on_searched", "on_advanced"},
+    "pool.search_client.SearchClient": {"on_searched", "on_advanced"},
     "race.ledger_server.Keeper": {"on_started", "on_searched", "on_advanced", "on_stopping"},
     "race.node.RaceNode": {"on_advanced"},
 }

@@ -25,7 +25,7 @@ def is_exception(name: str) -> bool:
 NAMES = [name for name in nonsuch.__all__ if name not in WITHOUT_DOCSTRING]
 
 WITH_EXAMPLES = [
-    pytest.param(name, marks=pytest.mark.slow if "LocalPool(" in docstring(name) else ())
+    pytest.param(name, marks=pytest.mark.slow if "nonsuch.Local" in docstring(name) else ())
     for name in NAMES
     if ">>>" in docstring(name)
 ]

@@ -36,6 +36,7 @@ PAGES = sorted(path for path in DOCS.rglob("*.md") if "_build" not in path.parts
 PICTURE_BYTES_MAX = 200_000
 
 SCRIPTS = {
+    "double_spend.py": ([], "Now Bob has"),
     "form.py": (["--zero-bits", "8", "--seconds", "0.02"], "the same proof again        Refused"),
     "majority.py": (["1"], "Mallory has 70 %: 1 times of 1"),
     "own_node.py": ([], "customer: Stamped(nonce="),

@@ -7,7 +7,7 @@ True
 
 `solve` searches on this machine, with the options of the command. A `LocalPool` starts a pool and
 its miners, and a `Client` connects to a pool that runs already. Their `submit` returns a `Job`,
-which is a future.
+which is a future. `LocalPeers`, `PeerClient` and `Wallet` do the same for a blockchain.
 
 A `Puzzle` says what is hashed, a `Target` how low the hash must be, and a `Proof` is a nonce with
 its puzzle and its hash. A `Simulation` is a whole network in virtual time. The other functions,
@@ -33,10 +33,12 @@ from nonsuch.errors import (
     LocalError,
     NonsuchError,
     NoProof,
+    PeerUnavailable,
     PoolError,
     PoolRefused,
     PoolUnavailable,
     RemoteError,
+    TransactionFailed,
     UnknownJob,
     WrongAnswer,
 )
@@ -45,6 +47,9 @@ from nonsuch.version import __version__ as __version__
 if TYPE_CHECKING:
     from nonsuch.fleets.notebook import Simulation
     from nonsuch.live.async_search import first_async, search_async
+    from nonsuch.networks.peer.fleets.local_peers import LocalPeers
+    from nonsuch.networks.peer.submitting.client import PeerClient
+    from nonsuch.networks.peer.wallet_files import Wallet
     from nonsuch.networks.pool.fleets.local_pool import LocalPool
     from nonsuch.networks.pool.submitting import submit, submit_async, submit_proofs
     from nonsuch.networks.pool.submitting.client import Client
@@ -85,6 +90,7 @@ __all__ = [
     "JobCancelled",
     "KernelUnavailable",
     "LocalError",
+    "LocalPeers",
     "LocalPool",
     "Lowest",
     "Mask",
@@ -92,6 +98,8 @@ __all__ = [
     "NonceEncoding",
     "NonsuchError",
     "Outcome",
+    "PeerClient",
+    "PeerUnavailable",
     "PoolError",
     "PoolRefused",
     "PoolUnavailable",
@@ -107,7 +115,9 @@ __all__ = [
     "Simulation",
     "SquareDifference",
     "Target",
+    "TransactionFailed",
     "UnknownJob",
+    "Wallet",
     "WrongAnswer",
     "first",
     "first_async",
@@ -127,6 +137,9 @@ _LAZY_NAMES = {
     "nonsuch.basics": ("basics",),
     "nonsuch.fleets.notebook": ("Simulation",),
     "nonsuch.live.async_search": ("first_async", "search_async"),
+    "nonsuch.networks.peer.fleets.local_peers": ("LocalPeers",),
+    "nonsuch.networks.peer.submitting.client": ("PeerClient",),
+    "nonsuch.networks.peer.wallet_files": ("Wallet",),
     "nonsuch.networks.pool.fleets.local_pool": ("LocalPool",),
     "nonsuch.networks.pool.submitting": ("submit", "submit_async", "submit_proofs"),
     "nonsuch.networks.pool.submitting.client": ("Client",),

@@ -76,6 +76,14 @@ class WrongAnswer(PoolError):
     """The client has checked the pool's answer, and it is wrong."""
 
 
+class PeerUnavailable(LocalError):
+    """A peer gives no answer, or refuses this client."""
+
+
+class TransactionFailed(LocalError):
+    """A peer has refused a payment or a plain transaction, or a rival payment has won."""
+
+
 class RemoteError(NonsuchError):
     """A peer broke the protocol. `cost` is subtracted from the peer's budget."""
 
@@ -133,6 +141,15 @@ def check_text(text: str, what: str) -> bytes:
             f"{what} must be UTF-8 text, but {text[:80]!r} is not:"
             " convert it, or set the terminal to UTF-8"
         ) from None
+
+
+def validate_text(value: object, what: str) -> str:
+    """A caller's text as a plain `str`: msgspec refuses that of NumPy."""
+    if not isinstance(value, str):
+        quoted = shown(value) if isinstance(value, int) else f"{value!r:.80}"
+        raise LocalError(f"{what} must be a str, not {quoted}")
+    check_text(value, what)
+    return str(value)
 
 
 def shown(value: float) -> str:

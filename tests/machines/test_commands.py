@@ -60,6 +60,7 @@ STORIES = {
         runs("learn --port {0}", "lesson"),
     ],
     "demo": [Line("up --demo", "8573337")],
+    "demo of coins": [Line("up --network peer --coins --demo", "at all three peers")],
     "recording": [
         runs("up --sim --record a.nonsuch --port {0}", "Ctrl-C stops it"),
         runs("replay a.nonsuch --port {1}", "dashboard"),

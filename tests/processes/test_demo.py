@@ -8,6 +8,7 @@ import signal
 import pytest
 
 from nonsuch import solve
+from nonsuch.networks.peer.fleets import demo as coin_demo
 from nonsuch.networks.pool.fleets.demo import MESSAGE, NONCES_IF_SLOW, Demo
 from tests import controls
 from tests.cli.conftest import run_here
@@ -85,3 +86,23 @@ def test_it_does_not_wait_for_a_pool_that_has_died(demo, tmp_path) -> None:
 def test_options_without_effect_are_refused(option: str, why: str) -> None:
     done = run_here("up", "--demo", option)
     assert (done.code, why in done.errors) == (2, True)
+
+
+def test_the_story_of_the_double_spend_fails_if_its_end_is_wrong(monkeypatch) -> None:
+    account_at = coin_demo.Demo._account_at
+
+    async def with_carol_paid(fleet, peer, wallet):
+        return await account_at(
+            fleet, peer, "Bob" if (peer, wallet) == ("peer-3", "Carol") else wallet
+        )
+
+    monkeypatch.setattr(coin_demo.Demo, "_account_at", with_carol_paid)
+    done = run_here("up", "--network", "peer", "--coins", "--demo")
+    assert (done.code, "peer-3 shows wrong balances" in done.errors) == (2, True)
+    assert done.output.splitlines()[-1].startswith("heal")
+
+
+def test_the_story_of_the_double_spend_does_not_wait_for_ever(monkeypatch) -> None:
+    monkeypatch.setattr(coin_demo, "STEP_SECONDS_MAX", 0)
+    done = run_here("up", "--network", "peer", "--demo")
+    assert (done.code, "has not reported the expected" in done.errors) == (2, True)

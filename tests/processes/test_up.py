@@ -30,6 +30,7 @@ from nonsuch.networks.pool.web.rows import Job, Shard
 from nonsuch.web.observations import Observation
 from nonsuch.web.rows import About, Node, Told
 from tests import controls, failures
+from tests.cli.conftest import run_here
 from tests.controls import arguments_of, living
 from tests.ports import free_port, free_ports, taken
 from tests.processes.conftest import exact
@@ -308,6 +309,10 @@ def test_a_network_comes_to_life_and_ends_without_a_trace(
     assert command.children
     command.stop()
     assert folder.exists() == is_kept
+    if is_kept:
+        chain = folder / ("node-1.store" if network == "gossip" else "coordinator.journal")
+        done = run_here("journal", "verify", str(chain))
+        assert (done.code, "using --target" in done.errors) == (0, True)
     assert all(each.fact != "process ended" for each in command.observations)
     assert executed() == []
 

@@ -92,3 +92,12 @@ def takes_numbers(function: Callable[P, T]) -> Callable[P, T]:
         return function(*positional, **by_name)  # type: ignore[arg-type]  # They keep their types.
 
     return call
+
+
+def timeout_seconds(timeout: object) -> float:
+    """A caller's time limit; infinite for None. Raises `LocalError` if it is invalid."""
+    if timeout is not None and not (isinstance(timeout, numbers.Real) and float(timeout) > 0):
+        raise LocalError(
+            f"timeout must be a number of seconds above 0, or None, not {timeout!r:.40}"
+        )
+    return math.inf if timeout is None else float(timeout)

@@ -6,7 +6,7 @@ A dashboard shows a block's `nonce` if it is an `int`.
 
 from __future__ import annotations
 
-from nonsuch.reporting import Fact
+from nonsuch.reporting import Fact, Sentence
 
 __all__ = ["BlockAccepted", "BlockContent", "BlockMined", "Reorganised", "Restored"]
 
@@ -65,3 +65,19 @@ class Reorganised(Fact, frozen=True):
     fork_height: int
     tip: str
     height: int
+
+
+class WaitingForPool(Fact, frozen=True):
+    """The pool of a node with `--pool` does not search. Reported once for each kind of cause."""
+
+    sentence = Sentence(" waits for its pool: {why}.", "bad")
+
+    why: str
+
+
+class PoolSearching(Fact, frozen=True):
+    """After `WaitingForPool`, the pool searches for this node."""
+
+    sentence = Sentence(" mines with its pool at {address}.", "good")
+
+    address: str

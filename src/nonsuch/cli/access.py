@@ -40,8 +40,6 @@ TOKEN_CHARACTERS_MAX = 128
 SECRET_BYTES_MAX = 2**16
 """At most this much of a token's file is read: enough for a token and empty lines."""
 
-UPSTREAM_TOKEN_VARIABLE = "NONSUCH_UPSTREAM_TOKEN"  # A relay has its own token too.
-
 
 def parse_address(text: str, what: str, default_port: int = POOL_PORT) -> HostPort:
     """`addresses.parse_host_port`, with the port of a pool as the default."""

@@ -16,19 +16,24 @@ import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import AbstractContextManager, ExitStack, closing, suppress
 from pathlib import Path
+from types import FunctionType
 from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
 
-from nonsuch.cli.access import parse_address
+from nonsuch import registry
+from nonsuch.cli import options
+from nonsuch.cli.access import Access, parse_address
 from nonsuch.cli.facts import ConnectionsLimited, JournalChosen, Listening, MetricsServed, Stopped
 from nonsuch.cli.join_instructions import print_invitation
 from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.terminal import is_shown_live, live_line
 from nonsuch.errors import LocalError, RecordsRefused, as_local_error
+from nonsuch.live.delegated_searches import DelegatedSearches
 from nonsuch.live.driver import Node
 from nonsuch.live.journal import Journal, JournalInUse, JournalOfOtherNode, JournalWithoutLocks
 from nonsuch.live.run import run
 from nonsuch.live.tcp import Address, Listener, reason_of
 from nonsuch.node import LOCAL, Clock, Core, Received
+from nonsuch.protocols.tokens import UPSTREAM_TOKEN_VARIABLE
 from nonsuch.reporting import Measured
 from nonsuch.system.clock import monotonic
 from nonsuch.system.durable_files import state_folder, write_private
@@ -94,6 +99,7 @@ class Service:
         `nonsuch.solve` uses.
     :param engine: Runs the searches. The caller opens and closes it; see `opened_engine`.
     :param local: Gets each message that the core sends to `LOCAL`. Without it they are dropped.
+    :param pool: Has a pool do the searches, in place of threads or an engine; see `chosen_pool`.
     """
 
     def __init__(
@@ -110,11 +116,17 @@ class Service:
         threads: int | None = None,
         engine: Engine | None = None,
         local: Callable[[object], None] | None = None,
+        pool: DelegatedSearches | None = None,
     ) -> None:
         self._core = core
         self._log = log
         self._observe = log if watching is None else watching.log
         self._jobs = jobs if watching is None else (watching.serve, *jobs)
+        if pool is not None:
+            client = Service(
+                pool.core, self._observe, started=pool.on_ready, dial=pool.dial, local=pool.on_event
+            )
+            self._jobs += (client.run_beside,)
         self._started = started or self._log_addresses
         self._invites = False
         self._ready_node: asyncio.Queue[Node] = asyncio.Queue(1)
@@ -130,6 +142,7 @@ class Service:
             local=local,
             ready=self._on_ready,
             counted=_hash_count_logger(watching),
+            pool=pool,
         )
 
     def run(self, *, crowd: bool = False, refused: str = "") -> int:
@@ -404,3 +417,18 @@ def opened_engine(
     from nonsuch.search.engines.factory import open_engine  # A pool starts sooner without it.
 
     return closing(open_engine(name, threads, insecure=insecure, device=device))
+
+
+def chosen_pool(
+    context: options.Context, address: str | None, *own: str
+) -> DelegatedSearches | None:
+    """The `--pool`, or None. With a pool, the options for a node's `own` search are errors.
+
+    The pool never gets NONSUCH_TOKEN: that is for the node's dashboard or ledger server.
+    """
+    if address is None:
+        return None
+    options.refuse_useless(context, dict.fromkeys(own, "with --pool, the pool's miners search"))
+    access = Access.found(address, what="--pool", variable=UPSTREAM_TOKEN_VARIABLE)
+    network = registry.find(registry.USUAL)
+    return DelegatedSearches(*network.load(network.search_client, FunctionType)(access))

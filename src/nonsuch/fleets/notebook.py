@@ -18,7 +18,7 @@ from typing import NoReturn, TypeVar, cast
 import msgspec
 
 from nonsuch.basics.plain_numbers import plain_number, whole_number, whole_number_within
-from nonsuch.errors import LocalError, check_text, shown
+from nonsuch.errors import LocalError, shown, validate_text
 from nonsuch.fleets.simulated import NODES_MAX, SimulatedFleet
 from nonsuch.system.signals import interrupt_postponed
 from nonsuch.tally import HashesCounted
@@ -26,8 +26,9 @@ from nonsuch.text.drawing import Drawing
 from nonsuch.text.formatting import format_duration
 from nonsuch.text.rows import Rows, escape_markup
 from nonsuch.web.actions import NAME_CHARACTERS_MAX, UPTO_MAX
-from nonsuch.web.fleet import SENDER
+from nonsuch.web.fleet import SENDER, CoinOrder
 from nonsuch.web.observations import Observation, event_name
+from nonsuch.web.tables import EXACT_MAX
 from nonsuch.work.target import ZERO_DIGITS_MAX
 
 NODES = 5
@@ -74,6 +75,7 @@ class Simulation:
     - `delay` is the time in seconds that each message takes over one link, as in a study. By
       default it is short and random, as in `nonsuch up --sim`.
     - With `traffic`, the network gives itself jobs or transactions.
+    - With `coins`, peers take signed payments; see `pay` and `balances`.
 
     A notebook shows a simulation as its `picture`.
     Each action returns a sentence about it, or raises a `LocalError`.
@@ -96,10 +98,11 @@ class Simulation:
         interval: float | None = None,
         delay: float | None = None,
         traffic: bool = True,
+        coins: bool = False,
     ) -> None:
         self._facts = deque[Observation](maxlen=FACTS_MAX)
         self._fact_count = 0
-        kind = SimulatedFleet.of(_validate_text(network, "the network's name"))
+        kind = SimulatedFleet.of(validate_text(network, "the network's name"), coins=coins)
         rates = kind.usual_rate or RATE if rate is None else _validate_rates(rate)
         # A fleet of another package may have an `__init__` without this parameter.
         options = {} if interval is None else {"interval": _validate_interval(interval)}
@@ -156,31 +159,31 @@ class Simulation:
 
     def kill(self, name: str) -> str:
         """End a node at once. It loses all that it has not written to its disk."""
-        return _run_sync(self._fleet.kill(_validate_text(name, "a node's name")))
+        return _run_sync(self._fleet.kill(validate_text(name, "a node's name")))
 
     def restart(self, name: str) -> str:
         """Start a node again, as an honest one."""
-        return _run_sync(self._fleet.restart(_validate_text(name, "a node's name")))
+        return _run_sync(self._fleet.restart(validate_text(name, "a node's name")))
 
     def freeze(self, name: str) -> str:
         """Stop a node without ending it. Its connections stay open."""
-        return _run_sync(self._fleet.freeze(_validate_text(name, "a node's name")))
+        return _run_sync(self._fleet.freeze(validate_text(name, "a node's name")))
 
     def thaw(self, name: str) -> str:
         """Let a frozen node continue."""
-        return _run_sync(self._fleet.thaw(_validate_text(name, "a node's name")))
+        return _run_sync(self._fleet.thaw(validate_text(name, "a node's name")))
 
     def cut(self, name: str) -> str:
         """Cut a node off from all others. It goes on alone."""
-        return _run_sync(self._fleet.cut(_validate_text(name, "a node's name")))
+        return _run_sync(self._fleet.cut(validate_text(name, "a node's name")))
 
     def mend(self, name: str) -> str:
         """Reconnect a node after `cut`."""
-        return _run_sync(self._fleet.mend(_validate_text(name, "a node's name")))
+        return _run_sync(self._fleet.mend(validate_text(name, "a node's name")))
 
     def lie(self, name: str) -> str:
         """Restart a node as one that cheats."""
-        return _run_sync(self._fleet.lie(_validate_text(name, "a node's name")))
+        return _run_sync(self._fleet.lie(validate_text(name, "a node's name")))
 
     def lose(self, share: float) -> str:
         """Lose this share of all messages from now on, from 0 to 1. Only datagrams get lost."""
@@ -202,7 +205,7 @@ class Simulation:
         is optional.
         """
         last = None if upto is None else whole_number_within(upto, "upto", 0, UPTO_MAX)
-        message = _validate_text(text, "the text")
+        message = validate_text(text, "the text")
         if zeros is not None:
             digits = whole_number_within(zeros, "zeros", 1, ZERO_DIGITS_MAX)
             return _run_sync(self._fleet.submit_target(message, digits, last))
@@ -226,7 +229,7 @@ class Simulation:
         return self._act_on_job(self._fleet.cancel_job, job)
 
     def _act_on_job(self, action: Callable[[str], Coroutine[object, None, str]], job: str) -> str:
-        name = _validate_text(job, "a job's id")
+        name = validate_text(job, "a job's id")
         if not 1 <= len(name) <= NAME_CHARACTERS_MAX:
             raise LocalError(f'there is no job {_quote(name)}: table("jobs") has the ids')
         with interrupt_postponed():
@@ -240,13 +243,37 @@ class Simulation:
         `to` is the name of the peer; by default it is a random one. `transactions` follows the
         transaction, unless it has another `sender`, such as `"abcd1234"`.
         """
-        text = _validate_text(text, "the text")
+        text = validate_text(text, "the text")
         if to is None and sender == SENDER:
             return _run_sync(self._fleet.transact(text))
-        name = None if to is None else _validate_text(to, "a node's name")
-        return _run_sync(self._fleet.transact_at(name, _validate_text(sender, "the sender"), text))
+        name = None if to is None else validate_text(to, "a node's name")
+        return _run_sync(self._fleet.transact_at(name, validate_text(sender, "the sender"), text))
+
+    def pay(
+        self, payer: str, payee: str, amount: int, *, fee: int = 0, to: str | None = None
+    ) -> str:
+        """Send a payment to the peer `to`. `transactions` follows it.
+
+        The wallets are "Alice", "Bob" and "Carol". Alice gets the rewards of every second peer.
+        """
+        names = validate_text(payer, "the payer"), validate_text(payee, "the payee")
+        amount = whole_number_within(amount, "amount", 1, EXACT_MAX)
+        fee = whole_number_within(fee, "fee", 0, EXACT_MAX)
+        peer = None if to is None else validate_text(to, "a node's name")
+        self._require_coins()
+        return _run_sync(self._fleet.pay_coins(CoinOrder(*names, amount, fee, peer)))
+
+    def _require_coins(self) -> None:
+        if not self._fleet.about().wallets:
+            raise LocalError(f'{self._fleet.kind} has no coins: use Simulation("peer", coins=True)')
 
     # What has happened.
+
+    def balances(self) -> Rows[object]:
+        """A row for each peer, with the coins of each wallet in that peer's best chain."""
+        self._require_coins()
+        rows = self._table_rows("balances")
+        return Rows({"node": row["node"], **cast("dict[str, int]", row["coins"])} for row in rows)
 
     def summary(self) -> str:
         """One sentence about the present state."""
@@ -273,7 +300,7 @@ class Simulation:
         A row has the time `at`, the `node`, the kind as `fact`, and the event's own fields. Events
         about your actions have the node `""`.
         """
-        kind = None if kind is None else _validate_text(kind, "the kind of event")
+        kind = None if kind is None else validate_text(kind, "the kind of event")
         facts = [fact for fact in self._facts if kind in (None, fact.fact)]
         if kind is not None and not facts and not self._picture.knows(kind):
             kinds = ", ".join(sorted({repr(fact.fact) for fact in self._facts}))
@@ -312,7 +339,7 @@ class Simulation:
 
     def table(self, name: str) -> Rows[object]:
         """A table of the dashboard, such as a pool's `"jobs"`, or `"told"` with its sentences."""
-        return self._table_rows(_validate_text(name, "a table's name"))
+        return self._table_rows(validate_text(name, "a table's name"))
 
     def _table_rows(self, name: str, columns: Sequence[str] = ()) -> Rows[object]:
         self._picture.part.settle()
@@ -415,11 +442,3 @@ def _node_count(nodes: object, rates: float | list[float]) -> int:
     if isinstance(rates, list) and count != usual:
         raise LocalError(f"nodes is {shown(count)}, but the rates are for {usual}: leave out nodes")
     return count
-
-
-def _validate_text(value: object, what: str) -> str:
-    """A caller's text as a plain `str`: msgspec refuses that of NumPy."""
-    if not isinstance(value, str):
-        raise LocalError(f"{what} must be a str, not {_quote(value)}")
-    check_text(value, what)
-    return str(value)

@@ -129,6 +129,10 @@ class ProcessFleet(ControlledFleet):
     hub_reads: ClassVar = False
     """True if the fleet writes to the hub's standard input."""
 
+    demo_nodes: ClassVar = 2
+    cuts_links: ClassVar = False
+    """For `nonsuch up --demo`: the members at the start, and whether the story cuts their links."""
+
     uses: ClassVar[tuple[str, ...]] = ()
     """Options of `nonsuch up` that only some networks use: "device" and "token_file"."""
 
@@ -167,6 +171,7 @@ class ProcessFleet(ControlledFleet):
         )
         self._nodes = nodes
         self.host = host
+        self._variables = {TOKEN_VARIABLE: host.token}  # Other users can read a command line.
         self.threads = "--threads", str(host.threads)
         self.target = ""
         self.total_rate = self.rate = 0.0
@@ -194,6 +199,13 @@ class ProcessFleet(ControlledFleet):
     def kept(self, option: str, name: str) -> Arguments:
         """An option with a file in the network's folder, where a restarted node finds it."""
         return option, str(self.host.file(name))
+
+    def _kept_chain(self, option: str, name: str, owner: str, *rules: str) -> Arguments:
+        """`kept` and the options of the `rules`, which it also records for `journal verify`."""
+        note = self.host.file(name).with_suffix(".rules")
+        if not note.exists():
+            self.host.write(note.name, f"{owner} {' '.join(rules)}\n".encode())
+        return *rules, *self.kept(option, name)
 
     def listens(self, name: str) -> Arguments:
         """The options --host and --port for the node of this name."""
@@ -260,8 +272,7 @@ class ProcessFleet(ControlledFleet):
     async def _prepare(self, member: Member) -> Member:
         name, host, is_member = member.name, self.host, member.role == self.plan.role
         ports = tuple([await host.port_to(name, callee) for callee in member.calls])
-        variables = {TOKEN_VARIABLE: host.token}  # Other users could read it on a command line.
-        variables[COUNT_VARIABLE] = "1" if self.plan.counts_hashes else ""
+        variables = self._variables | {COUNT_VARIABLE: "1" if self.plan.counts_hashes else ""}
         arguments = *self.arguments(member, ports), "--json"
         reads = self.hub_reads and name == self.plan.hub
         child, lying = Child(name, arguments, reads=reads, variables=variables), None

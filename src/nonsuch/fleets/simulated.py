@@ -266,13 +266,16 @@ class SimulatedFleet(ControlledFleet):
             )
 
     @staticmethod
-    def of(name: str) -> type[SimulatedFleet]:
+    def of(name: str, *, coins: bool = False) -> type[SimulatedFleet]:
         """The class of the network with this name. Raises `LocalError` for an unknown name."""
         network = registry.find(name)
         if not network.simulated:
             names = ", ".join(name for name, network in registry.networks() if network.simulated)
             raise LocalError(f"{name[:80]!r} has no simulation: choose from {names}")
-        return network.load_class(network.simulated, SimulatedFleet)  # type: ignore[type-abstract]
+        kind = network.load_class(network.simulated, SimulatedFleet)  # type: ignore[type-abstract]
+        if coins and not kind.with_coins:
+            raise LocalError(f"the network {name!r} has no coins: use the network 'peer'")
+        return network.load_class(kind.with_coins, kind) if coins else kind
 
     # What a network adds, and what it may use for that.
 

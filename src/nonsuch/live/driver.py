@@ -31,6 +31,7 @@ from nonsuch.system.clock import monotonic
 
 if TYPE_CHECKING:
     # A node imports these when it needs them. Together they take a third of a small one's start.
+    from nonsuch.live.delegated_searches import DelegatedSearches
     from nonsuch.live.journal import Journal
     from nonsuch.live.search_effects import Searches
     from nonsuch.live.udp import DatagramNetwork, Datagrams
@@ -61,7 +62,8 @@ class Node:
     by name. `datagrams` has the peers that are reached over UDP. The node searches on `engine`,
     which its caller opens and closes, or else on `threads` threads of its own. `observe` gets every
     fact, `local` every message to `LOCAL`, and `ready` is called once peers can connect.
-    `counted` gets the counts of the hashes that the searches do; see `nonsuch.tally`.
+    `counted` gets the counts of the hashes that the searches do; see `nonsuch.tally`. With a
+    `pool`, the node does not search itself; its caller runs `pool.core` as a second node.
     """
 
     def __init__(
@@ -79,6 +81,7 @@ class Node:
         ready: Callable[[Node], None] | None = None,
         check: bool = False,
         counted: Callable[[HashesCounted], None] | None = None,
+        pool: DelegatedSearches | None = None,
     ) -> None:
         self.core = core
         self._listeners = tuple(listeners)
@@ -113,8 +116,8 @@ class Node:
             own_ports=(listener.port for listener in self._listeners),
             reports_receiving=node.takes_receiving(core),
         )
-        self._engine, self._threads = engine, threads
-        self._searches: Searches | None = None
+        self._engine, self._threads, self._pool = engine, threads, pool
+        self._searches: Searches | DelegatedSearches | None = None
 
     def _create_udp_network(self, datagrams: Datagrams) -> DatagramNetwork:
         from nonsuch.live.udp import DatagramNetwork
@@ -229,8 +232,8 @@ class Node:
         if self._timer is not None:
             self._timer.cancel()
         self._may_search = False
-        if self._searches is not None:
-            self._searches.close()
+        if searches := self._searches or self._pool:
+            searches.close()
         if self._datagrams is not None:
             await self._datagrams.close()
         await self._network.close(STOP_SECONDS)
@@ -398,15 +401,21 @@ class Node:
 
     def _start_search(self, effect: node.Search) -> None:
         if self._searches is None and self._may_search:
-            from nonsuch.live.search_effects import Searches
-            from nonsuch.tally import Tally
-
-            deliver, tally = self._deliver_search_events, None
-            if self._counted is not None:
-                tally = Tally(monotonic, self._loop.call_later, self._counted)
-            self._searches = Searches(self._engine, self._threads, deliver, self._fail_with, tally)
+            self._searches = self._open_searches()
         if self._searches is not None:
             self._searches.start(effect)
+
+    def _open_searches(self) -> Searches | DelegatedSearches:
+        from nonsuch.live.search_effects import Searches
+        from nonsuch.tally import Tally
+
+        deliver, tally = self._deliver_search_events, None
+        if self._counted is not None:
+            tally = Tally(monotonic, self._loop.call_later, self._counted)
+        if self._pool is None:
+            return Searches(self._engine, self._threads, deliver, self._fail_with, tally)
+        self._pool.attach(deliver, tally)
+        return self._pool
 
     def _send_message(self, peer: int, message: object) -> None:
         if peer > self._datagram_peers:

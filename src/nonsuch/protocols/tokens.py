@@ -18,6 +18,8 @@ import secrets
 from typing import Literal, Protocol, runtime_checkable
 
 TOKEN_VARIABLE = "NONSUCH_TOKEN"  # the name of the variable, not a secret
+UPSTREAM_TOKEN_VARIABLE = "NONSUCH_UPSTREAM_TOKEN"
+"""For the pool of a relay, or of a node with `--pool`. These may have their own token too."""
 
 TOKEN_BYTES = 16
 

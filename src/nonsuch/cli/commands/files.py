@@ -32,6 +32,7 @@ SAMPLES = {
     "majority.py": Sample("A 51 % attack, simulated", True),
     "form.py": Sample("A form that asks for a proof, and what the proof costs", True),
     "pool_client.py": Sample("A program that submits a job to a pool", True),
+    "double_spend.py": Sample("A double spend at real peers", True),
     "own_node.py": Sample("A server and a client of your own", True),
     "own_scenario.py": Sample("A simulation of your own", True),
     "patient.py": Sample("An attack of your own, for a study"),

@@ -119,7 +119,7 @@ def _rule_options(
 
 
 def _recorded_options(rules: Path, owner: str) -> dict[str, str]:
-    """What `serving.open_chain_journal` wrote. A network's name is last, and may have spaces."""
+    """What a node or its fleet wrote. A network's name is last, and may have spaces."""
     with as_local_error(f"cannot read {rules}"):
         text = rules.read_text("utf-8", "replace") if rules.is_file() else ""
     options = text.removesuffix("\n").partition(f"{owner} --")[2]

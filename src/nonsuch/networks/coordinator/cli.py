@@ -146,6 +146,7 @@ def coordinator(
 
 
 def agent(
+    context: options.Context,
     address: Annotated[
         str, argument("COORDINATOR", "Address of the coordinator: HOST:PORT or HOST")
     ] = f"127.0.0.1:{COORDINATOR_PORT}",
@@ -155,6 +156,7 @@ def agent(
     insecure: options.InsecureEngine = False,
     verbose: Annotated[bool, options.verbose("every header and answer")] = False,
     json: options.JsonLines = False,
+    pool: options.SearchPool = None,
 ) -> int:
     """The agent searches the newest header of the coordinator, until Ctrl-C.
 
@@ -166,8 +168,11 @@ def agent(
     core = Agent(AgentSettings(), new_rng())
     log = fact_logger(json=json, verbose=verbose or json)
     line = display_job(lambda _now: _agent_status_line(core, host_port), live_line)
+    dial = Address(*host_port, HeaderWire)
+    if search_pool := serving.chosen_pool(context, pool, *options.ENGINE_OPTIONS):
+        return Service(core, log, line, dial=dial, pool=search_pool).run()
     with serving.opened_engine(engine, threads, insecure=insecure, device=device) as opened:
-        return Service(core, log, line, dial=Address(*host_port, HeaderWire), engine=opened).run()
+        return Service(core, log, line, dial=dial, engine=opened).run()
 
 
 def _agent_status_line(core: Agent, address: HostPort) -> str:

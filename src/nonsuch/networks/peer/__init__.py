@@ -29,6 +29,7 @@ NETWORK = Network(
     plan=".plan:PLAN",
     processes=".fleets.processes:PeerProcesses",
     simulated=".fleets.simulated:PeerSimulation",
+    demo=".fleets.demo:Demo",
     scenarios={
         "peer": ".scenarios.peer:PeerScenario",
         "peer-coins": ".scenarios.coins:CoinScenario",

@@ -55,6 +55,7 @@ _ANSWERS: dict[type[Request], type[Answer]] = {
     messages.SubmitPayment: messages.Verdict,
     messages.AskAccount: messages.Account,
     messages.AskPayment: messages.PaymentStatus,
+    messages.AskTransaction: messages.PaymentStatus,
     dialect.Transaction: dialect.Verdict,
     dialect.Unacceptable: dialect.Verdict,
     dialect.GetProof: dialect.Proof,

@@ -2,7 +2,7 @@
 
 `tx` submits a transaction, `pb` shows blocks, `hb` shows the peer's state, `gp` and `up` are for
 miners, and `cc` stops the peer. Only a client on the same machine may stop it. Wallets send
-`pay`, `account?` and `payment?`.
+`pay`, `account?` and `payment?`. `tx?` asks for the state of any transaction.
 
 A client may send its next request before it has the last answer. So a request above the rate limit
 gets an answer too, in its turn: a refusal.
@@ -73,6 +73,8 @@ class ClientRequests:
                 return self._verdict_on(request.payment, address)
             case messages.AskAccount() | messages.AskPayment():
                 return self._lookup_answer(request)
+            case messages.AskTransaction():
+                return lookups.transaction_status(self._peer.ledger, request.id)
 
     def _lookup_answer(
         self, request: messages.AskAccount | messages.AskPayment

@@ -5,7 +5,7 @@
     peer ↔ peer          Heartbeat · AskHeaders · Headers · AskBlocks · Blocks · AnnounceBlock
                          AskTransactions · Transactions · Addresses
     client → peer        SubmitTransaction · AskTemplate · OfferProof · AskChain · AskStatus · Stop
-                         SubmitPayment · AskAccount · AskPayment
+                         SubmitPayment · AskAccount · AskPayment · AskTransaction
     peer → client        Verdict · Template · Reward · Chain · Status · Stopped
                          Account · PaymentStatus
 
@@ -87,6 +87,7 @@ Name = Annotated[str, Meta(max_length=TEXT_MAX)]
 Reason = Annotated[str, Meta(max_length=REASON_MAX)]
 Text = Annotated[str, Meta(max_length=TEXT_MAX)]
 Number = Annotated[int, Meta(ge=0)]
+TransactionState = Literal["unknown", "waiting", "confirmed", "dropped", "replaced"]
 
 
 class _Message(msgspec.Struct, frozen=True, array_like=True):
@@ -256,6 +257,12 @@ class AskPayment(_Message, frozen=True, tag="payment?"):
     id: Id
 
 
+class AskTransaction(_Message, frozen=True, tag="tx?"):
+    """The same under both rules: the id may also be the key of a plain transaction."""
+
+    id: Id
+
+
 # Peer → client.
 
 
@@ -315,7 +322,7 @@ class PaymentStatus(_Message, frozen=True, tag="payment"):
     It is "replaced" if the best chain has a rival: another payment with its sequence number.
     """
 
-    state: Literal["unknown", "waiting", "confirmed", "dropped", "replaced"]
+    state: TransactionState
     payment: PaymentBytes = b""
     block: Annotated[bytes, Meta(max_length=ID_BYTES)] = b""
     height: Number = 0
@@ -355,7 +362,8 @@ def fitting_blocks(blocks: Iterable[Block]) -> Iterator[Block]:
 WalletRequest = SubmitPayment | AskAccount | AskPayment
 """What only a peer with coins answers."""
 
-Request = SubmitTransaction | AskTemplate | OfferProof | AskChain | AskStatus | Stop | WalletRequest
+_OfTask = SubmitTransaction | AskTemplate | OfferProof | AskChain | AskStatus | Stop
+Request = _OfTask | AskTransaction | WalletRequest
 """What clients may ask."""
 
 Answer = Verdict | Template | Reward | Chain | Status | Stopped | Account | PaymentStatus

@@ -20,6 +20,8 @@ WORK_MAX = 2**63
 WATCHED_MAX = 64
 """Addresses whose balances a peer reports with each tip."""
 
+BLOCK_SECONDS_MAX = 86_400
+
 PEER_TARGET = Target.from_work(2**22)
 
 
@@ -93,7 +95,12 @@ class PeerSettings(Settings, frozen=True):
 
     block_seconds: Annotated[
         int,
-        Setting("Block interval with --coins, the same for all peers", "S", least=1, most=86_400),
+        Setting(
+            "Block interval with --coins, the same for all peers",
+            "S",
+            least=1,
+            most=BLOCK_SECONDS_MAX,
+        ),
     ] = 10
     """With coins, the average time between blocks that the difficulty adjustment aims at."""
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
+from nonsuch.errors import LocalError
+
 
 class Standing(msgspec.Struct, frozen=True):
     """How far a peer is: the part of its state that depends on the kind of its chain."""
@@ -85,3 +87,13 @@ class NeighbourStatistics(msgspec.Struct, frozen=True):
 
     height: int | None
     """The height of that tip, if this peer has the block."""
+
+
+def read_status(statistics: bytes) -> PeerStatistics:
+    """Read the statistics of a status. Raises `LocalError` if they are invalid."""
+    try:
+        return msgspec.json.decode(statistics, type=PeerStatistics)
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        raise LocalError(
+            "cannot read the peer's status: check that it runs the same version"
+        ) from None

@@ -6,12 +6,14 @@ silently give another key. A key from `openssl genpkey -algorithm ed25519` needs
 
 from __future__ import annotations
 
+import os
 import re
 import secrets
 from pathlib import Path
 
 from nonsuch.errors import LocalError, as_local_error
-from nonsuch.networks.peer.coins.keys import KEY_BYTES, Wallet, load_cryptography
+from nonsuch.networks.peer.coins import keys
+from nonsuch.networks.peer.coins.keys import KEY_BYTES, load_cryptography
 from nonsuch.system.durable_files import write_private_once
 from nonsuch.text.encodings import read_text
 
@@ -21,16 +23,45 @@ WALLET_BYTES_MAX = 2**16
 _ADDRESS = re.compile(r"^\s*Address:\s*(\S+)", re.MULTILINE)
 
 
-def create_wallet(path: Path) -> Wallet:
-    """Write a new wallet for its owner alone. Raises `LocalError` if the file exists."""
-    wallet = Wallet(secrets.token_bytes(KEY_BYTES))
-    from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+class Wallet(keys.Wallet):
+    """A new private key with its `address`, or the key of 32 `secret` bytes.
 
-    pem = wallet.private_key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
-    content = f"Address: {wallet.address}\n".encode() + pem
-    with as_local_error(f"cannot write {path}"):
-        if path.exists() or not write_private_once(path, content):
-            raise LocalError(f"{path} exists, and stays as it is: choose another name")
+    Its coins are for study, and have no value.
+
+    >>> nonsuch.Wallet().address.startswith("ns1")
+    True
+    """
+
+    def __init__(self, secret: bytes | None = None) -> None:
+        if secret is not None and (type(secret) is not bytes or len(secret) != KEY_BYTES):
+            raise LocalError(f"a secret must be {KEY_BYTES} bytes: for a file, call Wallet.load")
+        super().__init__(secret or secrets.token_bytes(KEY_BYTES))
+
+    @staticmethod
+    def load(path: str | os.PathLike[str]) -> Wallet:
+        """The wallet in a file of `save` or `nonsuch wallet new`. Raises `LocalError`."""
+        return read_wallet(Path(path))
+
+    def save(self, path: str | os.PathLike[str]) -> None:
+        """Write a file that only its owner can read. Raises `LocalError` if the file exists."""
+        from cryptography.hazmat.primitives import serialization
+
+        pem, form = serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8
+        key = self.private_key.private_bytes(pem, form, serialization.NoEncryption())
+        file, content = Path(path), f"Address: {self.address}\n".encode() + key
+        with as_local_error(f"cannot write {file}"):
+            if file.exists() or not write_private_once(file, content):
+                raise LocalError(f"{file} exists, and stays as it is: choose another name")
+
+    def __repr__(self) -> str:
+        """Its address, and never its private key."""
+        return f"<Wallet {self.address}>"
+
+
+def create_wallet(path: Path) -> Wallet:
+    """Make a wallet, and `save` it."""
+    wallet = Wallet()
+    wallet.save(path)
     return wallet
 
 

@@ -47,6 +47,7 @@ NETWORK = Network(
     },
     picture=".web.picture:PoolPart",
     solver=".cli.submit:submit_question",
+    search_client=".cli.requests:search_client",
     records={"pool": ".records"},
     view="web/page",
 )

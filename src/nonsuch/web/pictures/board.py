@@ -23,6 +23,7 @@ import msgspec
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.basics.confidence_intervals import wilson_interval
 from nonsuch.basics.person_names import PersonNames
+from nonsuch.chain import facts as chain_facts
 from nonsuch.reporting import Fact
 from nonsuch.scenarios.plans import Plan
 from nonsuch.tally import HashesCounted
@@ -108,7 +109,7 @@ class Part:
         self._board = board
         self.handlers = {
             event_name(kind): Handler(kind, board.notify_fact)
-            for module in self.reported
+            for module in (chain_facts, *self.reported)
             for kind in vars(module).values()
             if isinstance(kind, type) and issubclass(kind, Fact) and kind.sentence is not None
         } | handlers(self)

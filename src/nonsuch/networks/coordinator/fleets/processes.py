@@ -18,5 +18,6 @@ class CoordinatorProcesses(ProcessFleet):
         """See `ProcessFleet`."""
         if member.role == "agent":
             return "agent", at(ports[0]), *self.threads
-        journal = self.kept("--journal", "coordinator.journal")
-        return "coordinator", *self.listens(member.name), "--target", self.target, *journal
+        rules = "--target", self.target
+        journal = self._kept_chain("--journal", "coordinator.journal", "coordinator", *rules)
+        return "coordinator", *self.listens(member.name), *journal

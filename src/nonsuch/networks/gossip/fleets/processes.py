@@ -33,6 +33,7 @@ class GossipProcesses(ProcessFleet):
         name = member.name
         addresses = (at(self.host.port(name)), ",".join(map(at, ports)))
         first = ("genesis",) if name == FIRST else ()
-        store = self.kept("--store", f"{name}.store")
-        settings = ("--name", name, "--target", self.target)
-        return "gossip", *addresses, *first, *settings, *store, *self.threads
+        store = self._kept_chain(
+            "--store", f"{name}.store", "gossip miner", "--target", self.target
+        )
+        return "gossip", *addresses, *first, "--name", name, *store, *self.threads

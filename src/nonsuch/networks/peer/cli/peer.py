@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from itertools import islice
@@ -31,14 +30,13 @@ from nonsuch.live.run import run
 from nonsuch.live.sockets.interfaces import own_addresses
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.peer import facts, messages, records
-from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, MICROSECONDS, BlockForm, Header
+from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, BlockForm, Header
 from nonsuch.networks.peer.cli import requests
 from nonsuch.networks.peer.cli.neighbours import read_neighbours
-from nonsuch.networks.peer.cli.payment_output import payment_fields
-from nonsuch.networks.peer.cli.requests import read_status
 from nonsuch.networks.peer.cli.wallet import read_key
 from nonsuch.networks.peer.client import Answer, PeerClient, Request
 from nonsuch.networks.peer.coins.keys import address_of
+from nonsuch.networks.peer.coins.payment_output import payment_fields
 from nonsuch.networks.peer.dialects import ledger as dialect_records
 from nonsuch.networks.peer.dialects import messages as dialects
 from nonsuch.networks.peer.dialects.peer import DialectPeer
@@ -47,6 +45,8 @@ from nonsuch.networks.peer.dialects.text import TEXT, TextClientWire, TextServer
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.settings import PEER_PORT, PEER_TARGET, PeerSettings
 from nonsuch.networks.peer.shared_state import new_ledger
+from nonsuch.networks.peer.statistics import read_status
+from nonsuch.networks.peer.submitting import new_timestamp, submit_transaction
 from nonsuch.networks.peer.wire import PeerWire
 from nonsuch.node import FIRST_CONTACT_SECONDS, LOCAL, Received, Wire
 from nonsuch.text.addresses import HostPort
@@ -129,6 +129,7 @@ def peer(
         list[str] | None,
         option("NAME=ADDRESS", "Wallet for the dashboard and logs; can be repeated"),
     ] = None,
+    pool: options.SearchPool = None,
 ) -> int:
     """The peer accepts requests from its own prompt and from `nonsuch ask`.
 
@@ -152,6 +153,10 @@ def peer(
         if is_set and not protocol.is_ours:
             raise LocalError(f"{flag} needs the dialect {OURS}, not {dialect}")
     options.refuse_useless(context, USELESS_WITH_COINS if coins else USELESS_WITHOUT_COINS)
+    if not mine or (coins and pay_to is None):
+        why = "add --pay-to" if mine else "--no-mine searches nothing"
+        options.refuse_useless(context, {"pool": why})
+    search_pool = serving.chosen_pool(context, pool, "threads")
     miner = "" if pay_to is None else address_of(read_key(pay_to))
     neighbours = read_neighbours(config)
     settings = PeerSettings(
@@ -198,6 +203,7 @@ def peer(
         journal=opened_journal,
         threads=1 if coins and threads is None else threads,
         local=prompt.print_answer,
+        pool=search_pool,
     ).run()
 
 
@@ -256,8 +262,6 @@ class _SinglePeerFleet(Fleet):
 
     async def transact_at(self, name: str | None, sender: str, text: str) -> str:
         """See `Fleet`."""
-        from nonsuch.networks.peer.submitting import submit_transaction
-
         if name not in (None, self._about.reporter):
             raise self._unsupported(f"send a transaction to {name}")
         await submit_transaction(sender, text, *self._address)
@@ -297,9 +301,8 @@ def ask(
     Example: nonsuch ask 6000 tx abcd1234 "a first transaction"
     """
     remote = parse_address(address, "PEER", PEER_PORT)
-    timestamp = time.time_ns() * MICROSECONDS // 10**9
     protocol = _Protocol(dialect)
-    question = protocol.parse(" ".join(request), timestamp=timestamp)
+    question = protocol.parse(" ".join(request), timestamp=new_timestamp())
     core = PeerClient(question, serving.new_rng(), contact_seconds=FIRST_CONTACT_SECONDS)
     dial = Address(*remote, protocol.client_wire)
     signal = run(

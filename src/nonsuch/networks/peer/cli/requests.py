@@ -15,8 +15,6 @@ import re
 from collections.abc import Iterable
 from itertools import zip_longest
 
-import msgspec
-
 from nonsuch import LocalError
 from nonsuch.basics.numerals import whole_numeral
 from nonsuch.cli.terminal import errors, printable
@@ -33,7 +31,7 @@ from nonsuch.networks.peer.client import Answer
 from nonsuch.networks.peer.coins.payment import payment_text
 from nonsuch.networks.peer.dialects import messages as dialect
 from nonsuch.networks.peer.messages import TEXT_MAX
-from nonsuch.networks.peer.statistics import NeighbourStatistics, PeerStatistics
+from nonsuch.networks.peer.statistics import NeighbourStatistics, PeerStatistics, read_status
 from nonsuch.text.addresses import HostPort
 from nonsuch.text.formatting import format_count, format_duration, plural
 
@@ -164,16 +162,6 @@ def _dialect_answer_text(answer: dialect.Answer) -> str:
         case dialect.HeartbeatAnswer(pool=mempool, chain=chain):
             length = plural(len(chain), "block") if chain else "chain not shown"
             return length if mempool is None else f"{length} · {_mempool_text(len(mempool))}"
-
-
-def read_status(statistics: bytes) -> PeerStatistics:
-    """Read the statistics of a status. Raises `LocalError` if they are invalid."""
-    try:
-        return msgspec.json.decode(statistics, type=PeerStatistics)
-    except (msgspec.DecodeError, UnicodeDecodeError):
-        raise LocalError(
-            "cannot read the peer's status: check that it runs the same version"
-        ) from None
 
 
 def _mempool_text(shown: int) -> str:

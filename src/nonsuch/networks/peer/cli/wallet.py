@@ -8,45 +8,36 @@ from __future__ import annotations
 
 import asyncio
 import os
-import re
 from collections.abc import Awaitable, Callable
 from functools import partial
 from pathlib import Path
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 import click
 import msgspec
 
-from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options, serving
+from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options
 from nonsuch.cli.access import parse_address, warn_if_others_can_read
 from nonsuch.cli.options import Declared, argument, option
 from nonsuch.cli.terminal import errors, output, print_result, printable, warn
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, TransactionFailed
 from nonsuch.live.run import run_until_signal
 from nonsuch.networks.peer import messages
 from nonsuch.networks.peer.block import key_of
-from nonsuch.networks.peer.cli.payment_output import payment_fields, state_text
 from nonsuch.networks.peer.cli.requests import print_wait_reason
 from nonsuch.networks.peer.coins.keys import ADDRESS_PREFIX, Wallet, address_of, read_address
 from nonsuch.networks.peer.coins.payment import COINS_MAX, Payment, Transfer, payment_text
-from nonsuch.networks.peer.coins.rule import PaymentRefused, check_account
+from nonsuch.networks.peer.coins.payment_output import payment_fields, state_text
 from nonsuch.networks.peer.consensus_rules import text_fault
-from nonsuch.networks.peer.facts import PeerAwaited
 from nonsuch.networks.peer.messages import PaymentStatus
 from nonsuch.networks.peer.settings import PEER_PORT
-from nonsuch.networks.peer.submitting import ask_peer
+from nonsuch.networks.peer.submitting import POLL_SECONDS, RemotePeer, read_id
 from nonsuch.networks.peer.wallet_files import create_wallet, read_wallet
-from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.text.formatting import plural
-
-POLL_SECONDS = 0.25
-"""Time between two questions about a payment: a quarter of the shortest block interval."""
 
 REMIND_POLLS = 240
 """After this many questions without news, a minute, the command says that it still waits, or gives
 a dropped payment up."""
-
-A = TypeVar("A", bound=messages.Answer)
 
 PeerAddress = Annotated[str, option("[HOST:]PORT", "Address of a peer that runs with --coins")]
 Wait = Annotated[int, option("N", "Number of confirmations to wait for", least=0)]
@@ -124,9 +115,8 @@ def payment(
 
     Example: nonsuch wallet payment ID --peer 6000
     """
-    if not re.fullmatch("[0-9a-fA-F]{64}", payment_id := payment_id.strip()):
-        raise LocalError(f"ID must be 64 hex digits, not {payment_id[:80]!r}: copy it again")
-    return _run(partial(_Session(peer, json=json).look_up, bytes.fromhex(payment_id), wait))
+    key = read_id(payment_id)
+    return _run(partial(_Session(peer, json=json).look_up, key, wait))
 
 
 def read_key(text: str) -> bytes:
@@ -164,35 +154,15 @@ class _Session:
     """The requests of one command. With `json`, its lines for people go to standard error."""
 
     def __init__(self, peer: str, *, json: bool) -> None:
-        self._peer = parse_address(peer, "--peer", PEER_PORT)
+        address = parse_address(peer, "--peer", PEER_PORT)
+        self._peer = RemotePeer(address, partial(print_wait_reason, address=address))
         self._json = json
-        self._has_reached = self._may_have_repeated = False
-
-    async def _ask(self, request: messages.Request, kind: type[A]) -> A:
-        """After its first answer, the peer may be away for any time: it may have our payment."""
-        try:
-            answer = await ask_peer(
-                request,
-                kind,
-                *self._peer,
-                patient=self._has_reached,
-                contact_seconds=FIRST_CONTACT_SECONDS,
-                observe=self._observe,
-            )
-        except LocalError as error:
-            raise LocalError(f"cannot use the peer at {self._peer}: {error}") from None
-        self._has_reached = True
-        return answer
-
-    def _observe(self, fact: object) -> None:
-        self._may_have_repeated |= self._has_reached and isinstance(fact, PeerAwaited)
-        print_wait_reason(fact, self._peer)
 
     def _say(self, text: str) -> None:
         (errors if self._json else output).print(printable(text))
 
     async def show_account(self, key: bytes) -> bool:
-        account = await self._ask(messages.AskAccount(key), messages.Account)
+        account = await self._peer.ask(messages.AskAccount(key), messages.Account)
         text = (
             f"{address_of(key)} has {plural(account.balance, 'coin')} at height {account.height:,}"
         )
@@ -207,21 +177,17 @@ class _Session:
         return True
 
     async def pay(self, payer: Wallet, transfer: Transfer, confirmations: int) -> bool:
-        account = await self._ask(messages.AskAccount(payer.key), messages.Account)
-        signed = transfer.sign(payer, account.network, account.sequence, serving.new_rng())
-        try:  # A refused payment could become valid later, so no peer should get it.
-            check_account(signed, account.spendable, account.sequence)
-        except PaymentRefused as error:
-            return self._refused(signed, f"{error}; pay less, or wait for more coins")
+        signed, fault = await self._peer.sign(payer, transfer)
+        if fault:
+            return self._refused(signed, fault)
         self._say(signed.id.hex())
-        verdict = await self._ask(messages.SubmitPayment(signed.data), messages.Verdict)
-        if not verdict.accepted and not self._may_have_repeated:
-            return self._refused(signed, f"{verdict.reason}; run the command again")
-        status = PaymentStatus("waiting", signed.data)
-        if not verdict.accepted:  # The peer may have passed an earlier copy on.
-            status = PaymentStatus("dropped", signed.data, reason=verdict.reason)
-        elif verdict.reason:
-            warn(verdict.reason)
+        try:
+            status = await self._peer.send(messages.SubmitPayment(signed.data))
+        except TransactionFailed as error:
+            return self._refused(signed, f"{error}; run the command again")
+        if status.is_alive and status.reason:
+            warn(status.reason)
+            status = PaymentStatus("waiting", signed.data)
         return await self._follow(signed.id, status, confirmations)
 
     def _refused(self, signed: Payment, reason: str) -> bool:
@@ -232,7 +198,7 @@ class _Session:
         return False
 
     async def look_up(self, key: bytes, confirmations: int) -> bool:
-        status = await self._ask(messages.AskPayment(key), PaymentStatus)
+        status = await self._peer.ask(messages.AskPayment(key), PaymentStatus)
         if status.payment:
             self._say(payment_text(status.payment))
         return await self._follow(key, status, confirmations)
@@ -262,8 +228,8 @@ class _Session:
         for _ in range(REMIND_POLLS):
             await asyncio.sleep(POLL_SECONDS)
             if not before.is_alive:
-                await self._ask(messages.SubmitPayment(data), messages.Verdict)
-            status = await self._ask(messages.AskPayment(key_of(data)), PaymentStatus)
+                await self._peer.ask(messages.SubmitPayment(data), messages.Verdict)
+            status = await self._peer.ask(messages.AskPayment(key_of(data)), PaymentStatus)
             if status != before:
                 return status
         return before

@@ -12,6 +12,7 @@ from nonsuch.networks.peer.block import Block
 from nonsuch.networks.peer.coins.ledger import CoinLedger
 from nonsuch.networks.peer.coins.payment import PAYEE, PAYER, Payment, miner_and_payments
 from nonsuch.networks.peer.coins.rule import PaymentRefused, check_account
+from nonsuch.networks.peer.ledger import Ledger
 from nonsuch.networks.peer.messages import PaymentStatus
 
 
@@ -49,7 +50,16 @@ def payment_status(ledger: CoinLedger, key: bytes) -> PaymentStatus:
     return PaymentStatus("unknown") if data is None else dropped_status(ledger, Payment.of(data))
 
 
-def _confirmed(ledger: CoinLedger, data: bytes, entry: Entry[Block]) -> PaymentStatus:
+def transaction_status(ledger: Ledger, key: bytes) -> PaymentStatus:
+    """The same under any rule. The answer does not repeat a plain transaction."""
+    if isinstance(ledger, CoinLedger):
+        return payment_status(ledger, key)
+    if entry := next(filter(ledger.tree.on_best, ledger.blocks_with(key)), None):
+        return _confirmed(ledger, b"", entry)
+    return PaymentStatus("waiting" if key in ledger.waiting else "unknown")
+
+
+def _confirmed(ledger: Ledger, data: bytes, entry: Entry[Block]) -> PaymentStatus:
     confirmations = ledger.tip.height - entry.height + 1
     return PaymentStatus("confirmed", data, entry.block.id, entry.height, confirmations)
 

@@ -22,6 +22,7 @@ class PeerProcesses(ProcessFleet):
 
     plan = PLAN
     with_coins = ".fleets.processes:CoinProcesses"
+    has_coins = False
 
     def arguments(self, member: Member, ports: Ports) -> Arguments:
         """See `ProcessFleet`."""
@@ -30,11 +31,18 @@ class PeerProcesses(ProcessFleet):
         lines = [str(len(ports)), *(f"{other} {address}" for other, address in neighbours)]
         config = self.host.write(f"{name}.conf", ("\n".join(lines) + "\n").encode())
         identity = (name, str(self.host.port(name)), str(config), "--host", HOST)
-        rules = ("--target", self._easiest_target(), "--network", "dashboard")
-        return "peer", *identity, *rules, *self.kept("--journal", f"{name}.journal"), *self.threads
+        return "peer", *identity, *self._chain_options(name), *self._mining_options(name)
 
-    def _easiest_target(self) -> str:
-        return self.target
+    def _chain_options(self, name: str) -> Arguments:
+        journal, network = ("--journal", f"{name}.journal"), ("--network", "dashboard")
+        if not self.has_coins:
+            return self._kept_chain(*journal, "peer", "--target", self.target, *network)
+        seconds, easiest = f"{self.plan.block.real:.0f}", str(EASIEST_FACTOR * int(self.target))
+        rules = "--block-seconds", seconds, "--target", easiest, *network
+        return "--coins", *self._kept_chain(*journal, "peer with --coins", *rules)
+
+    def _mining_options(self, name: str) -> Arguments:
+        return self.threads
 
     async def pay(self, payment: Payment) -> str:
         """Send it to one peer, once that listens."""
@@ -58,6 +66,8 @@ class PeerProcesses(ProcessFleet):
 class CoinProcesses(CoinFleet, PeerProcesses):
     """Peers with coins. The wallets are files in the network's folder."""
 
+    has_coins = True
+
     async def first_members(self) -> list[Member]:
         """See `ProcessFleet`."""
         self._open_wallets(self._wallet_file, self.host.rng)
@@ -67,15 +77,13 @@ class CoinProcesses(CoinFleet, PeerProcesses):
         path = self.host.file(f"{name.lower()}.wallet")
         return read_wallet(path) if path.exists() else create_wallet(path)
 
-    def _easiest_target(self) -> str:
-        return str(EASIEST_FACTOR * int(self.target))
-
     def arguments(self, member: Member, ports: Ports) -> Arguments:
         """See `ProcessFleet`."""
-        rules = "--coins", f"--block-seconds={self.plan.block.real:.0f}"
         watched = (f"--watch={name}={address}" for name, address in self._addresses.items())
-        pay_to = f"--pay-to={self._miner_address(member.name)}"
-        return *super().arguments(member, ports), *rules, pay_to, *watched
+        return *super().arguments(member, ports), *watched
+
+    def _mining_options(self, name: str) -> Arguments:
+        return f"--pay-to={self._miner_address(name)}", *self.threads
 
     def how_to_join(self) -> str:
         """See `ProcessFleet`."""
@@ -87,13 +95,16 @@ class CoinProcesses(CoinFleet, PeerProcesses):
 
     async def pay_coins(self, order: CoinOrder) -> str:
         """See `Fleet`."""
-        name, question = self._receiver_of(order), AskAccount(self._key_of(order.payer))
+        name = self._receiver_of(order)
         await self.wait_for([name])
-        address = HOST, self.host.port(name)
         try:
-            async with answered_in_time():
-                account = await ask_peer(question, Account, *address)
-            await submit(SubmitPayment(self._sign(order, account).data), *address)
+            signed = self._sign(order, await self._account_at(name, order.payer))
+            await submit(SubmitPayment(signed.data), HOST, self.host.port(name))
         except LocalError as error:
             raise LocalError(f"{name} did not accept the payment: {error}") from None
         return f"{name} accepted the payment."
+
+    async def _account_at(self, peer: str, wallet: str) -> Account:
+        question = AskAccount(self._key_of(wallet))
+        async with answered_in_time():
+            return await ask_peer(question, Account, HOST, self.host.port(peer))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import nullcontext
 from functools import partial
 
@@ -13,12 +13,14 @@ from nonsuch.cli.access import Access
 from nonsuch.cli.terminal import errors, note, warn
 from nonsuch.live.driver import Node
 from nonsuch.live.run import run
+from nonsuch.live.tcp import Address
 from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.cli.progress import ShowProgress, job_progress
 from nonsuch.networks.pool.client import Client
 from nonsuch.networks.pool.job_tracker import JobTracker
 from nonsuch.networks.pool.liteminer import LiteMinerClientWire
 from nonsuch.networks.pool.messages import JOB_VERSION, Request, Submit, target_of
+from nonsuch.networks.pool.search_client import SearchClient
 from nonsuch.networks.pool.submitting.requests import error_of, raise_if_failed, user_hello
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.system.signals import catch_end_signals
@@ -124,6 +126,12 @@ def ask_pool(
     sent.signal = received[0] if received else 0
     raise_if_failed(core, access.place)
     return sent
+
+
+def search_client(access: Access) -> tuple[SearchClient, Address | Mapping[str, Address]]:
+    """The client for the `--pool` of another network's node, and what it dials."""
+    core = SearchClient(user_hello(access.token), random.Random())
+    return core, access.miner_dial(lambda: PoolWire(accepts_puzzles=True))
 
 
 def ask_many(requests: Sequence[Request], access: Access, take: Callable[[object], bool]) -> int:

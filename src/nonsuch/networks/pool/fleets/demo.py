@@ -5,19 +5,18 @@ Each step waits for a fact of the nodes, never for a time, so all machines show 
 
 from __future__ import annotations
 
-import asyncio
 from functools import cached_property
 from typing import TypeVar
 
 import msgspec
 
 from nonsuch.errors import LocalError
-from nonsuch.fleets.processes import Arguments, Demonstrated, Ports
+from nonsuch.fleets.demo import DemoFleet
+from nonsuch.fleets.processes import Arguments, Ports
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.fleets.processes import PoolProcesses
 from nonsuch.scenarios.plans import Member
 from nonsuch.text.formatting import format_duration
-from nonsuch.web.fleet import ProcessEnded
 from nonsuch.web.observations import Observation, event_name
 from nonsuch.work.presets import plain
 
@@ -36,16 +35,12 @@ SHARDS_BEFORE_KILL = 10
 F = TypeVar("F")
 
 
-class Demo(PoolProcesses):
+class Demo(DemoFleet, PoolProcesses):
     """A fleet that reports each of its steps as `Demonstrated`, and ends with the job's answer."""
 
     @property
     def _job_size(self) -> int:
         return NONCES_IF_SLOW if self.total_rate < SLOW_RATE else NONCES
-
-    @cached_property
-    def _unread_facts(self) -> asyncio.Queue[Observation]:
-        return asyncio.Queue()
 
     @cached_property
     def _absent_miners(self) -> set[object]:
@@ -64,7 +59,6 @@ class Demo(PoolProcesses):
             self._absent_miners.add(observation.values["miner"])
         elif _is_fact_of_kind(observation, facts.MinerJoined, facts.MinerBack):
             self._absent_miners.discard(observation.values["miner"])
-        self._unread_facts.put_nowait(observation)
 
     async def run(self) -> None:
         """Do the job. Raises `LocalError` if a process ends by itself."""
@@ -85,7 +79,7 @@ class Demo(PoolProcesses):
         await self.kill("miner-1")
         # Its connection may stay open, as under Wine 8. Then the pool only finds it silent.
         while "miner-1" not in self._absent_miners:
-            self._raise_if_ended_early(await self._unread_facts.get())
+            self._raise_if_ended_early(await self._next_observation())
         self._report_step("kill", "miner-1 is killed, and the pool takes its shards back")
         await self.add("miner")
         await self._wait_for_fact(facts.Worked, "miner-3")
@@ -95,15 +89,12 @@ class Demo(PoolProcesses):
     async def _wait_for_fact(self, kind: type[F], node: str = "") -> F:
         """The next fact of this kind, from this node or any. Raises `LocalError` if none comes."""
         while True:
-            observation = await self._unread_facts.get()
+            observation = await self._next_observation()
             if _is_fact_of_kind(observation, kind) and node in ("", observation.node):
                 return msgspec.convert(observation.values, kind)
             self._raise_if_ended_early(observation)
 
     def _raise_if_ended_early(self, observation: Observation) -> None:
-        if _is_fact_of_kind(observation, ProcessEnded):
-            ended = msgspec.convert(observation.values, ProcessEnded)
-            raise LocalError(f"{ended.name} exited unexpectedly: {ended.why}")
         if _is_fact_of_kind(observation, facts.Answered, facts.SubmitRefused):
             raise LocalError(
                 "the job has ended too early: stop other miners and clients that connect to"
@@ -115,9 +106,6 @@ class Demo(PoolProcesses):
         self._report_step("nonce", str(answer.nonce))
         self._report_step("hash", plain(MESSAGE.encode()).prove(answer.nonce).hexdigest)
         self._report_step("work", f"{answer.hashes:,} nonces in {format_duration(answer.seconds)}")
-
-    def _report_step(self, label: str, text: str) -> None:
-        self.tell(Demonstrated(f"{label:9}{text}"))
 
 
 def _is_fact_of_kind(observation: Observation, *kinds: type) -> bool:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import atexit
 import contextlib
-import math
 import os
 import ssl
 import sys
@@ -14,10 +13,9 @@ from collections.abc import Iterable
 from concurrent.futures import wait
 from functools import cached_property, partial
 from itertools import islice
-from numbers import Real
 from typing import Self, Unpack, cast, overload
 
-from nonsuch.basics.plain_numbers import whole_number
+from nonsuch.basics.plain_numbers import timeout_seconds, whole_number
 from nonsuch.errors import LocalError, shown
 from nonsuch.networks.pool import messages
 from nonsuch.networks.pool.statistics import JobStatistics, PoolStatistics
@@ -117,8 +115,9 @@ class Client:
         tls: bool | ssl.SSLContext = False,
         timeout: float | None = FIRST_CONTACT_SECONDS,
     ) -> None:
-        seconds = _timeout_seconds(timeout)
+        seconds = timeout_seconds(timeout)
         patience = Patience(seconds, seconds, QUIET_SECONDS)
+        self._access = str(address), token  # For `LocalPeers`.
         self._new_session = partial(ClientSession, address, token, tls, patience)
         self._connections = {os.getpid(): _Connection(self, self._new_session())}
         self._address = str(self._session.pool)
@@ -298,11 +297,3 @@ def _create_ticket(
     if job is not None:
         ticket.set_id(job, subject)
     return ticket
-
-
-def _timeout_seconds(timeout: object) -> float:
-    if timeout is not None and not (isinstance(timeout, Real) and float(timeout) > 0):
-        raise LocalError(
-            f"timeout must be a number of seconds above 0, or None, not {timeout!r:.40}"
-        )
-    return math.inf if timeout is None else float(timeout)

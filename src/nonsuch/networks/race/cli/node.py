@@ -9,12 +9,14 @@ import hashlib
 import socket
 import ssl
 from collections.abc import Callable, Mapping
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Annotated
 
 import msgspec
 
 from nonsuch import LocalError
+from nonsuch.chain.facts import PoolSearching, WaitingForPool
 from nonsuch.cli import access, options, serving
 from nonsuch.cli.join_instructions import WITH_TOKEN, WITHOUT_TOKEN, JoinMethod, joinable
 from nonsuch.cli.logs import Logger, fact_logger
@@ -71,6 +73,7 @@ CLIENTS = JoinMethod(
 
 @joinable(CLIENTS)
 def node(
+    context: options.Context,
     name: Annotated[str, argument("NAME", "Name of this node in the ledger")],
     port: Annotated[int, options.port_argument("Port for clients")],
     ledger: LedgerName = "ledger.json",
@@ -96,6 +99,7 @@ def node(
     dashboard: options.Dashboard = None,
     metrics: options.Metrics = None,
     json: options.JsonLines = False,
+    pool: options.SearchPool = None,
 ) -> int:
     """The node accepts transactions at PORT, and searches for a nonce for each.
 
@@ -106,6 +110,7 @@ def node(
     Example: nonsuch race node Node1 5000
     """
     check_dashboard(dashboard)
+    search_pool = serving.chosen_pool(context, pool, "threads")
     access.check_strangers(host, "clients", insecure=insecure)
     if keeper is not None and keep is not None:
         raise LocalError(
@@ -159,7 +164,7 @@ def node(
         keeper_settings = KeeperSettings(name=name, difficulty=difficulty, token=token)
         listener = _keeper_listener(keep_at, access.server_tls(tls_cert, tls_key))
         jobs.append(_keeper_service(Keeper(keeper_settings), ledger, listener, log).run_beside)
-    with serving.opened_engine(THREADS, threads) as engine:
+    with nullcontext() if search_pool else serving.opened_engine(THREADS, threads) as engine:
         return Service(
             core,
             emit,
@@ -171,6 +176,7 @@ def node(
             journal=node_journal,
             engine=engine,
             local=local,
+            pool=search_pool,
         ).run(refused=f"the ledger server at {keeper} refused this node")
 
 
@@ -272,6 +278,8 @@ _LINES: Mapping[type, str] = {
     facts.LedgerUsable: "{node} can use the ledger again",
     facts.TransactionsStopped: "{node} refuses new transactions: {why}",
     facts.TransactionsResumed: "{node} accepts transactions again",
+    WaitingForPool: "{node} waits for its pool: {why}",
+    PoolSearching: "{node} mines with its pool at {address}",
 }
 """What a node prints about a fact, in the words of the exercise. `{text}` is its field `text`."""
 

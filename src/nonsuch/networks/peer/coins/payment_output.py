@@ -1,4 +1,4 @@
-"""Payments as commands print them. They come from a peer, so their bytes may be invalid."""
+"""Payments for people and programs. They come from a peer, so their bytes may be invalid."""
 
 from __future__ import annotations
 

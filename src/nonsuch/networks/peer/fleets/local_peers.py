@@ -1,0 +1,239 @@
+"""`LocalPeers`: peers on this machine, which a Python program starts, uses and breaks."""
+
+from __future__ import annotations
+
+import asyncio
+import atexit
+import contextlib
+import logging
+import os
+import threading
+import weakref
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import NamedTuple, Protocol, Self, TypeAlias, overload, runtime_checkable
+
+from nonsuch.basics.plain_numbers import timeout_seconds, whole_number_within
+from nonsuch.chain.facts import WaitingForPool
+from nonsuch.errors import LocalError, PeerUnavailable, validate_text
+from nonsuch.fleets.local_network import LocalNetwork, LocalNode
+from nonsuch.fleets.processes import NODES_MAX, Arguments, at
+from nonsuch.fleets.program_fleet import START_SECONDS, ProgramFleet, ProgramSetup
+from nonsuch.networks.peer.coins.keys import Wallet, address_of
+from nonsuch.networks.peer.fleets.processes import PeerProcesses
+from nonsuch.networks.peer.plan import PLAN
+from nonsuch.networks.peer.settings import BLOCK_SECONDS_MAX
+from nonsuch.networks.peer.submitting import RemotePeer
+from nonsuch.networks.peer.submitting.client import (
+    NO_BLOCKS,
+    PeerClient,
+    public_key_of,
+    wait_while,
+)
+from nonsuch.node import FIRST_CONTACT_SECONDS
+from nonsuch.protocols.tokens import UPSTREAM_TOKEN_VARIABLE
+from nonsuch.scenarios.plans import Interval
+from nonsuch.text.invitations import POOL_VARIABLE, read_address, source_of
+from nonsuch.web.observations import Observation, event_name
+
+Slice: TypeAlias = "slice[int | None, int | None, int | None]"
+
+_log = logging.getLogger("nonsuch")
+
+
+@runtime_checkable
+class PoolClient(Protocol):
+    """What `pool=` needs of a `Client` or a `LocalPool`: its address as typed, and its token."""
+
+    _access: tuple[str, str]
+
+
+class _Mining(NamedTuple):
+    """`payees` has the address for the rewards of each peer that mines; None without coins."""
+
+    payees: Mapping[str, str] | None
+    block_seconds: int
+    pool: str
+    pool_token: str | None
+
+
+class _Processes(ProgramFleet, PeerProcesses):
+    """The peers of `nonsuch up`, with the caller's choices."""
+
+    def __init__(self, count: int, mining: _Mining, setup: ProgramSetup) -> None:
+        super().__init__(count, setup)
+        self._mining, self.has_coins = mining, mining.payees is not None
+        self.plan = replace(self.plan, block=Interval(mining.block_seconds, 0.0))
+        self._update_about(block_seconds=mining.block_seconds)
+        # On a command line, other users could read an invitation.
+        self._variables[POOL_VARIABLE] = mining.pool
+        if mining.pool_token is not None:
+            self._variables[UPSTREAM_TOKEN_VARIABLE] = mining.pool_token
+
+    def _mining_options(self, name: str) -> Arguments:
+        search = (f"--pool=env:{POOL_VARIABLE}",) if self._mining.pool else self.threads
+        if (payees := self._mining.payees) is None:
+            return search
+        return (f"--pay-to={payees[name]}", *search) if name in payees else ()
+
+    def _on_node_fact(self, name: str, observation: Observation) -> None:
+        super()._on_node_fact(name, observation)
+        if observation.fact == event_name(WaitingForPool):
+            _log.warning("%s waits for its pool: %r", name, observation.values["why"])
+
+
+class LocalPeers(LocalNetwork[_Processes], Sequence["LocalPeer"]):
+    """A sequence of `count` connected peers, each in a process of its own.
+
+    Use it with `with`, or call `close`. The processes also end when this program ends or is killed,
+    or has no reference to the peers any more.
+
+    With `pay_to`, an address, the peers have coins and mine for it. A list has an address for each
+    peer, or None for a peer that only validates. Without `pay_to`, they take plain transactions,
+    and mine five in each block.
+
+    A block takes about `block_seconds`, if each peer searches with one thread. With `pool`, a
+    `LocalPool`, a `Client`, an address or an invitation, that pool searches for them. For
+    `dashboard` and `data` see `LocalPool`, and for `timeout` see `PeerClient`.
+
+    >>> alice, bob = nonsuch.Wallet(), nonsuch.Wallet()
+    >>> with nonsuch.LocalPeers(1, pay_to=alice.address) as peers:
+    ...     peers[0].wait_for_height(1)
+    ...     peers[0].pay(alice, bob.address, 5).wait()
+    ...     peers[0].balance(bob.address)
+    5
+    """
+
+    def __init__(
+        self,
+        count: int = 3,
+        *,
+        pay_to: str | Wallet | Sequence[str | Wallet | None] | None = None,
+        block_seconds: int = 1,
+        pool: str | PoolClient | None = None,
+        dashboard: bool | int = False,
+        data: str | os.PathLike[str] | None = None,
+        timeout: float | None = FIRST_CONTACT_SECONDS,
+    ) -> None:
+        count = whole_number_within(count, "count", 1, NODES_MAX)
+        seconds = whole_number_within(block_seconds, "block_seconds", 1, BLOCK_SECONDS_MAX)
+        mining = _Mining(_payees(pay_to, count), seconds, *_pool_access(pool))
+        self._timeout, self._pool = timeout_seconds(timeout), pool  # A pool ends if it is unused.
+        with contextlib.ExitStack() as stack:
+            make = partial(_Processes, count, mining)
+            self._start_fleet(stack, make, dashboard, data, threads=1, cuts_links=True)
+            wait_while(self._missing_link, START_SECONDS)
+            self._close = partial(_close_in_owner, stack.pop_all(), self._owner, threading.Lock())
+        atexit.register(self._close)
+        # The garbage collector may run in the fleet's own thread, which cannot wait for itself.
+        self._on_unused = weakref.finalize(self, threading.Thread(target=self._close).start)
+        self._on_unused.atexit = False
+
+    async def _missing_link(self) -> str:
+        states = [await peer._remote().statistics() for peer in self]
+        late = [state.name for state in states if state.neighbours_reached < state.neighbours]
+        return f"{late[0]} has not reached all its neighbours" if late else ""
+
+    def wait_for_consensus(self, timeout: float | None = None) -> None:
+        """Wait until all peers that run and are not cut off have the same tip.
+
+        Raises `TimeoutError` after `timeout` seconds.
+        """
+
+        async def missing() -> str:
+            peers = [peer for peer in self if peer.state == "running" and not peer.is_cut_off]
+            states = await asyncio.gather(*(peer._remote().statistics() for peer in peers))
+            tips = {state.tip for state in states}
+            return f"the peers have different tips; {NO_BLOCKS}" if len(tips) > 1 else ""
+
+        wait_while(missing, timeout)
+
+    def __len__(self) -> int:
+        """The number of peers, including dead ones."""
+        return len(self._fleet.names())
+
+    @overload
+    def __getitem__(self, index: int) -> LocalPeer: ...
+
+    @overload
+    def __getitem__(self, index: Slice) -> list[LocalPeer]: ...
+
+    def __getitem__(self, index: int | Slice) -> LocalPeer | list[LocalPeer]:
+        """The peer with the index 0 has the name "peer-1"."""
+        return [LocalPeer(name, self) for name in self._fleet.names()][index]
+
+    def close(self) -> None:
+        """End all processes, and remove their files unless `data` names a folder."""
+        self._is_closed = True
+        self._on_unused.detach()
+        self._close()
+        atexit.unregister(self._close)
+
+    def __enter__(self) -> Self:
+        """The peers themselves."""
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        """Call `close`."""
+        self.close()
+
+    def __repr__(self) -> str:
+        """Its peers."""
+        return f"<{type(self).__name__} {[*self]}>"
+
+
+class LocalPeer(LocalNode, PeerClient):
+    """A peer of `LocalPeers`, and a `PeerClient` of it."""
+
+    def __init__(self, name: str, peers: LocalPeers) -> None:
+        LocalNode.__init__(self, name, peers)
+        PeerClient.__init__(self, at(peers._fleet.host.port(name)), timeout=peers._timeout)
+
+    def _remote(self) -> RemotePeer:
+        if self.state == "dead":
+            advice = "make new LocalPeers" if self._network._is_closed else "call its restart()"
+            raise PeerUnavailable(f"{self.name} is not running: {advice}")
+        return super()._remote()
+
+    @property
+    def is_cut_off(self) -> bool:
+        """Whether it is between `cut` and `mend`."""
+        return self.name in self._network._fleet._cut
+
+    def cut(self) -> None:
+        """Cut it off from all other peers. This program and the pool still reach it."""
+        self._network._run_if_open(self._network._fleet.cut(self.name))
+
+    def mend(self) -> None:
+        """Restore its links after `cut`."""
+        self._network._run_if_open(self._network._fleet.mend(self.name))
+
+
+def _close_in_owner(resources: contextlib.ExitStack, owner: int, lock: threading.Lock) -> None:
+    if os.getpid() == owner:  # The child of a fork leaves its parent's peers alone.
+        with lock:
+            resources.close()
+
+
+def _payees(
+    pay_to: str | Wallet | Sequence[str | Wallet | None] | None, count: int
+) -> dict[str, str] | None:
+    if pay_to is None:
+        return None
+    owners = (
+        pay_to if isinstance(pay_to, Sequence) and not isinstance(pay_to, str) else [pay_to] * count
+    )
+    if len(owners) != count:
+        raise LocalError(f"pay_to has {len(owners)} entries for {count} peers: give one for each")
+    miners = ((number, owner) for number, owner in enumerate(owners, 1) if owner is not None)
+    return {PLAN.name(number): address_of(public_key_of(owner)) for number, owner in miners}
+
+
+def _pool_access(pool: str | PoolClient | None) -> tuple[str, str | None]:
+    """Its address or invitation, and its token; None leaves the token to the environment."""
+    address, token = pool._access if isinstance(pool, PoolClient) else (pool or "", None)
+    if isinstance(variable := source_of(validate_text(address, "the pool's address")), str):
+        read_address(address)  # It raises the error for a variable without an invitation.
+        address = os.environ[variable]
+    return address, token

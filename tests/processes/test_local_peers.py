@@ -1,0 +1,190 @@
+"""`LocalPeers`, `PeerClient` and `Wallet`, with real processes."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import json
+import subprocess
+import sys
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+from itertools import islice
+
+import pytest
+
+from nonsuch import (
+    LocalError,
+    LocalPeers,
+    LocalPool,
+    PeerClient,
+    PeerUnavailable,
+    TransactionFailed,
+    Wallet,
+)
+from nonsuch.networks.peer.submitting import client
+from tests import controls
+from tests.cli.conftest import run_here
+from tests.networks.peer.coins import ALICE, BOB, CAROL, FUNDED, Chain
+from tests.ports import free_port
+from tests.processes.test_coins import CoinPeer, wait_until
+
+pytestmark = pytest.mark.timeout(300)
+
+
+def test_of_a_double_spend_one_payment_stays_and_the_journal_is_valid(tmp_path):
+    with LocalPeers(2, pay_to=ALICE.address, data=tmp_path) as peers:
+        peers[1].wait_for_height(1)
+        peers.wait_for_consensus()
+        peers[1].cut()
+        first, second = peers[0].pay(ALICE, BOB, 50), peers[1].pay(ALICE, CAROL, 50)
+        second.wait()
+        assert (peers[1].balance(CAROL), peers[0].transaction(second.id).state) == (50, "unknown")
+        first.wait()
+        peers[1].mend()
+        peers.wait_for_consensus()
+        peers[1].kill()
+        with pytest.raises(PeerUnavailable, match="restart"):
+            peers[1].balance(BOB)
+        peers[1].restart()
+        peers.wait_for_consensus()
+        loser, winner = sorted([first, second], key=lambda payment: payment.confirmations)
+        assert (loser.state, winner.state) == ("replaced", "confirmed")
+        with pytest.raises(TransactionFailed, match="a rival payment"):
+            loser.wait()
+        assert [peer.balance(BOB) + peer.balance(CAROL) for peer in peers] == [50, 50]
+    done = run_here("journal", "verify", str(tmp_path / f"{loser.peer.name}.journal"), "--json")
+    assert (done.code, json.loads(done.output)["stale"] > 0) == (0, True)
+    with LocalPeers(1, pay_to=[None], data=tmp_path) as [peer]:
+        assert peer.transaction(winner.id).state == "confirmed"
+        assert not peer.statistics().mining
+    with pytest.raises(LocalError, match=r"peer-1 cannot start.*block-seconds"):
+        LocalPeers(1, pay_to=ALICE, block_seconds=2, data=tmp_path)
+
+
+def test_a_pool_mines_plain_transactions_and_a_wait_says_what_is_missing(monkeypatch, caplog):
+    monkeypatch.setattr(client, "REMIND_POLLS", 1)
+    with LocalPool(0, token="secret") as pool, LocalPeers(2, pool=pool, dashboard=0) as peers:
+        *five, sixth = [peers[0].transact("the same text") for _ in range(6)]
+        wait_until(lambda: "the pool has no miners" in caplog.text)
+        assert peers[0].height == 0
+        pool.add_miner()
+        peers[1].transaction(five[0].id).wait()
+        _genesis, block = peers[1]
+        assert {one["id"] for one in block.transactions} == {one.id for one in five}
+        with pytest.raises(TimeoutError, match="a block needs five"):
+            sixth.wait(timeout=3)
+        assert "still waiting" in caplog.text
+        with pytest.raises(PeerUnavailable, match="has no coins"):
+            peers[0].balance(BOB)
+        with urllib.request.urlopen(peers.dashboard) as page:
+            assert page.status == 200
+        caplog.clear()
+    assert not caplog.text
+
+
+def test_a_thousand_payments_of_two_threads_survive_a_kill(network):
+    node = CoinPeer(network, "A", FUNDED.grow(25, miner=ALICE))
+    peer = PeerClient(node.port, timeout=None)
+    with ThreadPoolExecutor(2) as threads:
+        sending = threads.map(lambda _: peer.pay(ALICE, BOB.address, 1), range(1000))
+        payments = [*islice(sending, 500)]
+        node.kill_and_start()
+        payments += sending
+    node.command += "--pay-to", CAROL.address
+    node.kill_and_start()
+    for payment in payments[-2:]:
+        payment.wait()
+    assert len({payment.id for payment in payments}) == node.verified_balances()[BOB.key] == 1000
+    with pytest.raises(TransactionFailed, match="can spend 1,000 coins"):
+        peer.pay(BOB, ALICE, 1000, fee=1)
+    with pytest.raises(TransactionFailed, match="only signed payments"):
+        peer.transact("hello")
+
+
+def test_a_wait_sends_a_dropped_payment_again(network):
+    node, poor = CoinPeer(network, "A", FUNDED), Chain().grow(3)
+    payment = PeerClient(node.port).pay(ALICE, BOB, 5)
+    CoinPeer(network, "B", poor, neighbour=node)
+    wait_until(lambda: payment.state == "dropped")
+    CoinPeer(network, "C", poor, "--pay-to", ALICE.address, neighbour=node)
+    payment.wait(timeout=120)
+    assert node.verified_balances()[BOB.key] == 5
+
+
+def test_an_iteration_has_all_blocks_and_never_mixes_two_branches(network):
+    node = CoinPeer(network, "A", Chain().grow(70))
+    peer = PeerClient(f"localhost:{node.port}")
+    assert [block.height for block in peer] == [*range(71)]
+    assert [block.id for block in peer.blocks(70)] == [peer.statistics().tip]
+    assert not [*peer.blocks(99)]
+    next(blocks := peer.blocks())
+    CoinPeer(network, "B", FUNDED.grow(80), neighbour=node)
+    peer.wait_for_height(80)
+    with pytest.raises(LocalError, match="block 63 has left the chain"):
+        list(blocks)
+
+
+def test_no_call_hangs_at_a_frozen_or_absent_peer_even_in_an_event_loop():
+    async def notebook():
+        with LocalPeers(1) as [peer]:
+            peer.freeze()
+            with pytest.raises(TimeoutError, match="does not answer"):
+                peer.wait_for_height(1, timeout=0.2)
+            with pytest.raises(PeerUnavailable, match=r'look it up with transaction\("\w{64}"'):
+                PeerClient(peer.address, timeout=0.2).transact("hello")
+        with pytest.raises(LocalError, match="is closed"):
+            peer.restart()
+        with pytest.raises(PeerUnavailable, match="cannot use the peer"):
+            PeerClient(free_port(), timeout=0.2).statistics()
+
+    asyncio.run(notebook())
+
+
+@pytest.mark.parametrize("end", ["pass", "os._exit(0)"])
+def test_the_processes_end_with_the_program(end):
+    code = f"import nonsuch, os; [a] = nonsuch.LocalPeers(1); print(a.pid, flush=True); {end}"
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, check=True)
+    assert not done.stderr
+    wait_until(lambda: not controls.living([int(done.stdout)]))
+
+
+def test_the_processes_end_with_the_last_reference():
+    [peer] = LocalPeers(1)
+    gc.collect()
+    assert peer.height == 0
+    pid = peer.pid
+    del peer
+    gc.collect()
+    wait_until(lambda: not controls.living([pid]))
+
+
+def test_a_wallet_shares_its_file_with_the_commands(tmp_path):
+    address = run_here("wallet", "new", str(tmp_path / "a")).output.strip()
+    Wallet.load(tmp_path / "a").save(str(tmp_path / "b"))
+    assert repr(Wallet.load(tmp_path / "b")) == f"<Wallet {address}>" != repr(Wallet())
+    with pytest.raises(LocalError, match="exists"):
+        Wallet().save(tmp_path / "a")
+
+
+@pytest.mark.parametrize(
+    ("call", "words"),
+    [
+        (lambda _: Wallet("alice.wallet"), "Wallet.load"),
+        (lambda _: LocalPeers(0), "count"),
+        (lambda _: LocalPeers(block_seconds=0.5), "block_seconds"),
+        (lambda _: LocalPeers(pay_to="Alice"), "not an address"),
+        (lambda _: LocalPeers(pay_to=[ALICE, BOB]), "one for each"),
+        (lambda _: LocalPeers(pool=7), "the pool's address"),
+        (lambda peer: peer.pay(ALICE.address, BOB, 1), "must be a Wallet"),
+        (lambda peer: peer.pay(ALICE, BOB, 1.5), "amount"),
+        (lambda peer: peer.pay(ALICE, BOB, 1, fee=-1), "fee"),
+        (lambda peer: peer.pay(ALICE, BOB, 1, note="a|b"), "note"),
+        (lambda peer: peer.transact("x" * 71), "at most 70"),
+        (lambda peer: peer.transaction("ab"), "64 hex digits"),
+        (lambda peer: peer.wait_for_height(1, timeout=-1), "timeout"),
+    ],
+)
+def test_a_wrong_argument_is_refused_before_anything_starts(call, words):
+    with pytest.raises(LocalError, match=words):
+        call(PeerClient(free_port()))
