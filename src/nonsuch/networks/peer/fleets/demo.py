@@ -47,6 +47,7 @@ class Demo(DemoFleet, CoinProcesses):
     with_coins = ".fleets.demo:Demo"
     demo_nodes = len(PEERS)
     cuts_links = True
+    easiest_factor = 20  # On a busy machine, one miner has a small part of the measured hash rate.
 
     async def first_members(self) -> list[Member]:
         """See `ProcessFleet`."""

@@ -23,6 +23,7 @@ class PeerProcesses(ProcessFleet):
     plan = PLAN
     with_coins = ".fleets.processes:CoinProcesses"
     has_coins = False
+    easiest_factor = EASIEST_FACTOR
 
     def arguments(self, member: Member, ports: Ports) -> Arguments:
         """See `ProcessFleet`."""
@@ -37,8 +38,8 @@ class PeerProcesses(ProcessFleet):
         journal, network = ("--journal", f"{name}.journal"), ("--network", "dashboard")
         if not self.has_coins:
             return self._kept_chain(*journal, "peer", "--target", self.target, *network)
-        seconds, easiest = f"{self.plan.block.real:.0f}", str(EASIEST_FACTOR * int(self.target))
-        rules = "--block-seconds", seconds, "--target", easiest, *network
+        easiest = str(self.easiest_factor * int(self.target))
+        rules = "--block-seconds", f"{self.plan.block.real:.0f}", "--target", easiest, *network
         return "--coins", *self._kept_chain(*journal, "peer with --coins", *rules)
 
     def _mining_options(self, name: str) -> Arguments:
