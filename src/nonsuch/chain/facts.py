@@ -70,7 +70,7 @@ class Reorganised(Fact, frozen=True):
 class WaitingForPool(Fact, frozen=True):
     """The pool of a node with `--pool` does not search. Reported once for each kind of cause."""
 
-    sentence = Sentence(" waits for its pool: {why}.", "bad")
+    sentence = Sentence(" is waiting for the pool: {why}.", "bad")
 
     why: str
 
@@ -78,6 +78,6 @@ class WaitingForPool(Fact, frozen=True):
 class PoolSearching(Fact, frozen=True):
     """After `WaitingForPool`, the pool searches for this node."""
 
-    sentence = Sentence(" mines with its pool at {address}.", "good")
+    sentence = Sentence(" is mining with the pool at {address}.", "good")
 
     address: str
