@@ -161,6 +161,7 @@ class Searched(msgspec.Struct, frozen=True):
 
     `First` and `Lowest` give at most one nonce. `Shares` gives all that its limit admits, in
     ascending order; the last is the one that ended the search. A cancelled search causes no event.
+    If a pool searches for the node, `First` gives any proof, and may leave nonces before it out.
 
     If the hash function is slow, `digest` is that of the lowest nonce, or of the one that ended the
     search. To have one nonce hashed, a core searches the `Lowest` of a range of this one nonce.

@@ -55,17 +55,17 @@ class DelegatedSearches:
     def on_event(self, event: object) -> None:
         """Pass on what `core` sends to `LOCAL`."""
         assert isinstance(event, Advanced | Searched)
-        if (search := self._running.get(event.task)) is None:
+        if event.task not in self._running:
             return
         if isinstance(event, Advanced):
             self._hashes[event.task] = event.hashes
         else:
-            self._forget(event.task, event.stop - search.nonces.start)
+            self._forget(event.task)
         self._deliver([event])
 
-    def _forget(self, task: int, hashes: int | None = None) -> None:
+    def _forget(self, task: int) -> None:
         if self._tally is not None:
-            self._tally.end(task, hashes)
+            self._tally.end(task)
         del self._running[task], self._hashes[task]
 
     def close(self) -> None:

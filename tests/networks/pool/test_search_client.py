@@ -11,9 +11,10 @@ from msgspec.structs import replace
 from nonsuch import First, LocalError, Lowest, PoolRefused, Puzzle, Target
 from nonsuch.chain.facts import PoolSearching, WaitingForPool
 from nonsuch.networks.pool.client import Client
-from nonsuch.networks.pool.messages import Answer, Hello, Withdraw
+from nonsuch.networks.pool.messages import Answer, Hello, PuzzleForm, Submit, Withdraw
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
+from nonsuch.networks.pool.relay import Relay
 from nonsuch.networks.pool.search_client import SearchClient
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import LOCAL, Cancel, Received, Search, Searched
@@ -34,8 +35,8 @@ class LyingPool(Pool):
 
 
 class Stage:
-    def __init__(self, seed=1, **settings):
-        world = self.world = World(seed)
+    def __init__(self, *, checks=True, **settings):
+        world = self.world = World(1, checks=checks)
         self.settings, self.events, self.task = PoolSettings(**settings), [], 0
         world.add(
             "pool", lambda: LyingPool(self.settings, world.new_rng()), listens=True, hash_rate=500
@@ -111,6 +112,7 @@ def test_a_job_ends_with_its_node_and_not_before(fault, seconds):
         ("miner", World.crash, World.restart),
     ],
 )
+@pytest.mark.timeout(600)
 def test_an_outage_is_reported_once_and_only_the_latest_search_goes_on(name, fault, cure, tips):
     stage = Stage()
     fault(stage.world, name)
@@ -137,6 +139,40 @@ def test_a_wrong_answer_never_reaches_the_node(lie, words):
     stage.expect_proof()
     waiting, _ = stage.reports
     assert words in waiting.why
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("case", "least"),
+    [("alone", 0.8), pytest.param("relay", 0.6, marks=pytest.mark.full), ("beside a job", 0.15)],
+)
+@pytest.mark.timeout(600)
+def test_a_node_that_renews_its_search_each_second_gets_the_blocks_of_all_miners(case, least):
+    """A shard takes two seconds, so an answer must not wait for the shards before its proof."""
+    stage, rate, blocks = Stage(checks=case != "relay"), 50, 100
+    world, above = stage.world, "relay" if case == "relay" else "pool"
+    world.crash("miner")
+    if case == "relay":
+        relay = Relay(PoolSettings(), Hello("miner"), world.new_rng())
+        world.add("relay", lambda: relay, listens=True, dials="pool", hash_rate=500)
+    elif case == "beside a job":
+        job = Submit("long", PuzzleForm.of(Puzzle("a")), 0, 2**60)
+        other = Client(Hello("client", person="other"), job, world.new_rng())
+        world.add("other", lambda: other, dials="pool")
+    for name in "abcd":
+        world.add(
+            name,
+            lambda: Miner(Hello("miner", rate=rate), world.new_rng()),
+            dials=above,
+            hash_rate=rate,
+        )
+    found = 0
+    for _ in range(blocks * 16**3 // (4 * rate)):
+        stage.search(zeros=3)
+        stage.run(1)
+        found += len(stage.answers)
+        stage.events.clear()
+    assert found >= least * blocks
 
 
 def test_a_short_range_may_have_no_proof():

@@ -106,6 +106,7 @@ class Pool(JobLifecycle):
 
     def settle(self) -> None:
         """What follows at the end of each event."""
+        self.stop_proved_jobs()
         self.give_back_abandoned()
         self._scheduler.serve_idle()
         self.checks.hash_next(self.now)

@@ -2,7 +2,8 @@
 
 From `LOCAL` it takes that node's `Search` and `Cancel`, and it sends `Advanced` and `Searched`
 back. Each search is one job. The client is *transient*: its jobs end with its connection, and the
-pool keeps no answers for it.
+pool keeps no answers for it. The answer is the first proof that a miner finds, which need not be
+the lowest nonce.
 
 A pool can delay the node, but must not end it or stop its mining. So after a wrong answer, or if a
 job ends without one, the client submits the search again. Only a refusal at the start is an error.
@@ -22,7 +23,7 @@ from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.client import answer_fault, described_question
 from nonsuch.networks.pool.job_tracker import HEARTBEAT_SECONDS, JobTracker
 from nonsuch.networks.pool.messages import Answer, Ended, PuzzleForm, Status, Submit
-from nonsuch.node import LOCAL, Advanced, Cancel, Search, Searched, Started
+from nonsuch.node import LOCAL, Advanced, Cancel, Search, Searched, Started, Stopping
 from nonsuch.work.goals import First
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.shares import UNSEARCHED_ODDS, expected_shares
@@ -41,6 +42,7 @@ class SearchClient(JobTracker):
         self._prefix = f"{rng.getrandbits(64):016x}-"
         self._searches: dict[str, tuple[int, Submit]] = {}
         """The task and the request of each open search, by the id of its job."""
+        self._cancelled: list[str] = []
         self._was_accepted = False
         self._reported: set[str] = set()
         """The kinds of trouble that were reported since the pool has last worked."""
@@ -66,8 +68,21 @@ class SearchClient(JobTracker):
         if isinstance(message, Search):
             self._searches[job] = message.task, _request_for(message, job)
             self._submit(job)
-        elif self._searches.pop(job, None) and job in self._jobs:
-            super().on_local(messages.Withdraw(job))
+        elif self._searches.pop(job, None):
+            self._cancelled.append(job)
+            self.at(self.now, self._withdraw_cancelled)
+
+    def _withdraw_cancelled(self) -> None:
+        """After the node's next job: in a gap, the miners would get long shards of other users."""
+        while self._cancelled:
+            if (job := self._cancelled.pop()) in self._jobs:
+                super().on_local(messages.Withdraw(job))
+
+    def on_stopping(self, event: Stopping) -> None:
+        """A pool of an earlier release would continue the jobs."""
+        self._withdraw_cancelled()
+        self.settle()
+        super().on_stopping(event)
 
     def _submit(self, job: str) -> None:
         if job in self._searches:
@@ -121,6 +136,7 @@ class SearchClient(JobTracker):
         del self._searches[answer.job]
         self._report_working()
         last = submit.last if answer.nonce is None else answer.nonce
+        self.send(LOCAL, Advanced(task, answer.hashes))
         self.send(LOCAL, Searched(task, last + 1, answer.nonces))
 
     def _submit_later(self, job: str, why: str) -> None:

@@ -123,7 +123,7 @@ class ClientJobs:
             raise self.refusal(peer, submit, str(error)) from None
         self.answers.forget(submit.job)
         job = self.open[submit.job] = ClientJob(self, opened, owner=peer.number, puzzle=puzzle)
-        job.is_remembered = not peer.is_transient
+        job.is_transient = peer.is_transient
         job.uses_reserve = self.limits.is_at_limit(job.user)
         self.limits.count(job, 1)
         job.add_watcher(peer, fetches=not submit.detached)
@@ -283,9 +283,6 @@ class ClientJobs:
 class ClientJob(Job):
     """A job that the connection `owner` has submitted. It has `written` records in the journal."""
 
-    is_remembered = True
-    """Whether the pool keeps its answer or its id afterwards. A miner of blocks has thousands."""
-
     def __init__(
         self,
         jobs: ClientJobs,
@@ -398,7 +395,7 @@ class ClientJob(Job):
         for number in self.watchers:
             del self._jobs.watched[number][self]
             self._jobs.due[number].pop(self, None)
-        if not self.is_remembered:
+        if self.is_transient:
             pool.replace(self._subject, None)
         elif self.ended:
             self._jobs.answers.mark_gone(records.JobGone(self.id, expired=False, user=self.user))
@@ -415,7 +412,7 @@ class ClientJob(Job):
         fetched = any(watcher.fetches for watcher in self.watchers.values())
         closed = records.JobClosed(self.opened, nonce, hashes, seconds, tuple(more), fetched)
         pool.counts["finished"] += 1
-        if self.is_remembered:
+        if not self.is_transient:
             pool.replace(self._subject, closed)
             self._jobs.answers.keep(closed, self.order)
         status = closed.status

@@ -59,6 +59,10 @@ class Job:
     share_limit: Target | None = None
     """Results must also name all nonces that meet this limit, however small the shard is."""
 
+    is_transient = False
+    """Whether its client mines blocks. Such a client may cancel it within a second, so any proof
+    ends it at once. The client has thousands of jobs, so the pool keeps nothing afterwards."""
+
     def __init__(
         self,
         opened: JobOpened,
@@ -115,7 +119,7 @@ class Job:
         # Its progress.
         self.began_at = self.progressed_at = now
         self.unleased = 0
-        """Nonces that the pool has hashed itself, outside the book."""
+        """Done nonces outside the book: the pool has hashed them itself, or the job is over."""
         self.under_way = 0
         """Nonces of open leases that miners say they have tried."""
         self.proofs_counted: int | None = None

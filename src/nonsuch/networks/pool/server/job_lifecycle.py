@@ -92,6 +92,7 @@ class JobLifecycle(Server[PoolSession]):
         self.number = self._task = self._order = 0
         self.requeues: Counter[str] = Counter()
 
+        self._proved: list[Job] = []
         self._departures: deque[tuple[MinerRecord, str]] = deque()
         self.changes: list[tuple[Job, Record | None]] = []
         self._round_at = math.inf
@@ -329,6 +330,15 @@ class JobLifecycle(Server[PoolSession]):
             job.report_best()
         for number in needless:
             self.revoke(number)
+        if job.is_transient and len(job.proofs) == job.opened.count:
+            self._proved.append(job)
+
+    def stop_proved_jobs(self) -> None:
+        """At the end of an event: a transient job does not wait for the shards before its proof."""
+        while self._proved:
+            job = self._proved.pop()
+            job.unleased = job.done
+            self.end_job(job, "")
 
     def revoke(self, number: int) -> Audit | None:
         """Make a miner stop a lease whose result is not needed any more."""
@@ -420,7 +430,7 @@ class JobLifecycle(Server[PoolSession]):
             self.send(miner.peer, messages.Retire(job.id))
 
     def end_job(self, job: Job, reason: str) -> None:
-        """End a job without an answer: revoke its leases and audits, so that it is complete."""
+        """Revoke all leases and audits, so that a job is complete. A `reason` means no answer."""
         desk, job.ended = self.desk, reason
         desk.drop(job=job)
         if desk.own is not None and desk.own.job is job:

@@ -124,7 +124,8 @@ class ShardSize:
     def _part(self, job: Job, speed: Speed, rate: float, left: float) -> float:
         """The part of `left` nonces for a slot of this rate, but at least its smallest shard."""
         total_rate = max(rate * speed.slots, self.rate_of_all(job, speed))
-        if job.opened.count > 1:  # Its client may stop early, and gets only finished shards.
+        # Its client may stop early, and gets only finished shards. A relay names no proof sooner.
+        if job.opened.count > 1 or (job.is_transient and speed.workers and speed.slots == 1):
             left = min(left, max(job.done, total_rate * FIRST_SECONDS))
         seconds = left / total_rate
         batch = BATCH_NONCES.get(job.puzzle.function.family, 0) * speed.slot_threads
