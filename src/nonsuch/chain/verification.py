@@ -18,7 +18,7 @@ class ValidChain(msgspec.Struct, frozen=True):
 
 
 class BrokenRule(msgspec.Struct, frozen=True):
-    """The first invalid block. Its height is None if its parent is unknown."""
+    """The first invalid block. It has no height if its parent is unknown."""
 
     height: int | None
     block: str

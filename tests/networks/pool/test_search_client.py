@@ -78,8 +78,9 @@ class Stage:
         self.events.clear()
 
 
-def test_found_and_cancelled_searches_leave_nothing_at_the_pool():
-    stage = Stage()
+@pytest.mark.parametrize("audited", [0.0, 1.0])
+def test_found_and_cancelled_searches_leave_nothing_at_the_pool(audited):
+    stage = Stage(audit_fraction=audited)
     records = stage.world.records("pool")
     for _ in range(50):
         stage.search(ENDLESS)
