@@ -15,13 +15,12 @@ import sys
 from collections.abc import Callable, Iterable, Iterator
 from random import Random
 
-from nonsuch.networks.peer.cli.payment_output import payment_fields
-
 from fuzz.mutation import mutated_streams, run
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, HEADER_BYTES, BlockForm, Transaction
 from nonsuch.networks.peer.coins import rule
 from nonsuch.networks.peer.coins.payment import COINBASE, FIELDS, payment_text
+from nonsuch.networks.peer.coins.payment_output import payment_fields
 from nonsuch.networks.peer.consensus_rules import WrongTransaction
 from nonsuch.networks.peer.messages import (
     Account,
