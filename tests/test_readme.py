@@ -89,6 +89,7 @@ FIRST_COMMANDS = [
     "bitcoin --host 0.0.0.0",
     "check miner -- python3 src/nonsuch/samples/pool_miner.py",
     "contest",
+    "up --network peer",  # The README has its demonstration first, which begins the same way.
     *TYPED,
 ]
 """With those of three guides, for the tests of other systems."""
