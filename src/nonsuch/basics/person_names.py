@@ -21,6 +21,9 @@ NAME_CHARACTERS_MAX = 128
 ABSENT_MAX = 1_000
 """People who have left and whose names are kept: some classes of thirty."""
 
+SENDER = "user0001"
+"""The user's default name in plain transactions. The picture of peers follows these."""
+
 _NUMBER = re.compile(r" \(([2-9]|[1-9][0-9]{1,5})\)$")
 
 

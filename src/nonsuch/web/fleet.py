@@ -9,12 +9,10 @@ from __future__ import annotations
 from pathlib import Path
 from typing import NamedTuple
 
+from nonsuch.basics.person_names import SENDER as SENDER
 from nonsuch.errors import LocalError
 from nonsuch.reporting import Fact
 from nonsuch.web.rows import About, Direction
-
-SENDER = "user0001"
-"""The sender of the user's own transactions. The picture of peers follows these."""
 
 
 class Unsupported(LocalError):

@@ -6,7 +6,6 @@ answer sends the same bytes again, so it never pays twice.
 
 from __future__ import annotations
 
-import asyncio
 import os
 from collections.abc import Awaitable, Callable
 from functools import partial
@@ -23,7 +22,6 @@ from nonsuch.cli.terminal import errors, output, print_result, printable, warn
 from nonsuch.errors import LocalError, TransactionFailed
 from nonsuch.live.run import run_until_signal
 from nonsuch.networks.peer import messages
-from nonsuch.networks.peer.block import key_of
 from nonsuch.networks.peer.cli.requests import print_wait_reason
 from nonsuch.networks.peer.coins.keys import ADDRESS_PREFIX, Wallet, address_of, read_address
 from nonsuch.networks.peer.coins.payment import COINS_MAX, Payment, Transfer, payment_text
@@ -31,7 +29,7 @@ from nonsuch.networks.peer.coins.payment_output import payment_fields, state_tex
 from nonsuch.networks.peer.consensus_rules import text_fault
 from nonsuch.networks.peer.messages import PaymentStatus
 from nonsuch.networks.peer.settings import PEER_PORT
-from nonsuch.networks.peer.submitting import POLL_SECONDS, RemotePeer, read_id
+from nonsuch.networks.peer.submitting import RemotePeer, poll_for_change, read_id
 from nonsuch.networks.peer.wallet_files import create_wallet, read_wallet
 from nonsuch.text.formatting import plural
 
@@ -207,8 +205,9 @@ class _Session:
         """Show each change of a payment, until it has its confirmations or has failed."""
         self._say(state_text(status))
         data = status.payment
+        read = partial(self._peer.follow, key, messages.SubmitPayment(data))
         while data and status.state != "replaced" and status.confirmations < confirmations:
-            before, status = status, await self._next_status(data, status)
+            before, status = status, await poll_for_change(read, status, REMIND_POLLS)
             if before.block not in (b"", status.block):
                 self._say(f"a reorganisation took it out of block {before.height:,}")
             if status != before:
@@ -222,17 +221,6 @@ class _Session:
         if self._json:
             _print_answer(_status_fields(status) | {"id": key.hex()}, "", json=True)
         return status.is_alive
-
-    async def _next_status(self, data: bytes, before: PaymentStatus) -> PaymentStatus:
-        """Wait for news, for a limited time. A dropped payment may fit again after a block."""
-        for _ in range(REMIND_POLLS):
-            await asyncio.sleep(POLL_SECONDS)
-            if not before.is_alive:
-                await self._peer.ask(messages.SubmitPayment(data), messages.Verdict)
-            status = await self._peer.ask(messages.AskPayment(key_of(data)), PaymentStatus)
-            if status != before:
-                return status
-        return before
 
 
 def _status_fields(status: PaymentStatus) -> dict[str, object]:
