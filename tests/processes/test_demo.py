@@ -103,6 +103,6 @@ def test_the_story_of_the_double_spend_fails_if_its_end_is_wrong(monkeypatch) ->
 
 
 def test_the_story_of_the_double_spend_does_not_wait_for_ever(monkeypatch) -> None:
-    monkeypatch.setattr(coin_demo, "STEP_SECONDS_MAX", 0)
+    monkeypatch.setattr(coin_demo.Demo, "step_seconds_max", 0)
     done = run_here("up", "--network", "peer", "--demo")
     assert (done.code, "has not reported the expected" in done.errors) == (2, True)

@@ -7,14 +7,6 @@ pool's facts are known by their names, because a network imports no other.
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import Callable, Mapping, Sequence
-from functools import cached_property, partial
-from itertools import count
-from typing import TypeVar
-
-import msgspec
-
 from nonsuch.chain.facts import BlockContent
 from nonsuch.errors import LocalError
 from nonsuch.fleets.demo import DemoFleet
@@ -24,21 +16,14 @@ from nonsuch.networks.peer.facts import PaymentDropped, TipMoved, TransactionAcc
 from nonsuch.networks.peer.fleets.processes import CoinProcesses
 from nonsuch.protocols.tokens import UPSTREAM_TOKEN_VARIABLE
 from nonsuch.scenarios.plans import Member
-from nonsuch.system.timers import timeout
 from nonsuch.web.fleet import CoinOrder
-from nonsuch.web.observations import Observation, event_name
+from nonsuch.web.observations import Observation
 
 PEERS = MINING, WITNESS, VICTIM = "peer-1", "peer-2", "peer-3"
 MINERS = "miner-1", "miner-2"
 
 CONFIRMATIONS = 3
 FINAL_BALANCES = {"Alice": 0, "Bob": REWARD, "Carol": 0}
-
-STEP_SECONDS_MAX = 300.0
-"""A step takes a few seconds, and on a busy machine a minute."""
-
-F = TypeVar("F")
-Values = Mapping[str, object]
 
 
 class Demo(DemoFleet, CoinProcesses):
@@ -47,6 +32,7 @@ class Demo(DemoFleet, CoinProcesses):
     with_coins = ".fleets.demo:Demo"
     demo_nodes = len(PEERS)
     cuts_links = True
+    step_seconds_max = 300.0  # A step takes a few seconds, and on a busy machine a minute.
     easiest_factor = 20  # On a busy machine, one miner has a small part of the measured hash rate.
 
     async def first_members(self) -> list[Member]:
@@ -81,7 +67,7 @@ class Demo(DemoFleet, CoinProcesses):
             "confirm", f"Bob's payment has {CONFIRMATIONS} confirmations at {WITNESS}"
         )
         await self.heal()
-        await self._fact(VICTIM, PaymentDropped)
+        await self._wait_for_fact(PaymentDropped, VICTIM)
         self._report_step("heal", f"{VICTIM} gets these blocks, and drops the payment to Carol")
         await self._compare_balances(height)
 
@@ -123,49 +109,28 @@ class Demo(DemoFleet, CoinProcesses):
         text = ", ".join(f"{name} {balance}" for name, balance in FINAL_BALANCES.items())
         self._report_step("balances", f"{text}, at all three peers")
 
-    # Facts of the nodes. Those of two processes may arrive in any order.
+    # Facts of the nodes.
 
     async def _pay(self, order: CoinOrder, hearer: str) -> str:
         """Returns the id of the payment, once that is in the mempool of `hearer`."""
         await self.pay_coins(order)
         text = f"{order.payer} pays {order.payee} {order.amount}"
-        return (
-            await self._fact(hearer, TransactionAccepted, lambda fact: fact.content == text)
-        ).key
+        fact = await self._wait_for_fact(
+            TransactionAccepted, hearer, lambda new: new.content == text
+        )
+        return fact.key
 
     async def _wait_for_block(self, key: str) -> int:
         """The height of the block with this payment, once the witness has it too."""
-        block = await self._fact(MINING, BlockContent, lambda block: key in block.keys)
+        block = await self._wait_for_fact(BlockContent, MINING, lambda block: key in block.keys)
         await self._wait_for_height(WITNESS, block.height)
         return block.height
 
     async def _wait_for_height(self, peer: str, height: int) -> None:
-        await self._fact(peer, TipMoved, lambda tip: tip.height >= height)
+        await self._wait_for_fact(TipMoved, peer, lambda tip: tip.height >= height)
 
     async def _wait_for_miner(self, name: str, *events: str) -> None:
-        await self._observed("pool", events, lambda values: values["miner"] == name)
+        def fits(seen: Observation) -> bool:
+            return seen.node == "pool" and seen.fact in events and seen.values["miner"] == name
 
-    async def _fact(self, node: str, kind: type[F], fits: Callable[[F], bool] = bool) -> F:
-        read: Callable[[Values], F] = partial(msgspec.convert, type=kind)
-        return read(await self._observed(node, [event_name(kind)], lambda seen: fits(read(seen))))
-
-    @cached_property
-    def _history(self) -> list[Observation]:
-        return []
-
-    async def _observed(
-        self, node: str, events: Sequence[str], fits: Callable[[Values], bool]
-    ) -> Values:
-        """The values of the first such fact, past or future."""
-        with contextlib.suppress(TimeoutError):
-            async with timeout(STEP_SECONDS_MAX):
-                for index in count():
-                    if index == len(self._history):
-                        self._history.append(await self._next_observation())
-                    seen = self._history[index]
-                    if seen.node == node and seen.fact in events and fits(seen.values):
-                        return seen.values
-        raise LocalError(
-            f"{node} has not reported the expected {events[0]!r} for {STEP_SECONDS_MAX:g} s: add"
-            " --json to see all events"
-        )
+        await self._wait_until("pool", events[0], fits)

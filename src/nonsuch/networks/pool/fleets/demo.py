@@ -6,9 +6,6 @@ Each step waits for a fact of the nodes, never for a time, so all machines show 
 from __future__ import annotations
 
 from functools import cached_property
-from typing import TypeVar
-
-import msgspec
 
 from nonsuch.errors import LocalError
 from nonsuch.fleets.demo import DemoFleet
@@ -31,8 +28,6 @@ SLOW_RATE = 10e6
 
 SHARDS = 100
 SHARDS_BEFORE_KILL = 10
-
-F = TypeVar("F")
 
 
 class Demo(DemoFleet, PoolProcesses):
@@ -62,8 +57,7 @@ class Demo(DemoFleet, PoolProcesses):
 
     async def run(self) -> None:
         """Do the job. Raises `LocalError` if a process ends by itself."""
-        for _ in range(self._nodes):
-            await self._wait_for_fact(facts.MinerJoined)
+        await self._wait_for_fact(facts.MinerJoined, count=self._nodes)
         self._report_step("start", "a pool, miner-1 and miner-2, each in its own process")
         await self.submit(MESSAGE, self._job_size - 1)
         self._report_step("job", f'the lowest hash of "{MESSAGE}" and a nonce, in {SHARDS} shards')
@@ -71,30 +65,21 @@ class Demo(DemoFleet, PoolProcesses):
         self._emit_answer(await self._wait_for_fact(facts.Answered))
 
     async def _freeze_kill_and_add(self) -> None:
-        for _ in range(SHARDS_BEFORE_KILL):
-            await self._wait_for_fact(facts.Worked)
+        await self._wait_for_fact(facts.Worked, count=SHARDS_BEFORE_KILL)
         # Otherwise a fast miner-2 would finish the job while miner-3 starts.
         await self.freeze("miner-2")
         self._report_step("freeze", "miner-2 stops answering")
         await self.kill("miner-1")
         # Its connection may stay open, as under Wine 8. Then the pool only finds it silent.
-        while "miner-1" not in self._absent_miners:
-            self._raise_if_ended_early(await self._next_observation())
+        await self._wait_until("pool", "miner left", lambda _: "miner-1" in self._absent_miners)
         self._report_step("kill", "miner-1 is killed, and the pool takes its shards back")
         await self.add("miner")
         await self._wait_for_fact(facts.Worked, "miner-3")
         await self.thaw("miner-2")
         self._report_step("join", "miner-3 joins the search, and miner-2 continues")
 
-    async def _wait_for_fact(self, kind: type[F], node: str = "") -> F:
-        """The next fact of this kind, from this node or any. Raises `LocalError` if none comes."""
-        while True:
-            observation = await self._next_observation()
-            if _is_fact_of_kind(observation, kind) and node in ("", observation.node):
-                return msgspec.convert(observation.values, kind)
-            self._raise_if_ended_early(observation)
-
-    def _raise_if_ended_early(self, observation: Observation) -> None:
+    def _raise_if_failed(self, observation: Observation) -> None:
+        super()._raise_if_failed(observation)
         if _is_fact_of_kind(observation, facts.Answered, facts.SubmitRefused):
             raise LocalError(
                 "the job has ended too early: stop other miners and clients that connect to"
