@@ -15,10 +15,11 @@ from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Literal, Self
 
 import msgspec
 
+from nonsuch import registry
 from nonsuch.errors import LocalError
 from nonsuch.fleets.message_counts import REPORT_SECONDS, MessageCounter
 from nonsuch.fleets.random_payments import SENDER, Payment
@@ -76,6 +77,14 @@ class ControlledFleet(Fleet, ABC):
 
     with_coins = ""
     """The import path of the class that `nonsuch up --coins` takes instead, if there is one."""
+
+    @classmethod
+    def load_with_coins(cls, advice: str) -> type[Self]:
+        """The subclass that `with_coins` names. Raises `LocalError` without one."""
+        name = cls.plan.network
+        if not cls.with_coins:
+            raise LocalError(f"the network {name!r} has no coins: {advice}")
+        return registry.find(name).load_class(cls.with_coins, cls)
 
     def __init__(
         self,
