@@ -116,3 +116,15 @@ def _message_as_utf_8(message: str) -> bytes:
 def chosen_target(target: str | None) -> Target | None:
     """The target of --target; None without this option."""
     return None if target is None else parse_target(target, DIGEST_DIGITS, FLAGS)
+
+
+def chosen_genesis(text: str | None) -> bytes | None:
+    """The bytes of `--genesis-hash`, or None. The settings check their number."""
+    if text is None:
+        return None
+    try:
+        return bytes.fromhex(text)
+    except ValueError:
+        raise LocalError(
+            f"--genesis-hash must be a hash of 64 hex digits, not {text[:80]!r}"
+        ) from None

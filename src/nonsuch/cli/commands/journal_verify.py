@@ -17,7 +17,7 @@ from nonsuch.chain.verification import BrokenRule, StoredChain, ValidChain, Veri
 from nonsuch.cli import EXIT_NO
 from nonsuch.cli.click_commands import FunctionCommand
 from nonsuch.cli.commands.journal import RECORDS_TRIED, guess_node_kind
-from nonsuch.cli.inputs import chosen_target
+from nonsuch.cli.inputs import chosen_genesis, chosen_target
 from nonsuch.cli.options import Json, argument, flag, is_typed, option, refuse_useless
 from nonsuch.cli.terminal import note, output, print_result, printable
 from nonsuch.errors import LocalError, as_local_error
@@ -111,10 +111,8 @@ def _rule_options(
             note(f"using {option_of(name)} {text} from {rules.name}")
     if "target" in options:
         options["target"] = chosen_target(options["target"])
-    if (digits := options.get("genesis_hash")) is not None:
-        if not re.fullmatch("[0-9a-fA-F]{64}", digits):
-            raise LocalError(f"--genesis-hash must have 64 hex digits, not {digits[:80]!r}")
-        options["genesis_hash"] = bytes.fromhex(digits)
+    if "genesis_hash" in options:
+        options["genesis_hash"] = chosen_genesis(options["genesis_hash"])
     return options
 
 
