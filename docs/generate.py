@@ -415,9 +415,16 @@ def name_rows(
     if found.docstring:
         link = Path(os.path.relpath(file_of(found.module), page.parent)).as_posix()
         yield f"[`{name}`]({link})", summary(found)
-    for member in members(found).values() if has_members else ():
+    for member in (members(found) | inherited_members(found)).values() if has_members else ():
         if member.docstring and not member.name.startswith("_"):
             yield f"`{name}.{member.name}`", summary(member)
+
+
+def inherited_members(found: Definition) -> dict[str, Definition]:
+    """The members from the base class `LocalNetwork`, which has no rows of its own."""
+    bases = map(ast.unparse, getattr(found.statement, "bases", ()))
+    is_local = any(base.startswith("LocalNetwork[") for base in bases)
+    return members(definition(found.module, "LocalNetwork")) if is_local else {}
 
 
 def summary(found: Definition) -> str:
