@@ -148,12 +148,9 @@ async def test_tiny_searches_need_no_thread_and_can_be_cancelled(count, until) -
     desk.searches.close()
 
 
-@pytest.mark.parametrize("lacks_sha", [False, True])
 @pytest.mark.parametrize(("share_work", "count"), [(1000, 99_000), (10**6, 99_000), (100, 1500)])
-async def test_a_search_for_an_easy_target_needs_no_thread(
-    monkeypatch, lacks_sha, share_work, count
-) -> None:
-    monkeypatch.setattr(general_code.load(SHA256), "lacks_sha", lacks_sha)
+async def test_a_search_for_an_easy_target_needs_no_thread(monkeypatch, share_work, count) -> None:
+    general_code.load(SHA256)
     monkeypatch.delattr(ThreadSearches, "start")
     desk, limit, until = Desk(), Target.from_work(share_work), Target.from_work(2**14)
     desk.searches.start(Search(1, PUZZLE, range(7, count), Shares(limit, until)))

@@ -14,6 +14,7 @@ import pytest
 
 from nonsuch import solve
 from nonsuch.errors import KernelUnavailable, LocalError
+from nonsuch.networks.pool.cli.miner import _expected_rate
 from nonsuch.search import backends, code_loader
 from nonsuch.search.backends import (
     BACKENDS,
@@ -26,6 +27,7 @@ from nonsuch.search.backends import (
     host_processor,
 )
 from nonsuch.search.cache import CACHE_VARIABLE, cache_folder, read_cache, write_cache
+from nonsuch.search.code_loader import load_kernel
 from nonsuch.search.generators import jit
 from nonsuch.search.generators.lanes import lanes_module
 from nonsuch.search.generators.shaext import shaext_module
@@ -434,3 +436,17 @@ def test_where_llvmlite_cannot_be_imported_the_answer_is_the_same() -> None:
     assert shown.stdout == f"{direct.nonce}\n"
     assert shown.stderr.count("\n") == 1
     assert "llvmlite cannot be imported" in shown.stderr
+
+
+@needs_compiler
+@pytest.mark.slow
+def test_a_new_miner_measures_one_kernel_once(monkeypatch, tmp_path):
+    timed, time_backends = [], backends._time_backends
+    monkeypatch.setenv("NONSUCH_CACHE", str(tmp_path))
+    monkeypatch.setattr(backends, "_calibrations", {})
+    monkeypatch.setattr(
+        backends, "_time_backends", lambda *trial: timed.extend(trial[0]) or time_backends(*trial)
+    )
+    assert load_kernel() is None
+    assert _expected_rate(2) == 2 * _expected_rate(1) > 0
+    assert len(timed) == 1

@@ -28,13 +28,12 @@ from nonsuch import (
 )
 from nonsuch.search import easy_target, searcher
 from nonsuch.search.backends import NO_FEATURES
-from nonsuch.search.code_loader import CODE_WORTH_NONCES, CodeLoader, general_code, kernels
-from nonsuch.search.generators import word_tables
+from nonsuch.search.code_loader import CODE_WORTH_NONCES, CodeLoader, general_code
+from nonsuch.search.generators import generic_kernel, word_tables
 from nonsuch.search.generators.generic_kernel import WIDE_NONCES_MIN
 from nonsuch.search.generators.hashes import algorithm_of
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.layout import Field, word_of
-from nonsuch.search.scanners import KernelScanner
 from nonsuch.work import hashes
 from tests.search.test_backends import needs_compiler
 from tests.threads import finish_loading
@@ -120,25 +119,20 @@ def test_a_searcher_finds_the_proof_of_an_unlucky_text(monkeypatch, searchers):
     assert searchers == [puzzle]
 
 
-@needs_compiler
-@pytest.mark.slow
-def test_kernels_search_where_they_have_sha_instructions(monkeypatch, searchers):
-    """The first text has no kernel yet, unless another test has loaded it."""
-    monkeypatch.setattr(general_code.load(SHA256), "lacks_sha", True)
-    target, start = Target.from_zero_bits(14), 99_000
-    puzzles = [Puzzle(f"{number:24}") for number in range(6)]
-    expected = [by_loop(puzzle, target, range(start, 2**24)) for puzzle in puzzles]
-    assert first(puzzles[0], target, start=start) == expected[0]
-    kernels.load(Field(puzzles[0], 6).layout)
-    scanned, step = [], KernelScanner._scan_step
-    monkeypatch.setattr(
-        KernelScanner, "_scan_step", lambda *given: scanned.append(1) or step(*given)
-    )
-    assert [first(puzzle, target, start=start) for puzzle in puzzles] == expected
-    last = max(expected, key=lambda proof: proof.nonce)
-    assert first(last.puzzle, target, start=start, stop=last.nonce) is None
-    assert scanned
-    assert not searchers
+@pytest.mark.parametrize(
+    ("groups", "function", "expected"),
+    [
+        ("sha avx2", "sha256d", True),
+        ("sha avx2", "md5", False),
+        ("sha avx2 avx512", "sha256", False),
+        ("avx2", "sha256", False),
+    ],
+)
+def test_sha_instructions_serve_easy_puzzles_without_avx_512(
+    monkeypatch, groups, function, expected
+):
+    monkeypatch.setattr(generic_kernel, "feature_groups", groups.split)
+    assert generic_kernel.uses_sha(algorithm_of(Puzzle("a", hash=function))) == expected
 
 
 def test_an_easy_search_still_reports_halts_and_refuses():

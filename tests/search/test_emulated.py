@@ -206,7 +206,7 @@ def test_every_version_of_a_header_is_searched(tmp_path, kind):
     check_kernels(kind(tmp_path), [first.for_every_lane()])
 
 
-@pytest.mark.parametrize("kind", [Arm64, pytest.param(Skylake, marks=pytest.mark.full)])
+@pytest.mark.parametrize("kind", [Arm64, Ryzen, pytest.param(Skylake, marks=pytest.mark.full)])
 def test_a_batch_of_stems_notes_the_lanes_of_each_ending(tmp_path, kind):
     machine, field, expected = kind(tmp_path), Field(Puzzle(bytes(58)), 9), []
     stems, first = stems_of(field, 10**9), 10**5
@@ -214,7 +214,7 @@ def test_a_batch_of_stems_notes_the_lanes_of_each_ending(tmp_path, kind):
     while not stems.ending_table.fill():
         pass
     tail = machine.put(bytes(stems.ending_table.words))
-    for backend in (b for b in backends_of(kind) if b.takes_stems and b.fits(layout)):
+    for backend in (b for b in backends_of(kind) if b.fits(layout)):
         hits, lanes = machine.put(bytes(16 * stems.endings)), range(backend.batch)
         trial = Trial(stems, backend, first, backend.batch, (stems.puzzle,))
         job = trial.place(machine, tail=tail, hits=hits, endings=stems.endings)
@@ -262,17 +262,23 @@ def test_a_kernel_is_exact_at_every_edge(tmp_path, kind, name):
     check_kernels(kind(tmp_path), trials_of(backends_of(kind), [*edges(name).values()], 480))
 
 
-@pytest.mark.parametrize(("kind", "is_wide"), [(Arm64, False), (Skylake, False), (Skylake, True)])
+@pytest.mark.parametrize(
+    ("kind", "way"),
+    [(Arm64, "narrow"), (Arm64, "sha"), (Ryzen, "sha"), (Skylake, "narrow"), (Skylake, "wide")],
+)
 @pytest.mark.parametrize(
     "functions", [["sha256"], pytest.param(NAMES, marks=pytest.mark.full)], ids=["sha256", "all"]
 )
-def test_the_general_code_is_exact_at_every_edge(tmp_path, kind, is_wide, functions):
+def test_the_general_code_is_exact_at_every_edge(tmp_path, kind, way, functions):
     machine = kind(tmp_path)
     expected, put_once = [], functools.cache(machine.put)  # The emulator reads its disk slowly.
     for name in functions:
         algorithm = algorithm_named(name)
-        names, form = machine.link(general_module(algorithm)), algorithm.word_form
-        module = machine.link(wide_module(algorithm)) if is_wide else names
+        sha = machine.architecture if way == "sha" else None
+        if sha and algorithm.whole is not SHA256:
+            continue
+        names, form = machine.link(general_module(algorithm, sha)), algorithm.word_form
+        module = machine.link(wide_module(algorithm)) if way == "wide" else names
         for puzzle, _, start in edges(name).values():
             prefix, nonces = puzzle.prefix, range(start - 30, start + 31)
             before = after_prefix(algorithm, prefix)
@@ -356,10 +362,12 @@ def test_every_share_of_bitcoin_gets_the_hash_that_hashlib_gives(tmp_path, kind,
     assert machine.run() == [hashed(*share) for share in shares()]
 
 
-@pytest.mark.parametrize("kind", [Arm64, IceLake])
-def test_a_pool_finds_the_lowest_and_the_highest_of_some_shares(tmp_path, kind):
+@pytest.mark.parametrize(
+    ("kind", "sha"), [(Arm64, None), (Arm64, "aarch64"), (IceLake, None), (Ryzen, "x86_64")]
+)
+def test_a_pool_finds_the_lowest_and_the_highest_of_some_shares(tmp_path, kind, sha):
     machine, code, expected = kind(tmp_path), ExtremesCode(), []
-    names = machine.link(code._module_ir())
+    names = machine.link(code._module_ir(sha))
     for puzzle, _, start in USUAL["text"], USUAL["header"]:
         nonces, prepared = range(start, start + 999, 31), code.prepared(puzzle, start)
         inputs = *prepared.arguments[:2], prepared.lowest.obj, array("Q", nonces)

@@ -22,7 +22,7 @@ LONG = range(10**8, 10**9)
 
 def vectors():
     try:
-        return [backend for backend in backends.available_backends() if backend.takes_stems]
+        return [backend for backend in backends.available_backends() if not backend.streams]
     except KernelUnavailable:
         return []
 
@@ -126,14 +126,11 @@ def test_only_a_long_search_with_split_digits_gets_stems():
 
 
 @pytest.mark.parametrize(
-    ("length", "sha_rate", "best"), [(17, 1.5, "sha-3"), (57, 1.5, "avx2-8"), (57, 3, "sha-3")]
+    ("length", "vectors", "best"),
+    [(17, "avx2-8", "sha+avx2"), (57, "avx2-8", "sha-3"), (57, "avx512-16", "avx512-16")],
 )
-def test_stems_beat_sha_instructions_unless_those_are_far_faster(length, sha_rate, best):
-    segment = last_segment(Puzzle(TEXT[:length]))
-    layout, rates = (
-        segment.shared(segment.field.layout),
-        Calibration({"avx2-8": 1, "sha-3": sha_rate}),
-    )
-    assert (
-        backends._choose_backend(BACKENDS["x86_64"], layout, rates, Processor("", "")).name == best
-    )
+def test_stems_get_sha_instructions_unless_the_processor_has_avx_512(length, vectors, best):
+    segment, rates = last_segment(Puzzle(TEXT[:length])), {vectors: 1, "sha-3": 1.5, "sha+avx2": 2}
+    present = [backend for backend in BACKENDS["x86_64"] if backend.name in rates]
+    choice = present, segment.shared(segment.field.layout), Calibration(rates), Processor("", "")
+    assert backends._choose_backend(*choice).name == best

@@ -71,10 +71,6 @@ _WAYS_HANDICAP = 0.95
 """Several vectors in turn lose a close result. Their code is longer, so it is about a tenth slower
 than that of one vector once a second thread runs on the core."""
 
-_STEMS_GAIN = 2
-"""With stems, vectors are 2 to 3 times as fast as without. SHA instructions gain nothing, so they
-are used for such a layout only if they have measured this many times the rate of the vectors."""
-
 _NEEDED: dict[str, dict[str, frozenset[str]]] = {
     "x86_64": {
         "avx512": frozenset({"avx512f", "avx512bw", "avx512dq", "avx512vl", "f16c", "fma"}),
@@ -126,11 +122,6 @@ class Backend:
         return self.group != "sha"
 
     @property
-    def takes_stems(self) -> bool:
-        """Whether it uses a layout's `stem_words`. Code with SHA instructions ignores them."""
-        return "sha" not in self.groups
-
-    @property
     def is_ternary(self) -> bool:
         """Whether its vectors have logic with three inputs."""
         return self.group == "avx512"
@@ -141,10 +132,6 @@ class Backend:
         if self.streams:
             return _STREAMS_BONUS
         return _WAYS_HANDICAP if self.lanes > 1 and self.ways > 1 else 1
-
-    def gain(self, layout: Layout) -> float:
-        """The factor for its measured rate with this layout: no calibration has stems."""
-        return _STEMS_GAIN if layout.stem_words and self.takes_stems else 1
 
     def serves(self, algorithm: Algorithm) -> bool:
         """Whether it is worth measuring for this function.
@@ -160,7 +147,8 @@ class Backend:
         if self.is_sliced and layout.blocks > 1:
             return False
         is_rare = layout.blocks > BLOCKS_MAX or (layout.last_word and layout.algorithm.longer)
-        return self.serves(layout.algorithm) and not (is_rare and self.streams)
+        is_lacking = self.streams and (is_rare or layout.stem_words)
+        return self.serves(layout.algorithm) and not is_lacking
 
     def tail_blocks(self, layout: Layout) -> int:
         """How many blocks its code reads from the table of the tail."""
@@ -353,7 +341,8 @@ def _select_kernel(layout: Layout, *, measures: bool) -> Kernel:
     trial = _Trial(sample, processor, candidates)
     rates = trial.cached_or_measured() if measures and len(candidates) > 1 else trial.cached()
     backend = _choose_backend(candidates, layout, rates, processor)
-    if backend in _SHA and layout.tail_blocks:  # A tail needs no registers for message words.
+    # A tail or an ending needs no registers for message words.
+    if backend in _SHA and (layout.tail_blocks or layout.stem_words):
         backend = _SHA[-1]
     # All longer tails have the same code.
     blocks = min(layout.blocks, BLOCKS_MAX)
@@ -369,8 +358,10 @@ def _choose_backend(
     processor: jit.Processor,
 ) -> Backend:
     named = {backend.name: backend for backend in backends if backend.fits(layout)}
+    if layout.stem_words:  # No calibration has stems, from which vectors gain more than SHA code.
+        named = {name: backend for name, backend in named.items() if backend.is_ternary} or named
     if calibrated:
-        rates = {name: calibrated.rates.get(name, 0) * named[name].gain(layout) for name in named}
+        rates = {name: calibrated.rates.get(name, 0) for name in named}
         return named[Calibration(rates, calibrated.bits).best]
     # Only AMD's processors are known to be fastest with the assembly loop.
     usual = ("sha+avx512", *_USUAL) if processor.model.startswith("znver") else _USUAL
@@ -391,6 +382,16 @@ def calibration(double: bool, algorithm: Algorithm = SHA256) -> Calibration:
     """The rates on a single or double hash, from memory, from the cache, or measured now."""
     layout = _calibration_layout(double, algorithm)
     return _Trial(layout, host_processor(), _candidate_backends(algorithm)).cached_or_measured()
+
+
+def usual_rate() -> float:
+    """Hashes per second of the `first_kernel`. Only a long search is worth a calibration."""
+    trial = _Trial(
+        _calibration_layout(False, SHA256), host_processor(), _candidate_backends(SHA256)
+    )
+    known = trial.cached()
+    backend = _choose_backend(trial.candidates, trial.layout, known, trial.processor)
+    return (known or trial._replace(candidates=(backend,)).cached_or_measured()).rates[backend.name]
 
 
 class _Trial(NamedTuple):

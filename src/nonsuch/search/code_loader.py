@@ -172,7 +172,6 @@ def load_kernel() -> str | None:
     """
     try:
         general_code.load(SHA256)
-        backends.calibration(False)
     except LocalError as reason:
         return str(reason)
     return None

@@ -13,10 +13,8 @@ from math import isqrt
 
 from nonsuch.search.code_loader import general_code
 from nonsuch.search.generators.generic_kernel import GeneralCode
-from nonsuch.search.halt import Halt
 from nonsuch.search.hash_cost import is_costly, is_worth_midstate, weight_of
 from nonsuch.search.machine import THREADS_MAX
-from nonsuch.search.scanner_choice import ScannerChoice
 from nonsuch.search.searcher import leading_word
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.questions import Question
@@ -27,9 +25,6 @@ WORK_MAX = 2**16
 
 The general code has four fifths of a kernel's rate, so it is not worth setting one up.
 """
-
-BESIDE_SHA_WORK_MAX = 2**13
-"""Above this, a kernel with SHA instructions is worth it: it has twice the rate of that code."""
 
 LIBRARY_WORK_MAX = 2**9
 """Up to this, `hashlib` is done before a `Searcher`, which may have faster code, is ready."""
@@ -80,8 +75,6 @@ def easy_hits(
     work, code = expected * weight, algorithm and general_code.get(algorithm)
     if not code or work > WORK_MAX or (stop - start) * weight > WORK_FACTOR * WORK_MAX:
         return None
-    if code.lacks_sha and work > BESIDE_SHA_WORK_MAX:
-        return _search_with_kernels(puzzle, until, target, start, stop)
     return _search_general_code(code, puzzle, target, start, stop)
 
 
@@ -94,26 +87,6 @@ def _search_general_code(
         if target.admits(puzzle.rank(digest)):
             yield Proof(puzzle, nonce, digest)
         start = nonce + 1
-
-
-def _search_with_kernels(
-    puzzle: Puzzle, until: Target, target: Target, start: int, stop: int
-) -> Iterator[Proof]:
-    """The general code takes the place of a kernel that is not in memory."""
-    choice = ScannerChoice(puzzle, range(start, stop), until, threads=1, gpus=None)
-    halt, limit = Halt(), leading_word(puzzle, target.value)
-    while start < stop:
-        segment = choice.segments.at(start)
-        kind = choice.kind(segment, None)
-        if isinstance(kind, GeneralCode):
-            if segment.field is not None:
-                choice.missed(kind, segment, range(start, min(segment.stop, start + until.work)))
-            yield from _search_general_code(kind, puzzle, target, start, segment.stop)
-        else:
-            scanner = choice.scanner(kind, segment, halt)
-            hashed = map(puzzle.prove, scanner.candidates(start, segment.stop, lambda: limit))
-            yield from (hit for hit in hashed if target.admits(hit.rank))
-        start = segment.stop
 
 
 def _search_with_hashlib(puzzle: Puzzle, target: Target, nonces: range) -> Proof | None:

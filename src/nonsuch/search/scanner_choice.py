@@ -149,7 +149,7 @@ class ScannerChoice:
         assert field is not None, "only a field has a kernel"
         if isinstance(kind, Gpu):
             return scanners.per_version(puzzle, halt, lambda p: GpuScanner(field.of(p), halt, kind))
-        if segment.stems and kind.backend.takes_stems:
+        if segment.stems:
             return StemScanner(segment.stems, halt, kind, field.zero)
         if kind.backend.shares_words and segment.shared(field.layout).versions > 1:
             return KernelScanner(field, halt, kind, puzzle)

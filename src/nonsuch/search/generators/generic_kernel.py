@@ -3,6 +3,7 @@
 The kernels are generated for one layout of a message each, and are the fastest. This code reads the
 layout from a plan instead (`message_plan.py`), so that it is compiled once for all puzzles. A
 search takes it for nonces of few digits, for many candidates, and until a kernel is there.
+If it `uses_sha`, it hashes its lanes with SHA instructions.
 
     i64 candidates(u8 *plan, u8 *table, u64 first, i64 count, u32 limit, u64 *found, i64 room)
 
@@ -44,6 +45,7 @@ from nonsuch.search.generators.message_plan import (
     packed,
     word_of_block,
 )
+from nonsuch.search.generators.shaext import sha_block_function
 from nonsuch.search.generators.trace import first_bytes, last_bytes
 from nonsuch.search.generators.vector_ir import (
     Vectors,
@@ -51,6 +53,7 @@ from nonsuch.search.generators.vector_ir import (
     vector_attributes,
     vector_declarations,
 )
+from nonsuch.system import processors
 from nonsuch.work.nonce import Alphabet, Hex, Raw, digits_of
 from nonsuch.work.puzzle import Puzzle
 
@@ -89,9 +92,8 @@ class GeneralCode:
         self._algorithm = algorithm
         self._initial = packed(algorithm, algorithm.initial)
         processor = host_processor()
-        self.lacks_sha = algorithm.whole is SHA256 and "sha" in feature_groups()
-        """Whether kernels have SHA instructions, which this code does not use."""
-        self._functions = jit.compile_functions(self._module_ir(), processor, self.prototypes)
+        module = self._module_ir(processors.architecture() if uses_sha(algorithm) else None)
+        self._functions = jit.compile_functions(module, processor, self.prototypes)
         self._narrow = self._wide = self._functions["candidates"]
         if self.may_be_wide and "avx512" in feature_groups():
             module, wanted = wide_module(algorithm), {"candidates": self.prototypes["candidates"]}
@@ -128,8 +130,8 @@ class GeneralCode:
             start = end
         return found[:count].tolist()
 
-    def _module_ir(self) -> str:
-        return general_module(self._algorithm)
+    def _module_ir(self, sha: str | None) -> str:
+        return general_module(self._algorithm, sha)
 
     def _prefix_midstate(self, prefix: bytes) -> State:
         state = array(self._algorithm.word_form, self._algorithm.initial)
@@ -148,13 +150,20 @@ class GeneralCode:
         )
 
 
-def general_module(algorithm: Algorithm) -> str:
-    """LLVM IR of the module."""
+def uses_sha(algorithm: Algorithm) -> bool:
+    """Whether the code has SHA instructions here. The vectors of AVX-512 may be faster."""
+    groups = feature_groups()
+    return algorithm.whole is SHA256 and "sha" in groups and "avx512" not in groups
+
+
+def general_module(algorithm: Algorithm, sha: str | None = None) -> str:
+    """LLVM IR of the module. `sha` is the architecture whose SHA instructions it uses."""
     one_lane = (
         *vector_declarations(1, algorithm.bits),
         *block_function("compress_one", algorithm, 1),
     )
-    return _assemble_module(algorithm, VECTOR_BITS, [*one_lane, *_midstate_function(algorithm)])
+    more = [*one_lane, *_midstate_function(algorithm)]
+    return _assemble_module(algorithm, VECTOR_BITS, more, sha)
 
 
 def wide_module(algorithm: Algorithm) -> str:
@@ -162,14 +171,16 @@ def wide_module(algorithm: Algorithm) -> str:
     return _assemble_module(algorithm, WIDE_VECTOR_BITS, [])
 
 
-def _assemble_module(algorithm: Algorithm, vector_bits: int, more: list[str]) -> str:
-    lanes, bits = vector_bits // algorithm.bits, algorithm.bits
+def _assemble_module(
+    algorithm: Algorithm, vector_bits: int, more: list[str], sha: str | None = None
+) -> str:
+    name, lanes, bits = "compress", vector_bits // algorithm.bits, algorithm.bits
     lines = [
         *vector_declarations(lanes, bits),
         f"declare i{bits} @llvm.bswap.i{bits}(i{bits})",
         "declare i64 @llvm.umin.i64(i64, i64)",
         "declare i64 @llvm.umax.i64(i64, i64)",
-        *block_function("compress", algorithm, lanes),
+        *(sha_block_function(name, lanes, sha) if sha else block_function(name, algorithm, lanes)),
         *_candidates_function(algorithm, vector_bits),
         *more,
         f"attributes #0 = {{ nounwind {vector_attributes(lanes, bits)} }}",

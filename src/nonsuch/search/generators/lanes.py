@@ -30,7 +30,7 @@ from nonsuch.search.generators.graph import (
     is_varying,
 )
 from nonsuch.search.generators.hashes.sha256 import ROUNDS, SHA256
-from nonsuch.search.generators.scan_loop import ScanJob, scan_module
+from nonsuch.search.generators.scan_loop import ScanJob, loop_over_endings, scan_module
 from nonsuch.search.generators.trace import Layout
 from nonsuch.search.generators.vector_ir import (
     Names,
@@ -188,25 +188,10 @@ class _StemScan(LaneScan):
     """The lanes have stems, and a loop hashes each ending (`endings.py`)."""
 
     def stops(self, state: Sequence[Operand]) -> str:
-        """Write both blocks. Returns whether the scan returns after this batch.
-
-        A row has up to two million nonces, so a batch also looks at the halt flag.
-        """
+        """Write both blocks. Returns whether the scan returns after this batch."""
         self.emit(self._graph.live(*state))
         self.lines = self.varying
-        endings = self.load("i64", self._input_address("endings", 0))
-        hits, count = self.load("ptr", self._input_address("hits", 0)), ["0"]
-        with self.repeat(endings, "i64", count) as ending:
-            flags = self._lane_flags(self._hash_ending(state, ending))
-            # Without a candidate, the next pass overwrites this hit.
-            for column, value in enumerate((ending, flags)):
-                self.store("i64", value, self.cell("i64", hits, 2, count[0], column))
-            is_hit = self.set(f"icmp ne i64 {flags}, 0")
-            count[0] = self.set(f"add i64 {count[0]}, {self.set(f'zext i1 {is_hit} to i64')}")
-        self.store("i64", count[0], self._input_address("hit_count", 0))
-        has_hits = self.set(f"icmp ne i64 {count[0]}, 0")
-        halt = self.set("load volatile i32, ptr %halt, align 4")
-        return self.set(f"or i1 {has_hits}, {self.set(f'icmp ne i32 {halt}, 0')}")
+        return loop_over_endings(self, lambda n: self._lane_flags(self._hash_ending(state, n)))
 
     def _hash_ending(self, state: Sequence[Operand], ending: str) -> Names:
         def read(source: str, index: int) -> Names:

@@ -88,9 +88,9 @@ class ExtremesCode(GeneralCode):
         lowest = int.from_bytes(plan.lowest, "little")
         return (lowest, nonces[index]), int.from_bytes(plan.highest, "little")
 
-    def _module_ir(self) -> str:
+    def _module_ir(self, sha: str | None) -> str:
         lines = (line for base in _BASES for line in _extremes_function(base))
-        return "\n".join([super()._module_ir(), "declare i256 @llvm.bswap.i256(i256)", *lines])
+        return "\n".join([super()._module_ir(sha), "declare i256 @llvm.bswap.i256(i256)", *lines])
 
     def _agrees_with_hashlib(self, puzzle: Puzzle, nonces: range) -> bool:
         plan = self.prepared(puzzle, nonces.start)

@@ -24,12 +24,13 @@ good: Python rehashes it.
 from __future__ import annotations
 
 import ctypes
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import ClassVar
 
 from nonsuch.search.generators.graph import WORD_SIZE
 from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS, STATE_SIZE_MAX
 from nonsuch.search.generators.layout import ROW_WORDS, TABLE_WORDS
+from nonsuch.search.generators.llvm_text import Code
 from nonsuch.work.nonce import VERSION_COUNT
 
 FUNCTION_NAME = "scan"
@@ -113,6 +114,26 @@ def _add_row_digits() -> list[str]:
             f"store i32 %sum{k}, ptr %sum{k}.at, align 4",
         ]
     return lines
+
+
+def loop_over_endings(code: Code, flags_of: Callable[[str], str]) -> str:
+    """Note the lanes with a candidate for each ending. Returns whether the scan then returns.
+
+    A row has up to two million nonces, so a batch also looks at the halt flag.
+    """
+    endings = code.load("i64", code.element("i8", "%job", ScanJob.endings.offset))
+    hits, count = code.load("ptr", code.element("i8", "%job", ScanJob.hits.offset)), ["0"]
+    with code.repeat(endings, "i64", count) as ending:
+        flags = flags_of(ending)
+        # Without a candidate, the next pass overwrites this hit.
+        for column, value in enumerate((ending, flags)):
+            code.store("i64", value, code.cell("i64", hits, 2, count[0], column))
+        is_hit = code.set(f"icmp ne i64 {flags}, 0")
+        count[0] = code.set(f"add i64 {count[0]}, {code.set(f'zext i1 {is_hit} to i64')}")
+    code.store("i64", count[0], code.element("i8", "%job", ScanJob.hit_count.offset))
+    has_hits = code.set(f"icmp ne i64 {count[0]}, 0")
+    halt = code.set("load volatile i32, ptr %halt, align 4")
+    return code.set(f"or i1 {has_hits}, {code.set(f'icmp ne i32 {halt}, 0')}")
 
 
 def scan_module(

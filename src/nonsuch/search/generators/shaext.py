@@ -25,13 +25,14 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import ClassVar, NamedTuple
 
 from nonsuch.search.generators.graph import WORD_SIZE
 from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS
 from nonsuch.search.generators.hashes.sha256 import INITIAL_STATE, ROUND_CONSTANTS, SHA256
 from nonsuch.search.generators.llvm_text import Code, vector_of
-from nonsuch.search.generators.scan_loop import job_address, scan_module
+from nonsuch.search.generators.scan_loop import job_address, loop_over_endings, scan_module
 from nonsuch.search.generators.trace import LOW_DIGITS, SECOND_HASH_PADDING, Layout
 
 VECTOR = "<4 x i32>"
@@ -236,6 +237,38 @@ def shaext_module(layout: Layout, streams: int, architecture: str) -> str:
     )
 
 
+def sha_block_function(name: str, lanes: int, architecture: str) -> list[str]:
+    """`block_function` for SHA-256. Four lanes at a time become streams, and lanes again."""
+    instructions, code = _INSTRUCTION_SETS[architecture], Code(f"{name}.")
+    emitter = _Emitter(_GROUP, long_turns=instructions.long_turns)
+    emitter.uniform = emitter.varying = code.lines
+
+    def cells(base: str, first: int) -> list[str]:
+        return [code.cell("i32", base, lanes, first + word, lane) for word in range(_GROUP)]
+
+    def read(base: str, first: int) -> _Value:
+        words = [code.load(VECTOR, at, 16) for at in cells(base, first)]
+        return emitter.varying_of(_transposed(code, words))
+
+    with code.repeat(lanes, step=_GROUP) as lane:
+        state = _State(read("%state", 0), read("%state", _GROUP))
+        message = [read("%message", first) for first in range(0, BLOCK_WORDS, _GROUP)]
+        names = emitter.names(_emit_block(emitter, instructions, state, message, {}, None))
+        for half in range(2):
+            words = _transposed(code, names[half::2])
+            for word, at in zip(words, cells("%state", _GROUP * half), strict=True):
+                code.store(VECTOR, word, at, 16)
+    head = f"internal void @{name}(ptr %state, ptr %message, i32 %hashed, i32 %is_last)"
+    return [*instructions.declarations(), *code.function(head)]
+
+
+def _transposed(code: Code, rows: Sequence[str]) -> Sequence[str]:
+    for _ in range(2):
+        halves = (0, 4, 1, 5), (2, 6, 3, 7)
+        rows = [code.shuffle(VECTOR, rows[n], rows[n + 2], half) for n in (0, 1) for half in halves]
+    return rows
+
+
 class BlockCode(NamedTuple):
     """LLVM IR of one block of one message, the names of its new state, and what the IR calls."""
 
@@ -257,18 +290,65 @@ def _emit_scan(layout: Layout, streams: int, architecture: str) -> tuple[_Emitte
     instructions = _INSTRUCTION_SETS[architecture]
     emitter = _Emitter(streams, long_turns=instructions.long_turns)
     state = _State(emitter.load_uniform("state", 0), emitter.load_uniform("state", _GROUP))
+    if layout.stem_words:
+        message, early = _load_message(emitter, replace(layout, vary=layout.stem_words), 0)
+        state = _emit_block(emitter, instructions, state, message, early, None)
+        return emitter, _emit_endings(emitter, instructions, layout, state)
     for block in range(layout.blocks - layout.tail_blocks):
         final = block == layout.blocks - 1 and not layout.double
         message, early = _load_message(emitter, layout, block)
         state = _emit_block(emitter, instructions, state, message, early, layout if final else None)
     if layout.tail_blocks:
         state = _emit_tail_loop(emitter, instructions, state)
+    total, *others = _emit_end(emitter, instructions, layout, state)
+    for stream, low in enumerate(others, 1):
+        emitter.varying.append(f"%any_{stream} = or i1 {total}, {low}")
+        total = f"%any_{stream}"
+    return emitter, total
+
+
+def _emit_end(
+    emitter: _Emitter, instructions: _InstructionSet, layout: Layout, state: _State
+) -> list[str]:
+    """The second hash, if there is one. Returns whether each stream has a candidate."""
     if layout.double:
         padding = SECOND_HASH_PADDING
         message = [*state, _constant_vector(padding[:4]), _constant_vector(padding[4:])]
         start = _State(_constant_vector(INITIAL_STATE[:4]), _constant_vector(INITIAL_STATE[4:]))
         state = _emit_block(emitter, instructions, start, message, {}, layout)
-    return emitter, _emit_limit_test(emitter, layout, state)
+    return _emit_limit_test(emitter, layout, state)
+
+
+def _emit_endings(
+    emitter: _Emitter, instructions: _InstructionSet, layout: Layout, state: _State
+) -> str:
+    """Each stream has a stem (`endings.py`). Returns whether the scan returns after this batch."""
+    code, start = Code("ending"), instructions.load(emitter, state)
+    emitter.end_turn()
+    code.lines = emitter.varying
+
+    def flags_of(ending: str) -> str:
+        end = instructions.store(emitter, _tabled_block(emitter, instructions, code, start, ending))
+        flags = "0"
+        for stream, low in enumerate(_emit_end(emitter, instructions, layout, end)):
+            flag = code.set(f"select i1 {low}, i64 {1 << stream}, i64 0")
+            flags = code.set(f"or i64 {flags}, {flag}")
+        return flags
+
+    return loop_over_endings(code, flags_of)
+
+
+def _tabled_block(
+    emitter: _Emitter, instructions: _InstructionSet, code: Code, start: _State, row: str
+) -> _State:
+    """One block whose sums are a row of the table `%tail`."""
+    working = start
+    for group in range(_GROUPS):
+        sums = code.load(VECTOR, code.cell(VECTOR, "%tail", _GROUPS, row, group), 16)
+        shared = emitter.varying_of([sums for _ in emitter.streams])
+        working = instructions.rounds(emitter, working, shared, None)
+        emitter.end_turn()
+    return _State(*map(emitter.add, working, start))
 
 
 def _emit_tail_loop(emitter: _Emitter, instructions: _InstructionSet, state: _State) -> _State:
@@ -276,13 +356,8 @@ def _emit_tail_loop(emitter: _Emitter, instructions: _InstructionSet, state: _St
     code, state = Code("tail"), instructions.load(emitter, state)
     code.lines, carried = emitter.varying, emitter.names(state)
     with code.repeat("%tail_blocks", VECTOR, carried) as block:
-        working = start = _State(*(emitter.varying_of(carried[half::2]) for half in range(2)))
-        for group in range(_GROUPS):
-            sums = code.load(VECTOR, code.cell(VECTOR, "%tail", _GROUPS, block, group), 16)
-            shared = emitter.varying_of([sums for _ in emitter.streams])
-            working = instructions.rounds(emitter, working, shared, None)
-            emitter.end_turn()
-        state = _State(*map(emitter.add, working, start))
+        start = _State(*(emitter.varying_of(carried[half::2]) for half in range(2)))
+        state = _tabled_block(emitter, instructions, code, start, block)
         carried[:] = emitter.names(state)
     return instructions.store(emitter, state)
 
@@ -338,7 +413,7 @@ def _emit_block(
 
 
 def _offset_is_in_rounds(layout: Layout) -> bool:
-    ends_with_tail = layout.tail_blocks and not layout.double
+    ends_with_tail = (layout.tail_blocks or layout.stem_words) and not layout.double
     return not (layout.last_word or layout.backwards or layout.highest or ends_with_tail)
 
 
@@ -371,7 +446,7 @@ def _last_digest_word(emitter: _Emitter, working: _State, start: _State) -> _Sta
     return _State(start.first, emitter.add(h, start.second))
 
 
-def _emit_limit_test(emitter: _Emitter, layout: Layout, state: _State) -> str:
+def _emit_limit_test(emitter: _Emitter, layout: Layout, state: _State) -> list[str]:
     half, lane = divmod(layout.algorithm.size // WORD_SIZE - 1 if layout.last_word else 0, _GROUP)
     word = emitter.emit(f"extractelement {VECTOR} {{0}}, i32 {lane}", state[half])
     if layout.last_word:
@@ -387,8 +462,4 @@ def _emit_limit_test(emitter: _Emitter, layout: Layout, state: _State) -> str:
         word = emitter.emit("add i32 {0}, {1}", word, emitter.load_uniform("offset", 0, "i32"))
     low = emitter.emit("icmp ule i32 {0}, %limit", word)
     emitter.end_turn()
-    total = f"{low.name}_0"
-    for stream in emitter.streams[1:]:
-        emitter.varying.append(f"%any_{stream} = or i1 {total}, {low.name}_{stream}")
-        total = f"%any_{stream}"
-    return total
+    return [f"{low.name}_{stream}" for stream in emitter.streams]

@@ -50,7 +50,7 @@ class Layout:
     the function `is_linear`, so a table has what the lanes change in the message schedule; with
     `has_long_parts`, that table has megabytes. With `backwards`, the two hex digits of each byte of
     the word change places, before the offset is added. The only block ends with `zero_words`.
-    With `stem_words`, code that `takes_stems` has lanes that differ in these words (`endings.py`).
+    With `stem_words`, the lanes differ in these words (`endings.py`).
     With `highest`, the bits of the compared word are inverted, also before the offset is added.
     """
 

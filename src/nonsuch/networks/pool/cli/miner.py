@@ -30,7 +30,7 @@ from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.settings import HashLimits
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.protocols import service_detection
-from nonsuch.search.backends import calibration
+from nonsuch.search.backends import usual_rate
 from nonsuch.search.engines.factory import GPU, THREADS
 from nonsuch.search.machine import mebibytes_possible, thread_memory_limited
 from nonsuch.system.priority import low_priority
@@ -138,10 +138,9 @@ def _hello_with_rate(hello: Hello, slots: int) -> Hello:
 def _expected_rate(threads: int) -> float:
     """The expected hashes per second of this machine; 0 if unknown."""
     try:
-        measured = calibration(False)
+        return usual_rate() * threads
     except KernelUnavailable:
         return 0.0
-    return measured.rates[measured.best] * threads
 
 
 def _miner_name(typed: str | None) -> str:
