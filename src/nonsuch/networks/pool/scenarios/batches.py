@@ -101,6 +101,9 @@ class BatchScenario(Scenario[BaseStory]):
 
     def _check_urgent_jobs(self) -> None:
         """Beside an endless batch: a higher priority, and a job of another connection."""
+        # A job that its client gave up in an outage would count against its part of the reserve.
+        jobs = self.world.core_of("pool", Pool).jobs.keys()
+        self.wait_until(partial(jobs.isdisjoint, self._jobs["anna-2"]), MENDED_SECONDS, "jobs stay")
         self._submit_batch("anna-1", 2**60, count=60)
         self.world.run(self.world.seconds + OUTAGE_SECONDS)
         for name, priority in (("anna-2", 0), ("anna-1", 1)):
