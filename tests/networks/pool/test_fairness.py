@@ -107,6 +107,15 @@ def test_an_earlier_miner_takes_a_new_job_before_the_turns_of_ten_others():
         assert network.answers(network.submits(f"quick-{number}", 10), 7.5)
 
 
+def test_a_job_of_some_shards_does_not_wait_for_twelve_long_ones_of_its_user():
+    network = Network()
+    network.miner()
+    for number in range(12):
+        network.submits(f"long-{number}")
+    network.runs(5)
+    assert network.answers(network.submits("medium", int(6 * RATE)), 60)
+
+
 # Short jobs.
 
 

@@ -59,7 +59,7 @@ def test_a_fast_cheat_waits_for_the_audits_and_spoils_no_answer(takes_express):
     client = table.client()
     cheat = peer(table, "miner", name="cheat", takes_express=takes_express, rate=1e6)
     for number in range(20):
-        client.says(submit(400, job=f"{number}"))
+        client.says(submit(400, job=f"{number}", priority=min(number, 1)))
     while cheat.leases:
         table.passes(table.now + 0.5)
         cheat.works()

@@ -17,9 +17,9 @@ from tests.networks.pool.table import PUZZLE, hits, lowest
 TARGET = Target.from_work(16)
 
 
-def job_for(target=None, *, name="job", puzzle=PUZZLE, done=(), **options):
+def job_for(target=None, *, name="job", puzzle=PUZZLE, done=(), last=999, **options):
     target = target and target_bytes(target)
-    return Job(JobOpened(name, PuzzleForm.of(puzzle), 10, 999, target, **options), 50.0, done)
+    return Job(JobOpened(name, PuzzleForm.of(puzzle), 10, last, target, **options), 50.0, done)
 
 
 def merge(job, *shares):
@@ -157,8 +157,16 @@ def new_miner():
 def test_new_jobs_get_every_second_lease_and_then_all_take_turns_from_the_newest():
     turns = Turns("abc")
     assert turns.leases(9) == "acb" + "cba" * 2
-    turns.submit("def")
+    turns.submit("def", last=10**12)
     assert turns.leases(3) == "dfe"
+
+
+def test_of_equally_long_jobs_a_miner_takes_the_oldest_three_that_it_can_search():
+    turns = Turns("abcdef")
+    assert set(turns.leases(12)) == set("abc")
+    turns.remove(turns.jobs["b"])
+    turns.miner.declined.add("a")
+    assert set(turns.leases(12)) == set("cde")
 
 
 def test_new_miners_begin_with_different_jobs():

@@ -66,7 +66,7 @@ def test_a_miner_gets_a_puzzle_again_that_it_may_have_forgotten(monkeypatch):
     table = Table(SMALL_SHARDS)
     client, miner = table.client(), table.miner()
     for number in range(8):
-        client.says(submit(10**6, job=str(number)))
+        client.says(submit(10 ** (6 + number), job=str(number)))
     for _ in range(80):
         miner.works()
     sent = []

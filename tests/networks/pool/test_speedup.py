@@ -6,13 +6,18 @@ from dataclasses import replace
 import pytest
 
 import nonsuch
+from nonsuch.networks.pool.client import Client
 from nonsuch.networks.pool.facts import ShardTaken
-from nonsuch.networks.pool.messages import Withdraw
-from nonsuch.networks.pool.records import JobOpened
-from nonsuch.networks.pool.scenarios.timing import TimedPool
-from nonsuch.networks.pool.server.job import Job
-from nonsuch.networks.pool.server.miner_record import Speed
+from nonsuch.networks.pool.messages import Hello, Withdraw
+from nonsuch.networks.pool.pool import Pool
+from nonsuch.networks.pool.scenarios.timing import (
+    TimedPool,
+    check_further_miner,
+    short_jobs_seconds,
+)
 from nonsuch.networks.pool.settings import PoolSettings
+from nonsuch.scenarios.base import Broken
+from nonsuch.sim.access import AccessLink
 from nonsuch.sim.conditions import Conditions
 from nonsuch.sim.world import World
 from nonsuch.work.presets import plain
@@ -34,9 +39,9 @@ def used_pool(rates, **options):
     return pool
 
 
-def orders(work=4096, function="sha256", last=ENDLESS, **options):
+def orders(work=4096, function="sha256", last=ENDLESS, jobs=8, **options):
     target = work and Target.from_work(work)
-    for number in range(8):
+    for number in range(jobs):
         puzzle = replace(plain(b"order %02d" % number), hash=function)
         yield submit(last, job=str(number), puzzle=puzzle, target=target, **options)
 
@@ -117,20 +122,12 @@ def test_a_shard_for_a_cluster_is_worth_a_task():
     assert last_shards(pool) == pytest.approx([0.15 * 2000] * 4, rel=0.25)
 
 
-def test_a_distant_miner_gets_shards_of_more_than_a_round_trip():
+def test_a_distant_miner_gets_shards_of_a_round_trip():
     pool = used_pool([2000] * 4, delay=0.1)
     pool.efficiency(orders())
-    assert 0.2 < statistics.mean(last_shards(pool)) / 2000 < 0.5
+    assert statistics.mean(last_shards(pool)) / 2000 == pytest.approx(0.2, rel=0.1)
     miners = pool.world.core("pool").statistics(pool.world.seconds).miners_described
     assert min(miner.rate for miner in miners) > 1000, "the line does not count as a slow search"
-
-
-def test_a_miner_that_has_compiled_its_code_does_not_count_as_distant():
-    job, speed = Job(JobOpened("job", submit(0).puzzle, 0, 0, None, False), 0.0), Speed(1000.0)
-    speed.measure_round_trip(job, 10, 0.5)
-    assert speed.round_trip_seconds == pytest.approx(0.5, abs=0.02)
-    speed.measure_round_trip(job, 1000, 1.0)
-    assert speed.round_trip_seconds == 0
 
 
 def test_a_simulated_pool_audits_its_last_miner_itself():
@@ -141,3 +138,105 @@ def test_a_simulated_pool_audits_its_last_miner_itself():
     pool.run(150)
     assert "the pool" in [audit["auditor"] for audit in pool.facts("audit passed")]
     assert len(pool.facts("job finished")) == 1
+
+
+# A distant miner beside near ones.
+
+
+def mixed_pool(near=1, distant=1, **options):
+    """The first miners are 150 ms away, and the pool knows that."""
+    pool = new_pool([1000] * (near + distant), **options)
+    for number in range(distant):
+        pool.world.set_access(f"miner-{number}", AccessLink(delay_seconds=0.15))
+    pool.time_job(submit(2000 * (near + distant)))
+    pool.time_job(submit(100 * (near + distant), job="small"))
+    return pool
+
+
+def start_client(world, job):
+    client = Client(Hello("client", person="anna"), job, world.new_rng())
+    world.add(f"client-{job.job}", lambda: client, dials="pool")
+    return client
+
+
+def seconds_for(pool, jobs):
+    return sum(pool.time_job(job)[1] for job in jobs)
+
+
+@pytest.mark.parametrize("work", [128, 1024])
+def test_a_distant_fifth_miner_does_not_slow_short_jobs(work):
+    near = [(500, 0)] * 4
+    before, after = (short_jobs_seconds(1, pool, work) for pool in (near, [*near, (500, 0.15)]))
+    assert after < 1.1 * before
+
+
+@pytest.mark.slow
+def test_the_scenarios_notice_if_a_further_miner_slows_jobs(monkeypatch):
+    list(map(check_further_miner, range(40)))
+    monkeypatch.setattr(Pool, "is_too_far", lambda *_: False)
+    with pytest.raises(Broken, match="with a further miner"):
+        list(map(check_further_miner, range(40)))
+
+
+def test_the_pool_audits_a_short_job_sooner_than_a_distant_miner():
+    pool = mixed_pool(audit=1)
+    before = pool.world.core("pool").counts["audits"]
+    assert seconds_for(pool, orders(None, last=40)) < 8 * 0.15
+    assert pool.world.core("pool").counts["audits"] >= before + 8
+
+
+@pytest.mark.parametrize(("distant", "work"), [(1, 4096), (11, 2048)])
+@pytest.mark.slow
+def test_distant_miners_search_a_job_that_is_worth_the_wait(distant, work):
+    speedup = mixed_pool(distant=distant).efficiency(orders(work)) * (1 + distant)
+    assert speedup > 1.6
+
+
+def test_a_miner_that_is_too_far_for_an_urgent_job_searches_a_long_one_meanwhile():
+    world = mixed_pool().world
+    start_client(world, submit(200, job="urgent", priority=1))
+    world.run(world.seconds + 0.01)
+    start_client(world, submit(ENDLESS, job="long"))
+    world.run(world.seconds + 0.05)
+    leases = world.core("pool").leases.values()
+    pairs = {(lease.miner.name, lease.job.id) for lease in leases}
+    assert pairs == {("miner-1", "urgent"), ("miner-0", "long")}
+
+
+def test_a_miner_that_was_slow_once_gets_short_jobs_again():
+    pool = mixed_pool()
+    pool.world.set_access("miner-0", AccessLink())
+    pool.world.run(pool.world.seconds + 5)
+    assert pool.efficiency(orders(None, last=250)) > 0.7
+
+
+@pytest.mark.parametrize(
+    "fault", [World.crash, World.freeze, lambda world, name: world.set_hash_rate(name, 0.001)]
+)
+def test_a_distant_miner_answers_a_short_job_if_the_near_one_fails(fault):
+    pool = mixed_pool()
+    fault(pool.world, "miner-1")
+    assert seconds_for(pool, orders(64, jobs=1)) < 6
+
+
+# Batches.
+
+
+def answers_of_batch(miners, jobs):
+    world = used_pool([1000] * miners).world
+    clients = [start_client(world, job) for job in jobs]
+    assert world.run_until(lambda: all(client.has_ended for client in clients), 300)
+    return [client.answer for client in clients]
+
+
+@pytest.mark.parametrize("miners", [2, slow(8, name="8")])
+def test_the_miners_of_a_batch_seldom_search_behind_a_proof(miners):
+    answers = answers_of_batch(miners, orders(300, jobs=25 * miners))
+    ideal = sum(answer.nonce for answer in answers) / (1000 * miners)
+    assert ideal / max(answer.seconds for answer in answers) > 0.9
+
+
+@pytest.mark.slow
+def test_the_first_of_twelve_long_ranges_does_not_wait_for_the_last():
+    seconds = [answer.seconds for answer in answers_of_batch(2, orders(None, last=30_000, jobs=12))]
+    assert min(seconds) < 0.35 * max(seconds)

@@ -43,7 +43,7 @@ from nonsuch.networks.pool.plan import PLAN
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.relay import SHARDS_A_LEASE
 from nonsuch.networks.pool.scenarios.cheats import CHEATS, PoolCheat
-from nonsuch.networks.pool.scenarios.timing import TimedPool
+from nonsuch.networks.pool.scenarios.timing import TimedPool, check_further_miner
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Core, Wire
 from nonsuch.scenarios.base import STREAMS, BaseStory, Broken, Scenario, random_clock
@@ -257,6 +257,7 @@ class PoolScenario(Scenario[PoolStory]):
         rates = [rng.uniform(*TIMED_RATES) for _ in range(rng.randint(*TIMED_MINERS))]
         settings = PoolSettings(audit_fraction=0.0)  # A rare audit would need a much wider bound.
         TimedPool(world, settings, rates, self._relay_count).check_times(self._draw_puzzle()[0])
+        check_further_miner(self.seed)
 
     # Nodes.
 

@@ -19,6 +19,7 @@ from nonsuch.networks.pool.relay import Relay
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Core
 from nonsuch.scenarios.base import Broken
+from nonsuch.sim.access import AccessLink
 from nonsuch.sim.world import World
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target
@@ -37,6 +38,11 @@ IDEAL_FACTOR = 1.3
 SLACK_PART = 0.75
 """A job may take this many times its ideal time, plus this part of its expected time. Even a lucky
 job waits for one shard."""
+
+COMPARED_JOBS = 8
+FURTHER_FACTOR = 1.3
+"""With a further miner, these jobs together may take this many times as long, plus one round trip:
+the pool must first measure its line."""
 
 
 class TimedPool:
@@ -104,3 +110,31 @@ class TimedPool:
                     f"without faults, {len(self._rates)} miners need {seconds:.2f} s for the job"
                     f' "{job.job}"; the ideal time is {ideal:.2f} s, and the bound {bound:.2f} s'
                 )
+
+
+def short_jobs_seconds(seed: int, miners: Sequence[tuple[float, float]], work: int) -> float:
+    """The time for proofs and ranges of `work` hashes. Each miner has a rate and a delay."""
+    world, (rates, delays) = World(seed, checks=False), zip(*miners, strict=True)
+    pool = TimedPool(world, PoolSettings(), rates)
+    for number, delay in enumerate(delays):
+        world.set_access(f"miner-{number}", AccessLink(delay_seconds=delay))
+    pool.time_job(Submit("first", PuzzleForm.of(Puzzle("first")), 0, int(2 * sum(rates))))
+    seconds, target = 0.0, target_bytes(Target.from_work(work))
+    for number in range(COMPARED_JOBS):
+        job = partial(Submit, str(number), PuzzleForm.of(Puzzle(f"{seed} {number} ")), 0)
+        seconds += pool.time_job(job(2**60, target) if number % 4 else job(work))[1]
+    return seconds
+
+
+def check_further_miner(seed: int) -> None:
+    """Draw miners, and one more. Raises `Broken` if that one makes short jobs much slower."""
+    rng = random.Random(seed)
+    miners = [(rng.uniform(200, 600), rng.choice([0, 0, 0.03])) for _ in range(rng.randint(1, 4))]
+    work = int(sum(rate for rate, _ in miners) * 2 ** rng.uniform(-4, 0))
+    further = rate, delay = 2 ** rng.uniform(6, 11), rng.choice([0.05, 0.5]) * rng.random()
+    before, after = (short_jobs_seconds(seed, pool, work) for pool in (miners, [*miners, further]))
+    if after > FURTHER_FACTOR * before + 2 * delay:
+        raise Broken(
+            f"jobs of {before:.2f} s take {after:.2f} s with a further miner, which has"
+            f" {rate:.0f} H/s and is {delay:.3f} s away"
+        )

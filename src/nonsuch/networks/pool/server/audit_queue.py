@@ -215,6 +215,11 @@ class AuditQueue:
         audit.losses += 1
         self.waiting.appendleft(audit)
 
+    def hurry(self, audit: Audit) -> None:
+        """An auditor is too far for this short job: the audit is the next again, and urgent."""
+        audit.since = -math.inf
+        self.waiting.appendleft(audit)
+
     def repeat_in_pool(self, audit: Audit, witness: MinerRecord, testimony: Scan) -> None:
         """A miner found nothing wrong, but a result is doubtful: the pool repeats the audit."""
         audit.testimony = witness, testimony

@@ -32,7 +32,7 @@ EXPRESS_MINERS_MAX = 64
 """Miners that are considered for a short job at once. The next round considers further ones."""
 
 SMALL_SECONDS = 0.1
-"""A lease whose search takes less shows the lag of its miner. Smaller lags count as equal."""
+"""A lease whose search takes less shows the lag of its miner."""
 
 PEOPLE_MAX = 1_000
 """People whose names are remembered, so that the log names their clients like their miners."""
@@ -84,20 +84,24 @@ class FunctionRate(msgspec.Struct):
 
     rate: float = 0.0
     slots: int = 0
+    by_distance: dict[float, float] = {}
 
     @property
     def usual_rate(self) -> float:
         """Average rate of a slot; 0.0 without any."""
         return self.rate / self.slots if self.slots else 0.0
 
+    def add(self, rate: float, distance: float) -> None:
+        """Add to the rate of the miners at this `Speed.distance`, or subtract from it."""
+        self.rate = max(0.0, self.rate + rate)
+        before = self.by_distance.pop(distance, 0.0)
+        if not math.isclose(before, -rate):
+            self.by_distance[distance] = before + rate
+
 
 def nearest_first(miners: Iterable[MinerRecord]) -> list[MinerRecord]:
     """These miners by the delay of their results. Those that are about as near keep their order."""
-
-    def distance(miner: MinerRecord) -> float:
-        return max(miner.speed.lag_seconds, miner.speed.delay_seconds) // SMALL_SECONDS
-
-    return sorted(miners, key=distance)
+    return sorted(miners, key=lambda miner: max(miner.speed.distance, miner.speed.delay_seconds))
 
 
 class ConnectedMiners:
@@ -250,7 +254,7 @@ class ConnectedMiners:
     def _update_rate_sums(self, speed: Speed, sign: int) -> None:
         for function, rate in speed.by_function.items():
             total = self._rates.setdefault(function, FunctionRate())
-            total.rate = max(0.0, total.rate + sign * rate * speed.slots)
+            total.add(sign * rate * speed.slots, speed.distance)
             total.slots += sign * speed.slots
             if not total.slots:
                 del self._rates[function]
@@ -295,7 +299,7 @@ class ConnectedMiners:
         """Update the rates: a lease came back with `count` of its nonces searched."""
         miner = lease.miner
         miner.results += 1
-        self.measure_lag(lease, now, is_done=True)
+        self.measure_lag(lease, now, count)
         if miner.state == "overdue":
             miner.state = "ready"
         if lease.is_express:
@@ -306,20 +310,27 @@ class ConnectedMiners:
             miner.speed.skip(now)
         # The first result may have waited for a compiler, and a later one for other leases.
         if count and miner.results > 1 and lease.began_at == lease.leased_at:
-            miner.speed.measure_round_trip(lease.job, count, now - lease.leased_at)
+            miner.speed.quickest_seconds = min(miner.speed.quickest_seconds, now - lease.leased_at)
 
-    def measure_lag(self, lease: LeaseRecord, now: float, *, is_done: bool) -> None:
-        """A small lease has ended. If it was revoked, its result would have come even later."""
+    def measure_lag(self, lease: LeaseRecord, now: float, count: int = 0) -> None:
+        """A lease has ended after `count` nonces. With 0, its result would have come even later."""
         if lease.began_at != lease.leased_at:
             return
         job, speed = lease.job, lease.miner.speed
         # A slow line also lowers the measured rate, so the highest known one counts.
         rate = max(speed.rate_for(job), self.rate_of(job.function).usual_rate)
         rate = rate if job.function else max(rate, speed.hint / max(1, speed.slots))
-        seconds = (lease.stop - lease.start) / rate if rate else math.inf
+        seconds = (count or lease.stop - lease.start) / rate if rate else math.inf
         if seconds < SMALL_SECONDS:
-            lag = min(now - lease.leased_at - seconds, DELAY_SECONDS_MAX)
-            speed.lag_seconds = max(lag, 0.0 if is_done else speed.lag_seconds)
+            lag = now - lease.leased_at - seconds
+            self.set_lag(lease.miner, lag if count else max(lag, speed.lag_seconds))
+
+    def set_lag(self, miner: MinerRecord, seconds: float) -> None:
+        """Change the lag of a miner, if that counts in the sums."""
+        if miner.state not in ("silent", "gone"):
+            self._update_rate_sums(miner.speed, -1)
+            miner.speed.lag_seconds = max(0.0, min(seconds, DELAY_SECONDS_MAX))
+            self._update_rate_sums(miner.speed, 1)
 
     def _measure_rate(self, lease: LeaseRecord, count: int, now: float) -> None:
         speed, function = lease.miner.speed, lease.job.function
@@ -329,7 +340,7 @@ class ConnectedMiners:
         if speed.measured and not was_measured:
             self.measured_slots += slots
         if function in speed.by_function and rate and slots:  # as for nearly every result
-            self._rates[function].rate += (rate - speed.by_function[function]) * slots
+            self._rates[function].add((rate - speed.by_function[function]) * slots, speed.distance)
             speed.by_function[function] = rate
         else:
             self._set_function_rate(speed, function, rate)

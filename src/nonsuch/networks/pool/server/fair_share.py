@@ -13,18 +13,24 @@ and the difference to its true time when it ends. A user that arrives starts at 
 miner does not visit a job that it cannot search, so a job earns no credit while it waits for a
 suitable miner.
 
+**Of jobs of similar length, only the oldest few take turns**, or a batch would get all its answers
+at its end. A much shorter job is in another *length class*, so it does not wait for them. A job
+whose proof may lie in its open leases goes behind the others: a further lease could be in vain.
+
 **A new user or job** gets its first lease out of turn, as new flows do in FQ-CoDel (RFC 8290). The
 next lease is then in turn again, so that a stream of new ones cannot starve the others.
 """
 
 from __future__ import annotations
 
+import math
 from bisect import bisect_left, bisect_right, insort
 from collections import OrderedDict
+from collections.abc import Iterator
 from itertools import islice, takewhile
 from operator import attrgetter
 
-from nonsuch.networks.pool.server.job import Job
+from nonsuch.networks.pool.server.job import PROOF_PART, Job
 from nonsuch.networks.pool.server.miner_record import MinerRecord
 from nonsuch.networks.pool.server.user_accounts import Usage
 
@@ -36,40 +42,69 @@ COST_MIN = 0.125
 COST_MAX = 8.0
 """Limits for what a lease costs its job, in shard times: its expected time may be wrong."""
 
-NEW_JOBS_MAX = 250
-"""New jobs that are considered for a lease out of turn: thousands may wait for another miner."""
+JOBS_IN_TURN = 3
+"""Jobs of one length class that take turns. With one, an unlucky search would delay all others."""
+
+CLASS_FACTOR = 4
+"""The factor between the expected times of two length classes."""
 
 order_of = attrgetter("order")
 
 
+def length_class(job: Job) -> int:
+    """A number that grows with the expected time of the whole job, and never changes."""
+    nonces = min(job.total, job.work * job.opened.count)
+    return math.floor(math.log(nonces * job.hash_seconds, CLASS_FACTOR))
+
+
+def _rank_in_class(job: Job) -> tuple[float, int]:
+    """First how likely its open leases have its proofs, and then its age."""
+    book = job.book
+    return 0 if book.returned else book.leased // (PROOF_PART * job.proof_work), job.order
+
+
 class PriorityTier:
-    """The queued `jobs` of one user with one priority, oldest first. Those in `new` had no turn."""
+    """The queued jobs of one user with one priority, and their `ranks`. `new` ones had no turn."""
 
     def __init__(self) -> None:
-        self.jobs: list[Job] = []
-        self.new = OrderedDict[Job, bool]()  # A `dict` is slow to give its first after deletions.
+        self.ranks: dict[Job, tuple[float, int]] = {}
+        self.new: set[Job] = set()
+        self._classes: dict[int, list[Job]] = {}
         self._latest_turn = 0
+
+    def add(self, job: Job) -> None:
+        """Put a job into its length class, by its present rank."""
+        self.ranks[job] = _rank_in_class(job)
+        insort(self._classes.setdefault(length_class(job), []), job, key=self.ranks.__getitem__)
+
+    def remove(self, job: Job) -> None:
+        """Take a job out of its length class."""
+        jobs = self._classes[length := length_class(job)]
+        del jobs[bisect_left(jobs, self.ranks[job], key=self.ranks.__getitem__)], self.ranks[job]
+        if not jobs:
+            del self._classes[length]
 
     def next_job(self, miner: MinerRecord, usage: Usage) -> Job | None:
         """The job whose turn it is at this miner; None if it can search none."""
-        if len(self.jobs) == 1:
-            return self.jobs[0] if miner.can_search(self.jobs[0]) else None
-        new = islice(self.new, 0 if usage.was_out_of_turn else NEW_JOBS_MAX)
-        return next(filter(miner.can_search, new), None) or self._next_job_in_turn(miner, usage)
+        jobs = sorted(self._jobs_in_turn(miner), key=order_of)
+        new = (job for job in jobs if job in self.new and not usage.was_out_of_turn)
+        return next(new, None) or self._next_job_in_turn(jobs, miner, usage)
 
-    def _next_job_in_turn(self, miner: MinerRecord, usage: Usage) -> Job | None:
+    def _jobs_in_turn(self, miner: MinerRecord) -> Iterator[Job]:
+        for jobs in self._classes.values():
+            first = [*islice(filter(miner.can_search, jobs), JOBS_IN_TURN)]
+            yield from (job for job in first if self.ranks[job][0] == self.ranks[first[0]][0])
+
+    def _next_job_in_turn(self, jobs: list[Job], miner: MinerRecord, usage: Usage) -> Job | None:
         """Visit the jobs from newer to older ones: so arrivals cannot make a cycle endless."""
-        jobs, passed = self.jobs, 0
         # New miners begin with different jobs.
         index = bisect_right(jobs, usage.turn or self._latest_turn - 1, key=order_of)
-        while passed < len(jobs):
-            index, passed = (index - 1) % len(jobs), passed + 1
-            if miner.can_search(job := jobs[index]):
-                if miner.credits.get(job.id, FIRST_CREDIT) > 0:
-                    usage.turn = self._latest_turn = job.order
-                    return job
-                miner.credits[job.id] += 1
-                passed = 0
+        while jobs:
+            job = jobs[index := (index - 1) % len(jobs)]
+            if miner.credits.get(job.id, FIRST_CREDIT) > 0:
+                usage.turn = self._latest_turn = job.order
+                return job
+            miner.credits[job.id] += 1
         return None
 
 
@@ -114,24 +149,32 @@ class FairShare:
         if job.priority not in queue.tiers:
             queue.tiers[job.priority] = PriorityTier()
             insort(queue.priorities, job.priority)
-        insort(queue.tiers[job.priority].jobs, job, key=order_of)
-        queue.tiers[job.priority].new[job] = True
+        queue.tiers[job.priority].add(job)
+        queue.tiers[job.priority].new.add(job)
+
+    def update(self, job: Job) -> None:
+        """The leases of a queued job have changed."""
+        tier = self.users[job.user].tiers[job.priority]
+        if tier.ranks[job] != _rank_in_class(job):
+            tier.remove(job)
+            tier.add(job)
 
     def remove(self, job: Job) -> None:
         """Take a job out of the queue."""
         queue = self.users[job.user]
         tier = queue.tiers[job.priority]
-        del tier.jobs[bisect_left(tier.jobs, job.order, key=order_of)], queue.arrivals[job]
-        tier.new.pop(job, None)
-        if not tier.jobs:
+        tier.remove(job)
+        tier.new.discard(job)
+        del queue.arrivals[job]
+        if not tier.ranks:
             del queue.tiers[job.priority]
             del queue.priorities[bisect_left(queue.priorities, job.priority)]
         if not queue.tiers:
             del self.users[job.user]
 
     def count_rivals(self, job: Job) -> int:
-        """How many other jobs take turns with this queued one."""
-        return len(self.users[job.user].tiers[job.priority].jobs) - 1
+        """How many other jobs have the user and the priority of this queued one."""
+        return len(self.users[job.user].tiers[job.priority].ranks) - 1
 
     def is_outranked(self, job: Job) -> bool:
         """Whether the user of this queued job has one of a higher priority in the queue."""
@@ -146,8 +189,9 @@ class FairShare:
 
     def take_turn(self, job: Job, miner: MinerRecord, shards: float) -> None:
         """The miner gets a lease of its `next_job`, for this many shard times."""
-        is_new = self.users[job.user].tiers[job.priority].new.pop(job, False)
-        has_rivals = self.count_rivals(job) > 0
+        new = self.users[job.user].tiers[job.priority].new
+        is_new, has_rivals = job in new, self.count_rivals(job) > 0
+        new.discard(job)
         miner.account.take_turn(job.user, shards).was_out_of_turn = is_new and has_rivals
         if has_rivals:  # A lone job pays nothing.
             credit = miner.credits.get(job.id, FIRST_CREDIT) - max(COST_MIN, shards)

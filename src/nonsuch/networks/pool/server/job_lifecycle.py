@@ -138,6 +138,10 @@ class JobLifecycle(Server[PoolSession]):
         """
         dispatcher = self.dispatcher
         job = dispatcher.next_job(miner)
+        if job is not None and self.is_too_far(miner, job):
+            self._ping(miner, job)
+            others = dispatcher.other_jobs(miner)
+            job = next((other for other in others if not self.is_too_far(miner, other)), None)
         if job is None:
             return False
         count = self.shard_size.nonces(job, miner, dispatcher.nonces_to_divide(job))
@@ -146,6 +150,27 @@ class JobLifecycle(Server[PoolSession]):
         dispatcher.take_turn(job, miner, count)
         self._send_lease(job, self._allocate_shard(job, count), miner)
         return True
+
+    def is_too_far(self, miner: MinerRecord, job: Job) -> bool:
+        """Whether the job should do without it. An old job takes all: near miners may pretend."""
+        distance = miner.speed.distance
+        is_young = self.now - job.began_at < OVERDUE_FACTOR * distance
+        return is_young and distance > self.dispatcher.distance_max(job, miner.speed)
+
+    def _ping(self, miner: MinerRecord, job: Job) -> None:
+        """Measure an idle miner's lag again, or one pause would keep it from all short jobs.
+
+        It gets a lease of one nonce for which no job waits. Miners of all releases answer that.
+        """
+        is_due = self.now > miner.ping[1] + OVERDUE_FACTOR * miner.speed.distance
+        if is_due and miner.evidence and not miner.leases:
+            number = self.number = self.number + 1
+            miner.ping = number, self.now + miner.speed.slot_seconds(job, 1)
+            puzzle = job.opened.puzzle if miner.note_puzzle(job, number, self.now) else None
+            bits = self.checks.quota(job, 1).bits
+            self.send(
+                miner.peer, messages.Lease(number, job.id, job.book.start, 1, bits, None, puzzle)
+            )
 
     def lease_express(self, job: Job, miner: MinerRecord) -> None:
         """Lease a small shard of a short job. The miner searches it at once, even if it is busy."""
@@ -299,6 +324,10 @@ class JobLifecycle(Server[PoolSession]):
 
     def ignore_late(self, miner: MinerRecord, number: int) -> bool:
         """Ignore the result of a lease that has ended. Returns whether the miner owed one."""
+        if number == miner.ping[0]:
+            self.roster.set_lag(miner, self.now - miner.ping[1])
+            miner.ping = None, miner.ping[1]
+            return True
         self.counts["late"] += 1
         if number > self.number:
             raise RemoteProtocolError(f"lease {number} was never given")
@@ -344,7 +373,7 @@ class JobLifecycle(Server[PoolSession]):
         """Make a miner stop a lease whose result is not needed any more."""
         lease = self.leases[number]
         audit, miner = self.close_lease(lease), lease.miner
-        self.roster.measure_lag(lease, self.now, is_done=False)
+        self.roster.measure_lag(lease, self.now)
         if miner.state == "gone" or lease.returned_at is not None:
             return audit
         miner.owed += 1

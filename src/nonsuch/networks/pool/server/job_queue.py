@@ -4,19 +4,23 @@
 finish it in one shard time. Each busy miner takes one small *express* lease of such a job, the
 shortest first, and searches it at once, beside its other leases. This costs the job no credit, but
 its user pays for the time.
+
+**Distant miners** get no part of a job whose answer would wait longer for their results than their
+hash rate saves. So a further miner does not make a job slower.
 """
 
 from __future__ import annotations
 
 import heapq
+import math
 from bisect import bisect_left, insort
 from collections import Counter
 
 from nonsuch.networks.pool.server.connected_miners import ConnectedMiners
-from nonsuch.networks.pool.server.fair_share import FairShare, order_of
+from nonsuch.networks.pool.server.fair_share import JOBS_IN_TURN, FairShare, length_class, order_of
 from nonsuch.networks.pool.server.job import PROOF_PART, Job
 from nonsuch.networks.pool.server.miner_record import LeaseRecord, MinerRecord, Speed
-from nonsuch.networks.pool.server.shard_size import ShardSize
+from nonsuch.networks.pool.server.shard_size import ROUND_TRIPS, ShardSize
 from nonsuch.networks.pool.settings import PoolSettings
 
 PREFETCH_SHARDS = 3.0
@@ -51,6 +55,8 @@ class JobQueue:
     def update(self, job: Job) -> None:
         """The job may want leases now, or none any more. A job that returns counts as new."""
         if job.queued == job.wants_leases:
+            if job.queued:
+                self._fair_share.update(job)
             return
         job.queued = not job.queued
         self.versions[job.puzzle_version] += 1 if job.queued else -1
@@ -79,6 +85,11 @@ class JobQueue:
         miner.account.shard_seconds = self._size.seconds(miner.speed)
         return self._fair_share.next_job(miner)
 
+    def other_jobs(self, miner: MinerRecord) -> list[Job]:
+        """What a miner may take if it is too far for its `next_job`, the neediest user first."""
+        jobs = (job for job in self.queue if miner.can_search(job))
+        return sorted(jobs, key=lambda job: (miner.account.usage(job.user).seconds, -job.priority))
+
     def take_turn(self, job: Job, miner: MinerRecord, count: int) -> None:
         """The miner gets up to `count` nonces of its `next_job`."""
         if not self._is_only_job(job, miner):
@@ -88,6 +99,8 @@ class JobQueue:
 
     def may_express(self, job: Job, miner: MinerRecord) -> bool:
         """Whether an express lease leaves other users their part, and other jobs their priority."""
+        if (oldest := next(iter(miner.leases.values()), None)) and _are_alike(oldest.job, job):
+            return False  # The jobs of a batch would only slow each other down.
         miner.account.shard_seconds = self._size.seconds(miner.speed)
         is_greedy = len(self._fair_share.users) > 1 and miner.account.is_far_ahead(job.user)
         return not (is_greedy or self.is_outranked(job))
@@ -141,6 +154,32 @@ class JobQueue:
         rate = self._roster.rate_of(job.function).rate
         return nonces / rate if rate else nonces * job.hash_seconds
 
+    # Distant miners.
+
+    def distance_max(self, job: Job, speed: Speed) -> float:
+        """The job ends soonest with the miners up to this distance. One of them has this `speed`.
+
+        All miners count, not this one alone: many distant ones may together be worth the wait.
+        """
+        roster, jobs = self._roster, max(1, len(self.queue))
+        if jobs > JOBS_IN_TURN or job.is_transient or roster.able_for(job) < roster.able:
+            return math.inf
+        total = roster.rate_of(job.function)
+        rates = dict(total.by_distance)
+        rates.setdefault(speed.distance, speed.slots * speed.rate_for(job) or total.usual_rate)
+        rate, best = 0.0, (math.inf, math.inf)
+        for distance in sorted(rates):
+            rate += rates[distance] / jobs
+            if rate > 0:
+                best = min(best, (self._seconds_to_answer(job, rate, distance), distance))
+        return best[1]
+
+    def _seconds_to_answer(self, job: Job, rate: float, distance: float) -> float:
+        """A proof waits for all open leases before it. The leases of a range end together."""
+        lease_seconds = ROUND_TRIPS * distance
+        range_seconds = max(self.nonces_left(job) / rate, lease_seconds)
+        return min(range_seconds, job.proof_work / rate + lease_seconds)
+
     # How much work is left.
 
     @property
@@ -155,11 +194,11 @@ class JobQueue:
         """The nonces that all miners should finish together: with a target, only the next few.
 
         Only the other miners of a job search behind its proof. So it gets larger shards in a small
-        pool or beside other jobs, and whole ones if each miner has jobs of its own.
+        pool or beside other jobs, and whole ones from a single slot.
         """
         nonces: float = self.nonces_left(job)
         jobs, others = len(self.queue), self._roster.slots - 1
-        if job.target is not None and jobs <= PREFETCH_SHARDS * others:
+        if job.target is not None and others > 0:
             part = PROOF_PART * jobs * (1 + SMALL_POOL_GAIN / others)
             nonces = min(nonces, part * min(nonces, job.proof_work))
         if not self._jobs_take_turns:
@@ -177,5 +216,12 @@ class JobQueue:
         # Count in usual shards, or a miner with long leases would be idle between its last ones.
         seconds, left = self._size.usual_seconds(speed), min(self.nonces_left(job), job.reach)
         if not self._jobs_take_turns:  # Then no small shard waits behind one of another job.
-            seconds, left = min(seconds, speed.slot_seconds(job, count)), min(left, job.proof_work)
+            seconds = min(seconds, speed.slot_seconds(job, count))
+            # A lease behind the likely proof pays only if it saves the wait for a slow line.
+            left = self.nonces_left(job) if speed.distance else min(left, job.proof_work)
         return left > PREFETCH_SHARDS * seconds * self._size.rate_of_all(job, speed)
+
+
+def _are_alike(job: Job, other: Job) -> bool:
+    is_rival = (job.user, job.priority) == (other.user, other.priority)
+    return is_rival and length_class(job) == length_class(other)

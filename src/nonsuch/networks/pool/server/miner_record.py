@@ -49,9 +49,6 @@ MEASURE_SECONDS_MIN = 0.05
 TINY_SECONDS = 0.02
 """A miner may send the results of shorter leases together, so the time of one says nothing."""
 
-SEARCH_NOISE = 1.3
-"""The factor by which a search may be slower or faster than its miner's rate says."""
-
 DELAY_FALL_SECONDS = 0.5
 """How much the estimate of a round trip falls with one measurement: a high latency varies a lot."""
 
@@ -195,7 +192,7 @@ class Speed(msgspec.Struct, eq=False):
     `slot_rate` is for the `function` of its latest shard. Its line needs `delay_seconds` for a
     round trip; this is 0 if the line is faster than its beats can show. `lag_seconds` is how much
     longer than its search its latest small lease took, which also shows shorter delays. Its
-    quickest result took `quickest_seconds`, of which `round_trip_seconds` were not the search.
+    quickest result took `quickest_seconds`.
     """
 
     hint: float
@@ -210,8 +207,6 @@ class Speed(msgspec.Struct, eq=False):
     delay_seconds: float = 0.0
     lag_seconds: float = 0.0
     quickest_seconds: float = math.inf
-    round_trip_seconds: float = 0.0
-    _quickest: tuple[str, int] = ("", 0)
     _delays: tuple[float, float] = (0.0, 0.0)
     _kind: str = ""
     _others: BoundedDict[str, float] = msgspec.field(default_factory=lambda: BoundedDict(KINDS_MAX))
@@ -238,6 +233,11 @@ class Speed(msgspec.Struct, eq=False):
     def measured_rate(self) -> float:
         """The measured rate; 0 before the first result. What a miner claims does not count."""
         return self.slot_rate * self.slots if self.measured else 0.0
+
+    @property
+    def distance(self) -> float:
+        """Its lag, rounded down: miners that are about as near have the same distance."""
+        return self.lag_seconds // TINY_SECONDS * TINY_SECONDS
 
     @property
     def granted_seconds(self) -> float:
@@ -309,20 +309,6 @@ class Speed(msgspec.Struct, eq=False):
         if job.kind != self._kind:
             rate = count / max(seconds, MEASURE_SECONDS_MIN)
             self._others[job.kind] = max(rate, self._others.get(job.kind, 0.0))
-
-    def measure_round_trip(self, job: Job, count: int, seconds: float) -> None:
-        """The result for `count` nonces came this long after its lease.
-
-        Only the quickest result counts, so no pause does. It is compared with the latest rate,
-        because the first rates of a distant miner are too low. If the miner has become faster
-        instead, a later result shows that the line cannot be that slow.
-        """
-        line_seconds_max = seconds - self.slot_seconds(job, count) / SEARCH_NOISE
-        if seconds < self.quickest_seconds or line_seconds_max < self.round_trip_seconds:
-            self.quickest_seconds, self._quickest = seconds, (job.kind, count)
-        kind, count = self._quickest
-        if kind == job.kind and (search_seconds := self.slot_seconds(job, count)):
-            self.round_trip_seconds = max(0, self.quickest_seconds - SEARCH_NOISE * search_seconds)
 
     def measure_delay(self, seconds: float) -> None:
         """A round trip took this long. The median of three counts: one pause is no slow line."""
@@ -409,6 +395,7 @@ class MinerRecord(msgspec.Struct, eq=False):
     account: Account = msgspec.field(default_factory=Account)
     credits: dict[str, float] = msgspec.field(default_factory=lambda: BoundedDict(JOBS_KEPT_MAX))
     _probe: tuple[int, float] | None = None
+    ping: tuple[int | None, float] = (None, -math.inf)  # its open lease; its end without any lag
     standing: Standing = msgspec.field(default_factory=Standing)
     leases: dict[int, LeaseRecord] = {}
     ahead: dict[int, LeaseRecord] = {}

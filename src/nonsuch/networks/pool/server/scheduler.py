@@ -94,6 +94,8 @@ class Scheduler:
 
     def _may_express(self, job: Job, miner: MinerRecord) -> bool:
         pool = self._pool
+        if pool.is_too_far(miner, job):
+            return False
         return pool.dispatcher.may_express(job, miner) and not pool.desk.holds_back(miner)
 
     # One miner.
@@ -160,6 +162,9 @@ class Scheduler:
     def _lease_next_audit(self, miner: MinerRecord) -> bool:
         desk = self._pool.desk
         audit = desk.pop_for(miner, self._pool.now)
+        if audit is not None and self._pool.is_too_far(miner, audit.job):
+            desk.hurry(audit)
+            return False
         if audit is not None:
             if not desk.is_fast_enough(miner, audit):
                 desk.shorten_to_rate(audit, miner.speed.rate_for(audit.job), self._pool.rng)
@@ -175,7 +180,8 @@ class Scheduler:
         """Give the pool's own audit to an idle miner: the pool has other work."""
         desk = self._pool.desk
         for miner in self._pool.roster.first_idle(AUDITORS_MAX):
-            if desk.can_audit(miner, own) and desk.is_fast_enough(miner, own):
+            is_near = not self._pool.is_too_far(miner, own.job)
+            if is_near and desk.can_audit(miner, own) and desk.is_fast_enough(miner, own):
                 self._lease_audit(self._pool.stop_own_audit(own), miner)
                 return
 
@@ -188,7 +194,7 @@ class Scheduler:
                 if miner is not lease.miner and self._is_faster_auditor(miner, audit, remaining):
                     audit.losses += 1  # This limits how often the audit changes hands.
                     began_at = pool.now if lease.began_at is None else lease.began_at
-                    expected = lease.expected_seconds + lease.miner.speed.round_trip_seconds
+                    expected = lease.expected_seconds + lease.miner.speed.lag_seconds
                     is_late = pool.now - began_at > expected
                     if is_late and lease.returned_at is None:  # Or the miner would win it back.
                         pool.roster.slow_down(lease, pool.now)
@@ -200,7 +206,7 @@ class Scheduler:
         if miner.draining or not self._pool.desk.can_audit(miner, audit):
             return False
         rate = miner.speed.rate_for(audit.job) if miner.speed.measured else 0.0
-        start_seconds = TAIL_SECONDS + COPY_GAIN * miner.speed.round_trip_seconds
+        start_seconds = TAIL_SECONDS + COPY_GAIN * miner.speed.lag_seconds
         return audit.count * COPY_GAIN < rate * (seconds_left - start_seconds)
 
     def _start_own_audit(self, audit: Audit) -> None:

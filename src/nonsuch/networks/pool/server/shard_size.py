@@ -12,7 +12,7 @@ from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.work.shares import SHARES_EXPECTED
 
 ROUND_TRIPS = 2.0
-"""A shard takes at least this many round trips to its miner."""
+"""A whole shard takes at least this many round trips, and so does the result of a small one."""
 
 SHARDS_A_SECOND_MAX = 300.0
 """Shards that one miner should finish in a second: one process hands them all to its workers."""
@@ -142,7 +142,8 @@ class ShardSize:
         single = RELAY_TAIL_SECONDS if speed.workers else TAIL_SECONDS
         own = CLUSTER_TAIL_SECONDS if speed.slots > 1 else single
         miner = max(own, speed.slots / SHARDS_A_SECOND_MAX, seconds_min(job) / 2)
-        line = max(speed.delay_seconds, ROUND_TRIPS * speed.round_trip_seconds)
+        # One pause can raise the lag, but no line is slower than the quickest result.
+        line = max(speed.delay_seconds, min(speed.lag_seconds, speed.quickest_seconds))
         # A short job is over before the pool has given a lease to each of many slots.
         work_seconds = min(job.total, job.proof_work) / usual if usual else math.inf
         pool = min(self._round_seconds(speed), math.sqrt(work_seconds * POOL_SECONDS))
