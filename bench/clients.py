@@ -1,6 +1,6 @@
 """Measure a `LocalPool` beside a `Client` of Dask with as many workers, in turn.
 
-    python3 dev.py bench clients                    about four minutes
+    python3 dev.py bench clients                    about ten minutes
     python3 dev.py bench clients start              only the cold start
     python3 dev.py bench clients rate --jobs 2000   only the rate of tiny jobs
     python3 dev.py bench clients short              only short jobs, beside `solve`
@@ -14,7 +14,7 @@ result is verified afterwards. Dask's task is `len` of a text, so it hashes noth
 Short jobs run one after the other, each at the pool and then with `solve` on as many threads. A
 first round is not counted. The last row has one miner with all threads.
 
-A batch is one `map` of puzzles that take milliseconds each, beside a loop over `solve` and beside
+A batch is one `map` of puzzles of equal difficulty, beside a loop over `solve` and beside
 `multiprocessing`. All three have first solved some other puzzles, so their code is loaded.
 
 Processor times are those of all processes together. On a busy machine they vary less.
@@ -41,9 +41,8 @@ RATE_RATIO_MIN = 3.0
 """The goals, as multiples of Dask's figures."""
 
 PROCESSES = "multiprocessing"
-BATCH_JOBS = 1_000
-BATCH_RATIO_MAX = 1.6
-"""The goal, as a multiple of the time of `multiprocessing`."""
+BATCHES = (1_000, 16, 1.6), (40, 24, 1.08)
+"""Jobs, their zero bits, and the goal as a multiple of the time of `multiprocessing`."""
 
 SHORT_TEXTS = [f"order {number:02}" for number in range(12)]
 
@@ -96,9 +95,10 @@ assert lengths == list(map(len, texts))
 
 BATCH = """
 import contextlib, functools, multiprocessing, nonsuch
-solve = functools.partial(nonsuch.solve, zero_bits=16, threads=1)
+solve = functools.partial(nonsuch.solve, zero_bits={bits}, threads=1)
 with {pool} as pool:
-    for texts in ([f"first {{n}}" for n in range(200)], [f"block {{n}}" for n in range({jobs})]):
+    for word, count in ("first", {jobs} // 5), ("block", {jobs}):
+        texts = [f"{{word}} {{n}}" for n in range(count)]
         proofs = {proofs}
         step()
 assert proofs == list(map(solve, texts))
@@ -173,22 +173,23 @@ def measure_start(workers: int, rounds: int) -> None:
     print_times(times, DASK)
 
 
-def measure_batch(workers: int, rounds: int) -> None:
+def measure_batch(workers: int, rounds: int, jobs: int, bits: int, ratio_max: float) -> None:
+    chunk = None if jobs > 100 else 1  # With few jobs, chunks would leave a worker idle at the end.
     ways = {
         "LocalPool": (
             f"nonsuch.LocalPool(miners={workers}, threads=1)",
-            "[job.result() for job in pool.map(texts, zero_bits=16)]",
+            f"[job.result() for job in pool.map(texts, zero_bits={bits})]",
         ),
         "a loop over solve": ("contextlib.nullcontext()", "list(map(solve, texts))"),
-        PROCESSES: (f"multiprocessing.Pool({workers})", "pool.map(solve, texts)"),
+        PROCESSES: (f"multiprocessing.Pool({workers})", f"pool.map(solve, texts, {chunk})"),
     }
     programs = {
-        name: BATCH.format(pool=pool, proofs=proofs, jobs=BATCH_JOBS)
+        name: BATCH.format(pool=pool, proofs=proofs, jobs=jobs, bits=bits)
         for name, (pool, proofs) in ways.items()
     }
     times = in_turn(programs, rounds)
-    goal = f"{BATCH_RATIO_MAX} times the time of {PROCESSES}"
-    print(f"{BATCH_JOBS:,} puzzles of 16 zero bits; the goal is {goal}")
+    goal = f"{ratio_max} times the time of {PROCESSES}"
+    print(f"{jobs:,} puzzles of {bits} zero bits; the goal is {goal}")
     print_times(times, PROCESSES)
 
 
@@ -270,7 +271,8 @@ def main() -> None:
     if options.part in (None, "short"):
         measure_short(options.workers, options.rounds or 3)
     if options.part in (None, "batch"):
-        measure_batch(options.workers, options.rounds or 3)
+        for batch in BATCHES:
+            measure_batch(options.workers, options.rounds or 3, *batch)
 
 
 if __name__ == "__main__":
