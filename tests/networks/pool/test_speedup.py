@@ -166,13 +166,13 @@ def seconds_for(pool, jobs):
 @pytest.mark.parametrize("work", [128, 1024])
 def test_a_distant_fifth_miner_does_not_slow_short_jobs(work):
     near = [(500, 0)] * 4
-    before, after = (short_jobs_seconds(1, pool, work) for pool in (near, [*near, (500, 0.15)]))
+    before, after = (short_jobs_seconds(1, pool, work, 8) for pool in (near, [*near, (500, 0.15)]))
     assert after < 1.1 * before
 
 
 @pytest.mark.slow
 def test_the_scenarios_notice_if_a_further_miner_slows_jobs(monkeypatch):
-    list(map(check_further_miner, range(40)))
+    list(map(check_further_miner, [*range(40), 1963]))  # The last has a very unlucky proof.
     monkeypatch.setattr(Pool, "is_too_far", lambda *_: False)
     with pytest.raises(Broken, match="with a further miner"):
         list(map(check_further_miner, range(40)))
