@@ -286,7 +286,7 @@ def test_a_pool_that_shares_its_miners_between_jobs_and_not_users_is_found(monke
 def test_a_pool_whose_shards_ignore_the_target_is_found(monkeypatch):
     monkeypatch.setattr(scenario, "TIMED_PART", 1.0)
     PoolScenario(1).run()
-    monkeypatch.setattr(JobQueue, "nonces_to_divide", JobQueue.nonces_left)
+    monkeypatch.setattr(JobQueue, "nonces_to_divide", lambda queue, job, _: queue.nonces_left(job))
     with pytest.raises(Broken, match=r'without faults, \d+ miners need .* for the job "proof'):
         PoolScenario(1).run()
 

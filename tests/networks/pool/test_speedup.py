@@ -192,6 +192,12 @@ def test_distant_miners_search_a_job_that_is_worth_the_wait(distant, work):
     assert speedup > 1.6
 
 
+def test_a_single_near_miner_gets_whole_shards_beside_a_distant_one():
+    pool = mixed_pool()
+    pool.efficiency(orders(64))
+    assert max(last_shards(pool)) > 2 * 64
+
+
 def test_a_miner_that_is_too_far_for_an_urgent_job_searches_a_long_one_meanwhile():
     world = mixed_pool().world
     start_client(world, submit(200, job="urgent", priority=1))

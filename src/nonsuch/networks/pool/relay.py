@@ -54,7 +54,7 @@ from nonsuch.networks.pool.server.client_jobs import prepare_job, validate_job
 from nonsuch.networks.pool.server.job import PROOF_PART, Job
 from nonsuch.networks.pool.server.job_queue import JobQueue
 from nonsuch.networks.pool.server.lease_reports import text_and_preset
-from nonsuch.networks.pool.server.miner_record import MinerRecord
+from nonsuch.networks.pool.server.miner_record import MinerRecord, Speed
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.work.goals import First, Shares
@@ -329,7 +329,7 @@ class RelayJobQueue(JobQueue):
         """Miners go on in the next job, so all jobs count."""
         return sum(queued.book.free for queued in self.queue)
 
-    def nonces_to_divide(self, job: Job) -> float:
+    def nonces_to_divide(self, job: Job, speed: Speed) -> float:
         """A lease is only a part of the range, so its length says nothing of the first proof."""
         return min(self.nonces_left(job), PROOF_PART * job.proof_work)
 

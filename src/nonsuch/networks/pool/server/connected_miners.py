@@ -84,19 +84,19 @@ class FunctionRate(msgspec.Struct):
 
     rate: float = 0.0
     slots: int = 0
-    by_distance: dict[float, float] = {}
+    by_distance: dict[float, tuple[float, int]] = {}
 
     @property
     def usual_rate(self) -> float:
         """Average rate of a slot; 0.0 without any."""
         return self.rate / self.slots if self.slots else 0.0
 
-    def add(self, rate: float, distance: float) -> None:
-        """Add to the rate of the miners at this `Speed.distance`, or subtract from it."""
-        self.rate = max(0.0, self.rate + rate)
-        before = self.by_distance.pop(distance, 0.0)
-        if not math.isclose(before, -rate):
-            self.by_distance[distance] = before + rate
+    def add(self, rate: float, slots: int, distance: float) -> None:
+        """Add to the rate and the slots at this `Speed.distance`, or subtract from them."""
+        self.rate, self.slots = max(0.0, self.rate + rate), self.slots + slots
+        old_rate, old_slots = self.by_distance.pop(distance, (0.0, 0))
+        if old_slots + slots:
+            self.by_distance[distance] = old_rate + rate, old_slots + slots
 
 
 def nearest_first(miners: Iterable[MinerRecord]) -> list[MinerRecord]:
@@ -254,8 +254,7 @@ class ConnectedMiners:
     def _update_rate_sums(self, speed: Speed, sign: int) -> None:
         for function, rate in speed.by_function.items():
             total = self._rates.setdefault(function, FunctionRate())
-            total.add(sign * rate * speed.slots, speed.distance)
-            total.slots += sign * speed.slots
+            total.add(sign * rate * speed.slots, sign * speed.slots, speed.distance)
             if not total.slots:
                 del self._rates[function]
 
@@ -340,7 +339,8 @@ class ConnectedMiners:
         if speed.measured and not was_measured:
             self.measured_slots += slots
         if function in speed.by_function and rate and slots:  # as for nearly every result
-            self._rates[function].add((rate - speed.by_function[function]) * slots, speed.distance)
+            change = (rate - speed.by_function[function]) * slots
+            self._rates[function].add(change, 0, speed.distance)
             speed.by_function[function] = rate
         else:
             self._set_function_rate(speed, function, rate)

@@ -144,7 +144,7 @@ class JobLifecycle(Server[PoolSession]):
             job = next((other for other in others if not self.is_too_far(miner, other)), None)
         if job is None:
             return False
-        count = self.shard_size.nonces(job, miner, dispatcher.nonces_to_divide(job))
+        count = self.shard_size.nonces(job, miner, dispatcher.nonces_to_divide(job, miner.speed))
         if not miner.has_room and not dispatcher.may_prefetch(job, miner.speed, count):
             return False
         dispatcher.take_turn(job, miner, count)
@@ -174,7 +174,8 @@ class JobLifecycle(Server[PoolSession]):
 
     def lease_express(self, job: Job, miner: MinerRecord) -> None:
         """Lease a small shard of a short job. The miner searches it at once, even if it is busy."""
-        count = self.shard_size.express_nonces(job, miner, self.dispatcher.nonces_to_divide(job))
+        left = self.dispatcher.nonces_to_divide(job, miner.speed)
+        count = self.shard_size.express_nonces(job, miner, left)
         self._send_lease(job, self._allocate_shard(job, count), miner, is_express=True)
 
     def _allocate_shard(self, job: Job, count: int) -> Shard:

@@ -165,7 +165,7 @@ class JobQueue:
         if jobs > JOBS_IN_TURN or job.is_transient or roster.able_for(job) < roster.able:
             return math.inf
         total = roster.rate_of(job.function)
-        rates = dict(total.by_distance)
+        rates = {distance: rate for distance, (rate, _) in total.by_distance.items()}
         rates.setdefault(speed.distance, speed.slots * speed.rate_for(job) or total.usual_rate)
         rate, best = 0.0, (math.inf, math.inf)
         for distance in sorted(rates):
@@ -173,6 +173,12 @@ class JobQueue:
             if rate > 0:
                 best = min(best, (self._seconds_to_answer(job, rate, distance), distance))
         return best[1]
+
+    def _near_slots(self, job: Job, speed: Speed) -> int:
+        """The slots that are not too far for the job, if one with this `speed` searches it."""
+        groups = self._roster.rate_of(job.function).by_distance.items()
+        limit = max(speed.distance, self.distance_max(job, speed)) if len(groups) > 1 else math.inf
+        return self._roster.slots - sum(slots for far, (_, slots) in groups if far > limit)
 
     def _seconds_to_answer(self, job: Job, rate: float, distance: float) -> float:
         """A proof waits for all open leases before it. The leases of a range end together."""
@@ -190,14 +196,14 @@ class JobQueue:
         """How many nonces are left to lease before miners run idle."""
         return job.book.free
 
-    def nonces_to_divide(self, job: Job) -> float:
+    def nonces_to_divide(self, job: Job, speed: Speed) -> float:
         """The nonces that all miners should finish together: with a target, only the next few.
 
         Only the other miners of a job search behind its proof. So it gets larger shards in a small
         pool or beside other jobs, and whole ones from a single slot.
         """
         nonces: float = self.nonces_left(job)
-        jobs, others = len(self.queue), self._roster.slots - 1
+        jobs, others = len(self.queue), self._near_slots(job, speed) - 1
         if job.target is not None and others > 0:
             part = PROOF_PART * jobs * (1 + SMALL_POOL_GAIN / others)
             nonces = min(nonces, part * min(nonces, job.proof_work))
@@ -218,7 +224,8 @@ class JobQueue:
         if not self._jobs_take_turns:  # Then no small shard waits behind one of another job.
             seconds = min(seconds, speed.slot_seconds(job, count))
             # A lease behind the likely proof pays only if it saves the wait for a slow line.
-            left = self.nonces_left(job) if speed.distance else min(left, job.proof_work)
+            is_distant = speed.distance > self._size.round_seconds(speed)  # A busy pool lags too.
+            left = self.nonces_left(job) if is_distant else min(left, job.proof_work)
         return left > PREFETCH_SHARDS * seconds * self._size.rate_of_all(job, speed)
 
 

@@ -146,10 +146,10 @@ class ShardSize:
         line = max(speed.delay_seconds, min(speed.lag_seconds, speed.quickest_seconds))
         # A short job is over before the pool has given a lease to each of many slots.
         work_seconds = min(job.total, job.proof_work) / usual if usual else math.inf
-        pool = min(self._round_seconds(speed), math.sqrt(work_seconds * POOL_SECONDS))
+        pool = min(self.round_seconds(speed), math.sqrt(work_seconds * POOL_SECONDS))
         return max(miner, line, pool)
 
-    def _round_seconds(self, speed: Speed) -> float:
+    def round_seconds(self, speed: Speed) -> float:
         """The pool's time for one shard of each slot, or a relay's for one of each worker."""
         return POOL_SECONDS * max(self._roster.slots, speed.workers)
 
@@ -195,7 +195,7 @@ class ShardSize:
         expected, whole = lease.expected_seconds * count / size, self.seconds(speed)
         if not (0 < expected < SMALL_PART * whole and expected < seconds < whole):
             return True
-        if expected < max(TAIL_SECONDS / 2, ROUNDS_MIN * self._round_seconds(speed)):
+        if expected < max(TAIL_SECONDS / 2, ROUNDS_MIN * self.round_seconds(speed)):
             return False
         if lease.since > lease.leased_at and expected > speed.quickest_seconds / 2:
             return True  # The lease has travelled while the miner searched the one before.
