@@ -135,6 +135,7 @@ def check_further_miner(seed: int) -> None:
     miners = [(rng.uniform(200, 600), rng.choice([0, 0, 0.03])) for _ in range(rng.randint(1, 4))]
     work = int(sum(rate for rate, _ in miners) * 2 ** rng.uniform(-4, 0))
     further = rate, delay = 2 ** rng.uniform(6, 11), rng.choice([0.05, 0.5]) * rng.random()
+    before = after = 0.0
     for jobs in COMPARED_JOBS:
         before = short_jobs_seconds(seed, miners, work, jobs)
         after = short_jobs_seconds(seed, [*miners, further], work, jobs)
