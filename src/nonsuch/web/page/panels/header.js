@@ -11,6 +11,7 @@ export function header({ store }, title) {
     const about = store.about;
     say(title, about.title || "Dashboard");
     put(title, { title: about.title || null }); // a narrow window cuts it
+    title.style.setProperty("--characters", String(title.textContent?.length));
     document.title = about.title ? `${about.title} · Nonsuch` : "Nonsuch";
     say(mode, modeOf(about));
     put(mode, { class: about.recording ? "recording" : null, title: titleOf(about) });

@@ -177,12 +177,11 @@ function slotsOf(row) {
 function count(table) {
   /** @type {Map<string, number>} */
   const states = new Map();
-  const nodes = [...table.values()].filter((row) => !isClient(row));
-  for (const row of nodes) states.set(stateOf(row), (states.get(stateOf(row)) ?? 0) + 1);
+  for (const row of table.values()) states.set(stateOf(row), (states.get(stateOf(row)) ?? 0) + 1);
   const parts = [...states]
     .sort(([left], [right]) => Number(right === "up") - Number(left === "up"))
     .map(([state, number]) => `${number} ${state}`);
   return states.size > 1
-    ? `${plural(nodes.length, "node")}: ${parts.join(", ")}`
+    ? `${plural(table.size, "node")}: ${parts.join(", ")}`
     : (parts[0] ?? "none yet");
 }

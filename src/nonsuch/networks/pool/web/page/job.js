@@ -37,7 +37,7 @@ export function jobPicture(page) {
     range.draw(changes, job);
     if (!changes.any("jobs", "nodes", "pool_totals", "about")) return;
     sayCut(message, job ? `“${job.message}”` : "");
-    say(idea, job ? ideaOf(job) : "A pool cuts a range of nonces into shards, and its miners search them.");
+    sayCut(idea, job ? ideaOf(job) : "A pool cuts a range of nonces into shards, and its miners search them.");
     say(advice, adviceOf(store, job));
     digits.show(job?.hash ?? job?.best_hash ?? "–");
     put(result.root, { class: job?.hash ? "result done" : "result" });
@@ -65,7 +65,7 @@ function ideaOf(job) {
   const last = isPart ? String(BigInt(first) + BigInt(job.mapped) - 1n) : job.last;
   const nonces = `${count(first)} to ${count(last)}${hash ? ` with ${hash}` : ""}`;
   if (job.highest) return `Wanted: the highest hash. Nonces ${nonces}.`;
-  if (!wanted) return `Nonces ${nonces}, cut into shards. Each shard has its miner's colour.`;
+  if (!wanted) return `Nonces ${nonces}, cut into shards.`;
   const goal = `Wanted: ${wanted.replace(LONG_DIGITS, "$1…$2")}.`;
   return `${goal} ${isPart ? "Shown: nonces" : "Nonces"} ${nonces}.`;
 }
