@@ -94,7 +94,7 @@ def test_branches_meet_at_a_genesis_that_has_no_row(stage: Stage, visit: Visit) 
     assert starts[0].split("C")[0] == starts[1].split("C")[0]
     _at(page, root).click()
     expect(page.locator(".detail")).to_contain_text("Height 0: the genesis block")
-    expect(_at(page, left).locator(".note")).to_have_text("0000000000abcdef…")
+    expect(_at(page, left).locator(".note")).to_have_text("…0000abcd…")
     page.set_viewport_size({"width": 320, "height": 900})
     expect(_at(page, left).locator(".note")).to_contain_text("0abcd…")
 
@@ -171,7 +171,7 @@ SIDES = """stage => {
 """The side of a block as a part of the picture's height; 0 if a lane is cut off."""
 
 
-def test_blocks_fill_the_picture_and_make_room_for_branches(stage: Stage, visit: Visit) -> None:
+def test_blocks_shrink_to_make_room_for_branches(stage: Stage, visit: Visit) -> None:
     tables = chain(nodes=4, blocks=5)
     stage.tell(STARTED, tables)
     page = visit(still=True)
@@ -181,7 +181,7 @@ def test_blocks_fill_the_picture_and_make_room_for_branches(stage: Stage, visit:
     expect(_at(page, tip).locator(".finder")).to_have_text(str(tip["miner"]))
     expect(page.locator("#hero h2")).to_contain_text("3 of 4 nodes agree on block 4")
     large = picture.evaluate(SIDES)
-    assert large > 0.45
+    assert 0.35 < large < 0.5
     page.get_by_role("button", name="Smaller").click()
     page.wait_for_function(
         f"stage => ({SIDES})(stage) < {large * 0.8}", arg=picture.element_handle()
@@ -194,6 +194,18 @@ def test_blocks_fill_the_picture_and_make_room_for_branches(stage: Stage, visit:
     expect(page.locator(".block.stale")).to_have_count(9)
     assert 0.04 < picture.evaluate(SIDES) < 0.1
     expect(page.locator(".heights text").first).to_have_text("0")  # The blocks have no room for it.
+
+
+def test_a_block_shows_its_zeros_and_the_time_since_its_parent(stage: Stage, visit: Visit) -> None:
+    tables = _fork()
+    root, left, _ = tables["blocks"].values()
+    left = {**left, "id": "000" + "a" * 61, "at": root["at"] + 12.5}
+    stage.tell(STARTED + 20, {**tables, "blocks": {row["id"]: row for row in (root, left)}})
+    page = visit(still=True)
+    expect(_at(page, left).locator(".zeros")).to_have_text("000")
+    expect(page.locator(".block .time")).to_have_text(["", "after 12.5 s"])
+    stage.tell(STARTED + 21, {"about": about("gossip", reporter="node-2")})
+    expect(page.locator(".block .time")).to_have_text(["", ""])
 
 
 def test_a_node_that_is_behind_stays_in_sight(stage: Stage, visit: Visit) -> None:
@@ -213,8 +225,7 @@ def test_a_node_that_is_behind_stays_in_sight(stage: Stage, visit: Visit) -> Non
 def test_the_tree_is_a_table_too(stage: Stage, visit: Visit) -> None:
     tables = _fork()
     stage.tell(STARTED, tables)
-    page = with_statistics(visit())
-    page.get_by_text("The newest blocks as a table").click()
+    page = visit()
     rows = page.get_by_role("group", name="The newest blocks").locator("tbody tr")
     expect(rows).to_have_count(3)
     expect(rows.filter(has_text="stale")).to_have_count(1)

@@ -13,7 +13,7 @@ from playwright.sync_api import Page, expect
 from nonsuch import Simulation, registry
 from nonsuch.text import svg
 from tests.browser.conftest import DRAWN, Visit, with_statistics
-from tests.browser.pictures import STARTED, chain, pool
+from tests.browser.pictures import STARTED, chain, node, pool
 from tests.browser.stage import Stage
 
 NODES = 5
@@ -65,6 +65,33 @@ def test_a_laptop_shows_the_picture_the_nodes_the_network_and_the_events_at_once
         LARGEST
     )
     assert page.evaluate("document.documentElement.scrollWidth") == 1366
+    rows = page.locator(".nodes li").count()
+    expect(page.locator("#nodes .head")).to_contain_text(f"{rows} nodes: ")
+
+
+def test_a_laptop_shows_eight_blocks_and_a_table_down_to_its_edge(
+    stage: Stage, visit: Visit
+) -> None:
+    tables = chain(nodes=4, blocks=40)
+    best = {key: row for key, row in tables["blocks"].items() if row["best"]}
+    stage.tell(STARTED + 50, {**tables, "blocks": best})
+    page = _laptop(visit)
+    expect(page.locator(".block").nth(-8)).to_be_in_viewport(ratio=0.99)
+    table = page.get_by_role("group", name="The newest blocks").bounding_box()
+    assert table["y"] < 0.7 * 768 < 0.9 * 768 < table["y"] + table["height"]
+
+
+def test_a_laptop_cuts_no_title_and_counts_the_client(stage: Stage, visit: Visit) -> None:
+    tables = pool()
+    tables["about"]["about"]["title"] = "A simulated ledger among peers: 50 peers, seed 2180414010"
+    tables["nodes"] = {role: node(role, role) for role in ("pool", "miner", "client")}
+    for job in tables["jobs"].values():
+        job["message"] = "the very first job of this pool"
+    stage.tell(STARTED + 33, tables)
+    page = _laptop(visit)
+    expect(page.locator("#nodes .head")).to_contain_text("3 up")
+    for title in ("h1", "#hero .message", "#hero .idea"):
+        assert page.locator(title).evaluate("it => it.scrollWidth <= it.clientWidth"), title
 
 
 def test_a_crowd_of_nodes_leaves_room_for_the_network_and_the_events(

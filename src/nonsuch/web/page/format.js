@@ -179,6 +179,9 @@ export function fittingId(id, characters) {
   return end < characters ? `${id.slice(0, characters - 1)}…` : `…${id.slice(end - characters + 2, end)}…`;
 }
 
+/** The leading zeros of a `fittingId`, and its other digits. @param {string} id @param {number} characters */
+export const idParts = (id, characters) => fittingId(id, characters).match(/^(…?0*)(.*)/)?.slice(1) ?? [];
+
 /** The number of leading zeros of a hash. @param {string} hash */
 export function zeroDigits(hash) {
   return /^0*/.exec(hash)?.[0].length ?? 0;

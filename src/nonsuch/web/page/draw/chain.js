@@ -2,7 +2,7 @@
 /** A network with a chain: the block tree, the spread and finders of blocks, reorganisations. */
 
 import { mayAct, maySteer } from "../actions.js";
-import { html, panel, say, statistics, sync, table } from "../dom.js";
+import { html, panel, say, statistics, sync, table, tableLine } from "../dom.js";
 import { count, median, percent, plural, seconds, shortId, whole } from "../format.js";
 import { READABLE_SECONDS, paced } from "../frames.js";
 import { moment } from "../moment.js";
@@ -58,7 +58,7 @@ export function chain(page, root, { hasTransactions = false, remark = "", forest
   );
   page.hero.append(forest.root);
   if (hasTransactions) root.append(ask);
-  root.append(statistics(summary.root, pair, undone.root, listed.root));
+  root.append(listed.root, statistics(summary.root, pair, undone.root));
   const slow = paced(page.ask, READABLE_SECONDS, (changes) => {
     if (changes.any("about")) ask.hidden = !mayAct(store.about);
     if (changes.any("blocks", "nodes")) summarise(store, summary);
@@ -169,7 +169,7 @@ function reorgList({ store }) {
 const LISTED = 25;
 
 /**
- * The tree in words; made only while it is open.
+ * The newest part of the tree, as a table.
  * @param {import("../views.js").Page} page @param {boolean} alone
  */
 function blockList(page, alone) {
@@ -177,15 +177,10 @@ function blockList(page, alone) {
   const heads = ["#Height", "Block", "Parent", "Miner", "Chain", "#Seen by", "#Reach 50 %", "#Reach 90 %"];
   const shown = heads.slice(0, alone ? 5 : heads.length);
   const { box, body } = table("The newest blocks", shown);
-  const root = html(
-    "details",
-    { class: "panel", toggle: () => show() },
-    html("summary", {}, "The newest blocks as a table"),
-    box,
-  );
+  const root = panel("Blocks", box);
+  root.classList.add("block-list");
 
   function show() {
-    if (!root.open) return;
     const rows = [...store.table("blocks").values()].sort(
       (left, right) => right.height - left.height || right.at - left.at,
     );
@@ -194,12 +189,7 @@ function blockList(page, alone) {
       body,
       rows.slice(0, LISTED),
       (block) => block.id,
-      () =>
-        html(
-          "tr",
-          {},
-          ...shown.map((head) => html("td", { class: head.startsWith("#") ? "number" : null })),
-        ),
+      () => tableLine(shown),
       (row, block) => {
         const texts = [
           block.height,
@@ -211,7 +201,7 @@ function blockList(page, alone) {
           seconds(block.t50),
           seconds(block.t90),
         ];
-        [...row.children].forEach((cell, index) => (cell.textContent = String(texts[index])));
+        [...row.children].forEach((cell, index) => say(cell, String(texts[index])));
       },
     );
   }

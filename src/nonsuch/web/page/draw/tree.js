@@ -1,6 +1,6 @@
 // @ts-check
 /**
- * The block tree. Its blocks are as large as the branches in sight allow. Only visible heights are in
+ * The block tree. Its blocks shrink to make room for the branches in sight. Only visible heights are in
  * the document. Each block keeps its element, and moves to another lane when the best chain changes.
  * The view can be moved and zoomed by pointer, wheel or keyboard; until then it follows the tip.
  */
@@ -16,9 +16,9 @@ import { LANES_MAX, layOut } from "./tree_layout.js";
 import { FLAG, HOLDS, fillBlock, fillFlag, flagsOf, isRound, makeBlock, makeFlag } from "./tree_parts.js";
 import { bestHeight, isNew, noBlock } from "./words.js";
 
-const SIDE = { least: 0.3, behind: 3, most: 7.5 }; // of a block, in em; see `fit` for `behind`
-const BROAD_MOST = 10.5; // in em: the blocks of a short chain grow to this width, for their hashes
-const CELL = 1.25; // from a block to the next, in sides
+const SIDE = { least: 0.3, behind: 3, usual: 5, most: 7.5 }; // the width of a block, in em; see `fit` for `behind`
+const STRETCH_MOST = 1.35; // the height of a block, in sides, if its lane has the room
+const CELL = 1.2; // from a block to the next, in sides
 const MARGIN = 0.8; // from the first and the last block to the edge, in cells
 const ACROSS_LEAST = 4.2; // the width of the picture, in sides
 const GAP = 0.4; // between two lanes, in em
@@ -37,7 +37,9 @@ const ZOOM = 1.4;
  * @property {string[]} tables those of which the blocks are made
  * @property {() => ReadonlyMap<string, Block>} blocks by their ids
  * @property {(block: Block, state: State) => string} note the third line on a block
+ * @property {(block: Block) => number | undefined} [took] the seconds since its parent was found
  * @property {(block: Block, state: State) => string} words about the selected block
+ * @property {boolean} [isLarge] whether its blocks are as large as possible, for long names
  * @property {boolean} [opens] whether the selected block shows its id, parent and content (`block.js`)
  * @property {() => string} legend what its blocks mean, beyond their words and flags
  * @property {() => string} empty while there is no block
@@ -51,6 +53,11 @@ export const known = (store) => ({
   tables: ["blocks"],
   blocks: () => withGenesis(store.table("blocks")),
   note: (block, state) => (block.secret ? "secret" : state === "best" ? shortId(block.id) : state),
+  took: (block) => {
+    const parent = store.table("blocks").get(block.parent);
+    // A single node knows only when it has received a block.
+    return block.miner && parent?.miner && !store.about.reporter ? block.at - parent.at : undefined;
+  },
   words: (block, state) => wordsOf(block, state, store),
   opens: true,
   legend: () => "Pale blocks are not on the best chain.",
@@ -138,7 +145,7 @@ export function tree(page, source = known(page.store)) {
   let zoomed = 1;
   let selected = "";
   let [width, tall, em] = [800, 250, 16];
-  /** The height at the tip's place, the side of a block, its width in sides, and the lane in the middle. */
+  /** The height at the tip's place, the side of a block, its height in sides, and the lane in the middle. */
   const [now, goal] = [0, 1].map(() => ({ here: 0, side: 100, stretch: 1, middle: 0 }));
   let [isStale, jumps] = [true, true];
 
@@ -157,19 +164,21 @@ export function tree(page, source = known(page.store)) {
   const across = (side) => width / (side * CELL) - 2 * MARGIN;
   /** The height at the last place: a short chain begins at the left. @param {typeof now} view */
   const last = ({ here, side }) => Math.max(here, bottom + across(side));
-  const x = (/** @type {number} */ height) =>
-    (width + (height - last(now) - MARGIN) * now.side * CELL) * now.stretch;
+  const x = (/** @type {number} */ height) => width + (height - last(now) - MARGIN) * now.side * CELL;
   const y = (/** @type {number} */ lane) =>
     (floor(now.side) + Math.min(between() - GAP * em, pitch(now.side) - now.side)) / 2 +
-    (lane - now.middle) * pitch(now.side);
+    (lane - now.middle) * pitch(now.side * now.stretch);
 
-  /** The side with which `number` lanes fill the picture. @param {number} number */
-  function sideFor(number) {
+  /** The height of a block with which `number` lanes fill the picture. @param {number} number */
+  function roomFor(number) {
     const within = (/** @type {number} */ room) =>
       Math.max(room / number - between(), room / number / (1 + ABOVE));
-    const side = within(floor(within(tall)));
-    return Math.max(SIDE.least * em, Math.min(side, SIDE.most * em, width / ACROSS_LEAST));
+    return within(floor(within(tall)));
   }
+
+  /** @param {number} number of lanes */
+  const sideFor = (number) =>
+    Math.max(SIDE.least * em, Math.min(roomFor(number), SIDE.most * em, width / ACROSS_LEAST));
 
   /** @param {typeof now} view @returns {Block[]} */
   function inSight(view) {
@@ -202,12 +211,13 @@ export function tree(page, source = known(page.store)) {
     const sides = [...standing.keys()].map(
       (tip) => width / CELL / (top - rows.get(tip)?.height + 2 * MARGIN),
     );
-    const usual = largest(Math.min(...sides.filter((side) => side >= SIDE.behind * em)));
+    const most = (source.isLarge ? SIDE.most : SIDE.usual) * em;
+    const usual = largest(Math.min(most, ...sides.filter((side) => side >= SIDE.behind * em)));
     zoomed = clamp(zoomed, (SIDE.least * em) / usual, sideFor(1) / usual);
     goal.side = zoomed < 1 ? largest(usual * zoomed) : usual * zoomed;
-    const broad = Math.min(width / CELL / (top - bottom + 2 * MARGIN), BROAD_MOST * em);
-    goal.stretch = inSight(goal).some(isRound) ? 1 : clamp(broad / goal.side, 1, 2);
     const [upper, lower] = spread(goal.side);
+    const isSquare = goal.side < HOLDS.note * em || inSight(goal).some(isRound);
+    goal.stretch = isSquare ? 1 : clamp(roomFor(lower - upper + 1) / goal.side, 1, STRETCH_MOST);
     const hidden = Math.max(0, lower - upper + 1 - floor(goal.side) / pitch(goal.side)) / 2;
     const middle = (upper + lower) / 2;
     goal.middle = clamp(lanes.get(selected) ?? 0, middle - hidden, middle + hidden);
@@ -359,7 +369,7 @@ export function tree(page, source = known(page.store)) {
       const marks = `${block.best ? "" : ` ${state}`}${block.id === selected ? " selected" : ""}`;
       put(group, { class: `block ${colours.of(block.miner)}${marks}` });
       put(group, at(x(block.height), level(block)));
-      fillBlock(group, block, source.note(block, state), now, em);
+      fillBlock(group, block, { note: source.note(block, state), took: source.took?.(block) }, now, em);
     });
     sync(
       links,
@@ -368,12 +378,12 @@ export function tree(page, source = known(page.store)) {
       () => svg("path"),
       (path, block) => put(path, { class: block.best ? "link best" : "link", d: curve(block) }),
     );
-    put(links, { "stroke-width": clamp(now.side / 18, 1.5, 8).toFixed(1) });
+    put(links, { "stroke-width": clamp(now.side / 24, 1.5, 8).toFixed(1) });
     const room = hasFlagEach() ? flagSize(now.side) : now.side / 2;
     const size = Math.round(clamp(room, FLAG.least * em, FLAG.most * em));
     sync(flags, flying, (flag) => flag.key, makeFlag, (group, flag) => {
       const { height = 0, lane = 0, slot = 0 } = drawnFlag.get(flag.key) ?? {};
-      const foot = Math.max(size, y(lane) - now.side / 2); // not beyond the upper edge
+      const foot = Math.max(size, y(lane) - (now.side * now.stretch) / 2); // not beyond the upper edge
       put(group, at(x(height) + slot * size, foot));
       fillFlag(group, flag, size);
     });
@@ -399,7 +409,7 @@ export function tree(page, source = known(page.store)) {
   /** The line from a block to its parent, or a stub if the parent has no row. @param {Block} block */
   function curve(block) {
     const parent = rows.get(block.parent);
-    const half = (now.side * now.stretch) / 2;
+    const half = now.side / 2;
     const [end, own] = [x(block.height) - half, level(block)];
     const start = parent ? x(parent.height) + half : end - now.side * (CELL - 1);
     const from = parent ? level(parent) : own;

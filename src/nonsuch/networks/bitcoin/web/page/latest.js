@@ -19,6 +19,7 @@ export function latest(page) {
   const chain = tree(page, {
     tables: ["found_blocks", "bitcoin_totals"],
     blocks: () => blocksOf(store),
+    isLarge: true,
     note: noteOn,
     words: wordsOf,
     legend: () => "Blocks in colour were found by miners of this pool.",

@@ -55,6 +55,7 @@ export function largeChain(page) {
   const chain = tree(page, {
     ...known(store),
     tables,
+    isLarge: true,
     blocks: () => new Map(tables.flatMap((name) => [...store.table(name)])),
     words: ({ height, miner }) => `Block ${height}, found by ${nameOf(store, miner)}.`,
   });

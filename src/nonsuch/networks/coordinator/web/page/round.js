@@ -2,13 +2,13 @@
 /** The large picture of a coordinator: its chain, the header of the next block, and the agents. */
 
 import { html, put, say, svg, sync } from "nonsuch/dom.js";
-import { count, fittingId, plural, seconds, shortId } from "nonsuch/format.js";
+import { count, idParts, plural, seconds, shortId } from "nonsuch/format.js";
 import { openedBlock } from "nonsuch/draw/block.js";
 import { lineUp, membersOf, sayCut, troubleOf } from "nonsuch/draw/glance.js";
 import { noBlock } from "nonsuch/draw/words.js";
 
 const AGENTS_MAX = 8;
-const BLOCKS_MAX = 10; // more than fit any screen
+const BLOCKS_MAX = 14; // more than fit any screen
 const CHARACTERS = 10; // of a block's hash
 
 /** @typedef {import("nonsuch/store.js").Row} Row */
@@ -103,7 +103,7 @@ const blockOf = ({ height, hash, header, nonce, root, timestamp, target }) => ({
 
 /** @param {Row} round @param {(hash: string) => void} open */
 function newBlock({ height, hash, at, solved }, open) {
-  const [, zeros, rest] = fittingId(shortId(hash), CHARACTERS).match(/^(…?0*)(.*)/) ?? [];
+  const [zeros, rest] = idParts(shortId(hash), CHARACTERS);
   return html(
     "li",
     {},
