@@ -8,6 +8,7 @@ import pytest
 
 from nonsuch import registry
 from nonsuch.cli.commands.simulate import SEEDS_MAX, scenario
+from nonsuch.scenarios.base import play_seed
 from nonsuch.sim.world import World
 
 SCENARIOS = [name for network in registry.built_in().values() for name in network.scenarios]
@@ -35,4 +36,30 @@ def test_what_breaks_says_how_to_see_it_again(
     with pytest.raises(AttributeError) as caught:
         scenario(network)(3).run()
     *_, last = caught.value.__notes__
-    assert last == f"repeat it with: nonsuch simulate --network {network} --first 3 --seeds 1"
+    assert last == f"repeat it with: nonsuch simulate --network {network} --seed 3"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("network", SCENARIOS)
+def test_each_scenario_reports_properties_of_its_own(network: str) -> None:
+    report = play_seed(scenario(network), 3)
+    assert not report.error
+    assert len(report.held) >= 2
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("network", ["pool", "race", "peer", "gossip", "coordinator", "contest"])
+def test_a_report_names_cheats_that_were_caught_and_no_honest_node(network: str) -> None:
+    reports = (play_seed(scenario(network), seed) for seed in range(40))
+    report = next(report for report in reports if report.caught)
+    assert all(name.startswith((*report.cheats, "liteminer-liar")) for name in report.caught)
+    assert sum("catches" in incident.text for incident in report.incidents) == len(report.caught)
+
+
+def test_a_fault_without_an_effect_is_not_reported() -> None:
+    run = scenario("gossip")(3)
+    run.world.run(1)
+    for fault in (run.freeze, run.freeze, run.crash, run.crash, run.freeze):
+        fault("node-1", 5)
+    run.partition({"node-1"}, {"node-1"}, 5)
+    assert [incident.fault for incident in run.run_report.incidents] == ["freezes", "crashes"]

@@ -17,6 +17,7 @@ import msgspec
 from nonsuch.errors import NonsuchError
 from nonsuch.reporting import Fact
 from nonsuch.scenarios.plans import Plan
+from nonsuch.scenarios.reports import Incident, Report
 from nonsuch.sim.network import HOSTILE, LAN, PERFECT, Conditions
 from nonsuch.sim.world import Ranks, Told, World
 
@@ -87,6 +88,8 @@ class Scenario(ABC, Generic[S]):
         self.cheats: tuple[str, ...] = ()
         self._crash_seconds: float | None = None
         self._conditions_name = self.rng.choice(list(self.conditions))
+        self.run_report = Report(self._conditions_name)
+        self._has_bounded_waits = False
         self.world = World(
             seed,
             self.conditions[self._conditions_name],
@@ -98,14 +101,17 @@ class Scenario(ABC, Generic[S]):
     def run(self) -> S:
         """Run the scenario. Raises `Broken`, or the error of a core's own check."""
         try:
-            return self.play()
+            story = self.play()
         except Exception as error:
             if not hasattr(error, "__notes__"):  # Errors from inside the simulation have a trace.
                 error.add_note("\n".join(self.world.trace()))
             error.add_note(f"(network {self._conditions_name}, cheats {self.cheats})")
-            command = f"nonsuch simulate --network {self.network} --first {self.seed} --seeds 1"
+            command = f"nonsuch simulate --network {self.network} --seed {self.seed}"
             error.add_note(f"repeat it with: {command}")
             raise
+        if self._has_bounded_waits:
+            self.note_held("progress never stalls without a fault")
+        return story
 
     @abstractmethod
     def play(self) -> S:
@@ -156,11 +162,28 @@ class Scenario(ABC, Generic[S]):
                     raise Broken(f"no progress from {since:g} s to {now:g} s: {wait}")
             self.after(WATCH_SECONDS, partial(check, began))
 
+        self._has_bounded_waits = True
         self.after(WATCH_SECONDS, partial(check, {}))
 
     def progress(self) -> object:
         """How far the nodes are, for people who read about a failure."""
         return f"{self.world.seconds:g} s after the start"
+
+    # The report.
+
+    def note_incident(self, text: str, fault: str = "") -> None:
+        """Add a line to the story of this run; see `Incident`."""
+        self.run_report.incidents.append(Incident(self.world.seconds, text, fault))
+
+    def note_held(self, *properties: str) -> None:
+        """Report properties that were just checked."""
+        self.run_report.held += properties
+
+    def note_caught(self, node: str, cheat: str, reason: str) -> None:
+        """Report that `node` has found the work of `cheat` invalid. Each cheat counts once."""
+        if cheat not in self.run_report.caught:
+            self.run_report.caught.add(cheat)
+            self.note_incident(f"{node} catches the cheat {cheat!r}: {reason}")
 
     # Faults.
 
@@ -189,11 +212,15 @@ class Scenario(ABC, Generic[S]):
         self, name: str, seconds: float, *, silent: bool = False, keep_disk: bool = True
     ) -> None:
         """Crash a node, and start it again after a while."""
+        if self.world.is_up(name):
+            self.note_incident(f"{name} crashes for up to {seconds:.1f} s", "crashes")
         self.world.crash(name, silent=silent)
         self.after(seconds, lambda: self.restart(name, keep_disk=keep_disk))
 
     def freeze(self, name: str, seconds: float) -> None:
         """Freeze a node for a while."""
+        if self.world.in_touch(name):
+            self.note_incident(f"{name} freezes for up to {seconds:.1f} s", "freezes")
         self.world.freeze(name)
         self.after(seconds, lambda: self.world.thaw(name))
 
@@ -201,7 +228,12 @@ class Scenario(ABC, Generic[S]):
         self, side: Collection[str], others: Iterable[str], seconds: float, *, silent: bool = True
     ) -> None:
         """Cut these nodes off from the others for a while."""
-        self.world.partition(set(side), set(others) - set(side), seconds=seconds, silent=silent)
+        if rest := set(others) - set(side):
+            names = ", ".join(sorted(side))
+            self.note_incident(
+                f"a partition cuts off {names} for up to {seconds:.1f} s", "partitions"
+            )
+        self.world.partition(set(side), rest, seconds=seconds, silent=silent)
 
     def after(self, seconds: float, action: Callable[[], object]) -> None:
         """Call `action` after this many seconds."""
@@ -210,10 +242,13 @@ class Scenario(ABC, Generic[S]):
     def restart(self, name: str, *, keep_disk: bool = True) -> None:
         """Start a node if it is down."""
         if not self.world.is_up(name):
+            if not keep_disk:
+                self.note_incident(f"{name} starts with an empty disk", "lost disks")
             self.world.restart(name, keep_disk=keep_disk)
 
     def end_faults(self, names: Iterable[str], leaving: Iterable[str] = ()) -> None:
         """Repair the network, start these nodes, and crash those that are `leaving` for good."""
+        self.note_incident("the faults end")
         self.world.heal()
         for name in leaving:
             self.world.crash(name)
@@ -222,13 +257,19 @@ class Scenario(ABC, Generic[S]):
             self.world.thaw(name)
 
 
-def play_seed(kind: type[Scenario[BaseStory]], seed: int) -> BaseStory | str:
-    """Run a seed. Returns the story, or the text of the error: any exception is a finding.
+def play_seed(kind: type[Scenario[BaseStory]], seed: int) -> Report:
+    """Run a seed. Any exception is a finding, and becomes the report's `error`.
 
     The workers of `simulate` call this. They start sooner without the modules of the command line.
     """
+    report = Report()
     try:
-        return kind(seed).run()
+        scenario = kind(seed)
+        report = scenario.run_report
+        report.cheats = scenario.cheats
+        story = scenario.run()
+        report.events, report.seconds = story.events, story.seconds
     except Exception as error:  # noqa: BLE001
         notes = "\n".join(getattr(error, "__notes__", ()))
-        return f"{type(error).__name__}: {error}\n{notes}"
+        report.error = f"{type(error).__name__}: {error}\n{notes}"
+    return report

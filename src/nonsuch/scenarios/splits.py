@@ -136,12 +136,16 @@ class SplitScenario(Scenario[SplitStory]):
         self.add_machines()
         apart_seconds = self.rng.choice([0.0, 100.0])
         self.world.partition(*self._store_branches(), seconds=apart_seconds)
+        self.note_incident(
+            f"the nodes start with their own branches, and meet after {apart_seconds:g} s"
+        )
         self.after(BLOCK_SECONDS, partial(self._feed_miner, 0))
         self.world.run(apart_seconds)
         self.run_faults()
         self.end_faults(self.names)
         agreement = self.await_agreement()
         idle_rate = self.check_quiet()
+        self.note_held("all nodes reach the longest chain in time", "then each link is quiet")
         height = len(list(self.best_chain(self.names[0])))
         return SplitStory(*self.story_fields(), self.layout, height, *agreement, idle_rate)
 

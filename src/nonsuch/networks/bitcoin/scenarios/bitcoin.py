@@ -197,6 +197,7 @@ class BitcoinScenario(Scenario[BitcoinStory]):
         )
         self._check_shares_on_disk()
         self._check_blocks()
+        self.note_held("no accepted share or block is lost", "each block pays the right addresses")
         return BitcoinStory(
             *self.story_fields(),
             len(node.mined),

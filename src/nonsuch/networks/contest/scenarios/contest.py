@@ -126,6 +126,7 @@ class ContestScenario(Scenario[ContestStory]):
         )
         self.world.restart(CONTEST)
         self.world.run(self.world.seconds)
+        self.note_held("each OK is on disk", "the points equal those of a reference model")
         restarts = self.count_facts(facts.Restored)
         return ContestStory(*self.story_fields(), self._task[0], restarts, self._model.again)
 
@@ -192,6 +193,10 @@ class ContestScenario(Scenario[ContestStory]):
                 self._check_points()
             case facts.TaskBegan() | facts.TaskPaused() as fact:
                 self._on_task_changed((fact.round, fact.number), isinstance(fact, facts.TaskPaused))
+            case facts.AnswerRefused(name, _, "work" | "name" | "double", why) if (
+                name in self.cheats
+            ):
+                self.note_caught(CONTEST, name, why)
             case facts.ContestFinished():
                 self._on_task_changed(self._task, is_paused=True)
             case facts.Restored():

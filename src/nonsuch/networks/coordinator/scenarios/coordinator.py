@@ -172,6 +172,9 @@ class CoordinatorScenario(Scenario[CoordinatorStory]):
         world.run(world.seconds + BLOCK_SECONDS)
         self._check_chain_on_disk()
         self._check_honest_unpunished()
+        self.note_incident(f"the chain has grown to height {self._coordinator.ledger.height}")
+        self.note_held("the chain on disk is valid, and has each reported block")
+        self.note_held("each cheat is disconnected, and no honest agent is accused")
         return CoordinatorStory(
             *self.story_fields(),
             self._coordinator.ledger.height,
@@ -202,9 +205,11 @@ class CoordinatorScenario(Scenario[CoordinatorStory]):
         return rng.choice(acts)
 
     def hear(self, emitted: Told) -> None:
-        """After an answer was sent, perhaps crash the coordinator soon, and restart it later."""
+        """Perhaps crash the coordinator soon after an answer. Report the cheats that it catches."""
         if isinstance(emitted.fact, facts.Solved):
             self.decided(COORDINATOR)
+        elif isinstance(emitted.fact, facts.AnswerRefused) and emitted.fact.agent in self.cheats:
+            self.note_caught(COORDINATOR, emitted.fact.agent, emitted.fact.reason)
 
     # Checks.
 

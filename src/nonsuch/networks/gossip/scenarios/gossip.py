@@ -20,7 +20,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 
-from nonsuch.networks.gossip.facts import MiningPaused
+from nonsuch.networks.gossip.facts import MiningPaused, PeerMisbehaves
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.scenarios.cheats import CHEATS, GossipCheat
@@ -29,7 +29,7 @@ from nonsuch.networks.gossip.wire import GossipWire
 from nonsuch.node import Core
 from nonsuch.scenarios.base import STREAMS, BaseStory, Broken, Scenario, random_clock
 from nonsuch.sim.network import TORTURE, Conditions
-from nonsuch.sim.world import Ranks, World
+from nonsuch.sim.world import Ranks, Told, World
 from nonsuch.work.target import Target
 
 MENDED_SECONDS = 120.0
@@ -151,7 +151,16 @@ class GossipScenario(Scenario[GossipStory]):
         if min(self._chainwork_of(name) for name in group.names) < most:
             raise Broken(f"a branch with more work, {most}, was lost: {self.progress()}")
         reorgs = max(group.miner(name).statistics().reorgs for name in group.names)
-        return GossipStory(*self.story_fields(), group.miner(group.names[0]).tree.height, reorgs)
+        height = group.miner(group.names[0]).tree.height
+        self.note_incident(f"{len(group.names)} honest miners agree on block {height}")
+        self.note_held("all honest miners reach the same tip", "no branch with more work is lost")
+        return GossipStory(*self.story_fields(), height, reorgs)
+
+    def hear(self, emitted: Told) -> None:
+        """Report the cheats that are caught."""
+        _, node, fact = emitted
+        if isinstance(fact, PeerMisbehaves) and fact.peer in self.cheats:
+            self.note_caught(node, fact.peer, fact.reason)
 
     def _create_cheat(self, kind: str) -> Core:
         rng = self.world.new_rng()

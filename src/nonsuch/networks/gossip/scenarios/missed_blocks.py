@@ -77,6 +77,7 @@ class GapScenario(mixed.MixedNetwork[GapStory]):
             self.draw_fault()()
         self._await_blocks(self._theirs, WATCHED_BLOCKS)
         self._await_blocks(self._ours, 1)
+        self.note_held("miners of both kinds find new blocks, and reach the same tip")
         return GapStory(*self.story_fields(), self._gap, self._speed)
 
     def _await_blocks(self, names: list[str], count: int) -> None:
@@ -102,6 +103,7 @@ class GapScenario(mixed.MixedNetwork[GapStory]):
         self.world.heal()
         if is_due and (self._is_our_tip_sent() or not is_ours):
             self._lost.add(block)
+            self.note_incident(f"a block of {made.miner} is lost", "lost blocks")
             others = self._theirs if is_ours else self._ours
             self.world.partition({made.miner}, {*others}, seconds=STILL_SECONDS, one_way=True)
         super()._on_mined(block, made)

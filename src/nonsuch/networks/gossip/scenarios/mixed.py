@@ -304,6 +304,7 @@ class MixedGossipScenario(MixedNetwork[MixedGossipStory]):
         # A slow miner needs some time for its last payloads.
         self.wait_until(self._are_payloads_mined, FOUND_SECONDS, "payloads still wait")
         self._check_payloads()
+        self.note_held("all miners reach the same tip", "no accepted payload is lost")
         adopted = self.count_facts(facts.BeginningMissing)
         chance = sum(self._rates[name] for name in self._theirs) / sum(self._rates.values())
         return MixedGossipStory(*self.story_fields(), adopted, shares, chance)

@@ -103,4 +103,5 @@ class CoinScenario(PeerScenario):
         times = [*(block.timestamp for block in blocks), latest]
         if times != sorted(times):
             raise Broken("a block is dated before its parent, or too far ahead")
+        self.note_held("the balances agree, and add up to the rewards", "each payment is signed")
         return super()._check_outcome()

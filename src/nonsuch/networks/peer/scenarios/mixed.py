@@ -144,6 +144,7 @@ class MixedPeerScenario(Scenario[MixedPeerStory]):
         else:
             raise Broken(f"the peers do not agree: {self.progress()}")
         self._check_final_chain()
+        self.note_held("all peers reach the same chain", "no transaction is lost or mined twice")
         height = len(self._payments_by_block(self._ours[0])) - 1
         accepted = self._accepted_payments(*self._ours).total()
         shares = self._race_miners()

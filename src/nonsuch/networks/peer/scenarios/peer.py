@@ -29,6 +29,7 @@ from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import LOCAL, Clock, Core, Received
 from nonsuch.scenarios.base import BaseStory, Broken, Scenario, random_clock
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
+from nonsuch.sim.world import Told
 from nonsuch.work.target import Target
 
 HEARTBEATS_SECONDS = 11.0
@@ -105,6 +106,11 @@ class PeerScenario(Scenario[PeerStory]):
         accepted = self._check_outcome()
         reorgs = max(self._ledger_of(name).reorgs for name in self._honest)
         height = self._ledger_of(self._honest[0]).tip.height
+        self.note_incident(f"{len(self._honest)} honest peers agree on block {height}")
+        self.note_held(
+            "all honest peers reach the same tip and mempool", "no honest peer is accused"
+        )
+        self.note_held("no accepted transaction is lost silently, or mined twice")
         return PeerStory(*self.story_fields(), accepted, height, reorgs)
 
     def _add_nodes(self) -> None:
@@ -176,6 +182,8 @@ class PeerScenario(Scenario[PeerStory]):
         ahead_seconds = rng.choice(WRONG_SECONDS)
 
         def put_clock_wrong() -> None:
+            if self.world.is_up(victim):
+                self.note_incident(f"{victim} gets a wrong time of day", "wrong clocks")
             self._set_clock(victim, ahead_seconds)
             self.after(seconds, partial(self._set_clock, victim))
 
@@ -192,6 +200,17 @@ class PeerScenario(Scenario[PeerStory]):
         self.world.deliver(name, Received(LOCAL, Clock(unix)))
 
     # Checks.
+
+    def hear(self, emitted: Told) -> None:
+        """Report the cheats that are caught."""
+        _, node, fact = emitted
+        if (
+            isinstance(fact, facts.PeerDropped)
+            and node in self._honest
+            and fact.address in self.cheats
+            and not fact.reason.startswith(BLAMELESS)
+        ):
+            self.note_caught(node, fact.address, fact.reason)
 
     def _stalled_nodes(self) -> Iterator[str]:
         """Clients without an answer, peers that do not mine, and peers behind a neighbour."""

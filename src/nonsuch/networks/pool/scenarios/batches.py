@@ -97,6 +97,7 @@ class BatchScenario(Scenario[BaseStory]):
         }
         if orphans := attached.intersection(self.world.core_of("pool", Pool).jobs):
             raise Broken(f"jobs outlive their clients: {sorted(orphans)}")
+        self.note_held("each request gets a reply", "only detached jobs outlive their client")
         return BaseStory(*self.story_fields())
 
     def _check_urgent_jobs(self) -> None:

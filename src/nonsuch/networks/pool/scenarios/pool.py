@@ -48,7 +48,7 @@ from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Core, Wire
 from nonsuch.scenarios.base import STREAMS, BaseStory, Broken, Scenario, random_clock
 from nonsuch.sim.network import TORTURE, Conditions, Wires
-from nonsuch.sim.world import Ranks, World
+from nonsuch.sim.world import Ranks, Told, World
 from nonsuch.work.presets import liteminer, plain
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.ranges import RangeSet
@@ -197,11 +197,13 @@ class PoolScenario(Scenario[PoolStory]):
 
     def play(self) -> PoolStory:
         """See `Scenario`."""
+        self.note_incident(f"a pool starts, with {len(self._honest)} honest nodes below it")
         self.bound_waits(self._stalled_jobs, STILL_SECONDS)
         self.run_faults()
         self._end_all_faults()
         seconds = self.trouble_seconds + MENDED_SECONDS
         self.wait_until(lambda: not self.progress(), seconds, "clients have no answer")
+        self.note_held("each client gets an answer")
         if self.rng.random() < CROWDED_PART:
             self._add_endless_jobs()
             if self._is_fast_and_honest and self.rng.random() < SHARED_PART:
@@ -225,6 +227,7 @@ class PoolScenario(Scenario[PoolStory]):
         self._add_client(quick)
         seconds = QUICK_SECONDS if self._is_fast_and_honest else STILL_SECONDS
         self.wait_until(lambda: not self.progress(), seconds, f"11 nonces take over {seconds:g} s")
+        self.note_held("a small job passes endless ones")
 
     @property
     def _is_fast_and_honest(self) -> bool:
@@ -247,6 +250,7 @@ class PoolScenario(Scenario[PoolStory]):
         hashes = {job.id: job.tried - tried for job, tried in before.items()}
         if (part := hashes["modest"] / sum(hashes.values())) < FAIR_PART:
             raise Broken(f"beside {len(hashes) - 1} jobs of one user, another gets only {part:.0%}")
+        self.note_held("two users get fair parts of the hash rate")
 
     @property
     def _relay_count(self) -> int:
@@ -258,6 +262,7 @@ class PoolScenario(Scenario[PoolStory]):
         settings = PoolSettings(audit_fraction=0.0)  # A rare audit would need a much wider bound.
         TimedPool(world, settings, rates, self._relay_count).check_times(self._draw_puzzle()[0])
         check_further_miner(self.seed)
+        self.note_held("without faults, jobs end in time, also with a distant miner")
 
     # Nodes.
 
@@ -425,6 +430,12 @@ class PoolScenario(Scenario[PoolStory]):
 
     # Checks.
 
+    def hear(self, emitted: Told) -> None:
+        """Report the cheats that are caught."""
+        _, node, fact = emitted
+        if isinstance(fact, facts.Cheated) and fact.address in self._liars:
+            self.note_caught(node, fact.address, fact.reason)
+
     def _client_of(self, job: _Case) -> Client:
         return self.world.core_of(job.client, Client)
 
@@ -451,11 +462,18 @@ class PoolScenario(Scenario[PoolStory]):
         for job in self._jobs:
             answer = self._client_of(job).answer
             assert answer is not None
+            nonces = ", ".join(map(str, answer.nonces)) or "no nonce meets the target"
+            self.note_incident(f"{job.client} has its answer: {nonces}")
             if exact and answer.nonces != job.answer:
                 wrong = f"{job.client} got {answer.nonces}, but the answer is {job.answer}"
                 raise Broken(f"{wrong}: {job.submit}")
             if self._settings.audit_fraction == 1 and job.client != LITEMINER_CLIENT:
                 self._check_audits(job.submit, answer.nonces)
+        self.note_held("no honest miner is accused")
+        if exact:
+            self.note_held("each answer equals that of a plain search")
+        if self._settings.audit_fraction == 1:
+            self.note_held("with --audit 1, each shard is audited")
 
     def _check_audits(self, job: Submit, nonces: Sequence[int]) -> None:
         """The pool itself hashes a job's last nonce, and all those of a job with few nonces."""

@@ -43,6 +43,7 @@ from nonsuch.networks.race.settings import KeeperSettings, RaceSettings
 from nonsuch.node import Core
 from nonsuch.scenarios.base import BaseStory, Broken, Scenario, random_clock
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
+from nonsuch.sim.world import Told
 
 CLIENTS_SECONDS = 20.0
 """After this time, all clients have sent their texts."""
@@ -143,6 +144,10 @@ class RaceScenario(Scenario[RaceStory]):
         world.run(world.seconds + 1)
         self._check_outcome()
         self._resend_all_and_check()
+        self.note_incident(f"all races are over; entries in the ledger: {len(self._file.entries)}")
+        self.note_held("each entry has the first nonce", "no honest node is accused")
+        if not self._by_hand:
+            self.note_held("no transaction is lost, and each race has one winner")
         return RaceStory(
             *self.story_fields(),
             self._has_keeper,
@@ -215,6 +220,7 @@ class RaceScenario(Scenario[RaceStory]):
     def _replace_ledger(self) -> None:
         """A person puts an older copy back, deletes the ledger, or brings another one."""
         rng, entries = self.rng, self._file.entries
+        self.note_incident("a person replaces the ledger", "replaced ledgers")
         if self._went_back:
             self._file.replace(entries[: rng.randint(0, len(entries))])
         else:
@@ -238,6 +244,16 @@ class RaceScenario(Scenario[RaceStory]):
         return rng.choice(acts)
 
     # What must hold.
+
+    def hear(self, emitted: Told) -> None:
+        """Report the cheats that are caught."""
+        _, node, fact = emitted
+        if (
+            isinstance(fact, facts.PeerDropped)
+            and fact.address in self.cheats
+            and not fact.reason.startswith(BLAMELESS)
+        ):
+            self.note_caught(node, fact.address, fact.reason)
 
     def _pending_waits(self) -> Iterator[str]:
         for name in NODES:
