@@ -2,7 +2,7 @@
 """The task's coordinator with five agents, and a round every 15 s: `python3 coordinator.py`.
 
 The program runs `nonsuch coordinator` and takes its options too. Like the task's program, it logs
-each solved header, and begins a new chain at each start; `--journal` changes that.
+each block's header, and begins a new chain at each start; `--journal` changes that.
 """
 
 import sys

@@ -130,18 +130,22 @@ def test_three_peers_of_the_assignment_agree_on_a_block(tmp_path: Path) -> None:
     assert not list(example.folder.rglob("*.journal")), "the next start begins a new chain"
 
 
-def test_one_command_starts_five_agents_and_logs_each_solved_header(tmp_path: Path) -> None:
+def test_one_command_starts_five_agents_and_logs_one_header_in_each_round(tmp_path: Path) -> None:
     example = Example("coordinator", 3000, tmp_path)
     (command,) = example.commands("python3 coordinator.py")
-    fields = r"version=4 previous=\w{64} merkle_root=\w{64} time=\d+ target=0001f{60} nonce=\d+$"
     with example.started(f"{command} --port {example.ports[0]} --block-seconds 1") as coordinator:
         read_until(coordinator, "agents=5")
-        lines = [read_until(coordinator, "block accepted") for _ in range(2)]
-        assert re.search(fields, read_until(coordinator, "answer stale"))
-        assert re.search(f"agent=agent-[1-5] {fields}", read_until(coordinator, "header received"))
+        lines = [read_until(coordinator, "block accepted")]
+        for line in coordinator.stdout:
+            if "block accepted" in line:
+                lines.append(line)
+            elif " agent=" in line:
+                assert re.search(r"answer stale agent=127\S+ height=\d+ nonce=\d+$", line)
+                if len(lines) >= 2:
+                    break
         controls.send(coordinator, signal.SIGINT)
         coordinator.wait(EVENT_SECONDS)
-    first, second = (dict(re.findall(r"(\w+)=(\S+)", line)) for line in lines)
+    first, second = (dict(re.findall(r"(\w+)=(\S+)", line)) for line in lines[:2])
     names = "version", "previous", "merkle_root", "time", "target", "nonce"
     texts = [second[name] for name in names]
     values = [bytes.fromhex(text) if len(text) == 64 else int(text) for text in texts]
@@ -149,3 +153,10 @@ def test_one_command_starts_five_agents_and_logs_each_solved_header(tmp_path: Pa
     assert sha256(sha256(header).digest()).hexdigest() == second["block"] < "0002"
     assert header[4:36].hex() == first["block"]
     assert not list(example.folder.rglob("*.journal")), "the next start begins a new chain"
+
+
+def test_the_coordinator_s_json_has_the_whole_header_of_each_agent(tmp_path: Path) -> None:
+    example = Example("coordinator", 3000, tmp_path)
+    command = f"python3 coordinator.py --port {example.ports[0]} --agents 1 --json"
+    with example.started(command) as coordinator:
+        assert len(json.loads(read_until(coordinator, '"agent-1"'))["header"]) == 2 * 108

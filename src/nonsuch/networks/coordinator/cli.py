@@ -136,7 +136,8 @@ def coordinator(
             )
         )
     if agents:
-        jobs.append(lambda node: _run_agents(agents, log, node, verbose=verbose))
+        # People see a header in the line of its block. Each agent's copy would bury that line.
+        jobs.append(lambda node: _run_agents(agents, log, node, logs_headers=verbose and json))
     if is_shown_live():
         jobs.append(
             display_job(lambda now: _status_table(core.statistics(now), log.block), live_picture)
@@ -208,9 +209,9 @@ class _BlockLog:
         self._log(fact)
 
 
-async def _run_agents(count: int, log: Logger, node: Node, *, verbose: bool) -> None:
+async def _run_agents(count: int, log: Logger, node: Node, *, logs_headers: bool) -> None:
     def log_header(name: str, line: str) -> None:
-        if verbose and (seen := observed_line(line, name, 0.0)).fact == _HEADER_RECEIVED:
+        if logs_headers and (seen := observed_line(line, name, 0.0)).fact == _HEADER_RECEIVED:
             log(facts.HeaderReceived(str(seen.values["header"]), name))
 
     children = Children(log_header, lambda name, code: log(AgentEnded(name, code)))

@@ -84,8 +84,8 @@ class AnswerStale(reporting.Fact, frozen=True):
     header: str = ""
 
     def for_people(self) -> dict[str, object]:
-        """The fields of the header by name."""
-        return _header_fields(self.header)
+        """Only the nonce of the header: the line of the block has shown a whole one."""
+        return {"header": None, "nonce": _header_fields(self.header).get("nonce")}
 
 
 class AnswerRefused(reporting.Fact, frozen=True):
