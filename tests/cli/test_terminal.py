@@ -285,3 +285,14 @@ def test_a_frequent_fact_is_logged_only_with_verbose(
     assert capsys.readouterr() == ("", "")
     fact_logger(json=json, verbose=True)(searched)
     assert "shard searched" in "".join(capsys.readouterr())
+
+
+def test_a_display_leaves_the_cursor_visible_in_case_of_a_kill(monkeypatch, capsys) -> None:
+    monkeypatch.setenv("FORCE_COLOR", "1")
+    monkeypatch.setenv("TERM", "xterm")
+    monkeypatch.setattr(terminal, "errors", Stream(is_errors=True))
+    with terminal.live_picture() as show:
+        show("3 miners")
+        drawn = capsys.readouterr().err
+    assert "3 miners" in drawn
+    assert "\x1b[?25l" not in drawn

@@ -36,9 +36,14 @@ class Stream:
         """
         from rich.console import Console
 
+        class ConsoleWithCursor(Console):
+            def show_cursor(self, show: bool = True) -> bool:
+                """Never hide it: after `kill -9` or Ctrl-Z, the shell would have no cursor."""
+                return show and super().show_cursor()
+
         # `rich` would decide that by standard output, also for standard error.
         is_old = lacks_escape_codes(sys.stderr if self._is_errors else sys.stdout)
-        return Console(
+        return ConsoleWithCursor(
             stderr=self._is_errors,
             soft_wrap=True,
             markup=False,
