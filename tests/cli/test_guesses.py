@@ -52,6 +52,8 @@ def test_a_guess_with_one_meaning_works(run, guess: str, meant: str) -> None:
         ("solve hello 5", "--zeros 5 or --upto 5; or put the message in quotes"),
         ("solve hello --trailing-zero-bits 18", "--ends 00000; it takes hex digits of four bits"),
         ("solve hello --prefix 00", "--begins"),
+        ("solve hello --largest", "write --highest"),
+        ("submit hello --smallest", "--upto N alone finds the lowest hash"),
         ("solve hello -z 2", "--zeros 5"),
         ("solve hello --algorithm md5", "--hash md5"),
         ("solve --message hello", "without an option"),
@@ -125,3 +127,12 @@ def test_the_manual_s_way_to_trailing_zero_bits_finds_the_first_such_nonce(run) 
     by_loop = (hashlib.sha256(b"x%d" % nonce).hexdigest() for nonce in count())
     first = next(each for each in by_loop if int(each, 16) % 2**10 == 0)
     assert next(each for each in hashes if each[-3] in "048c") == first
+
+
+@pytest.mark.parametrize("command", ["gossip", "peer", "ask", "race send"])
+def test_a_missing_argument_shows_the_usage_and_the_example(run, command: str) -> None:
+    code, _, errors = run(*command.split())
+    error, usage, example = errors.splitlines()
+    assert (code, error[:25]) == (2, "nonsuch: Missing argument")
+    assert usage.startswith(f"Usage: nonsuch {command} [OPTIONS] ")
+    assert example.startswith(f"Example: nonsuch {command} ")

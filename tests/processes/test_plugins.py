@@ -162,7 +162,9 @@ def greeter(site, code):
 
 
 def test_plain_parameters_are_arguments_and_options(tmp_path):
-    assert greeter(tmp_path, PLAIN)() == (2, "nonsuch: Missing argument 'NAME'.")
+    code, text = greeter(tmp_path, PLAIN)()
+    assert code == 2
+    assert text.startswith("nonsuch: Missing argument 'NAME'.\nUsage: ")
 
 
 def test_a_command_may_declare_its_options_with_typer(tmp_path, monkeypatch):

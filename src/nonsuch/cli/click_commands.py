@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import re
 from collections.abc import Callable, Sequence
 
 import click
@@ -37,6 +38,12 @@ class FunctionCommand(click.Command):
             if advice := usage_hints.advice_on_option(error.option_name, self.parameters):
                 raise LocalError(f"No such option {error.option_name[:40]!r}: {advice}") from None
             raise
+        except click.MissingParameter as error:
+            usage = " ".join(["Usage:", ctx.command_path, *self.collect_usage_pieces(ctx)])
+            refusal = LocalError(error.format_message())
+            for line in (usage, *re.findall("Example: .*", self.help or "")):
+                refusal.add_note(line)
+            raise refusal from None
         self._assign_extra_word(ctx)
         return ctx.args
 

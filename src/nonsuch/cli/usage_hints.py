@@ -28,6 +28,8 @@ _OPTIONS = (
         " number of trailing zero bits must be a multiple of four",
     ),
     ("prefix|starts", "begins", "for the beginning of a hash, write --begins 00ff"),
+    ("^--(large|big|great)", "highest", "for the largest hash of a range, write --highest"),
+    ("^--(small|lowest)", "highest", "--upto N alone finds the lowest hash of the nonces 0 to N"),
     ("^-[zd]$", "zeros", "write --zeros 5 for a hash that begins with five zeros"),
     ("^--(algo|function|sha|md5)", "function", "choose the hash function with --hash md5"),
     ("^--(algo|function|sha|md5)", "hashes", "choose the hash function with --hash md5"),
