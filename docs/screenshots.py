@@ -4,12 +4,13 @@
 
 `nonsuch up` runs each network, `nonsuch study` plays a run, a class mines in `nonsuch contest`,
 `nonsuch check` writes a report, and a browser takes a light and a dark picture of each page. This
-needs Playwright and a chromium on the path, and takes some minutes.
+needs Playwright, the extra `plots` and a chromium on the path, and takes some minutes.
 """
 
 from __future__ import annotations
 
 import asyncio
+import io
 import json
 import os
 import random
@@ -21,6 +22,7 @@ import urllib.request
 from pathlib import Path
 from typing import NamedTuple
 
+from PIL import Image
 from playwright.async_api import Browser, async_playwright
 
 from nonsuch.live.driver import Node
@@ -101,8 +103,8 @@ SCENES = {
     ),
     "peer": Scene(
         ["--network", "peer"],
-        [Act(When("blocks", 2), "transactions", {"text": "Alice pays Bob 5"})],
-        When("blocks", 5),
+        [Act(When("blocks", 4), "transactions", {"text": "Alice pays Bob 5"})],
+        When("blocks", 9),
     ),
     "race": Scene(["--network", "race"], [], When("ledger", 4)),
     "coordinator": Scene(["--network", "coordinator", "--nodes", "3"], [], When("rounds", 12)),
@@ -217,9 +219,11 @@ async def take(browser: Browser, url: str, path: Path, scheme: str) -> None:
     await page.emulate_media(color_scheme="dark" if scheme == "dark" else "light")
     await page.goto(url)
     await page.wait_for_timeout(2000)
-    picture = await page.screenshot(path=path)
+    picture = Image.open(io.BytesIO(await page.screenshot()))
     await page.close()
-    size = len(picture)
+    # A palette of 256 colours more than halves the file.
+    picture.quantize(method=Image.Quantize.MAXCOVERAGE, kmeans=1).save(path, optimize=True)
+    size = await asyncio.to_thread(os.path.getsize, path)
     print(f"{path.name}: {size:,} bytes")
     if size > PICTURE_BYTES_MAX:
         raise SystemExit(f"{path} is larger than {PICTURE_BYTES_MAX:,} bytes")
