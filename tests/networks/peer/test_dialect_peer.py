@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from datetime import UTC, timedelta, timezone, tzinfo
 from functools import partial
-from itertools import cycle
+from itertools import cycle, permutations
 from pathlib import Path
 from typing import TypeVar
 
@@ -172,7 +172,7 @@ def chain(count: int, first: int = 0, dialect: str = "pickle") -> list[Block]:
 # What it answers.
 
 
-def test_the_table() -> None:
+def test_each_request_gets_the_answer_of_the_task() -> None:
     desk = Desk()
     client = desk.called()
     assert desk.asked(client, GetProof()) == Proof(100)
@@ -788,16 +788,6 @@ WIRES: dict[str, Wires] = {
 def test_three_peers_agree_in_a_world_with_a_crash_and_a_partition(dialect: str, seed: int) -> None:
     world = World(seed, LAN)
 
-    def add(name: str) -> None:
-        others = tuple(each for each in NAMES if each != name)
-        settings = PeerSettings(neighbours=others)
-
-        def made() -> DialectPeer:
-            return DialectPeer(dialect, settings, random.Random(world.rng.getrandbits(64)), UNIX)
-
-        dials = {each: each for each in others}
-        world.add(name, made, hash_rate=1000, listens=True, dials=dials, wires=WIRES[dialect])
-
     def say(number: int) -> None:
         whom = NAMES[number % 3]
         if world.is_up(whom):
@@ -806,7 +796,7 @@ def test_three_peers_agree_in_a_world_with_a_crash_and_a_partition(dialect: str,
 
     said: set[str] = set()
     for name in NAMES:
-        add(name)
+        add_peer(world, dialect, name)
     for number in range(60):
         world.at(0.5 + number / 2, partial(say, number))
     world.at(8, partial(world.crash, "b"))
@@ -822,3 +812,34 @@ def test_three_peers_agree_in_a_world_with_a_crash_and_a_partition(dialect: str,
     for core in cores:
         everywhere |= {text for text, _ in core.waiting}
     assert said == everywhere
+
+
+def add_peer(world: World, dialect: str, name: str) -> None:
+    others = tuple(each for each in NAMES if each != name)
+    settings = PeerSettings(neighbours=others)
+
+    def made() -> DialectPeer:
+        return DialectPeer(dialect, settings, random.Random(world.rng.getrandbits(64)), UNIX)
+
+    dials = {each: each for each in others}
+    world.add(name, made, hash_rate=1000, listens=True, dials=dials, wires=WIRES[dialect])
+
+
+@pytest.mark.parametrize("dialect", WIRES)
+@pytest.mark.parametrize("order", [*permutations(NAMES)], ids="".join)
+def test_peers_start_in_any_order_and_mine_each_transaction_once(dialect, order) -> None:
+    world = World(0, LAN)
+    for name in NAMES:
+        add_peer(world, dialect, name)
+        world.at(0, partial(world.crash, name))
+    for index, name in enumerate(order):
+        world.at(1 + 30 * index, partial(world.restart, name))
+    for number in range(15):
+        event = Received(LOCAL, transaction(number))
+        world.at(2 + 6 * number, partial(world.deliver, order[number // 5], event))
+    world.run(120)
+    for name in NAMES:
+        peer = world.core_of(name, DialectPeer)
+        mined = [text for block in peer.chain.blocks for text in block.transactions]
+        assert sorted(mined) == sorted(transaction(number).text for number in range(15))
+        assert not peer.waiting

@@ -125,6 +125,41 @@ def test_jobs_of_all_sizes_have_exact_answers(first: int, last: int) -> None:
     assert cheats(table) == []
 
 
+def test_all_miners_get_shards_and_stay_for_the_next_job() -> None:
+    table = Table(PoolSettings(audit_fraction=0, shard_nonces=500))
+    client, miners = table.client(), [table.miner() for _ in range(3)]
+    for job, last in (("first", 3000), ("second", 9000)):
+        client.says(submit(last, job=job))
+        shards = sorted((miner.lease.job, miner.lease.start) for miner in miners)
+        assert len(set(shards)) == 3
+        assert {name for name, _ in shards} == {job}
+        table.finish(*miners)
+        assert client.answers[-1] == lowest(PUZZLE, 0, last)
+    assert [miner.closed for miner in miners] == [None] * 3
+
+
+def test_new_miners_finish_the_job_of_those_that_left() -> None:
+    table = Table(PoolSettings(audit_fraction=0, shard_nonces=500))
+    client = table.client()
+    client.says(submit(2000))
+    for _ in range(4):
+        assert not client.answers
+        miner = table.miner()
+        miner.works()
+        miner.leaves("killed")
+    assert client.answers == [lowest(PUZZLE, 0, 2000)]
+
+
+def test_the_answer_waits_for_the_slowest_shard() -> None:
+    table = Table(PoolSettings(audit_fraction=0, shard_nonces=500))
+    client, miners = table.client(), [table.miner() for _ in range(3)]
+    client.says(submit(1500))
+    for miner in sorted(miners, key=lambda miner: -miner.lease.start):
+        assert not client.answers
+        miner.works()
+    assert client.answers == [lowest(PUZZLE, 0, 1500)]
+
+
 def test_a_job_waits_for_a_miner() -> None:
     table = Table()
     client = table.client()
