@@ -220,7 +220,7 @@ def package(tag: str | None) -> None:
         for file in (sdist, wheel):
             print(shutil.move(file, dist))
     if not version.is_repository_known():
-        say(f"not for publishing: the links lead to {version.repository()}; see CONTRIBUTING.md")
+        say(f"not for publishing: links lead to {version.repository()}; see docs/maintainers.md")
 
 
 def main() -> int:

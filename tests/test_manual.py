@@ -33,6 +33,8 @@ from tests.test_readme import ROOT, TYPED, Command, blocks, stable
 
 DOCS = ROOT / "docs"
 PAGES = sorted(path for path in DOCS.rglob("*.md") if "_build" not in path.parts)
+EXAMPLES = sorted(ROOT.glob("examples/*/README.md"))
+PLUGIN = ROOT / "examples/plugin/README.md"
 PICTURE_BYTES_MAX = 200_000
 
 SCRIPTS = {
@@ -64,7 +66,7 @@ def console() -> Iterator[tuple[Path, Command]]:
 def shell() -> Iterator[tuple[Path, list[str]]]:
     for line in TYPED:
         yield ROOT / "README.md", ["nonsuch", *shlex.split(line)]
-    for page in [*PAGES, ROOT / "CONTRIBUTING.md"]:
+    for page in [*PAGES, PLUGIN, ROOT / "CONTRIBUTING.md"]:
         for block in blocks(page.read_text(encoding="utf-8"), "sh"):
             for line in block.text.replace("python3 dev.py run ", "nonsuch ").splitlines():
                 yield page, shlex.split(line.partition(" | ")[0], comments=True)
@@ -233,12 +235,12 @@ def test_a_script_runs(script: str, tmp_path: Path) -> None:
     assert shown in process.stdout
 
 
-@pytest.mark.parametrize("page", PAGES, ids=name_of)
+@pytest.mark.parametrize("page", [*PAGES, PLUGIN], ids=name_of)
 def test_lines_of_a_script_are_those_of_the_script(page: Path) -> None:
     text = page.read_text(encoding="utf-8")
-    linked = re.findall(r"\]\((\S*(?:samples|plugin)/\S+\.(?:py|toml|js))\)", text)
+    linked = re.findall(r"\]\(([^\s:]+\.(?:py|toml|js))\)", text)
     scripts = [(page.parent / name).read_text(encoding="utf-8") for name in linked]
-    for block in blocks(text, "py") + (blocks(text, "toml") if "plugin/" in text else []):
+    for block in blocks(text, "py") + (blocks(text, "toml") if page == PLUGIN else []):
         assert any(block.text in script for script in scripts), f"line {block.line}"
 
 
@@ -260,7 +262,7 @@ def test_only_commands_that_build_images_name_files_of_a_checkout(page: Path) ->
 # Pages.
 
 
-@pytest.mark.parametrize("page", PAGES, ids=name_of)
+@pytest.mark.parametrize("page", [*PAGES, *EXAMPLES], ids=name_of)
 def test_a_page_reads_well_as_a_plain_file(page: Path) -> None:
     text = page.read_text(encoding="utf-8")
     assert not re.search(r"^[`:]{3,}\{", text, re.MULTILINE), "put the directive into a comment"

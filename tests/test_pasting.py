@@ -85,7 +85,7 @@ def test_the_rule_agrees_with_zsh(words: str, quote: str, tmp_path: Path) -> Non
 def test_no_text_advises_a_name_that_is_not_ours_on_a_package_index() -> None:
     advice = re.compile(r"""nonsuch\[[\w,]+\](?! @)|(pipx?|tool) install ["']?nonsuch\b(?!\[)""")
     named = {name for name, text in texts() if advice.search(text)}
-    assert named <= {"CONTRIBUTING.md"}  # It has the steps of the first release.
+    assert named <= {"docs/maintainers.md"}  # It has the steps of the first release.
 
 
 def test_a_text_that_uses_pip_leads_to_an_environment() -> None:

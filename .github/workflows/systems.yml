@@ -1,4 +1,4 @@
-# release.yml does not wait for these jobs; CONTRIBUTING.md says when it should.
+# release.yml does not wait for these jobs; docs/maintainers.md says when it should.
 name: Other systems
 
 on:
