@@ -41,7 +41,7 @@ class FunctionCommand(click.Command):
         except click.MissingParameter as error:
             usage = " ".join(["Usage:", ctx.command_path, *self.collect_usage_pieces(ctx)])
             refusal = LocalError(error.format_message())
-            for line in (usage, *re.findall("Example: .*", self.help or "")):
+            for line in (usage, *re.findall("Example:.*", self.help or "")):
                 refusal.add_note(line)
             raise refusal from None
         self._assign_extra_word(ctx)

@@ -213,7 +213,7 @@ class Scenario(ABC, Generic[S]):
     ) -> None:
         """Crash a node, and start it again after a while."""
         if self.world.is_up(name):
-            self.note_incident(f"{name} crashes for up to {seconds:.1f} s", "crashes")
+            self.note_incident(f"{name} crashes, and restarts within {seconds:.1f} s", "crashes")
         self.world.crash(name, silent=silent)
         self.after(seconds, lambda: self.restart(name, keep_disk=keep_disk))
 

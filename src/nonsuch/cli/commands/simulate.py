@@ -104,10 +104,9 @@ def simulate(
     """Each seed is a network that runs for about a minute of virtual time.
 
     Machines crash, connections break, and some nodes cheat. The nodes run the same code as the
-    other commands. At the end the answers of a pool must be those of a plain search, a race must
-    have one winner, a Stratum pool must not have lost a share or a block, and the nodes of the
-    other networks must reach consensus on one blockchain. The exit code is 1 if a seed fails. The
-    failing seeds are printed, and fail again in the same way.
+    other commands. The report lists the faults, and each property with the number of seeds that
+    have checked it, such as an exact answer or consensus on one blockchain. The exit code is 1 if a
+    seed fails. The failing seeds are printed, and fail again in the same way.
 
     Example: nonsuch simulate --network pool --seeds 1000
     """

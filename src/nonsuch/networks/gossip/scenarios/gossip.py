@@ -159,7 +159,8 @@ class GossipScenario(Scenario[GossipStory]):
     def hear(self, emitted: Told) -> None:
         """Report the cheats that are caught."""
         _, node, fact = emitted
-        if isinstance(fact, PeerMisbehaves) and fact.peer in self.cheats:
+        # Only this cheat makes invalid blocks. Others forward them, or a link damages theirs.
+        if isinstance(fact, PeerMisbehaves) and fact.peer == "lazy":
             self.note_caught(node, fact.peer, fact.reason)
 
     def _create_cheat(self, kind: str) -> Core:

@@ -227,7 +227,7 @@ class PoolScenario(Scenario[PoolStory]):
         self._add_client(quick)
         seconds = QUICK_SECONDS if self._is_fast_and_honest else STILL_SECONDS
         self.wait_until(lambda: not self.progress(), seconds, f"11 nonces take over {seconds:g} s")
-        self.note_held("a small job passes endless ones")
+        self.note_held("a small job finishes beside endless ones")
 
     @property
     def _is_fast_and_honest(self) -> bool:
@@ -431,10 +431,13 @@ class PoolScenario(Scenario[PoolStory]):
     # Checks.
 
     def hear(self, emitted: Told) -> None:
-        """Report the cheats that are caught."""
+        """Report the answers, and the cheats that are caught."""
         _, node, fact = emitted
         if isinstance(fact, facts.Cheated) and fact.address in self._liars:
             self.note_caught(node, fact.address, fact.reason)
+        elif isinstance(fact, facts.JobFinished) and node == "pool":
+            answer = "no nonce meets the target" if fact.nonce is None else f"nonce {fact.nonce}"
+            self.note_incident(f"the pool answers {fact.job}: {answer}")
 
     def _client_of(self, job: _Case) -> Client:
         return self.world.core_of(job.client, Client)
@@ -462,8 +465,6 @@ class PoolScenario(Scenario[PoolStory]):
         for job in self._jobs:
             answer = self._client_of(job).answer
             assert answer is not None
-            nonces = ", ".join(map(str, answer.nonces)) or "no nonce meets the target"
-            self.note_incident(f"{job.client} has its answer: {nonces}")
             if exact and answer.nonces != job.answer:
                 wrong = f"{job.client} got {answer.nonces}, but the answer is {job.answer}"
                 raise Broken(f"{wrong}: {job.submit}")
@@ -472,8 +473,10 @@ class PoolScenario(Scenario[PoolStory]):
         self.note_held("no honest miner is accused")
         if exact:
             self.note_held("each answer equals that of a plain search")
+        else:
+            self.note_incident("not checked: the best answer, which these cheats may hide")
         if self._settings.audit_fraction == 1:
-            self.note_held("with --audit 1, each shard is audited")
+            self.note_held("a pool that must audit all shards skips none")
 
     def _check_audits(self, job: Submit, nonces: Sequence[int]) -> None:
         """The pool itself hashes a job's last nonce, and all those of a job with few nonces."""

@@ -146,8 +146,9 @@ class RaceScenario(Scenario[RaceStory]):
         self._resend_all_and_check()
         self.note_incident(f"all races are over; entries in the ledger: {len(self._file.entries)}")
         self.note_held("each entry has the first nonce", "no honest node is accused")
+        self.note_held("no race has two winners")
         if not self._by_hand:
-            self.note_held("no transaction is lost, and each race has one winner")
+            self.note_held("no transaction is lost, unless a person replaces the ledger")
         return RaceStory(
             *self.story_fields(),
             self._has_keeper,
