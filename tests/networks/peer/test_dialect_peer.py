@@ -843,3 +843,4 @@ def test_peers_start_in_any_order_and_mine_each_transaction_once(dialect, order)
         mined = [text for block in peer.chain.blocks for text in block.transactions]
         assert sorted(mined) == sorted(transaction(number).text for number in range(15))
         assert not peer.waiting
+        assert all(link.peer for link in peer.links.values()), "it has reached the later ones too"
