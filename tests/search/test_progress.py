@@ -64,7 +64,7 @@ def test_a_terminal_shows_two_bars_at_once_and_keeps_a_line_of_each() -> None:
     assert max(len(line) for line in lines if "━" in line) == 70 - len("^C")
     ends = [line.split()[1] for line in lines if line.startswith("nonsuch: ")]
     assert ends == ["done", "stopped", "stopped"]
-    assert seen.rindex(b"\x1b[?25h") > seen.rindex(b"\x1b[?25l"), "the cursor is shown again"
+    assert b"\x1b[?25l" not in seen, "the cursor is never hidden"
 
 
 def test_a_log_gets_plain_lines_also_if_colours_are_forced(capsys, monkeypatch) -> None:
