@@ -40,6 +40,11 @@ def test_the_seeds_have_something_to_get_over() -> None:
     assert len({cheat for each in stories for cheat in each.cheats}) == len(CHEATS)
 
 
+def test_a_restarted_miner_fetches_the_equal_branch_for_which_it_pauses() -> None:
+    """Its peers have moved, so it takes their datagrams for those of third-party miners."""
+    assert story(857548773).height > 8
+
+
 def test_a_seed_is_one_history_on_every_machine() -> None:
     assert hashes_elsewhere(GossipScenario, [3]) == [story(3).trace_hash]
 

@@ -162,6 +162,8 @@ class Sync:
             return False
         if not claims.is_whole:
             return claims.tip not in tree
+        if claims.height == tree.height and claims.tip in tree.orphans:
+            return True  # The miner may pause until this orphan joins its tree.
         return claims.height > tree.height or self._may_have_our_beginning(source)
 
     def _may_have_our_beginning(self, source: _Source) -> bool:
