@@ -6,6 +6,7 @@ import functools
 
 import pytest
 
+from nonsuch.networks.gossip.facts import MiningPaused
 from nonsuch.networks.gossip.scenarios.cheats import CHEATS
 from nonsuch.networks.gossip.scenarios.gossip import (
     HASH_RATE,
@@ -15,7 +16,7 @@ from nonsuch.networks.gossip.scenarios.gossip import (
     _HonestMiners,
     stale_share,
 )
-from nonsuch.sim.conditions import PERFECT, Conditions
+from nonsuch.sim.conditions import LAN, PERFECT, Conditions
 from nonsuch.sim.world import World
 from tests.scenarios.histories import hashes_elsewhere
 
@@ -43,6 +44,25 @@ def test_the_seeds_have_something_to_get_over() -> None:
 def test_a_restarted_miner_fetches_the_equal_branch_for_which_it_pauses() -> None:
     """Its peers have moved, so it takes their datagrams for those of third-party miners."""
     assert story(857548773).height > 8
+
+
+def test_a_restarted_miner_also_fetches_a_shorter_branch_and_ends_its_pause() -> None:
+    world = World(3, LAN)
+    group = _HonestMiners(world, ["restarts", "moves"], HASH_RATE)
+    world.run(20)
+    world.move("moves")
+    world.run(30)
+    world.partition({"restarts"}, {"moves"}, seconds=90)
+    world.run(70)
+    group.leave_one_mining()
+    world.run(119)
+    assert group.miner("moves").tree.height < group.miner("restarts").tree.height
+    world.crash("restarts")
+    world.run(121)
+    world.restart("restarts")
+    world.run(160)
+    assert any(isinstance(told.fact, MiningPaused) for told in world.facts)
+    assert group.miner("restarts").searches
 
 
 def test_a_seed_is_one_history_on_every_machine() -> None:

@@ -162,7 +162,7 @@ class Sync:
             return False
         if not claims.is_whole:
             return claims.tip not in tree
-        if claims.height == tree.height and claims.tip in tree.orphans:
+        if claims.tip in tree.orphans:
             return True  # The miner may pause until this orphan joins its tree.
         return claims.height > tree.height or self._may_have_our_beginning(source)
 
