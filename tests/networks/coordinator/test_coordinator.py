@@ -145,7 +145,7 @@ def test_where_there_is_no_room_one_is_told_to_go_and_people_are_told_once() -> 
 # Answers come in.
 
 
-def test_the_first_good_answer_is_on_disk_before_anybody_hears_of_it() -> None:
+def test_the_first_good_answer_is_on_disk_before_any_agent_hears_of_it() -> None:
     bench = CoordinatorBench(agents=3)
     bench.now = 2.0
     answer = solve_header(bench.headers[2])
