@@ -154,11 +154,15 @@ def test_two_browsers_mine_and_one_is_closed_in_the_middle(context: BrowserConte
         pages[0].close()
         assert each.ask(left(each.pool, "Anna")).result(60).leases > 0
         pages[1].evaluate("report()")
-        watcher = opened(context, each.url, complaints)
-        row = watcher.locator(".nodes li", has_text="Bert")
-        expect(row.locator(".rate")).to_contain_text("H/s")
         assert answer.result(100) == solve(MESSAGE, upto=UPTO).nonce
         expect(pages[1].locator("#best-hash code")).to_be_visible()
+        watcher = opened(context, each.url, complaints)
+        row = watcher.locator(".nodes li", has_text="Bert")
+        expect(row.locator(".rate")).to_have_text("idle")
+        # Only a busy miner shows a rate, and a short job may end before the dashboard draws it.
+        endless = each.ask(each.pool.answer(2**48))
+        expect(row.locator(".rate")).to_contain_text("H/s")
+        assert endless.cancel()
         pages[1].get_by_role("button", name="Stop").click()
         expect(pages[1].locator("#mode")).to_have_text("Stopped")
         each.ask(left(each.pool, "Bert")).result(60)
