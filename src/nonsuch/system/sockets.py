@@ -32,6 +32,11 @@ Option = tuple[int, int, int]
 
 Address = tuple[str | int, ...] | tuple[int, bytes] | str
 
+NO_DELAY: Option = socket.IPPROTO_TCP, socket.TCP_NODELAY, 1
+"""Every TCP socket needs it, and a listener passes it on to its connections. Otherwise a second
+short message waits until the first is acknowledged (RFC 9293, section 3.7.4): 40 ms on Linux.
+asyncio sets it only for sockets that were made with IPPROTO_TCP."""
+
 KEEP_ALIVE_TRIES = 3
 
 OWN_CALL_SECONDS = 5.0
@@ -87,7 +92,7 @@ SHARES_PORT = sys.platform == "linux"
 
 
 def bound_socket(family: int, kind: int, address: Address, *options: Option) -> socket.socket:
-    """A socket at this address, with these options. Raises `OSError`."""
+    """A socket at this address, with these options; for TCP also `NO_DELAY`. Raises `OSError`."""
     if isinstance(address, tuple) and isinstance(port := address[1], int):
         check_unshared(str(address[0]), port, kind)
         if sys.platform == "win32" and port and address[0] in _ANY:
@@ -101,7 +106,7 @@ def _bind_new_socket(family: int, kind: int, address: Address, *options: Option)
     sock = socket.socket(family, kind)
     try:
         sock.setblocking(False)
-        for option in options:
+        for option in (*options, NO_DELAY) if kind == socket.SOCK_STREAM else options:
             sock.setsockopt(*option)
         with denied_as_taken():
             sock.bind(address)

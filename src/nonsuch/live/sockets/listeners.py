@@ -180,6 +180,8 @@ async def open_server(
         if not server.sockets:  # Event loops skip an address whose socket the system refuses.
             server.close()
             raise OSError(errno.EAFNOSUPPORT, error_text(errno.EAFNOSUPPORT))
+        for raw in server.sockets:
+            raw.setsockopt(*sockets.NO_DELAY)
         return server
 
     return await retry_until_free(port, listen)

@@ -24,6 +24,7 @@ from nonsuch.live.sockets.pinning import FingerprintCheck, WrongFingerprint
 from nonsuch.node import Wire
 from nonsuch.protocols.service_detection import HTTP_PROBE, Service, service_of
 from nonsuch.search.engines.background_loop import call_in_thread
+from nonsuch.system.sockets import NO_DELAY
 from nonsuch.text.addresses import PORT_MAX, THIS_MACHINE, HostPort, is_number, own_host
 
 ATTEMPT_SECONDS = 0.25
@@ -161,6 +162,7 @@ async def connect_to(info: AddressInfo) -> socket.socket:
     raw = socket.socket(family, kind, protocol)
     try:
         raw.setblocking(False)
+        raw.setsockopt(*NO_DELAY)
         await asyncio.get_running_loop().sock_connect(raw, address)
     except BaseException:
         raw.close()

@@ -25,7 +25,7 @@ from collections.abc import Callable, Iterable
 
 from nonsuch.errors import LocalError
 from nonsuch.live.tcp import reason_of
-from nonsuch.system.sockets import held_port, listener_beside, reset_at_close
+from nonsuch.system.sockets import NO_DELAY, held_port, listener_beside, reset_at_close
 
 HOST = "127.0.0.1"
 """Proxies are for one machine."""
@@ -139,6 +139,7 @@ class _TcpProxy:
 
     async def _connect_to_target(self, far: socket.socket) -> None:
         far.setblocking(False)
+        far.setsockopt(*NO_DELAY)
         far.bind((HOST, 0))
         host, number = far.getsockname()
         # Before connecting, because the neighbour reports the connection at once.
