@@ -38,6 +38,12 @@ HOSTS = [
 PORTS = {"http": 8332, "https": 443}
 
 
+@pytest.mark.usefixtures("_no_more_threads")
+@pytest.mark.parametrize("host", ["127.0.0.1", "192.0.2.7"])
+async def test_an_ipv4_address_needs_no_thread_to_be_resolved(host: str) -> None:
+    assert [info[4] for info in await resolve_tcp(host, 80)] == [(host, 80)]
+
+
 @pytest.mark.parametrize("host", NUMBERS)
 async def test_a_number_is_never_looked_up_as_a_host(
     host: str, monkeypatch: pytest.MonkeyPatch

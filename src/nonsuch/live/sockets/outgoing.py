@@ -15,7 +15,9 @@ import asyncio
 import socket
 import ssl
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
+from ipaddress import IPv4Address
 from itertools import zip_longest
 from pathlib import Path
 
@@ -25,7 +27,7 @@ from nonsuch.node import Wire
 from nonsuch.protocols.service_detection import HTTP_PROBE, Service, service_of
 from nonsuch.search.engines.background_loop import call_in_thread
 from nonsuch.system.sockets import NO_DELAY
-from nonsuch.text.addresses import PORT_MAX, THIS_MACHINE, HostPort, is_number, own_host
+from nonsuch.text.addresses import PORT_MAX, HostPort, is_number, own_host
 
 ATTEMPT_SECONDS = 0.25
 """How long one address may take before the next one is tried as well: RFC 8305, section 5."""
@@ -110,7 +112,8 @@ async def resolve_tcp(host: str, port: int) -> Iterable[AddressInfo]:
     """All addresses of a host, as the system orders them. Raises `OSError` if it has no address."""
     if is_number(host):
         raise OSError(f"{host} is a number, not a host")
-    if host == THIS_MACHINE:  # On a busy machine, a thread takes longer than a short request.
+    with suppress(ValueError):  # On a busy machine, a thread takes longer than a short request.
+        IPv4Address(host)
         return [(socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP, "", (host, port))]
     try:
         return await call_in_thread(lambda: socket.getaddrinfo(host, port, type=socket.SOCK_STREAM))
