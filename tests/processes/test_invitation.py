@@ -247,8 +247,8 @@ def test_its_dashboard_submits_jobs(network):
 @pytest.mark.parametrize("name", ["token_file", "certificate"])
 @pytest.mark.parametrize("damage", [Path.unlink, lambda file: file.write_bytes(b"")])
 def test_a_damaged_file_is_not_replaced_in_silence(network, name, damage):
-    with (own := PoolCredentials(network.port)).in_use(renew=False):
-        damage(getattr(own, name))
+    invite(network)[0].kill()
+    damage(getattr(own := PoolCredentials(network.port), name))
     pool = network.start("pool", "--invite", "--port", str(network.port))
     assert pool.wait() == 2
     assert re.search(f"{getattr(own, name).name}.*--new-invitation", pool.errors)

@@ -6,6 +6,9 @@ the next pool on that port may have no TLS.
 Machines may share a home folder. The files of a port do not have a machine's name, because a laptop
 or a container changes its name, and a folder may be copied. Only if a pool on another machine is
 using them, a pool makes separate files with its machine's name, and keeps to these from then on.
+
+A draft of the certificate stays until both new secrets are on the disk. If a pool dies before that,
+the next one finds the draft and finishes. So no pool uses half of a renewal.
 """
 
 from __future__ import annotations
@@ -23,6 +26,7 @@ from nonsuch.live.sockets.pinning import fingerprint_of
 from nonsuch.live.user_identity import own_name
 from nonsuch.protocols.tokens import random_token
 from nonsuch.system.durable_files import state_folder, write_private
+from nonsuch.system.files import remove, sync_folder
 from nonsuch.system.locks import try_lock_file
 from nonsuch.system.permissions import ensure_private_folder
 from nonsuch.text.encodings import read_text
@@ -50,6 +54,7 @@ class PoolCredentials:
         self.certificate = self.stem.with_suffix(".pem")
         self.invitation_file = self.stem.with_suffix(".invitation")
         self.lock = self.stem.with_suffix(".lock")
+        self._draft = self.stem.with_suffix(".new-pem")
         # A running pool holds both. They are one file if its files are separate.
         self._machine_claim = separate.with_suffix(".claim")
         self._files_claim = self.stem.with_suffix(".claim")
@@ -67,12 +72,16 @@ class PoolCredentials:
 
     @property
     def is_missing(self) -> bool:
-        """Whether neither secret is there."""
-        return not any(os.access(file, os.F_OK) for file in (self.certificate, self.token_file))
+        """Whether there is no certificate, and no token for which an invitation was saved.
+
+        An earlier release leaves a token alone if it dies at its first start.
+        """
+        has_token = all(map(os.path.exists, (self.token_file, self.invitation_file)))
+        return not (has_token or any(map(os.path.exists, (self.certificate, self._draft))))
 
     @contextmanager
     def in_use(self, *, renew: bool) -> Iterator[None]:
-        """Hold the lock in this block. It makes the files if both are missing, or to `renew`."""
+        """Hold the lock in this block. It makes the secrets if they are missing, or to `renew`."""
         failure = f"cannot keep the invitation in {self.lock.parent}"
         advice = "set the variable XDG_STATE_HOME to another folder"
         with as_local_error(failure, advice=advice):
@@ -85,9 +94,12 @@ class PoolCredentials:
         try:
             with as_local_error(failure, advice=advice):
                 if renew or self.is_missing:
-                    pem = _new_certificate()
+                    write_private(self._draft, _new_certificate())
+                if self._draft.exists():
                     write_private(self.token_file, f"{random_token()}\n".encode())
-                    write_private(self.certificate, pem)
+                    write_private(self.certificate, self._draft.read_bytes())
+                    remove(self._draft)
+                    sync_folder(self.stem.parent)
             yield
         finally:
             os.close(handle)

@@ -20,7 +20,7 @@ from nonsuch.live.user_identity import own_name
 from nonsuch.protocols.tokens import key_of
 from nonsuch.system.durable_files import has_content, write_private
 from nonsuch.text.addresses import ANY_ADDRESS, THIS_MACHINE, HostPort, is_loopback
-from nonsuch.text.invitations import PoolInvitation
+from nonsuch.text.invitations import PoolInvitation, read_invitation
 from nonsuch.text.program_name import program_elsewhere, python_elsewhere
 
 _USELESS = dict.fromkeys(
@@ -61,19 +61,34 @@ def prepare_invitation(
     # The owner's commands without an address call 127.0.0.1.
     hosts = [host] if host in ANY_ADDRESS or OwnIp(THIS_MACHINE) in ips else [host, THIS_MACHINE]
     ips = ips or [OwnIp(THIS_MACHINE)]
-    was_missing = own.is_missing
+    traces = journal, own.invitation_file, own.token_file
+    is_lost = own.is_missing and any(f and os.access(f, os.F_OK) for f in traces)
     context.with_resource(own.in_use(renew=renew))
     if renew:  # Now, because the pool may still fail to start.
         note("the earlier invitation is now invalid; --invite keeps the new one")
-    elif was_missing and any(f and os.access(f, os.F_OK) for f in (journal, own.invitation_file)):
+    elif is_lost:
         warn(
-            f"this pool has run before, but {own.token_file} and {own.certificate.name} were"
-            " missing, so its invitation is new. If miners have an earlier invitation, stop the"
-            " pool and restore the whole state folder"
+            f"this pool has run before, but {own.certificate} was missing, so its invitation is"
+            " new. If miners have an earlier invitation, stop the pool and restore the whole state"
+            " folder"
+        )
+    elif _has_other_secrets(own):
+        warn(
+            "the earlier invitation is invalid, because --new-invitation was interrupted or the"
+            " pool's secrets were replaced: give the new invitation to the miners"
         )
     invitation = _saved_invitation(own, HostPort(name or ips[0].address, port))
     context.meta[OWN_LINES] = _lines(invitation, own, ips[:1] if name else ips)
     return hosts
+
+
+def _has_other_secrets(own: PoolCredentials) -> bool:
+    """Whether the secrets are not those of the invitation that the pool has printed last."""
+    try:
+        _, *printed = read_invitation(own.invitation_file)
+        return printed != [own.fingerprint(), key_of(read_token(own.token_file))]
+    except LocalError:  # There is no such invitation, or `_saved_invitation` reports the damage.
+        return False
 
 
 def _saved_invitation(own: PoolCredentials, address: HostPort) -> PoolInvitation:
