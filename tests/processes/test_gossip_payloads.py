@@ -64,7 +64,14 @@ def test_a_restart_mines_only_the_new_lines_of_a_file_also_equal_ones(pair, opti
         lines += more
         miner = pair.anna(lines, *options)
         assert mined_until(miner, more[-1]) == more
-        assert [fact["first"] for fact in miner.has_seen("payloads skipped")] == ["tea"]
+        [skipped] = miner.has_seen("payloads skipped")
+        assert (skipped["first"], skipped["lines"]) == ("tea", len(lines) - len(more))
+
+
+def test_a_new_file_is_mined_whole_and_a_finished_one_is_reported(pair):
+    for lines in (["Monday", "tea", "one"], ["Tuesday", "tea", "two"]):
+        assert mined_until(pair.anna(lines), lines[-1])[-3:] == lines
+    pair.anna(["Monday", "tea", "one"]).wait_for("payloads skipped", first="Monday", lines=3)
 
 
 def test_a_typed_line_is_new_although_the_store_has_an_equal_one(pair):

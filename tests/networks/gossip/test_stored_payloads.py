@@ -6,8 +6,14 @@ import msgspec
 import pytest
 
 from nonsuch.chain.tree import branch
-from nonsuch.networks.gossip import facts
-from nonsuch.networks.gossip.messages import Payload, decode_record, encode_record
+from nonsuch.networks.gossip import facts, miner
+from nonsuch.networks.gossip.messages import (
+    DATA_BYTES_MAX,
+    FileEnd,
+    Payload,
+    decode_record,
+    encode_record,
+)
 from nonsuch.node import LOCAL, Persist, Received, Send
 from tests.networks.gossip.hand import Hand, chain, kept, mined, stored
 
@@ -26,6 +32,18 @@ class Restarts:
         self.hand = Hand(records=map(decode_record, self.disk), mines=True, counts=False)
         for line in lines:
             self.hand.happens(Received(LOCAL, Payload(line, from_file)))
+        self.hand.happens(Received(LOCAL, FileEnd()))
+
+    def run(self, letters, count=100, from_file=True):
+        """Restart with a line for each letter. Returns the letters that the chain gains."""
+        self.restart([letter.encode() for letter in letters], from_file)
+        before = len(self.mine(0))
+        return b"".join(self.mine(count)[before:]).decode()
+
+    def forget_hashes(self):
+        """Make the store that commit 9d560bbd would have written."""
+        self.restart()
+        self.disk = [encode_record(msgspec.msgpack.decode(record)[:4]) for record in self.disk]
 
     def mine(self, count=100):
         """The data of the chain after `count` more blocks, without those of other miners."""
@@ -43,9 +61,80 @@ def test_each_line_of_a_file_is_mined_once(count):
     story.mine(count)
     story.restart(LINES)
     assert story.mine() == LINES
-    assert story.hand.told(facts.PayloadsSkipped) == [facts.PayloadsSkipped("tea")][:count]
-    story.restart([b"first", *LINES, b"tea"])
-    assert story.mine() == [*LINES, b"first", b"tea"]
+    assert story.hand.told(facts.PayloadsSkipped) == [facts.PayloadsSkipped("tea", count)][:count]
+
+
+@pytest.mark.parametrize(
+    ("files", "new"),
+    [
+        pytest.param("abc xbz", "abc xbz", id="an equal line"),
+        pytest.param("abc bcd", "abc bcd", id="the middle of an earlier file"),
+        pytest.param("abc cba", "abc cba", id="another order"),
+        pytest.param("abc xabc", "abc xabc", id="a new first line"),
+        pytest.param("abc axc axc abc", "abc xc - -", id="an equal beginning"),
+        pytest.param("ab abab ababa ab", "ab ab a -", id="a file that grows"),
+        pytest.param("aa aaa a baa", "aa a - baa", id="repeated lines"),
+        pytest.param("abc xbz xbz abc abcx", "abc xbz - - x", id="two files in turn"),
+        pytest.param("ab xy abxy", "ab xy xy", id="two files joined"),
+    ],
+)
+def test_only_a_beginning_that_was_mined_before_is_skipped(files, new):
+    story = Restarts()
+    assert [story.run(file) or "-" for file in files.split()] == new.split()
+
+
+def test_a_file_continues_after_another_one_that_has_its_next_lines():
+    story = Restarts()
+    assert [story.run("abcd", 2), story.run("cd"), story.run("abcd")] == ["ab", "cd", "cd"]
+
+
+def test_lines_of_a_pipe_are_no_part_of_a_file():
+    story = Restarts()
+    story.run("ab")
+    assert story.run("cd", from_file=False) == "cd"
+    assert [story.run("ab"), story.run("cd"), story.run("abc")] == ["", "cd", "c"]
+
+
+def test_a_line_that_is_too_long_is_refused_again_and_may_be_removed():
+    story, lines = Restarts(), [b"a", b"x" * (DATA_BYTES_MAX + 1), b"b"]
+    for _ in range(2):
+        story.restart(lines)
+        assert story.mine() == [b"a", b"b"]
+        assert len(story.hand.told(facts.PayloadRefused)) == 1
+    assert story.hand.told(facts.PayloadsSkipped) == [facts.PayloadsSkipped("a", 2)]
+    assert story.run("abc") == "c"
+
+
+def test_a_line_that_found_the_queue_full_is_mined_after_a_restart(monkeypatch):
+    monkeypatch.setattr(miner, "PAYLOADS_MAX", 2)
+    story = Restarts()
+    assert story.run("aba") == "ab"
+    story.hand.happens(Received(LOCAL, Payload(b"c", from_file=True)))
+    story.mine()
+    assert [story.run("abac"), story.run("abac")] == ["a", ""]
+
+
+def test_a_stale_line_of_an_earlier_file_does_not_stand_for_an_equal_new_one():
+    story = Restarts()
+    story.run("ab")
+    story.hand.hear_all(chain(story.hand.core.tree.height + 1, GENESIS.id))
+    assert [story.run("xb"), story.run("ab"), story.run("xb")] == ["abxb", "", ""]
+
+
+def test_a_store_without_hashes_skips_known_lines_until_the_first_new_one():
+    story = Restarts()
+    story.run("abc"), story.run("xy")
+    story.forget_hashes()
+    assert [story.run("abc"), story.run("xy"), story.run("xyza")] == ["", "", "za"]
+    assert [story.run("xyza"), story.run("nb", 1), story.run("nb")] == ["", "n", "b"]
+
+
+def test_a_stale_line_of_a_store_without_hashes_is_mined_once_more():
+    story = Restarts()
+    story.run("aab")
+    story.hand.hear_all(chain(story.hand.core.tree.height + 1, GENESIS.id))
+    story.forget_hashes()
+    assert [story.run("aab"), story.run("aab"), story.run("aaba")] == ["aab", "", "a"]
 
 
 def test_a_line_that_is_typed_again_is_new():
@@ -91,7 +180,7 @@ def test_the_record_of_an_own_block_begins_like_that_of_earlier_releases():
     story.restart([b"tea"])
     story.mine()
     (record,), tip = kept(story.hand.effects), story.hand.tip
-    assert msgspec.msgpack.decode(encode_record(record)) == [b"tea", GENESIS.id, tip.p_o_w, 1]
+    assert msgspec.msgpack.decode(encode_record(record))[:4] == [b"tea", GENESIS.id, tip.p_o_w, 1]
     assert (
         decode_record(msgspec.msgpack.encode([b"tea", GENESIS.id, tip.p_o_w])) == tip.announcement
     )

@@ -131,9 +131,11 @@ class PayloadRefused(reporting.Fact, frozen=True):
 
 
 class PayloadsSkipped(reporting.Fact, frozen=True):
-    """The miner skips lines of its file, beginning with this one: its store has their blocks."""
+    """The miner has skipped a number of `lines` of its file, from `first` on."""
 
     first: str
+    lines: int = 1
+    why: str = "the store has their blocks, from a file with the same beginning"
 
 
 class CallersRefused(reporting.Fact, frozen=True):

@@ -44,9 +44,14 @@ class Announcement(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class OwnBlock(Announcement, frozen=True):
-    """The record of a block that this miner has found. `payload` is its number, or 0 for none."""
+    """The record of a block that this miner has found. `payload` is its number, or 0 for none.
+
+    `file_hash` is a hash of the payload's file up to its line. It is empty if the payload is from
+    no file, and None if there is no payload, or if an earlier release has read it.
+    """
 
     payload: int
+    file_hash: bytes | None = None
 
 
 class Hello(msgspec.Struct, frozen=True):
@@ -76,11 +81,16 @@ class BatchEnd(msgspec.Struct, frozen=True):
 class Payload(msgspec.Struct, frozen=True):
     """Data that the node's own user wants to put into a block.
 
-    After a restart, the lines that come `from_file` are given again.
+    The lines that come `from_file` are those of one file, in order, and `FileEnd` follows them.
+    After a restart, they may be given again.
     """
 
     data: bytes
     from_file: bool = False
+
+
+class FileEnd(msgspec.Struct, frozen=True):
+    """The file of payloads has no more lines."""
 
 
 class GossipBlock:
@@ -148,6 +158,7 @@ class GossipBlock:
 
 class _Record(Announcement, frozen=True):
     payload: int | None = None
+    file_hash: bytes | None = None
 
 
 _decoder = msgspec.msgpack.Decoder(_Record)
@@ -160,4 +171,6 @@ def decode_record(data: bytes) -> Announcement:
     """The record in these bytes. Raises `msgspec.DecodeError` if they are invalid."""
     record = _decoder.decode(data)
     fields = record.data, record.previous, record.p_o_w
-    return Announcement(*fields) if record.payload is None else OwnBlock(*fields, record.payload)
+    if record.payload is None:
+        return Announcement(*fields)
+    return OwnBlock(*fields, record.payload, record.file_hash)

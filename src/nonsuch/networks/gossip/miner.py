@@ -18,6 +18,7 @@ Third-party miners repeat no lost block, and stop at a known one. The lines with
 
 from __future__ import annotations
 
+import hashlib
 import math
 from collections import Counter
 from collections.abc import Iterable
@@ -49,6 +50,7 @@ from nonsuch.networks.gossip.messages import (
     NONCE_SIZE,
     ROOT,
     Announcement,
+    FileEnd,
     GossipBlock,
     OwnBlock,
     Payload,
@@ -110,7 +112,11 @@ class Miner(BaseCore):
         self._payload_number = 0
         self._own: dict[bytes, int] = {}  # Each own block extends the chain, which bounds this.
         self._own_on_chain = 0
-        self._stored_payloads: Counter[bytes] = Counter()  # Those that no line has matched yet.
+        self._file_hash = ROOT  # Of the lines that have come from the file.
+        self._file_hashes: dict[int, bytes | None] = {}  # By payload; see `OwnBlock`.
+        self._stored_hashes: set[bytes | None] = set()
+        self._stored_without_hash: Counter[bytes] = Counter()  # No line has matched these yet.
+        self._skipped: list[bytes] = []  # Lines to report. The store's size bounds them.
         self._counter_blocks = 0
         self._task = 0
         self._template: _BlockTemplate | None = None
@@ -260,7 +266,8 @@ class Miner(BaseCore):
     def _record_of(self, block: GossipBlock) -> Announcement:
         if block.id not in self._own:
             return block.announcement
-        return OwnBlock(block.data, block.parent, block.p_o_w, self._own[block.id])
+        key = self._own[block.id]
+        return OwnBlock(block.data, block.parent, block.p_o_w, key, self._file_hashes.get(key))
 
     def _is_stored(self, block: GossipBlock) -> bool:
         """An evicted block is on disk already, from the first time that it came."""
@@ -324,15 +331,11 @@ class Miner(BaseCore):
 
     def _add_payload(self, payload: Payload) -> None:
         data = payload.data
-        if payload.from_file and self._stored_payloads[data]:
-            self._stored_payloads[data] -= 1
-            self.counts["skipped"] += 1
-            if self.counts["skipped"] == 1:
-                self.emit(facts.PayloadsSkipped(data.decode(errors="replace")))
-            return
         if len(data) > DATA_BYTES_MAX:
             reason = f"the payload has {len(data)} bytes, but a block has room for {DATA_BYTES_MAX}"
             self.emit(facts.PayloadRefused(reason))
+            return
+        if payload.from_file and self._skip_line(data):
             return
         self._payload_number += 1
         try:
@@ -340,7 +343,30 @@ class Miner(BaseCore):
         except TransactionRefused as error:
             self.emit(facts.PayloadRefused(str(error)))
             return
+        self._file_hashes[self._payload_number] = self._file_hash if payload.from_file else b""
         self._mine_on_tip()
+
+    def _skip_line(self, data: bytes) -> bool:
+        """Skip the file's next line if the store has it, from a file that was equal up to here.
+
+        Records without a hash do not say where a file began. They match a line by its data alone,
+        but only until the first line that none of them has.
+        """
+        self._file_hash = hashlib.sha256(self._file_hash + data).digest()
+        if self._stored_without_hash[data]:
+            self._stored_without_hash[data] -= 1
+        else:
+            self._stored_without_hash.clear()
+            if self._file_hash not in self._stored_hashes:
+                self._report_skipped_lines()
+                return False
+        self._skipped.append(data)
+        return True
+
+    def _report_skipped_lines(self) -> None:
+        if lines := self._skipped:
+            self.emit(facts.PayloadsSkipped(lines[0].decode(errors="replace"), len(lines)))
+            lines.clear()
 
     def _requeue_payloads(self, change: Reorged[GossipBlock]) -> None:
         """Return payloads of blocks that left the chain to the queue; remove those that joined."""
@@ -367,6 +393,7 @@ class Miner(BaseCore):
             block = GossipBlock.of(record, self._work)
             if isinstance(record, OwnBlock):
                 self._own[block.id], payloads[record.payload] = record.payload, record.data
+                self._file_hashes[record.payload] = record.file_hash
             try:
                 check_work(block.rank, self._settings.target)
                 self._restore_block(block, stored)
@@ -377,7 +404,9 @@ class Miner(BaseCore):
         if (tip := self.tree.tip) is not None:
             self.emit(facts.Restored(len(self.tree), tip.height, tip.block.id.hex()))
         self._payload_number = max(payloads, default=0)
-        self._stored_payloads.update(data for number, data in payloads.items() if number)
+        self._stored_hashes = set(self._file_hashes.values())
+        keys = (key for key, file_hash in self._file_hashes.items() if key and file_hash is None)
+        self._stored_without_hash.update(payloads[key] for key in keys)
         self._gaps.start()
         self._mine_on_tip()
 
@@ -420,6 +449,8 @@ class Miner(BaseCore):
         """Take a payload or a block from the node's own user."""
         if isinstance(message, Payload):
             self._add_payload(message)
+        elif isinstance(message, FileEnd):
+            self._report_skipped_lines()
         elif isinstance(message, Announcement):
             self._on_block_received(message, self._propagation.strangers)
 
