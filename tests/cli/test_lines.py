@@ -104,20 +104,46 @@ async def test_a_carriage_return_ends_a_line_at_once_and_takes_its_line_feed() -
     assert [line async for line in lines] == []
 
 
-async def texts_of(folder: Path, content: bytes, file: str = "-") -> tuple[list[str], list[str]]:
+async def texts_of(folder, content, file="-", **options):
     """The lines that are read, and the reasons for the others."""
     (path := folder / "lines").write_bytes(content)
     reasons: list[str] = []
     with path.open("rb") as opened:
-        return [text async for text in read_texts(opened.fileno(), reasons.append, file)], reasons
+        texts = read_texts(opened.fileno(), reasons.append, file, **options)
+        return [text async for text in texts], reasons
+
+
+async def data_of(folder, content, file="-"):
+    texts, reasons = await texts_of(folder, content, file, keeps_bytes=True)
+    assert reasons == []
+    return [text.encode(errors="surrogateescape") for text in texts]
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 @pytest.mark.parametrize("end", ["\n", "\r\n", "\r", "\r\r\n"])
-async def test_texts_do_not_depend_on_how_they_were_saved(tmp_path, encoding, end):
+async def test_texts_do_not_depend_on_how_they_were_saved(tmp_path, encoding, end, caplog):
     lines = ["José", " two\twords ", "a\u2028b\x85c"]
     content = (end.join(lines) + end).encode(encoding)
     assert await texts_of(tmp_path, content) == (lines, [])
+    assert await data_of(tmp_path, content) == [line.encode() for line in lines]
+    assert caplog.messages == []
+
+
+@pytest.mark.parametrize("end", [b"\n", b"\r\n"])
+@pytest.mark.parametrize(
+    "lines",
+    [
+        pytest.param([b"Jos\xe9", b"Ann", b"\xa0", b"K\xc3\xa4se \xff"], id="Latin-1"),
+        pytest.param([b"\x80", b"\xff\xfea\x00", b"\xef\xbb\xbf\xff"], id="like marks"),
+        pytest.param([b"a\x00b\x00\r\x00", b"\x00"], id="UTF-16 without a mark"),
+        pytest.param([b"PK\x03\x04\x14", b"\xed\xa0\x80"], id="like a workbook"),
+        pytest.param([bytes(range(254, 10, -1))] * 600, id="CR in lines that cross two reads"),
+    ],
+)
+async def test_lines_that_are_not_text_can_keep_their_bytes(tmp_path, caplog, lines, end):
+    assert await data_of(tmp_path, end.join(lines)) == lines
+    (warning,) = caplog.messages
+    assert warning.startswith("line 1 of standard input is not UTF-8 text")
 
 
 async def test_the_mark_of_a_second_file_in_a_pipe_is_no_part_of_its_line(tmp_path):
@@ -135,7 +161,10 @@ async def test_a_line_in_another_encoding_is_refused_with_its_number_and_advice(
 async def test_on_windows_a_file_may_have_the_systems_code_page(tmp_path, monkeypatch, caplog):
     monkeypatch.setattr(encodings, "ansi_encoding", lambda: "cp1252")
     assert await texts_of(tmp_path, b"Jos\xe9", "names.txt") == (["José"], [])
-    assert "line 1 of names.txt is not UTF-8, and is read as cp1252" in caplog.text
+    caplog.clear()
+    assert await data_of(tmp_path, b"Jos\xe9\n" * 2, "names.txt") == ["José".encode()] * 2
+    (warning,) = caplog.messages
+    assert warning.startswith("names.txt is not UTF-8, and is read as cp1252")
     assert (await texts_of(tmp_path, b"Jos\xe9"))[0] == [], "a pipe has another code page"
 
 

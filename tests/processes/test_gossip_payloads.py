@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import shutil
 import signal
 from collections.abc import Iterable
@@ -10,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from nonsuch.networks.gossip.cli.gossip import PAYLOADS_AHEAD
+from tests.cli.conftest import run_here
 from tests.ports import free_ports
 from tests.processes.conftest import Network, Process
 from tests.processes.test_gossip import chain_of
@@ -35,7 +37,7 @@ class Pair:
 
     def _start(self, ports: list[str], lines: Iterable[str] | None, *options: str) -> Process:
         file = self._network.folder / f"{ports[0]}.txt"
-        file.write_text("\n".join(lines or ()))
+        file.write_bytes("\n".join(lines or ()).encode(errors="surrogateescape"))
         payload = "--payload", "-" if lines is None else str(file)
         common = "genesis", "--target", "2**248", "--threads", "1", "--json"
         miner = self._network.start("gossip", *ports, *common, *payload, *options)
@@ -72,6 +74,25 @@ def test_a_new_file_is_mined_whole_and_a_finished_one_is_reported(pair):
     for lines in (["Monday", "tea", "one"], ["Tuesday", "tea", "two"]):
         assert mined_until(pair.anna(lines), lines[-1])[-3:] == lines
     pair.anna(["Monday", "tea", "one"]).wait_for("payloads skipped", first="Monday", lines=3)
+
+
+def test_bytes_that_are_not_text_reach_a_peer_and_the_store_with_one_warning(pair):
+    data = [b"\x00\xff\r\x1b[2J", b"\x80\x00", b"\x81\x00", b"last"]
+    lines = [line.decode(errors="surrogateescape") for line in data]
+    anna = pair.anna(lines)
+    anna.wait_for("block mined", data="last")
+    ben = pair.ben([])
+    ben.wait_for("block accepted", data="last")
+    blocks = {fact["height"]: fact for fact in ben.has_seen("block accepted")}
+    for height, line in enumerate(data, 1):
+        block = blocks[height]
+        content = line + bytes.fromhex(block["parent"]) + block["nonce"].to_bytes(8, "big")
+        assert hashlib.sha256(content).hexdigest() == block["block"]
+    anna.signal(signal.SIGINT)
+    assert anna.wait() == 0
+    assert anna.errors.count("is not UTF-8 text") == 1
+    assert run_here("journal", "verify", str(pair.store), "--target", "2**248").code == 0
+    assert mined_until(pair.anna([*lines, "more"]), "more") == ["more"]
 
 
 def test_a_typed_line_is_new_although_the_store_has_an_equal_one(pair):

@@ -23,7 +23,7 @@ def test_a_miner_names_a_peer_whose_name_is_unknown(network):
     miner.wait_for_complaint("cannot find an address for the peer 'a..b'")
 
 
-def test_payload_lines_may_end_in_cr_and_must_be_text(network):
+def test_payload_lines_may_end_in_cr_and_need_not_be_text(network):
     miner = network.start(
         "gossip", str(free_port()), "", "genesis", *TARGET, "--json", "--payload", "-"
     )
@@ -31,9 +31,8 @@ def test_payload_lines_may_end_in_cr_and_must_be_text(network):
     miner.process.stdin.flush()
     miner.wait_for("block mined", data="last")
     mined = [fact["data"] for fact in miner.has_seen("block mined")]
-    assert mined == ["genesis", "one", "José", "last"]
-    (refused,) = miner.has_seen("payload refused")
-    assert refused["reason"].startswith("line 2 of standard input is not UTF-8 text")
+    assert mined == ["genesis", "one", "Jos\ufffd", "José", "last"]
+    miner.wait_for_complaint("line 2 of standard input is not UTF-8 text")
 
 
 def test_a_peers_prompt_refuses_a_line_in_another_encoding_and_reads_on(network):

@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import codecs
 import itertools
+import logging
 import re
 import threading
 from collections.abc import AsyncIterator, Callable, Iterator
@@ -19,7 +20,9 @@ from contextlib import suppress
 
 from nonsuch import LocalError
 from nonsuch.system.console import input_chunks
-from nonsuch.text.encodings import ansi_guess, check_beginning, declared_encoding, decode_text
+from nonsuch.text import encodings
+
+_log = logging.getLogger("nonsuch")
 
 LINE_BYTES_MAX = 2**16
 """Longer lines are refused."""
@@ -30,26 +33,34 @@ LINES_AHEAD = 64
 _MARKS = (codecs.BOM_UTF8, codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE, codecs.BOM_UTF16_BE)
 """Byte-order marks. That of UTF-16-LE is missing because that of UTF-32-LE begins with it."""
 
+_BYTES_KEPT = "%s is not UTF-8 text: such lines keep their bytes; if it is text, save it as UTF-8"
+
 
 async def read_texts(
-    descriptor: int, refuse: Callable[[str], None], file: str = "-"
+    descriptor: int, refuse: Callable[[str], None], file: str = "-", *, keeps_bytes: bool = False
 ) -> AsyncIterator[str]:
     """Yield the lines that are not blank, of a `file` or of standard input.
 
     `refuse` gets the reason for each line that is not text, and for an input that cannot be read
-    further. Call it in the main thread.
+    further. With `keeps_bytes`, a line that is not text is yielded too, and the first one causes a
+    warning; `encode(errors="surrogateescape")` gives its bytes. Call it in the main thread.
     """
-    source, number = "standard input" if file == "-" else file, 0
+    source, number, has_warned = "standard input" if file == "-" else file, 0, False
+    # A pipe from cmd has another code page than a file.
+    guess = None if file == "-" else encodings.ansi_guess(file)
     try:
-        async for line in read_lines(descriptor, source):
+        async for line in read_lines(descriptor, source, keeps_bytes=keeps_bytes):
             number += 1
             where = f"line {number} of {source}"
             try:
                 if len(line) > LINE_BYTES_MAX:
                     raise LocalError(f"{where} has more than {LINE_BYTES_MAX} bytes: shorten it")
-                # A pipe from cmd has another code page than a file.
-                text = decode_text(line, where, None if file == "-" else ansi_guess(where))
-                if text.strip():
+                if keeps_bytes and not (encodings.is_utf_8_text(line) or (guess and guess(line))):
+                    if not has_warned:
+                        _log.warning(_BYTES_KEPT, where)
+                    has_warned = True
+                    yield line.decode(errors="surrogateescape")
+                elif (text := encodings.decode_text(line, where, guess)).strip():
                     yield text
             except LocalError as error:
                 refuse(str(error))
@@ -57,11 +68,14 @@ async def read_texts(
         refuse(str(error))
 
 
-async def read_lines(descriptor: int, source: str = "standard input") -> AsyncIterator[bytes]:
+async def read_lines(
+    descriptor: int, source: str = "standard input", *, keeps_bytes: bool = False
+) -> AsyncIterator[bytes]:
     """Yield the lines of a file descriptor, without their endings: LF, CRLF or CR.
 
     A line that is too long loses a part, but stays too long. Call it in the main thread. Raises
-    `LocalError` for an input that is not text, or is invalid in its declared encoding.
+    `LocalError` for an input that is invalid in its declared encoding, and without `keeps_bytes`
+    for one that is not text.
     """
     pieces = input_chunks(descriptor)
     loop = asyncio.get_running_loop()
@@ -75,7 +89,7 @@ async def read_lines(descriptor: int, source: str = "standard input") -> AsyncIt
     def read() -> None:
         with suppress(RuntimeError):  # The event loop is closed: the command has ended.
             try:
-                _split_lines(_convert_to_utf_8(pieces, source), put)
+                _split_lines(_convert_to_utf_8(pieces, source, keeps_bytes), put, keeps_bytes)
                 put(None)
             except LocalError as error:
                 put(error)
@@ -88,15 +102,16 @@ async def read_lines(descriptor: int, source: str = "standard input") -> AsyncIt
         yield line
 
 
-def _convert_to_utf_8(pieces: Iterator[bytes], source: str) -> Iterator[bytes]:
+def _convert_to_utf_8(pieces: Iterator[bytes], source: str, keeps_bytes: bool) -> Iterator[bytes]:
     """Convert text with a byte-order mark to UTF-8 without one; leave other bytes as they are."""
     beginning = b""
     for piece in pieces:
         beginning += piece
         if not any(mark.startswith(beginning) for mark in _MARKS):
             break  # There are enough bytes to know the encoding.
-    check_beginning(beginning, source)
-    encoding = declared_encoding(beginning)
+    if not keeps_bytes:
+        encodings.check_beginning(beginning, source)
+    encoding = encodings.declared_encoding(beginning)
     if encoding.startswith("utf-8"):
         yield beginning.removeprefix(codecs.BOM_UTF8)
         yield from pieces
@@ -111,14 +126,20 @@ def _convert_to_utf_8(pieces: Iterator[bytes], source: str) -> Iterator[bytes]:
         raise LocalError(f"cannot read further lines: {reason}; save it as UTF-8") from None
 
 
-def _split_lines(pieces: Iterator[bytes], put: Callable[[bytes], None]) -> None:
-    """A CR ends its line at once: a pipe may send nothing after it for a long time."""
-    rest, is_after_cr = b"", False
+def _split_lines(pieces: Iterator[bytes], put: Callable[[bytes], None], keeps_bytes: bool) -> None:
+    """A CR ends its line at once: a pipe may send nothing after it for a long time.
+
+    With `keeps_bytes`, a CR within a line that is not text is data, if the input has line feeds.
+    """
+    rest, is_after_cr, has_line_feeds = b"", False, False
     for piece in filter(None, pieces):
         data = piece.removeprefix(b"\n") if is_after_cr else piece
-        is_after_cr = piece.endswith(b"\r")
-        *whole, rest = re.split(rb"\r\n?|\n", rest[: LINE_BYTES_MAX + 1] + data)
-        for line in whole:
-            put(line)
+        has_line_feeds |= b"\n" in piece
+        for part in re.split(rb"(?<=\n)", rest[: LINE_BYTES_MAX + 1] + data):
+            is_data = keeps_bytes and has_line_feeds and not encodings.is_utf_8_text(part)
+            *whole, rest = re.split(rb"\r?\n" if is_data else rb"\r\n?|\n", part)
+            for line in whole:
+                put(line)
+        is_after_cr = piece.endswith(b"\r") and not rest
     if rest:
         put(rest)

@@ -13,7 +13,7 @@ import logging
 import os
 import re
 from collections.abc import Callable
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import TypeAlias
 
@@ -83,6 +83,12 @@ def check_beginning(content: bytes, source: str) -> None:
         raise LocalError(f"{source} seems to be UTF-16 without a byte-order mark: {advice}")
 
 
+def is_utf_8_text(content: bytes) -> bool:
+    """Whether this is UTF-8, and no workbook. A zero byte shows binary data, or UTF-16."""
+    is_valid = content.decode(errors="ignore").encode() == content
+    return is_valid and b"\0" not in content and not content.startswith(_WORKBOOKS)
+
+
 def _advice_for(source: str) -> str:
     return _SAVE_TABLE if source.lower().endswith(".csv") else _SAVE
 
@@ -109,11 +115,14 @@ def read_bytes(path: Path, bytes_max: int) -> bytes:
 
 
 def ansi_guess(source: str) -> Guess:
-    """The guess for a file that a person has written: on Windows, the system's ANSI code page."""
-    return partial(_decode_ansi, source)
+    """The guess for a file that a person has written: on Windows, the system's ANSI code page.
+
+    It warns once, also if it gets the file line by line.
+    """
+    return partial(_decode_ansi, source, cache(_log.warning))
 
 
-def _decode_ansi(source: str, content: bytes) -> str | None:
+def _decode_ansi(source: str, warn: Callable[[str], None], content: bytes) -> str | None:
     if (name := ansi_encoding()) is None:
         return None
     try:
@@ -122,7 +131,7 @@ def _decode_ansi(source: str, content: bytes) -> str | None:
         return None
     if re.search(_CONTROL, text.replace("\r", "")):  # It is no text.
         return None
-    _log.warning("%s is not UTF-8, and is read as %s; if that is wrong, %s", source, name, _SAVE)
+    warn(f"{source} is not UTF-8, and is read as {name}; if that is wrong, {_SAVE}")
     return text
 
 

@@ -129,6 +129,15 @@ def test_a_store_without_hashes_skips_known_lines_until_the_first_new_one():
     assert [story.run("xyza"), story.run("nb", 1), story.run("nb")] == ["", "n", "b"]
 
 
+def test_a_line_that_an_earlier_release_refused_does_not_double_those_after_it():
+    story = Restarts()
+    story.run("ab")
+    story.forget_hashes()
+    for _ in range(2):
+        story.restart([b"a", b"Jos\xe9", b"b"])
+        assert story.mine() == [b"a", b"b", b"Jos\xe9"]
+
+
 def test_a_stale_line_of_a_store_without_hashes_is_mined_once_more():
     story = Restarts()
     story.run("aab")

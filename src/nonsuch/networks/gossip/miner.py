@@ -62,6 +62,7 @@ from nonsuch.networks.gossip.statistics import GossipStatistics, NeighbourStatis
 from nonsuch.networks.gossip.sync import Sync
 from nonsuch.networks.gossip.tcp_fallback import PeerConnections
 from nonsuch.networks.gossip.third_party import ThirdPartyMiners
+from nonsuch.text.encodings import is_utf_8_text
 from nonsuch.work.goals import First
 from nonsuch.work.miner_mistakes import mistake_in_work
 from nonsuch.work.nonce import NONCE_COUNT_MAX
@@ -350,13 +351,14 @@ class Miner(BaseCore):
         """Skip the file's next line if the store has it, from a file that was equal up to here.
 
         Records without a hash do not say where a file began. They match a line by its data alone,
-        but only until the first line that none of them has.
+        but only until the first text that none of them has: their release refused other lines.
         """
         self._file_hash = hashlib.sha256(self._file_hash + data).digest()
         if self._stored_without_hash[data]:
             self._stored_without_hash[data] -= 1
         else:
-            self._stored_without_hash.clear()
+            if is_utf_8_text(data):
+                self._stored_without_hash.clear()
             if self._file_hash not in self._stored_hashes:
                 self._report_skipped_lines()
                 return False
