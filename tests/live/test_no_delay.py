@@ -119,4 +119,5 @@ async def test_a_proxy_sends_at_once_in_both_directions():
         with closing(writer):
             writer.write(b"?")
             await reader.readexactly(1)
-            assert options_at(near) + options_at(far) == [True] * 4
+            # On macOS, one more connection reserves the port of the proxy.
+            assert options_at(near) + options_at(far) in ([True] * 4, [True] * 5)
