@@ -11,6 +11,9 @@
                                    on Linux: tests with system calls, under a model of macOS
     python3 dev.py test --without-llvmlite ARGS...
                                    the tests marked `without_llvmlite`, without llvmlite and uvloop
+    python3 dev.py test --invite ARGS...
+                                   as root on Linux: the pool's tests, with `pool --invite` in
+                                   another network namespace, and without extras
     python3 dev.py test --lowest-versions ARGS...
                                    all tests, with the oldest packages that pyproject.toml allows
     python3 dev.py test --coverage ARGS...
@@ -280,6 +283,7 @@ RELEASE = Environment(ROOT / ".venv-release", groups=("release",))
 
 TEST_ENVIRONMENTS = {
     "--without-llvmlite": DEVELOPER,
+    "--invite": QUICK,
     "--lowest-versions": LOWEST,
     "--coverage": COVERAGE,
 }
@@ -289,6 +293,12 @@ TEST_OPTIONS = (*TEST_ENVIRONMENTS, "--fast", "--macos")
 
 HIDDEN = ("llvmlite", "uvloop")
 """What `test --without-llvmlite` hides from the tests and from all processes that they start."""
+
+EXTRA_MODULES = (
+    *("argon2", "coincurve", "Crypto", "dask", "distributed"),
+    *("matplotlib", "pbk", "uvloop", "wgpu"),
+)
+"""The same for `test --invite`, and for the pools of `bench clients invite`: all `EXTRAS`."""
 
 
 # Is the environment complete?
@@ -855,8 +865,11 @@ def test(arguments: list[str]) -> int:
     if environment.lowest or not tested_versions(environment):
         options += ["-W", "default"]  # Warnings are errors only with the tested versions.
     if "--without-llvmlite" in ours:
-        hide_packages()
+        hide_packages(HIDDEN)
         options += only_marked()
+    if "--invite" in ours:
+        hide_packages(EXTRA_MODULES)
+        options += ["--invited", "-p", "tests.lab.invited"]
     if "--macos" in ours:
         import_first_from(ROOT / "tests" / "macos" / "model")
     command = ["-m", "pytest", *options, *(each for each in arguments if each not in ours)]
@@ -898,11 +911,11 @@ def windows(arguments: list[str]) -> int:
     return become([str(DEVELOPER.python), "-m", "tests.windows", *arguments])
 
 
-def hide_packages() -> None:
+def hide_packages(names: tuple[str, ...]) -> None:
     """Put modules that cannot be imported before the packages, as if these were not installed."""
-    folder = DEVELOPER.folder / "hidden"
+    folder = DEVELOPER.folder / f"hidden-{fingerprint(names)}"
     folder.mkdir(exist_ok=True)
-    for name in HIDDEN:
+    for name in names:
         text = f"raise ModuleNotFoundError(\"No module named '{name}'\", name='{name}')\n"
         (folder / f"{name}.py").write_text(text, encoding="utf-8")
     import_first_from(folder)

@@ -52,6 +52,9 @@ SELECTIONS = {
     "ci": lambda test, marks: tier_of(test, marks) <= CI,
     "all": lambda _test, _marks: True,
     "system-calls": makes_system_calls,
+    "invited": lambda test, marks: (
+        "loopback" not in marks and bool(tiers.longest_entry(test, tiers.INVITED))
+    ),
 }
 
 
@@ -62,6 +65,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         ("ci", "the tests of .ci/run"),
         ("all", "all tests"),
         ("system-calls", "the tests for the model of macOS"),
+        ("invited", "the tests for a pool on another machine"),
     ):
         add(f"--{name}", action="store_const", const=name, dest="selection", help=text)
     add("--rest", action="store_true", help="without the tests of the last quick run")

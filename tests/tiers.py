@@ -163,6 +163,20 @@ SYSTEM_CALLS = (
 """Tests with sockets, processes or files, for `dev.py test --macos`. It leaves out those that are
 marked `slow` or belong to the tier full, and adds those that are marked `quick`."""
 
+INVITED = (
+    "processes/test_batches.py",
+    "processes/test_client.py",
+    "processes/test_client_as_guest.py",
+    "processes/test_futures.py",
+    "processes/test_job_commands.py",
+    "processes/test_pool.py",
+    "processes/test_pool_option.py",
+    "processes/test_relay.py",
+    "processes/test_solving_at_pool.py",
+)
+"""Tests of the pool and its clients, which `dev.py test --invite` runs on two machines of a lab
+(`lab/invited.py`). It leaves out those that are marked `loopback`."""
+
 REAL_TIME = (
     "browser",
     "checking",

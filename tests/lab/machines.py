@@ -18,9 +18,11 @@ import shutil
 import signal
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 from tests.processes.conftest import EVENT_SECONDS, Process
+from tests.processes.ready import enter
 
 __all__ = ["Lab", "Machine", "why_unavailable"]
 
@@ -107,13 +109,28 @@ class Machine:
         self._own.configure("link set lo up", "link set eth0 up")
         self.move(address)
 
+    @property
+    def namespace(self) -> str:
+        """The file by which a process enters its network."""
+        return self._own.file
+
     # Commands.
+
+    @contextlib.contextmanager
+    def entered(self) -> Iterator[None]:
+        """Move this thread here for a block. The threads and processes that it starts stay here."""
+        with Path("/proc/thread-self/ns/net").open() as before:
+            enter(self.namespace)
+            try:
+                yield
+            finally:
+                enter(f"/proc/self/fd/{before.fileno()}")
 
     def start(self, *arguments: str) -> Process:
         """Start `nonsuch ARGUMENTS…` in this machine's folder."""
         state = str(self.folder / "state")
         process = Process(
-            *arguments, folder=self.folder, namespace=self._own.file, XDG_STATE_HOME=state
+            *arguments, folder=self.folder, namespace=self.namespace, XDG_STATE_HOME=state
         )
         self._ends.callback(process.close)
         return process

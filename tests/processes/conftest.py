@@ -76,7 +76,8 @@ def _started(
     """
     if sys.platform == "linux" and not before and "--engine" not in arguments:
         return Copy(arguments, variables, folder, namespace)
-    assert not namespace, "only a copy can enter it"
+    if namespace:
+        before = ("nsenter", f"--net={namespace}", *before)
     return controls.start(
         [*before, python, "-m", "nonsuch", *arguments],
         stdin=subprocess.PIPE,
@@ -228,13 +229,19 @@ class Network:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
+        self.host = "127.0.0.1"
         self.port = free_port()
         self._running: list[Process] = []
 
     @property
     def address(self) -> str:
-        """Where miners and clients find the pool."""
-        return f"127.0.0.1:{self.port}"
+        """What miners and clients are given to find the pool."""
+        return self.place
+
+    @property
+    def place(self) -> str:
+        """The pool's host and port, as messages show them."""
+        return f"{self.host}:{self.port}"
 
     def start(self, *arguments: str, before: Sequence[str] = (), **variables: str) -> Process:
         """Any command; `before` it stands what starts it."""

@@ -168,7 +168,7 @@ def _serve(requests: socket.socket) -> list[str]:
             if not number:
                 _take(files[:3], folder, variables)
                 if namespace:
-                    _enter(namespace)
+                    enter(namespace)
                 return list(arguments)
             os.write(files[3], NUMBER.pack(number))
             running[pidfd_open(number)] = number, files[3]
@@ -186,7 +186,7 @@ def _take(files: list[int], folder: str, variables: dict[str, str]) -> None:
     os.environ.update(variables)
 
 
-def _enter(namespace: str) -> None:
+def enter(namespace: str) -> None:
     """Enter a network namespace, as `nsenter --net` does. Python has `os.setns` since 3.12."""
     with Path(namespace).open() as file:
         if ctypes.CDLL(None, use_errno=True).setns(file.fileno(), 0):

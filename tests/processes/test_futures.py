@@ -188,7 +188,8 @@ def test_a_client_that_closes_names_the_job_that_a_frozen_pool_keeps(
         until(leaving.jobs)
         pool.freeze()
     pool.thaw()
-    assert f"to end it: nonsuch cancel {network.address} {job.id}" in caplog.text
+    shown = "INVITATION" if network.address.startswith("nonsuch://") else network.address
+    assert f"to end it: nonsuch cancel {shown} {job.id}" in caplog.text
 
 
 SCRIPT = """

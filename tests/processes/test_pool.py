@@ -220,6 +220,7 @@ def test_metrics_are_for_this_machine_wherever_the_pool_listens(network: Network
         socket.create_connection(("127.0.0.2", place.port or 0), 10)
 
 
+@pytest.mark.loopback
 def test_without_json_the_logs_are_for_people(network: Network) -> None:
     quiet = network.pool("--journal", "off")
     quiet.kill()
@@ -265,9 +266,10 @@ def test_a_detached_stamp_is_finished_with_the_nonce_of_its_job(network: Network
 def test_a_pool_that_is_not_there_is_said_so_at_once(network: Network) -> None:
     client = run_here("status", network.address)
     assert client.code == 2
-    assert f"cannot reach 127.0.0.1:{network.port}" in client.errors
+    assert f"cannot reach {network.place}" in client.errors
 
 
+@pytest.mark.loopback
 def test_clients_report_a_pool_that_does_not_answer(network: Network) -> None:
     job = ("hello", "--upto", "9")
     clients = {
@@ -338,6 +340,7 @@ def test_a_miner_whose_pool_stands_still_connects_again_and_works(network: Netwo
     assert network.answer("awake", SMALL).found
 
 
+@pytest.mark.loopback
 def test_what_a_hostile_pool_says_cannot_move_the_cursor(network: Network) -> None:
     with socket.create_server(("127.0.0.1", network.port)) as listener:
         client = network.start("status", network.address)
@@ -431,6 +434,7 @@ def test_no_pool_is_open_to_other_machines_by_accident(network: Network) -> None
         assert complaint in pool.errors
 
 
+@pytest.mark.loopback
 def test_two_pools_do_not_share_a_journal_or_a_port(network: Network) -> None:
     network.pool()
     journal = str(network.folder / "pool.journal")
