@@ -5,6 +5,7 @@
     python3 dev.py bench clients rate --jobs 2000   only the rate of tiny jobs
     python3 dev.py bench clients short              only short jobs, beside `solve`
     python3 dev.py bench clients batch              only a batch, beside `multiprocessing`
+    python3 dev.py bench clients invite             only `pool --invite`, beside loopback
 
 A cold start runs from the start of a new Python to the result of its first job. A first round,
 which is not counted, fills the caches of Python and of the search code. A rate is that of one
@@ -17,6 +18,10 @@ first round is not counted. The last row has one miner with all threads.
 A batch is one `map` of puzzles of equal difficulty, beside a loop over `solve` and beside
 `multiprocessing`. All three have first solved some other puzzles, so their code is loaded.
 
+The pool with `--invite`, each of its miners, and the client have a network namespace each, on one
+bridge (`tests/lab/machines.py`); that needs root on Linux. A pool on 127.0.0.1 and its miners run
+beside the client. The nodes have no extras, such as uvloop. Each job goes to both pools in turn.
+
 Processor times are those of all processes together. On a busy machine they vary less.
 """
 
@@ -24,16 +29,23 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import os
+import re
 import statistics
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from importlib.util import find_spec
-from typing import NamedTuple
+from pathlib import Path
+from typing import TYPE_CHECKING, NamedTuple
+from unittest import mock
 
 import nonsuch
+
+if TYPE_CHECKING:
+    from tests.lab.machines import Machine
 
 DASK = "Dask"
 START_RATIO_MAX = 0.65
@@ -45,6 +57,9 @@ BATCHES = (1_000, 16, 1.6), (40, 24, 1.08)
 """Jobs, their zero bits, and the goal as a multiple of the time of `multiprocessing`."""
 
 SHORT_TEXTS = [f"order {number:02}" for number in range(12)]
+
+INVITE_RATIO_MAX = 1.2
+"""The goal for a short job at a pool with `--invite`, as a multiple of its time on loopback."""
 
 LINE = "  {:22}{:>10}{:>10}{:>12}{:>14}{:>12}"
 
@@ -251,13 +266,76 @@ def measure_short(workers: int, rounds: int) -> None:
         print(LINE.format(name, f"{pooled:.2f} s", f"{alone:.2f} s", f"{ratio:.2f}", spread, ""))
 
 
+def start_pool(owner: Machine, miners: list[Machine], *options: str) -> str:
+    """The address or invitation of a new pool, once a miner of each machine has joined it."""
+    pool = owner.start("pool", "--json", *options)
+    address = pool.wait_for("listening")["address"]
+    if options:
+        pool.wait_for_complaint("nonsuch://")
+        address = re.findall(r"nonsuch://\S+", pool.errors)[0]
+    for machine in miners:
+        machine.start("miner", address, "--threads", "1")
+        pool.wait_for("miner joined")
+    return address
+
+
+def compare_pools(name: str, rounds: int, ask: Callable[[int, str], object]) -> None:
+    """Print a row. `ask` gets an answer from pool 0, which is on loopback, or from pool 1."""
+    rows = []
+    for _ in range(rounds + 1):
+        seconds = [0.0, 0.0]
+        for number, text in enumerate(SHORT_TEXTS):
+            answers = []
+            for index in (number % 2, 1 - number % 2):
+                began = time.perf_counter()
+                answers.append(ask(index, text))
+                seconds[index] += (time.perf_counter() - began) / len(SHORT_TEXTS)
+            assert answers[0] == answers[1]
+        rows.append((seconds[1] / seconds[0], seconds[1], seconds[0]))
+    ordered = sorted(rows[1:])
+    ratio, *times = statistics.median_low(ordered)
+    spread = f"{ordered[0][0]:.2f} to {ordered[-1][0]:.2f}"
+    print(LINE.format(name, *(f"{1000 * one:.1f} ms" for one in times), f"{ratio:.2f}", spread, ""))
+
+
+def measure_invite(workers: int, rounds: int) -> None:
+    sys.path.append(str(Path(__file__).parents[1]))
+    import dev
+    from tests.lab.machines import Lab, why_unavailable
+
+    if why := why_unavailable():
+        raise SystemExit(f"--invite is not measured, because it needs network namespaces: {why}")
+    with contextlib.ExitStack() as stack:
+        folder = stack.enter_context(tempfile.TemporaryDirectory())
+        stack.enter_context(mock.patch.dict(os.environ, XDG_STATE_HOME=folder))
+        dev.hide_packages(dev.EXTRA_MODULES)
+        lab = stack.enter_context(contextlib.closing(Lab(Path(folder))))
+        guest, owner, *miners = (lab.machine(f"machine{n}") for n in range(2 + workers))
+        stack.enter_context(guest.entered())
+        pools = start_pool(guest, [guest] * workers), start_pool(owner, miners, "--invite")
+        clients = [stack.enter_context(nonsuch.Client(pool)) for pool in pools]
+
+        def by_client(goal: dict[str, int]) -> Callable[[int, str], object]:
+            return lambda index, text: clients[index].submit(text, **goal).result()
+
+        def by_command(index: int, text: str) -> str:
+            words = "-m", "nonsuch", "submit", pools[index], text, "--upto", "999"
+            return re.findall(r"(?m)^nonce.*", guest.run(*words))[0]
+
+        print(f"A short job across namespaces; the goal is {INVITE_RATIO_MAX} times loopback")
+        print(LINE.format("", "--invite", "loopback", "ratio", "all ratios", ""))
+        for option, value in ("upto", 999), ("upto", 999_999), ("zeros", 5):
+            compare_pools(f"Client, {option}={value}", rounds, by_client({option: value}))
+        compare_pools("submit --upto 999", min(rounds, 3), by_command)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description="Measure a LocalPool beside a Client of Dask.")
-    parts = ("start", "rate", "short", "batch")
+    parts = ("start", "rate", "short", "batch", "invite")
     parser.add_argument("part", nargs="?", choices=parts, help="only this one")
     parser.add_argument("--workers", type=int, default=2, help="miners, and workers of Dask")
     parser.add_argument("--jobs", type=int, default=10_000, help="jobs for the rate")
-    parser.add_argument("--rounds", type=int, help="rounds; 9 for the start, and otherwise 3")
+    parser.add_argument("--rounds", type=int, help="rounds; 9 for start and invite, otherwise 3")
     options = parser.parse_args()
     for name, least in (("workers", 1), ("jobs", 100), ("rounds", 1)):
         if (value := getattr(options, name)) is not None and value < least:
@@ -273,6 +351,8 @@ def main() -> None:
     if options.part in (None, "batch"):
         for batch in BATCHES:
             measure_batch(options.workers, options.rounds or 3, *batch)
+    if options.part in (None, "invite"):
+        measure_invite(options.workers, options.rounds or 9)
 
 
 if __name__ == "__main__":
