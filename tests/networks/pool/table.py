@@ -154,7 +154,7 @@ class Table(Bench[Pool]):
     def check_journal(self) -> None:
         """A restart would give the present state, without the shards whose audits are open."""
         replay, clients = Replay(self.disk.read()), self.pool.clients
-        assert replay.open.keys() == clients.open.keys()
+        assert replay.open.keys() == {job.id for job in clients.open.values() if not job.flow}
         assert (replay.closed, replay.gone) == (clients.answers.kept, clients.answers.gone)
         for name, saved in replay.open.items():
             job, believed = clients.open[name], RangeSet(clients.open[name].book.done)

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import math
+import random
+from string import ascii_letters
 
 import pytest
 
@@ -134,10 +136,10 @@ class Turns(FairShare):
         self.jobs, self.miner = {}, new_miner()
         self.submit(names)
 
-    def submit(self, names, **options):
+    def submit(self, names, flow="", **options):
         for name in names:
             job = self.jobs[name] = job_for(name=name, **options)
-            job.order = len(self.jobs)
+            job.order, job.flow = len(self.jobs), flow
             self.add(job)
 
     def leases(self, count, **shards):
@@ -145,7 +147,7 @@ class Turns(FairShare):
         names = ""
         while len(names) < count and (job := self.next_job(self.miner)):
             self.take_turn(job, self.miner, shards.get(job.id, 1.0))
-            self.miner.account.charge(job.user, shards.get(job.id, 1.0))
+            self.miner.account.charge(job, shards.get(job.id, 1.0))
             names += job.id
         return names
 
@@ -154,25 +156,57 @@ def new_miner():
     return MinerRecord(1, "host:1", "nonsuch", "miner", evidence=True, speed=Speed(0.0))
 
 
-def test_new_jobs_get_every_second_lease_and_then_all_take_turns_from_the_newest():
+def test_new_jobs_go_first_and_then_all_take_turns():
     turns = Turns("abc")
-    assert turns.leases(9) == "acb" + "cba" * 2
-    turns.submit("def", last=10**12)
-    assert turns.leases(3) == "dfe"
+    assert turns.leases(7) == "abcabca"
+    turns.submit("d", last=10**12)
+    assert turns.leases(4) == "dbca"
 
 
-def test_of_equally_long_jobs_a_miner_takes_the_oldest_three_that_it_can_search():
-    turns = Turns("abcdef")
-    assert set(turns.leases(12)) == set("abc")
+def test_the_oldest_three_of_equally_long_jobs_leave_a_quarter_to_the_others():
+    turns = Turns("abcdefgh")
+    assert turns.leases(40) == "abcd abce abcf abcg abch".replace(" ", "") * 2
     turns.remove(turns.jobs["b"])
     turns.miner.declined.add("a")
-    assert set(turns.leases(12)) == set("cde")
+    assert turns.leases(12) == "cdef cdeg cdeh".replace(" ", "")
+
+
+def test_endless_jobs_get_equal_time_and_a_new_one_goes_first():
+    turns = Turns("")
+    turns.submit("abcdef", last=2**60)
+    assert sorted(turns.leases(30)) == sorted("abcdef" * 5)
+    turns.submit("x", last=2**60)
+    assert turns.leases(1) == "x"
+
+
+@pytest.mark.parametrize("seed", range(30))
+def test_each_of_n_jobs_has_a_lease_within_8_n_leases_also_beside_a_stream_of_new_ones(seed):
+    rng, turns = random.Random(seed), Turns("")
+    lengths = rng.sample([10**power for power in range(2, 19, 2)], rng.randint(1, 6))
+    names = ascii_letters[: rng.randint(2, 40)]
+    for name in names:
+        turns.submit(name, last=rng.choice(lengths))
+    turns.leases(rng.randrange(100))
+    served = ""
+    for _ in range(8 * (len(names) + 1)):
+        turns.submit("*", last=rng.choice(lengths))
+        served += turns.leases(1)
+        turns.remove(turns.jobs["*"])
+    assert set(served) >= set(names)
+
+
+def test_each_node_gets_as_much_as_all_other_jobs_of_its_user():
+    turns = Turns("abcdef")
+    turns.submit("M", flow="one node")
+    turns.submit("N", flow="another node")
+    leases = turns.leases(30)
+    assert (leases.count("M"), leases.count("N")) == (10, 10)
 
 
 def test_new_miners_begin_with_different_jobs():
     turns = Turns("abc")
     turns.leases(6)
-    for expected in "cbac":
+    for expected in "abca":
         turns.miner = new_miner()
         assert turns.leases(1) == expected
 
@@ -186,7 +220,7 @@ def test_a_job_pays_nothing_while_it_is_alone():
     turns = Turns("a")
     assert turns.leases(1, a=5) == "a"
     turns.submit("bc")
-    assert turns.leases(3) == "bca"
+    assert sorted(turns.leases(3)) == [*"abc"]
 
 
 def test_a_miner_takes_the_highest_priority_that_it_can_search():

@@ -74,7 +74,6 @@ def test_a_miner_gets_a_puzzle_again_that_it_may_have_forgotten(monkeypatch):
         sent += [lease.job] if lease.puzzle else []
         assert lease.job in sent[-3:]
     assert len(set(sent)) == 8
-    assert len(table.pool.roster.miners[miner.number].credits) == 3
 
 
 def test_results_that_arrive_in_groups_keep_the_rate_and_the_stack_of_their_miner():

@@ -11,6 +11,7 @@ from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.job_tracker import Decided
 from nonsuch.networks.pool.messages import Ask, Hello, Report, Schedule, Watch
 from nonsuch.networks.pool.scenarios.hash_functions import EarlierMiner
+from nonsuch.networks.pool.server import stragglers
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.protocols.tokens import key_of
@@ -148,6 +149,77 @@ def test_a_miner_forgets_users_that_have_left():
     assert len(table.pool.roster.miners[miner.number].account.usages) < 20
 
 
+# Jobs of one user.
+
+
+@pytest.mark.parametrize("kind", MINERS)
+def test_five_endless_jobs_get_equal_parts(kind):
+    network = pool_of(kind=kind)
+    anna = User(network, "anna")
+    for name in "abcde":
+        anna.submits(name)
+    counts = hashes(network, 100)
+    assert [part(counts, name) for name in "abcde"] == pytest.approx([0.2] * 5, abs=0.03)
+
+
+@pytest.mark.parametrize("last", [10**7, ENDLESS])
+@pytest.mark.parametrize("others", [3, 10])
+def test_a_near_answer_does_not_wait_for_long_searches(last, others):
+    network = pool_of(1)
+    anna = User(network, "anna")
+    puzzle, never = PUZZLE.equals(PUZZLE.digest(2**62).hex())
+    for number in range(others):
+        anna.submits(f"far {number}", last, puzzle=puzzle, target=never)
+    puzzle, target = PUZZLE.equals(PUZZLE.digest(100).hex())
+    anna.submits("near", last, puzzle=puzzle, target=target)
+    assert anna.waits_for("near", seconds=8 * (others + 1) * 2)[0].nonce == 100
+
+
+def test_a_batch_gets_early_answers():
+    network = pool_of(1)
+    anna = User(network, "anna")
+    for number in range(30):
+        anna.submits(f"{number}", int(10 * RATE))
+    seconds = [answer.seconds for answer in anna.waits_for(*map(str, range(30)), seconds=400)]
+    assert min(seconds) < 0.15 * max(seconds)
+    assert sum(seconds) / 30 < 0.7 * max(seconds), "with equal turns, it would be nearly 1"
+
+
+# Audits.
+
+
+@pytest.mark.parametrize("owner", ["anna", "ben"])
+@pytest.mark.parametrize("long_jobs", [1, 20])
+def test_the_audits_of_a_tiny_job_do_not_wait_for_all_others(owner, long_jobs):
+    """The pool audits alone, and needs 16 s for one shard of a long job."""
+    network = pool_of(1, settings=PoolSettings(audit_fraction=1.0))
+    network.world.set_hash_rate("pool", RATE / 8)
+    anna, other = User(network, "anna"), User(network, "other", person=owner)
+    for number in range(long_jobs):
+        anna.submits(f"long {number}")
+    network.runs(60)
+    other.submits("tiny", 200)
+    # Among its own user's jobs it gets an equal part, which is small beside twenty.
+    other.waits_for("tiny", seconds=400 if (owner, long_jobs) == ("anna", 20) else 90)
+
+
+@pytest.mark.slow
+def test_users_get_equal_parts_of_a_slow_auditor():
+    network = pool_of(1, settings=PoolSettings(audit_fraction=1.0))
+    network.world.set_hash_rate("pool", RATE / 4)
+    anna = User(network, "anna")
+    for number in range(10):
+        anna.submits(f"anna {number}")
+    network.runs(100)
+    User(network, "ben").submits("ben")
+    before, counts = len(network.world.facts), Counter()
+    network.runs(400)
+    for _, _, fact in network.world.facts[before:]:
+        if isinstance(fact, facts.AuditPassed):
+            counts[fact.job.partition(" ")[0]] += fact.stop - fact.start
+    assert part(counts, "ben") == pytest.approx(0.5, abs=0.1)
+
+
 # Priorities.
 
 
@@ -260,7 +332,8 @@ def test_quick_jobs_do_not_wait_for_a_distant_miner_while_a_near_one_is_free(job
     assert first_choice == ["far", *["near"] * 7]
 
 
-def test_an_audit_that_has_not_begun_does_not_lower_the_rate_of_its_auditor():
+def test_an_audit_that_has_not_begun_does_not_lower_the_rate_of_its_auditor(monkeypatch):
+    monkeypatch.setattr(stragglers, "COPIES_MAX", 1)  # A copy would let the audit begin.
     table = Table(THOROUGH)
     client, suspect, busy, idle = table.client(), *map(table.miner, ("suspect", "busy", "idle"))
     client.says(submit(10**5, job="long"))

@@ -17,6 +17,9 @@ BRIEF_WAITS = CHECKS, TURN, AUDITS = (
 )
 """Reasons why no miner searches a job at this moment, although the job goes on."""
 
+OUTRANKED = "its owner has a job with a higher priority"
+"""A reason that may last."""
+
 HIGHEST = "the highest hash"
 """The only value of `wanted` that is not a target."""
 
@@ -125,6 +128,9 @@ class JobAccepted(_OfJob, frozen=True):
     that text and the preset give the job's whole puzzle. `client` has submitted it from `address`.
     `function` names its hash function, unless that is SHA-256. `wanted` is its target in words,
     if it has one. `owner` names its user. For `count` and `priority` see `messages.Submit`.
+
+    A transient job is for the `node` at this address. It `renews` the job with this id if both are
+    for the same block.
     """
 
     first: int
@@ -139,6 +145,17 @@ class JobAccepted(_OfJob, frozen=True):
     owner: str = ""
     count: int = 1
     priority: int = 0
+    node: str = ""
+    renews: str = ""
+
+    @property
+    def is_frequent(self) -> bool:  # type: ignore[override]
+        """A node may renew its job each second."""
+        return bool(self.renews)
+
+    def for_people(self) -> dict[str, object]:
+        """The range of a node's job is arbitrary."""
+        return dict.fromkeys(("node", "first", "last") * bool(self.node))
 
 
 class JobContinued(_OfJob, frozen=True):
@@ -198,7 +215,8 @@ class BestImproved(_OfJob, frozen=True):
 class JobFinished(_OfJob, frozen=True):
     """A job has its answer. For `characters` see `BestImproved`.
 
-    A job that wants several proofs has `more` of them behind `nonce`.
+    A job that wants several proofs has `more` of them behind `nonce`. `label` is that of
+    `messages.Submit`.
     """
 
     nonce: int | None
@@ -207,14 +225,24 @@ class JobFinished(_OfJob, frozen=True):
     hash: str = ""
     characters: str = ""
     more: int = 0
+    label: str = ""
 
 
 class JobEnded(_OfJob, frozen=True):
-    """A job was withdrawn, by this `client` at this `address` if they are known."""
+    """A job was withdrawn, by this `client` at this `address` if they are known.
+
+    If a `node` has ended its own job, or has left, this is its address.
+    """
 
     reason: str
     client: str = ""
     address: str = ""
+    node: str = ""
+
+    @property
+    def is_frequent(self) -> bool:  # type: ignore[override]
+        """A node may end a job each second."""
+        return bool(self.node)
 
 
 class WithdrawalRefused(_OfJob, frozen=True):

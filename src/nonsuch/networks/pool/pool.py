@@ -372,13 +372,18 @@ class Pool(JobLifecycle):
                 return messages.Report(report)
             count //= 2
 
+    @property
+    def _wanted_jobs(self) -> list[Job]:
+        """The open jobs, without those that a node has renewed."""
+        return [job for job in self.jobs.values() if not job.ended]
+
     def _job_statistics_page(
         self, now: float, peer: PoolSession | None, ask: messages.Ask, count: int
     ) -> tuple[tuple[JobStatistics, ...], int]:
         """At most `count` jobs in the order of their arrival, and the `more_after` of these."""
         user = None if peer is None else peer.user
         answers = self.clients.answers.unfetched(user, ask.after) if user and ask.answers else ()
-        jobs = [*self.jobs.values()]
+        jobs = self._wanted_jobs
         later = jobs[bisect_right(jobs, ask.after, key=order_of) :]
         first: list[tuple[int, Job | records.JobClosed]] = [*islice(answers, count + 1)]
         first += ((job.order, job) for job in later[: count + 1])
@@ -410,7 +415,7 @@ class Pool(JobLifecycle):
             rate=max(rates.values(), default=0.0),
             rates=rates,
             leases=len(self.leases),
-            jobs=len(self.jobs),
+            jobs=len(self._wanted_jobs),
             jobs_accepted=counts["jobs"],
             jobs_finished=counts["finished"],
             answers_kept=len(self.clients.answers.kept),
@@ -440,6 +445,7 @@ class Pool(JobLifecycle):
         super().check_invariants()
         self.roster.check_invariants()
         self.checks.check_invariants()
+        jobs = self.jobs | self.audited
         own = {OWN} if self.desk.own else set()
         assert self.checks.waiting.keys() - self.leases.keys() <= own
         for number, lease in self.leases.items():
@@ -447,7 +453,7 @@ class Pool(JobLifecycle):
             assert held[number] is lease, f"its miner does not know lease {number}"
             assert (number in self.checks.waiting) == (lease.returned_at is not None)
             assert self.roster.miners.get(lease.miner.peer) is lease.miner, "its miner has left"
-            assert self.jobs.get(lease.job.id) is lease.job, f"lease {number} of a dead job"
+            assert jobs.get(lease.job.id) is lease.job, f"lease {number} of a dead job"
             assert lease.is_audit == (number in self.desk.leased), "its audit is not recorded"
             if not lease.is_audit:
                 assert lease.job.book.open[number] is lease.shard
@@ -462,6 +468,7 @@ class Pool(JobLifecycle):
             assert all(number in self.leases for number in job.book.open)
             assert job.queued == job.wants_leases == (job in self.dispatcher.queue)
             assert not job.complete, "a complete job without an answer"
+        assert all(job.audits == audits[job.id] > 0 for job in self.audited.values())
         assert self.clients.open.items() <= self.jobs.items()
         self.clients.answers.check_invariants()
         assert all(self.planned_at(number) < math.inf for number in self.sessions)

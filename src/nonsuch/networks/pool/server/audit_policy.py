@@ -153,7 +153,7 @@ class AuditPolicy:
         is_urgent: bool = False,
     ) -> None:
         """Record a shard as done, on disk too unless it will be audited."""
-        miner.standing.unaudited.append(entry)
+        miner.standing.add(entry)
         count = entry.stop - entry.start
         # If all nonces are shares, the pool has hashed them all.
         is_proved = entry.job.total <= SHARES_EXPECTED and len(scan.shares) == count

@@ -7,6 +7,10 @@ which shards are audited and what the outcome means.
 gets the audit only if no faster one took it in time. After `LOSSES_MAX` lost auditors the pool does
 the audit itself.
 
+**Whose turn it is.** Users get equal parts of the auditors' time, and a user's jobs equal parts of
+that, by *self-clocked fair queuing* (Golestani, 1994). An audit's `turn` is the virtual time at
+which it would end if all jobs were audited at once, and the audit with the lowest goes first.
+
 **Pieces.** An audit should take its auditor as long as a shard. If the suspect was faster, or its
 lease was as long as many shards (a relay's is), the auditor searches only a piece. Audits are then
 more frequent, so that each nonce is as likely to be searched again as any other. If the settings
@@ -25,8 +29,11 @@ from __future__ import annotations
 
 import math
 import random
-from collections import deque
+from bisect import insort
+from collections import Counter
 from collections.abc import Iterator
+from itertools import islice
+from operator import attrgetter
 from typing import NamedTuple
 
 import msgspec
@@ -44,8 +51,8 @@ AHEAD_MAX = 16
 """With `--audit 1` or `--shard-nonces`, a miner gets no shard while it has this many open audits,
 beside one for each lease that it may hold. An urgent job would wait behind further ones."""
 
-CANDIDATES_MAX = 16
-"""How many waiting audits the pool considers for one miner that asks for work."""
+CANDIDATES_MAX = 64
+"""How many waiting audits the pool considers for itself, or for a miner that asks for work."""
 
 LOSSES_MAX = 3
 """Auditors that an audit may lose before the pool does it itself."""
@@ -90,6 +97,7 @@ class Audit(msgspec.Struct, eq=False):
     start: int
     stop: int
     since: float
+    turn: float = 0.0
     losses: int = 0
     testimony: tuple[MinerRecord, Scan] | None = None
     holds: bool = False
@@ -166,7 +174,9 @@ class AuditQueue:
 
     def __init__(self, settings: PoolSettings, roster: ConnectedMiners) -> None:
         self._settings, self._roster = settings, roster
-        self.waiting: deque[Audit] = deque()
+        self.waiting: list[Audit] = []
+        self._clock = 0.0
+        self._jobs_of_user = Counter[str]()
         self.leased: dict[int, Audit] = {}
         self.own: Audit | None = None
         self.own_began_at = 0.0
@@ -190,13 +200,23 @@ class AuditQueue:
         return len(self.waiting) >= self._settings.audits_max * (2 if miner.audited else 1)
 
     def add(self, audit: Audit, *, is_urgent: bool = False) -> None:
-        """Add an audit; its job waits for it. The pool does an urgent one if no miner is idle."""
-        # It passes no audit that has waited too long, or urgent ones could starve the others.
-        is_behind = bool(self.waiting) and self.deadline_of(self.waiting[0]) <= audit.since
-        self.waiting.insert(0 if is_urgent and not is_behind else len(self.waiting), audit)
+        """Add an audit. The pool does an urgent one if no miner is idle."""
+        self._update_counts(audit, 1)
+        job = audit.job
+        cost = audit.count * job.hash_seconds * self._jobs_of_user[job.user]
+        audit.turn = job.audit_turn = max(self._clock, job.audit_turn) + cost
         if is_urgent:
             audit.since = -math.inf
-        self._update_counts(audit, 1)
+        self._queue(audit)
+
+    def _queue(self, audit: Audit) -> None:
+        insort(self.waiting, audit, key=attrgetter("turn"))
+
+    def _take(self, audit: Audit | None) -> Audit | None:
+        if audit is not None:
+            self._clock = max(self._clock, audit.turn)
+            self.waiting.remove(audit)
+        return audit
 
     def finish(self, audit: Audit) -> None:
         """End an audit. Its job no longer waits for it."""
@@ -204,7 +224,11 @@ class AuditQueue:
 
     def _update_counts(self, audit: Audit, change: int) -> None:
         """A miner whose result looks unsearched gets no work until its audit has ended."""
-        audit.job.audits += change
+        job = audit.job
+        self._jobs_of_user[job.user] += bool(job.audits + change) - bool(job.audits)
+        if not self._jobs_of_user[job.user]:
+            del self._jobs_of_user[job.user]
+        job.audits += change
         audit.suspect.standing.audits += change
         if audit.holds:
             audit.suspect.standing.doubted += change
@@ -213,18 +237,18 @@ class AuditQueue:
     def put_back(self, audit: Audit) -> None:
         """The auditor was lost, or is not believed: this audit is the next again."""
         audit.losses += 1
-        self.waiting.appendleft(audit)
+        self._queue(audit)
 
     def hurry(self, audit: Audit) -> None:
         """An auditor is too far for this short job: the audit is the next again, and urgent."""
         audit.since = -math.inf
-        self.waiting.appendleft(audit)
+        self._queue(audit)
 
     def repeat_in_pool(self, audit: Audit, witness: MinerRecord, testimony: Scan) -> None:
         """A miner found nothing wrong, but a result is doubtful: the pool repeats the audit."""
         audit.testimony = witness, testimony
         audit.losses = LOSSES_MAX
-        self.waiting.appendleft(audit)
+        self._queue(audit)
 
     def drop(self, job: Job | None = None, suspect: MinerRecord | None = None) -> list[Audit]:
         """Drop the waiting audits of a job that is over, or of a miner that is already caught."""
@@ -238,15 +262,19 @@ class AuditQueue:
 
     def pop_for(self, miner: MinerRecord, now: float) -> Audit | None:
         """The next audit that this miner can and should do; never one of its own shards."""
-        for _ in range(min(len(self.waiting), CANDIDATES_MAX)):
-            audit = self.waiting[0]
+        of_others = (audit for audit in self.waiting if audit.suspect is not miner)
+        for audit in islice(of_others, CANDIDATES_MAX):
             wanted = now >= self.deadline_of(audit) or self.is_fast_enough(miner, audit)
             if wanted and self.can_audit(miner, audit):
-                return self.waiting.popleft()
-            self.waiting.rotate(-1)
+                return self._take(audit)
         return None
 
-    def needs_the_pool(self, audit: Audit, now: float) -> bool:
+    def pop_for_pool(self, now: float) -> Audit | None:
+        """The next audit that the pool must do itself."""
+        candidates = islice(self.waiting, CANDIDATES_MAX)
+        return self._take(next((a for a in candidates if self._needs_the_pool(a, now)), None))
+
+    def _needs_the_pool(self, audit: Audit, now: float) -> bool:
         """Whether no miner can do the audit, or none has taken it in time."""
         others = self._roster.has_other_auditor(self._suspect_now(audit), audit.job)
         return not others or audit.losses >= LOSSES_MAX or now >= self.deadline_of(audit)

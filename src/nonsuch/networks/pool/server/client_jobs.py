@@ -27,6 +27,7 @@ from nonsuch.networks.pool.liteminer.adapter import adapt_job
 from nonsuch.networks.pool.messages import Cause, Request
 from nonsuch.networks.pool.records import JOB_SUBJECT, LIFE_SUBJECT
 from nonsuch.networks.pool.server.connected_miners import PoolSession
+from nonsuch.networks.pool.server.fair_share import order_of
 from nonsuch.networks.pool.server.finished_jobs import FinishedJobs
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.job_lifecycle import REASON_CHARACTERS_MAX, JobLifecycle
@@ -123,7 +124,8 @@ class ClientJobs:
             raise self.refusal(peer, submit, str(error)) from None
         self.answers.forget(submit.job)
         job = self.open[submit.job] = ClientJob(self, opened, owner=peer.number, puzzle=puzzle)
-        job.is_transient = peer.is_transient
+        if peer.is_transient:
+            job.make_transient(peer, submit.label)
         job.uses_reserve = self.limits.is_at_limit(job.user)
         self.limits.count(job, 1)
         job.add_watcher(peer, fetches=not submit.detached)
@@ -173,7 +175,11 @@ class ClientJobs:
         self._require_access(peer, withdraw, job.opened)
         job.add_watcher(peer, fetches=False)
         job.ended_by = peer.name, peer.address
-        self.pool.end_job(job, "withdrawn")
+        if withdraw.is_renewed and job.is_transient:
+            self.pool.stop_leasing(job, "withdrawn")
+            job.send_status(peer.number)
+        else:
+            self.pool.end_job(job, "withdrawn")
 
     def clear(self, person: str) -> None:
         """Have all clients of this person cancel the jobs that wait in them."""
@@ -299,6 +305,15 @@ class ClientJob(Job):
         self.ended_by = ("", "")
         self.written = 0
 
+    def make_transient(self, peer: PoolSession, label: str) -> None:
+        """It is a job of this node, and renews the node's latest one with the same label."""
+        self.flow, self.label = peer.address or str(peer.number), label
+        alike = (job for job in self._jobs.watched[peer.number] if job.label == label)
+        if last := max(alike, key=order_of, default=None):
+            self.renews = last.id
+            self.earlier_hashes = last.earlier_hashes + last.done + last.book.leased
+            self.earlier_seconds = last.earlier_seconds + self.began_at - last.began_at
+
     def add_watcher(self, peer: PoolSession, *, fetches: bool) -> None:
         """Its next report has all proofs again. Only the owner fetches the answer."""
         watcher = self.watchers.setdefault(peer.number, Watcher())
@@ -314,7 +329,9 @@ class ClientJob(Job):
     def save_record(self, record: records.Record) -> None:
         """Write one more record, or a snapshot that replaces them all."""
         self.written += 1
-        if SNAPSHOT_RECORDS <= self.written >= SNAPSHOT_FACTOR * len(self.book.done):
+        if self.is_transient:
+            pass  # It would not continue after a restart.
+        elif SNAPSHOT_RECORDS <= self.written >= SNAPSHOT_FACTOR * len(self.book.done):
             self.written = 0
             self._pool.replace(self._subject, self._snapshot_record())
         else:
@@ -342,8 +359,8 @@ class ClientJob(Job):
             opened.first,
             opened.last,
             miners=len(pool.roster.miners),
-            message=message,
-            preset=preset,
+            message=self.label or message,
+            preset="" if self.label else preset,
             client=client.name,
             address=client.address,
             function=self.function,
@@ -351,6 +368,8 @@ class ClientJob(Job):
             owner=opened.owner,
             count=opened.count,
             priority=opened.priority,
+            node=self.flow,
+            renews=self.renews,
         )
         pool.emit(accepted)
         self.send_status(self.owner)
@@ -395,13 +414,12 @@ class ClientJob(Job):
         for number in self.watchers:
             del self._jobs.watched[number][self]
             self._jobs.due[number].pop(self, None)
-        if self.is_transient:
-            pool.replace(self._subject, None)
-        elif self.ended:
+        if self.ended and not self.is_transient:
             self._jobs.answers.mark_gone(records.JobGone(self.id, expired=False, user=self.user))
         if self.ended:
             self._notify_watchers(messages.Ended(self.id, self.ended, "cancelled"))
-            pool.emit(facts.JobEnded(self.id, self.ended, *self.ended_by))
+            node = self.flow if self.ended_by[1] in ("", self.flow) else ""
+            pool.emit(facts.JobEnded(self.id, self.ended, *self.ended_by, node))
         else:
             self._save_and_send_answer()
 
@@ -418,8 +436,8 @@ class ClientJob(Job):
         status = closed.status
         self._notify_watchers(status, closed.answer)
         digest = "" if nonce is None else self.hasher.prove(nonce).hexdigest
-        work = hashes, seconds
-        pool.emit(facts.JobFinished(self.id, nonce, *work, digest, status.characters, len(more)))
+        details = digest, status.characters, len(more), self.label
+        pool.emit(facts.JobFinished(self.id, nonce, hashes, seconds, *details))
 
     def _notify_watchers(self, *notices: object) -> None:
         for watcher in self.watchers:

@@ -210,7 +210,6 @@ class ConnectedMiners:
         self.declines.pop(job.id, None)
         informed: list[MinerRecord] = []
         for miner in self.miners.values():
-            miner.credits.pop(job.id, None)
             if job.id in miner.known_jobs or job.id in miner.declined:
                 miner.known_jobs.pop(job.id, None)
                 miner.declined.discard(job.id)

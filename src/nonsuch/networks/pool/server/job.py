@@ -19,6 +19,8 @@ from bisect import bisect_left
 from collections import deque
 from collections.abc import Iterable, Sequence
 from itertools import compress
+from typing import TYPE_CHECKING
+from weakref import WeakSet
 
 import msgspec
 
@@ -30,6 +32,9 @@ from nonsuch.work.questions import expected_work
 from nonsuch.work.ranges import RangeSet
 from nonsuch.work.shares import limit_above
 from nonsuch.work.target import Target
+
+if TYPE_CHECKING:
+    from nonsuch.networks.pool.server.miner_record import Standing
 
 RATE_MEMORY_SECONDS = 5.0
 """The time over which a job's rate is averaged, for each job that takes turns with it."""
@@ -59,9 +64,15 @@ class Job:
     share_limit: Target | None = None
     """Results must also name all nonces that meet this limit, however small the shard is."""
 
-    is_transient = False
-    """Whether its client mines blocks. Such a client may cancel it within a second, so any proof
-    ends it at once. The client has thousands of jobs, so the pool keeps nothing afterwards."""
+    flow = ""
+    """The address of its client, if that is transient; see `fair_share.py`."""
+
+    label = ""
+    """What people see in place of its text."""
+
+    renews = ""
+    earlier_hashes, earlier_seconds = 0, 0.0
+    """The id of its node's last job for the same block, and the work and time of all such jobs."""
 
     def __init__(
         self,
@@ -110,9 +121,13 @@ class Job:
         self.proofs: list[int] = []
         """The first known nonces that meet the target, ascending; as many as the job wants."""
         self.audits = 0
-        """Open audits of its shards. The answer waits for them."""
+        """Open audits of its shards."""
+        self.audit_turn = 0.0
+        """The `Audit.turn` of the latest one."""
+        self.searched_by: WeakSet[Standing] = WeakSet()
+        """The miners that may have unaudited shards of it."""
         self.ended = ""
-        """Why the job has ended without an answer."""
+        """Why the job ends without an answer. It then gets no further lease."""
         self.order = 0
         self.queued = False
 
@@ -127,6 +142,15 @@ class Job:
         self._rate = self._rate_seconds = 0.0
         self._is_running = False
         self._measured = (now, self.book.done.total)
+
+    @property
+    def is_transient(self) -> bool:
+        """Whether its client mines blocks.
+
+        Such a client may cancel it within a second, so any proof ends it at once. The client has
+        thousands of jobs, so the pool keeps nothing afterwards.
+        """
+        return bool(self.flow)
 
     # The answer.
 
@@ -193,7 +217,7 @@ class Job:
     def wants_leases(self) -> bool:
         """Whether it belongs into the queue."""
         book = self.book
-        if self.paused or not book.free:
+        if self.paused or self.ended or not book.free:
             return False
         if self.target is None or book.returned:
             return True
@@ -201,7 +225,12 @@ class Job:
 
     @property
     def complete(self) -> bool:
-        """Whether nothing is left to search or to audit: `so_far` is then the answer."""
+        """Whether nothing is left to search or to audit: `so_far` is then the answer.
+
+        A node waits for no audit, because it can use any proof.
+        """
+        if self.is_transient and (self.ended or len(self.proofs) == self.opened.count):
+            return not self.book.open
         return not self.audits and self.book.finished
 
     # Progress.

@@ -14,7 +14,8 @@
    and the job keeps the best nonce.
 4. **Search again.** Random shards, and those with too few shares, get an *audit*: another miner or
    the pool searches them too. If a miner has lied, its unconfirmed shards are free again.
-5. **Answer.** When all needed nonces are done and no audit is open, the job has its answer.
+5. **Answer.** When all needed nonces are done and no audit is open, the job has its answer. A
+   transient job has it with any proof, and is kept as `audited` until its audits have ended.
 
 Its owner may pause a job (`schedule`) or cancel it (`end_job`) at any time.
 
@@ -84,6 +85,7 @@ class JobLifecycle(Server[PoolSession]):
         self.dispatcher = self._create_job_queue()
         self.jobs: dict[str, Job] = {}
         self.active: dict[str, Job] = {}
+        self.audited: dict[str, Job] = {}
         self._unvisited: list[str] = []
         self.leases: dict[int, LeaseRecord] = {}
         self.reports = LeaseReports(
@@ -102,6 +104,9 @@ class JobLifecycle(Server[PoolSession]):
 
     def open_job(self, job: Job, record: JobOpened | None = None) -> None:
         """Add a job. Miners may get leases of it before its record is on disk."""
+        if earlier := self.audited.get(job.id):  # Miners know a puzzle by the id of its job.
+            self._drop_audits(earlier)
+            self._forget_job(earlier)
         job.order = self.next_order()
         self.jobs[job.id] = job
         self.dispatcher.update(job)
@@ -277,7 +282,7 @@ class JobLifecycle(Server[PoolSession]):
 
     def take_decline(self, miner: MinerRecord, decline: messages.Decline) -> bool:
         """A miner declines a job, which may have ended meanwhile. Returns whether it had leases."""
-        job = self.jobs.get(decline.job)
+        job = self.jobs.get(decline.job) or self.audited.get(decline.job)
         if job is None or not self.roster.decline(miner, job):
             return False
         if decline.cause != "code" or not job.cause:  # Users can mend the other causes.
@@ -352,6 +357,8 @@ class JobLifecycle(Server[PoolSession]):
 
     def merge_nonces(self, job: Job, scan: Scan) -> None:
         """Keep the best nonce. Leases behind the first nonce that meets the target end."""
+        if self.jobs.get(job.id) is not job:
+            return
         before = job.best_shown
         job.has_shares |= scan.best is not None
         needless = job.merge(scan.shares, scan.best)
@@ -375,6 +382,7 @@ class JobLifecycle(Server[PoolSession]):
         lease = self.leases[number]
         audit, miner = self.close_lease(lease), lease.miner
         self.roster.measure_lag(lease, self.now)
+        miner.begin_next(self.now)
         if miner.state == "gone" or lease.returned_at is not None:
             return audit
         miner.owed += 1
@@ -396,6 +404,8 @@ class JobLifecycle(Server[PoolSession]):
         self.dispatcher.settle_charge(lease, self.now)
         if lease.is_express:
             self.dispatcher.note_if_short(lease.job)
+        if lease.job.ended:
+            self.changes.append((lease.job, None))
         return self.desk.leased.pop(lease.number) if lease.is_audit else None
 
     # 4. Search again.
@@ -424,6 +434,8 @@ class JobLifecycle(Server[PoolSession]):
         for job, _ in changes:
             if not job.queued and job.complete and self.jobs.get(job.id) is job:
                 self._close_complete_job(job)
+            if not job.audits and self.audited.get(job.id) is job:
+                self._forget_job(job)
 
     def visit_jobs(self) -> None:
         """Measure and report the jobs of this round, and find the short ones among them."""
@@ -455,24 +467,43 @@ class JobLifecycle(Server[PoolSession]):
             return
         job.report_end()
         del self.jobs[job.id]
+        self.audited[job.id] = job
+
+    def _forget_job(self, job: Job) -> None:
+        """Remove the last references to a job that has ended."""
+        del self.audited[job.id]
         self.active.pop(job.id, None)
+        for standing in job.searched_by:
+            standing.forget_job(job)
         for miner in self.roster.forget_job(job):
             self.send(miner.peer, messages.Retire(job.id))
 
     def end_job(self, job: Job, reason: str) -> None:
-        """Revoke all leases and audits, so that a job is complete. A `reason` means no answer."""
-        desk, job.ended = self.desk, reason
+        """Revoke all leases, so that a job is complete. A `reason` means no answer.
+
+        Audits of a transient job go on: it is so short-lived that hardly any would finish before.
+        """
+        if not job.is_transient:
+            self._drop_audits(job)
+        for number in job.book.truncate(job.book.start):
+            self.revoke(number)
+        self.stop_leasing(job, reason)
+
+    def stop_leasing(self, job: Job, reason: str) -> None:
+        """A transient job then ends with its last open lease, or with a proof."""
+        job.ended = reason
+        self.dispatcher.update(job)
+        self.changes.append((job, None))
+
+    def _drop_audits(self, job: Job) -> None:
+        desk = self.desk
         desk.drop(job=job)
         if desk.own is not None and desk.own.job is job:
             desk.finish(self.stop_own_audit(desk.own))
-        for number in job.book.truncate(job.book.start):
-            self.revoke(number)
         for number, audit in list(desk.leased.items()):
             if audit.job is job:
                 self.revoke(number)
                 desk.finish(audit)
-        self.dispatcher.update(job)
-        self.changes.append((job, None))
 
     # The driver.
 

@@ -42,7 +42,8 @@ EXPRESS_PART = 0.5
 class JobQueue:
     """The `queue` of the jobs that want leases, oldest first.
 
-    `versions` counts them by the `puzzle_version` that they need. `short` is a heap of short ones.
+    `versions` counts them by the `puzzle_version` that they need. `short` is a heap with the time
+    and the `order` of short ones.
     """
 
     def __init__(self, settings: PoolSettings, roster: ConnectedMiners, size: ShardSize) -> None:
@@ -50,13 +51,13 @@ class JobQueue:
         self._fair_share = FairShare()
         self.queue: list[Job] = []
         self.versions = Counter[int]()
-        self.short: list[tuple[float, int, Job]] = []
+        self.short: list[tuple[float, int]] = []
 
     def update(self, job: Job) -> None:
         """The job may want leases now, or none any more. A job that returns counts as new."""
         if job.queued == job.wants_leases:
             if job.queued:
-                self._fair_share.update(job)
+                self._fair_share.flow_of(job).update(job)
             return
         job.queued = not job.queued
         self.versions[job.puzzle_version] += 1 if job.queued else -1
@@ -76,7 +77,13 @@ class JobQueue:
         This is usual in a large pool, and the account would cost a fifth of the time for a result.
         """
         queue = self.queue
-        return not miner.account.usages and (not queue or (len(queue) == 1 and queue[0] is job))
+        is_alone = not queue or (len(queue) == 1 and queue[0] is job)
+        return is_alone and not miner.account.usages
+
+    @property
+    def awaits_node(self) -> bool:
+        """Whether a node's next job may come at once. It should not wait behind much other work."""
+        return bool(self._fair_share.awaited)
 
     def next_job(self, miner: MinerRecord) -> Job | None:
         """The job of this miner's next lease; None if it can search none."""
@@ -114,7 +121,7 @@ class JobQueue:
         if not self._is_only_job(lease.job, lease.miner):
             seconds = min(lease.expected_seconds, self._size.seconds(lease.miner.speed))
             lease.charged = seconds / max(1, lease.miner.speed.slots)
-            lease.miner.account.charge(lease.job.user, lease.charged)
+            lease.miner.account.charge(lease.job, lease.charged)
 
     def settle_charge(self, lease: LeaseRecord, now: float) -> None:
         """A lease has left its miner: its user pays for its true time instead."""
@@ -124,29 +131,35 @@ class JobQueue:
         began = now if lease.began_at is None else lease.began_at
         seconds = ((lease.returned_at or now) - began) / max(1, miner.speed.slots)
         account.open(self._fair_share.users)
-        account.charge(lease.job.user, -lease.charged)
+        account.charge(lease.job, -lease.charged)
         if lease.is_express and (slowed := next(iter(miner.leases.values()), None)):
-            account.charge(lease.job.user, EXPRESS_PART * seconds)
-            account.charge(slowed.job.user, -EXPRESS_PART * seconds)
+            account.charge(lease.job, EXPRESS_PART * seconds)
+            account.charge(slowed.job, -EXPRESS_PART * seconds)
         else:
-            account.charge(lease.job.user, seconds)
+            account.charge(lease.job, seconds)
             account.advance(seconds, len(self._fair_share.users))
-        if len(self.queue) == 1:
+        if len(self.queue) == 1 and not self.awaits_node:
             account.close_if_even(self.queue[0].user)
 
     # Short jobs.
 
     def find_short_jobs(self, jobs: list[Job]) -> None:
         """Look at these jobs again, and at as many from the top of the heap."""
-        earlier = [job for _, _, job in self.short[: len(jobs)]]
+        self._fair_share.end_round()
+        earlier = [self.queued_job(order) for _, order in self.short[: len(jobs)]]
         self.short.clear()
-        for job in dict.fromkeys(jobs + earlier):
+        for job in filter(None, dict.fromkeys([*jobs, *earlier])):
             self.note_if_short(job)
 
     def note_if_short(self, job: Job) -> None:
         """Offer the job for express leases, if it is queued and short."""
         if job.queued and (seconds := self._seconds_to_finish(job)) <= self._settings.shard_seconds:
-            heapq.heappush(self.short, (seconds, job.order, job))
+            heapq.heappush(self.short, (seconds, job.order))
+
+    def queued_job(self, order: int) -> Job | None:
+        """The job with this `order`, if it is in the queue."""
+        index = bisect_left(self.queue, order, key=order_of)
+        return next((job for job in self.queue[index : index + 1] if job.order == order), None)
 
     def _seconds_to_finish(self, job: Job) -> float:
         """How long all miners together would probably search the job's free nonces."""
@@ -207,9 +220,10 @@ class JobQueue:
         if job.target is not None and others > 0:
             part = PROOF_PART * jobs * (1 + SMALL_POOL_GAIN / others)
             nonces = min(nonces, part * min(nonces, job.proof_work))
-        if not self._jobs_take_turns:
-            return nonces
-        return max(nonces, RIVALS_SECONDS * self._roster.rate_of(job.function).rate)
+        least = RIVALS_SECONDS * self._roster.rate_of(job.function).rate
+        if least and self.awaits_node and not job.is_transient:
+            return least
+        return max(nonces, least) if self._jobs_take_turns else nonces
 
     def may_prefetch(self, job: Job, speed: Speed, count: int) -> bool:
         """Whether a miner whose slots are all busy may have a further lease of `count` nonces."""
@@ -230,5 +244,5 @@ class JobQueue:
 
 
 def _are_alike(job: Job, other: Job) -> bool:
-    is_rival = (job.user, job.priority) == (other.user, other.priority)
+    is_rival = (job.user, job.priority, job.flow) == (other.user, other.priority, other.flow)
     return is_rival and length_class(job) == length_class(other)

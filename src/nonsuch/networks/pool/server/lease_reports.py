@@ -22,6 +22,7 @@ from nonsuch.networks.pool.server.job_queue import JobQueue
 from nonsuch.networks.pool.server.miner_record import LeaseRecord
 from nonsuch.networks.pool.statistics import JobStatistics
 from nonsuch.reporting import Fact
+from nonsuch.text.encodings import is_utf_8_text
 from nonsuch.work.presets import liteminer, plain
 from nonsuch.work.puzzle import DIGEST_MAX, Puzzle
 from nonsuch.work.target import Target
@@ -52,16 +53,17 @@ MESSAGE_CHARACTERS_MAX = 200
 def text_and_preset(puzzle: Puzzle) -> tuple[str, str]:
     """The text that people know the job by, and the preset that makes the puzzle from it.
 
-    A long text is shortened. The preset is empty if text and preset do not give the puzzle.
+    A long text is shortened, and other bytes are in hex. The preset is empty if text and preset do
+    not give the puzzle.
     """
-    prefix = puzzle.prefix
+    prefix, suffix, form = puzzle.prefix, puzzle.suffix, form_of(puzzle.nonce)
+    show = bytes.decode if is_utf_8_text(prefix) and is_utf_8_text(suffix) else bytes.hex
     for preset, message in ((plain, prefix), (liteminer, prefix[:-1])):
         if preset(message) == puzzle:
-            text = message.decode(errors="replace")[:MESSAGE_CHARACTERS_MAX]
+            text = show(message)[:MESSAGE_CHARACTERS_MAX]
             return text, preset.__name__ if text.encode() == message else ""
-    form, suffix = form_of(puzzle.nonce).encode(), puzzle.suffix
-    template = prefix + b"{nonce%s}" % form + suffix if form or suffix else prefix
-    return template.decode(errors="replace")[:MESSAGE_CHARACTERS_MAX], ""
+    placeholder = f"{{nonce{form}}}" if form or suffix else ""
+    return (show(prefix) + placeholder + show(suffix))[:MESSAGE_CHARACTERS_MAX], ""
 
 
 def wanted_hash_of(job: Job) -> str:
@@ -219,7 +221,9 @@ class LeaseReports:
         if job.complete:
             return ""
         if self._dispatcher.is_outranked(job):
-            return "its owner has a job with a higher priority"
+            return facts.OUTRANKED
+        if job.renews:
+            return ""  # The miners may still search the jobs before it.
         return facts.TURN if leases or job.book.free else facts.AUDITS
 
     def statistics(self, job: Job, watchers: int, now: float, user: str | None) -> JobStatistics:
@@ -229,7 +233,7 @@ class LeaseReports:
             job=job.id,
             first=job.opened.first,
             last=job.opened.last,
-            done=min(job.total, job.tried),
+            done=min(job.total, job.earlier_hashes + job.tried),
             total=job.total,
             leases=len(job.book.open),
             returned=job.book.returned,
@@ -237,11 +241,11 @@ class LeaseReports:
             rate=progress.rate,
             watchers=watchers,
             nonce=progress.nonce,
-            seconds=now - job.began_at,
+            seconds=job.earlier_seconds + now - job.began_at,
             function=job.puzzle.function.name,
             why=progress.why or progress.why_waiting,
             characters=progress.characters,
-            text=text_and_preset(job.puzzle)[0],
+            text=job.label or text_and_preset(job.puzzle)[0],
             wanted=wanted_hash_of(job),
             owner=job.opened.owner,
             mine=job.user == user,

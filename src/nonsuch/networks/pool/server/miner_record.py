@@ -28,8 +28,8 @@ lease of a job that is new to it. A miner with many slots may get many jobs at o
 disconnected if too much stayed unread."""
 
 JOBS_KEPT_MAX = 512
-"""The latest jobs of a miner that have a credit, and whose puzzles it is taken to know. Miners of
-all releases keep the latest 1,024 puzzles, among them those of lost leases."""
+"""The latest jobs of a miner, whose puzzles it is taken to know. Miners of all releases keep the
+latest 1,024 puzzles, among them those of lost leases."""
 
 PASSED_MIN = 0.999
 """Audited pieces that add up to this part of a shard count as a shard: float sums are inexact."""
@@ -131,7 +131,7 @@ class Unaudited(msgspec.Struct, eq=False, gc=False):
         return self.passed >= PASSED_MIN
 
 
-class Standing(msgspec.Struct, eq=False):
+class Standing(msgspec.Struct, eq=False, weakref=True):
     """How far a miner is trusted.
 
     `drift` compares the number of its shares with the expected number. Slow functions give few
@@ -156,6 +156,15 @@ class Standing(msgspec.Struct, eq=False):
         """How many shares it has named, and how many honest work gives."""
         drift, slow = self.drift, self.slow_drift
         return drift.observed + slow.observed, round(drift.expected + slow.expected, 1)
+
+    def add(self, entry: Unaudited) -> None:
+        """The miner has returned a shard."""
+        self.unaudited.append(entry)
+        entry.job.searched_by.add(self)
+
+    def forget_job(self, job: Job) -> None:
+        """A job has ended, so none of its shards can be searched again."""
+        self.unaudited = deque(entry for entry in self.unaudited if entry.job is not job)
 
     def forget_oldest(self, most: int) -> None:
         """Keep at most `most` shards to be audited later, and all that wait for their own audit."""
@@ -377,7 +386,7 @@ class MinerRecord(msgspec.Struct, eq=False):
 
     For `evidence` and `can_stop` see `PoolSession`. It must still finish `draining` revoked leases.
     One of its leases may be `express`, and needs no slot; `load` counts the others. It may hold
-    `stack_max` tiny ones. `account` and `credits` belong to `fair_share.py`.
+    `stack_max` tiny ones. `account` belongs to `fair_share.py`.
     """
 
     peer: int
@@ -393,7 +402,6 @@ class MinerRecord(msgspec.Struct, eq=False):
     express: LeaseRecord | None = None
     load: int = 0
     account: Account = msgspec.field(default_factory=Account)
-    credits: dict[str, float] = msgspec.field(default_factory=lambda: BoundedDict(JOBS_KEPT_MAX))
     _probe: tuple[int, float] | None = None
     ping: tuple[int | None, float] = (None, -math.inf)  # its open lease; its end without any lag
     standing: Standing = msgspec.field(default_factory=Standing)

@@ -15,7 +15,7 @@ from itertools import chain, islice
 from nonsuch.networks.pool.server.audit_queue import Audit
 from nonsuch.networks.pool.server.connected_miners import nearest_first
 from nonsuch.networks.pool.server.job import Job
-from nonsuch.networks.pool.server.job_lifecycle import JobLifecycle
+from nonsuch.networks.pool.server.job_lifecycle import WAKE_SECONDS, JobLifecycle
 from nonsuch.networks.pool.server.job_queue import PREFETCH_SHARDS
 from nonsuch.networks.pool.server.miner_record import MinerRecord
 from nonsuch.networks.pool.server.shard_size import TAIL_SECONDS
@@ -55,7 +55,7 @@ class Scheduler:
         if pool.dispatcher.short:
             self._lease_short_jobs()
         if desk.waiting and desk.own is None:
-            self._start_own_audit(desk.waiting[0])
+            self._start_own_audit()
         if pool.leases:
             pool.wake()
 
@@ -82,9 +82,10 @@ class Scheduler:
 
     def _lease_short_jobs(self) -> None:
         """Give express leases. If all miners have one, the jobs stay for the next free miner."""
-        short, roster, misses = self._pool.dispatcher.short, self._pool.roster, 0
-        while short and (roster.express or not short[0][2].queued):
-            job = heapq.heappop(short)[2]
+        dispatcher, roster, misses = self._pool.dispatcher, self._pool.roster, 0
+        while (short := dispatcher.short) and roster.express:
+            if (job := dispatcher.queued_job(heapq.heappop(short)[1])) is None:
+                continue
             miners = roster.miners_for_express(job, partial(self._may_express, job))
             while job.queued and (miner := next(miners, None)):
                 self._pool.lease_express(job, miner)
@@ -113,7 +114,8 @@ class Scheduler:
             sent += self.stragglers.copy_late_lease(miner)
         while sent < most and self._lease_work(miner):
             sent += 1
-        if sent >= most and len(pool.dispatcher.queue) > PREFETCH_SHARDS * pool.roster.slots:
+        has_many_jobs = len(pool.dispatcher.queue) > PREFETCH_SHARDS * pool.roster.slots
+        if sent >= most and has_many_jobs and not pool.dispatcher.awaits_node:
             sent += self._add_tiny_leases(miner)
         if miner.has_room and sent < SERVED_AT_ONCE:
             sent += self.stragglers.copy_slow_lease(miner)
@@ -209,17 +211,16 @@ class Scheduler:
         start_seconds = TAIL_SECONDS + COPY_GAIN * miner.speed.lag_seconds
         return audit.count * COPY_GAIN < rate * (seconds_left - start_seconds)
 
-    def _start_own_audit(self, audit: Audit) -> None:
+    def _start_own_audit(self) -> None:
         """Do an audit in the pool if no miner can, or none has in time; one at a time."""
         desk = self._pool.desk
-        if desk.needs_the_pool(audit, self._pool.now):
-            desk.waiting.popleft()
+        if audit := desk.pop_for_pool(self._pool.now):
             desk.shorten_to_rate(audit, desk.own_rate(audit.job), self._pool.rng)
             desk.own, desk.own_began_at = audit, self._pool.now
             goal = Shares(audit.quota.limit, audit.job.until)
             desk.task = self._pool.search(audit.job.puzzle, range(audit.start, audit.stop), goal)
         else:
-            self._pool.wake(desk.deadline_of(audit) - self._pool.now)
+            self._pool.wake(min(WAKE_SECONDS, desk.deadline_of(desk.waiting[0]) - self._pool.now))
 
 
 def _wake_scheduler() -> None:

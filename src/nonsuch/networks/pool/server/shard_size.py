@@ -48,6 +48,10 @@ FIRST_NONCES = 2**10
 """First shard of a miner that gives no rate. A fast miner needs a millisecond for it, and a very
 slow one, as in a simulation, some seconds. The next shards follow the measured rate."""
 
+TRANSIENT_SECONDS = 1.0
+"""The shard time for a node that mines blocks. A lease that it still needs after it has renewed its
+search is for a block without the latest payments."""
+
 RATE_HINT_MAX = 1e12
 """Highest rate, in hashes a second, that a miner is believed to have before it is measured."""
 
@@ -95,6 +99,8 @@ class ShardSize:
             count = fixed
         elif rate := self._estimated_slot_rate(job, speed):
             seconds = self.seconds(speed) if speed.measured else FIRST_SECONDS
+            if job.is_transient:
+                seconds = min(seconds, max(TRANSIENT_SECONDS, ROUND_TRIPS * speed.delay_seconds))
             whole = rate * max(seconds, seconds_min(job))
             part = self._part(job, speed, rate, left)
             count = _round_shard_size(min(whole, part, job.reach, COUNT_MAX))

@@ -52,16 +52,16 @@ SLOWER_MAX = 10.0
 
 
 class Stragglers:
-    """Copies of shards that others hold. `late` are the late leases found in the last round."""
+    """Copies of shards that others hold. `late` has the numbers of the last round's late leases."""
 
     def __init__(self, pool: JobLifecycle) -> None:
         self._pool = pool
-        self.late: deque[LeaseRecord] = deque()
+        self.late: deque[int] = deque()
 
     def start_round(self) -> None:
         """Find late leases, and copy slow ones to idle miners, the fastest miner first."""
         roster, left = self._pool.roster, COPIES_A_ROUND
-        self.late = deque(islice(self._find_late_leases(), LATE_MAX))
+        self.late = deque(lease.number for lease in islice(self._find_late_leases(), LATE_MAX))
         for miner in heapq.nlargest(left, roster.all_idle, key=lambda miner: miner.speed.slot_rate):
             while miner.has_room and not miner.draining and left > 0:
                 if not (self.copy_late_lease(miner) or self.copy_slow_lease(miner)):
@@ -91,15 +91,14 @@ class Stragglers:
         if not miner.speed.measured and pool.roster.measured_slots:
             return False
         for _ in range(len(late)):
-            lease = late.popleft()
-            if pool.leases.get(lease.number) is not lease:
+            if (lease := pool.leases.get(late.popleft())) is None:
                 continue
             holders = (pool.leases[number].miner for number in lease.shard.leases)
             if miner.can_search(lease.job) and miner not in holders:
                 lease.copied_at = pool.now
                 self._pool.lease_copy(lease, miner)
                 return True
-            late.append(lease)
+            late.append(lease.number)
         return False
 
     def copy_slow_lease(self, miner: MinerRecord) -> bool:

@@ -6,6 +6,8 @@ from collections.abc import Collection
 
 import msgspec
 
+from nonsuch.networks.pool.server.job import Job
+
 LEAD_MAX = 2.0
 """Shard times that a user may be ahead of the clock, and still get express leases. Its usual leases
 alone put it ahead by less."""
@@ -22,13 +24,20 @@ ABSENT_USERS_MAX = 16
 
 
 class Usage(msgspec.Struct, eq=False):
-    """A user's `seconds` at one miner. The fields from `turn` on are of the user's jobs."""
+    """The `seconds` of a user at one miner, or of one of its `flows`.
+
+    A flow has the `credits` of its seats, the seat whose `turn` it is, and the `seat` that pays for
+    the next lease.
+    """
 
     seconds: float
     is_new: bool = True
-    turn: int = 0
-    was_out_of_turn: bool = False
+    flows: Account = msgspec.field(default_factory=lambda: Account())
     passed: tuple[object, int] = (None, 0)
+    credits: dict[int, float] = {}
+    turn: int | None = None
+    seat: int | None = None
+    was_out_of_turn: bool = False
 
 
 class Account(msgspec.Struct, eq=False):
@@ -89,9 +98,11 @@ class Account(msgspec.Struct, eq=False):
         """Whether this user has had much more than an equal part."""
         return self.usage(user).seconds > self.clock + LEAD_MAX * self.shard_seconds
 
-    def charge(self, user: str, seconds: float) -> None:
-        """Add to a user's time; a negative time corrects an earlier charge."""
-        self.usage(user).seconds += seconds
+    def charge(self, job: Job, seconds: float) -> None:
+        """Add to the time of a job's user and flow; a negative time corrects an earlier charge."""
+        usage = self.usage(job.user)
+        usage.seconds += seconds
+        usage.flows.usage(job.flow).seconds += seconds
 
     def advance(self, seconds: float, users: int) -> None:
         """The miner has searched for this time, while this many users had queued jobs."""
