@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from nonsuch.effects import EffectQueue
-from nonsuch.node import Effect, Emit, Persist, Send
+from nonsuch.node import Cancel, Effect, Emit, Persist, Searched, Send
 
 FIRST, SECOND = Persist("first", 1), Persist("second", 2)
 
@@ -44,6 +44,12 @@ def test_effects_of_effects_come_behind_those_that_are_being_carried_out() -> No
     effects = EffectQueue(carry_out, keeps=True)
     effects.add([Emit("a"), Emit("b")])
     assert told == [Emit("a"), Emit("b"), Emit("c")]
+
+
+def test_a_renewed_search_may_still_end_while_its_cancel_waits() -> None:
+    effects = EffectQueue(lambda _: None, keeps=True)
+    effects.add([FIRST, Cancel(1), Cancel(2, is_renewed=True)])
+    assert [effects.is_cancelled(Searched(task, 9, (8,))) for task in (1, 2)] == [True, False]
 
 
 def test_without_a_disk_nothing_waits() -> None:

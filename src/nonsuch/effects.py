@@ -44,7 +44,7 @@ class EffectQueue:
             must_wait = waiting or (keeps and isinstance(effect, Persist))
             if must_wait and not (isinstance(effect, Send) and effect.at_once):
                 waiting.append(effect)
-                if isinstance(effect, Cancel):
+                if isinstance(effect, Cancel) and not effect.is_renewed:
                     self._cancelled.add(effect.task)
             else:
                 carry_out(effect)
@@ -79,7 +79,7 @@ class EffectQueue:
         while waiting and not isinstance(waiting[0], Persist):
             carry_out(waiting.popleft())
         if self._cancelled:
-            self._cancelled = {effect.task for effect in waiting if isinstance(effect, Cancel)}
+            self._cancelled &= {effect.task for effect in waiting if isinstance(effect, Cancel)}
 
     def clear(self) -> None:
         """Discard all effects, since the core has ended."""

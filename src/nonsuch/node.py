@@ -268,7 +268,8 @@ class Listen(msgspec.Struct, frozen=True):
 class Search(msgspec.Struct, frozen=True, omit_defaults=True):
     """Search these nonces. `task` is a number that the core has not used before.
 
-    A search that is wanted `at_once` should not wait for earlier ones.
+    A search that is wanted `at_once` should not wait for earlier ones. A pool that searches for the
+    node shows people the `label`, such as "block 21 for peer A".
     """
 
     task: int
@@ -276,6 +277,7 @@ class Search(msgspec.Struct, frozen=True, omit_defaults=True):
     nonces: range
     goal: Goal
     at_once: bool = False
+    label: str = ""
 
     @property
     def needs_no_worker(self) -> bool:
@@ -286,9 +288,14 @@ class Search(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Cancel(msgspec.Struct, frozen=True):
-    """Stop a search. It causes no more events, also while this effect waits for the disk."""
+    """Stop a search. It causes no more events, also while this effect waits for the disk.
+
+    If it `is_renewed`, the core has begun a newer search, but can still use a proof of this one. A
+    pool's miners then finish what they have begun, so events may come until a plain `Cancel`.
+    """
 
     task: int
+    is_renewed: bool = False
 
 
 class Persist(msgspec.Struct, frozen=True):

@@ -46,11 +46,12 @@ class DelegatedSearches:
             self._tally.begin(effect, lambda: self._hashes[effect.task])
         self._send(effect)
 
-    def cancel(self, task: int) -> None:
-        """Stop a search; the core gets no more events of it."""
+    def cancel(self, task: int, *, is_renewed: bool = False) -> None:
+        """Stop a search. Unless it `is_renewed`, the core gets no more events of it."""
         if task in self._running:
-            self._forget(task)
-            self._send(Cancel(task))
+            if not is_renewed or self._client is None:
+                self._forget(task)
+            self._send(Cancel(task, is_renewed))
 
     def on_event(self, event: object) -> None:
         """Pass on what `core` sends to `LOCAL`."""

@@ -387,7 +387,7 @@ class Node:
             case node.Search():
                 self._start_search(effect)
             case node.Cancel(task=task) if self._searches is not None:
-                self._searches.cancel(task)
+                self._searches.cancel(task, is_renewed=effect.is_renewed)
             case node.Close(peer=peer, why=why):
                 self._network.hang_up(peer, why)
             case node.Dial(address=address):

@@ -159,8 +159,8 @@ class Searches:
                 self._reported[task] = hashes
                 self._deliver([Advanced(task, hashes)])
 
-    def cancel(self, task: int) -> None:
-        """Stop a search; the core gets no more events of it."""
+    def cancel(self, task: int, *, is_renewed: bool = False) -> None:
+        """Stop a search, also if it `is_renewed`; the core gets no more events of it."""
         self._end_hash_count(task)
         self._tiny.pop(task, None)
         self._reported.pop(task, None)

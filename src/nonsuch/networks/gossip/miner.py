@@ -139,7 +139,9 @@ class Miner(BaseCore):
         self._task += 1
         puzzle = gossip(template.data, template.parent)
         nonces = range(self._settings.first_nonce, NONCE_COUNT_MAX)
-        self.do(node.Search(self._task, puzzle, nonces, First(self._settings.target)))
+        parent = self.tree.entry(template.parent)
+        label = f"block {parent.height + 1 if parent else 0} for miner {self._settings.name}"
+        self.do(node.Search(self._task, puzzle, nonces, First(self._settings.target), label=label))
 
     def _wait_before_search(self, seconds: float) -> None:
         until = self.planned_at(self._mine_on_tip)

@@ -1,9 +1,10 @@
 """Making blocks: by this peer's own search, or with a client that searches.
 
 The ledger makes a template: a block without a nonce. The search for its nonce ends as soon as it is
-no longer the next block, for example because the tip has changed. Under the coin rule it also ends
-each second, so that the block has the present time and the new payments. Two peers may search for
-the same block, so each begins at a random nonce and they do not repeat each other's work.
+no longer the next block, for example because the tip has changed. Under the coin rule it is also
+*renewed* each second, so that the block has the present time and the new payments. A pool may find
+a proof for the older template later, and that is a block too. Two peers may search for the same
+block, so each begins at a random nonce and they do not repeat each other's work.
 """
 
 from __future__ import annotations
@@ -22,6 +23,9 @@ from nonsuch.work.goals import First
 TEMPLATES_MAX = 64
 """Latest templates for which clients may still offer a proof."""
 
+RENEWED_MAX = 16
+"""Renewed searches whose proofs still count: as many seconds for the way to a miner and back."""
+
 RETRY_SECONDS = 1.0
 """Wait before the next search if blocks came so fast that their times are ahead of the clock."""
 
@@ -33,24 +37,26 @@ class Mining:
         self._peer = peer
         self._propagation = propagation
         self._task = 0
-        self._template: Template | None = None
+        self._searches: dict[int, Template] = {}
+        """The latest search if it runs, and those that it has renewed, by their tasks."""
+        self._is_running = False
         self._templates: BoundedDict[int, Template] = BoundedDict(TEMPLATES_MAX)
         self._template_number = 0
 
     @property
     def busy(self) -> bool:
         """Whether a search is running."""
-        return self._template is not None
+        return self._is_running
 
     def update(self) -> None:
         """After each event: search for the next block, and stop any other search."""
         if not self._peer.settings.mines:
             return
-        ledger, template = self._peer.ledger, self._template
-        if template is not None:
-            if ledger.is_next(template):
-                return
+        ledger, oldest = self._peer.ledger, next(iter(self._searches.values()), None)
+        if oldest is not None and not ledger.is_next(oldest):
             self.stop()
+        if self._is_running:
+            return
         template = ledger.template(self._peer.unix)
         self._peer.cancel(self.update)
         if template is not None:
@@ -59,27 +65,33 @@ class Mining:
             self._peer.at(self._peer.now + RETRY_SECONDS, self.update)
 
     def _start_search(self, template: Template) -> None:
-        self._template = template
         self._task += 1
+        self._searches[self._task], self._is_running = template, True
         first = self._peer.rng.randrange(NONCE_COUNT // 2)
         nonces = range(first, NONCE_COUNT)
         goal = First(target_of_bits(template.bits))
-        self._peer.do(Search(self._task, template.puzzle, nonces, goal))
-        self._peer.at(self._peer.now + self._peer.ledger.renew_seconds, self.stop)
+        label = f"block {self._peer.ledger.tip.height + 1} for peer {self._peer.settings.name}"
+        self._peer.do(Search(self._task, template.puzzle, nonces, goal, label=label))
+        self._peer.at(self._peer.now + self._peer.ledger.renew_seconds, self._renew)
+
+    def _renew(self) -> None:
+        """`update` begins the next search."""
+        if self._is_running:
+            self._is_running = False
+            self._peer.do(Cancel(self._task, is_renewed=True))
+        if self._searches.pop(self._task - RENEWED_MAX, None):
+            self._peer.do(Cancel(self._task - RENEWED_MAX))
 
     def stop(self) -> None:
-        """Stop the search. `update` begins the next one."""
-        if self._template is not None:
-            self._template = None
-            self._peer.do(Cancel(self._task))
+        """Stop all searches. `update` begins the next one."""
+        self._peer.do(*map(Cancel, self._searches))
+        self._searches, self._is_running = {}, False
 
     def on_searched(self, event: Searched) -> None:
-        """The search has ended, almost certainly with a block."""
-        template = self._template
-        if template is None or event.task != self._task:
-            return
-        self._template = None
-        if event.nonces:
+        """A search has ended, almost certainly with a block."""
+        template = self._searches.pop(event.task, None)
+        self._is_running &= event.task != self._task
+        if template is not None and event.nonces:
             try:
                 self._add_mined_block(template, event.nonces[0])
             except InvalidBlock as error:
@@ -132,6 +144,5 @@ class Mining:
 
     def check(self) -> None:
         """Assert every invariant."""
-        assert self._template is None or self._peer.ledger.is_next(self._template), (
-            "an outdated search"
-        )
+        assert all(map(self._peer.ledger.is_next, self._searches.values())), "an outdated search"
+        assert len(self._searches) <= RENEWED_MAX + 1

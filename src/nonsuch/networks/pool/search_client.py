@@ -5,6 +5,9 @@ back. Each search is one job. The client is *transient*: its jobs end with its c
 pool keeps no answers for it. The answer is the first proof that a miner finds, which need not be
 the lowest nonce.
 
+A peer with coins *renews* its search each second, and a distant pool may need longer for a proof.
+So the job of a renewed search gets no further lease, but may still end with an answer.
+
 A pool can delay the node, but must not end it or stop its mining. So after a wrong answer, or if a
 job ends without one, the client submits the search again. Only a refusal at the start is an error.
 """
@@ -22,7 +25,7 @@ from nonsuch.errors import LocalError, PoolRefused
 from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.client import answer_fault, described_question
 from nonsuch.networks.pool.job_tracker import HEARTBEAT_SECONDS, JobTracker
-from nonsuch.networks.pool.messages import Answer, Ended, PuzzleForm, Status, Submit
+from nonsuch.networks.pool.messages import Answer, Ended, PuzzleForm, Status, Submit, Withdraw
 from nonsuch.node import LOCAL, Advanced, Cancel, Search, Searched, Started, Stopping
 from nonsuch.work.goals import First
 from nonsuch.work.puzzle import Puzzle
@@ -42,7 +45,8 @@ class SearchClient(JobTracker):
         self._prefix = f"{rng.getrandbits(64):016x}-"
         self._searches: dict[str, tuple[int, Submit]] = {}
         """The task and the request of each open search, by the id of its job."""
-        self._cancelled: list[str] = []
+        self._withdrawals: list[Withdraw] = []
+        self._renewed: set[str] = set()
         self._was_accepted = False
         self._reported: set[str] = set()
         """The kinds of trouble that were reported since the pool has last worked."""
@@ -50,7 +54,8 @@ class SearchClient(JobTracker):
     def on_started(self, event: Started) -> None:
         """A job of one nonce shows a refusal now: the first search may come hours later."""
         super().on_started(event)
-        super().on_local(Submit(f"{self._prefix}trial", PuzzleForm.of(TRIAL_PUZZLE), 0, 0))
+        form = PuzzleForm.of(TRIAL_PUZZLE)
+        super().on_local(Submit(f"{self._prefix}trial", form, 0, 0, label="a node's test job"))
         self._keep_alive()
 
     def _keep_alive(self) -> None:
@@ -68,15 +73,24 @@ class SearchClient(JobTracker):
         if isinstance(message, Search):
             self._searches[job] = message.task, _request_for(message, job)
             self._submit(job)
-        elif self._searches.pop(job, None):
-            self._cancelled.append(job)
+        elif job in self._searches:
+            if message.is_renewed:
+                self._renewed.add(job)
+            else:
+                self._forget_search(job)
+            self._withdrawals.append(Withdraw(job, is_renewed=message.is_renewed))
             self.at(self.now, self._withdraw_cancelled)
 
+    def _forget_search(self, job: str) -> None:
+        del self._searches[job]
+        self._renewed.discard(job)
+
     def _withdraw_cancelled(self) -> None:
-        """After the node's next job: in a gap, the miners would get long shards of other users."""
-        while self._cancelled:
-            if (job := self._cancelled.pop()) in self._jobs:
-                super().on_local(messages.Withdraw(job))
+        """After the node's next job: in a gap, the miners would be idle, or work for others."""
+        withdrawals, self._withdrawals = self._withdrawals, []
+        for withdrawal in withdrawals:
+            if withdrawal.job in self._jobs:
+                super().on_local(withdrawal)
 
     def on_stopping(self, event: Stopping) -> None:
         """A pool of an earlier release would continue the jobs."""
@@ -85,7 +99,7 @@ class SearchClient(JobTracker):
         super().on_stopping(event)
 
     def _submit(self, job: str) -> None:
-        if job in self._searches:
+        if job in self._searches and job not in self._renewed:
             super().on_local(self._searches[job][1])
 
     # News of the pool.
@@ -107,7 +121,7 @@ class SearchClient(JobTracker):
                 self._on_progress(message)
             case Answer() if message.job in self._searches:
                 self._on_answer(message)
-            case Ended() if message.job in self._searches:
+            case Ended() if message.job in self._searches and message.job not in self._renewed:
                 self._submit_later(message.job, f"the pool has ended the job: {message.reason}")
             case _:
                 pass
@@ -121,8 +135,8 @@ class SearchClient(JobTracker):
 
     def _on_progress(self, status: Status) -> None:
         why = "the job is paused" if status.paused else facts.progress_of(status).why_waiting
-        if why:
-            self._report_once("idle", why)
+        if why or status.why == facts.OUTRANKED:
+            self._report_once("idle", why or status.why)
         elif status.done > 1:  # The pool hashes one nonce itself.
             self.send(LOCAL, Advanced(self._searches[status.job][0], status.done))
             if "failed" not in self._reported:
@@ -133,7 +147,7 @@ class SearchClient(JobTracker):
         if fault := _fault_of(answer, submit):
             self._submit_later(answer.job, f"the pool's answer is wrong: {fault}")
             return
-        del self._searches[answer.job]
+        self._forget_search(answer.job)
         self._report_working()
         last = submit.last if answer.nonce is None else answer.nonce
         self.send(LOCAL, Advanced(task, answer.hashes))
@@ -167,7 +181,8 @@ def _request_for(search: Search, job: str) -> Submit:
     if not isinstance(search.goal, First):
         raise LocalError(f"a pool cannot search for {search.goal} of a node: remove --pool")
     form, target = PuzzleForm.of(search.puzzle), messages.target_bytes(search.goal.target)
-    return Submit(job, form, search.nonces.start, search.nonces.stop - 1, target)
+    label = search.label[: messages.NAME_CHARACTERS_MAX]
+    return Submit(job, form, search.nonces.start, search.nonces.stop - 1, target, label=label)
 
 
 def _fault_of(answer: Answer, submit: Submit) -> str:

@@ -96,7 +96,8 @@ class Races:
         node, puzzle = self._node, race(text.encode())
         self.searches[text] = RunningSearch(self._task, node.now, node.unix)
         node.emit(facts.PowStarted(text, self.history.race_number(text), node.unix))
-        node.do(Search(self._task, puzzle, range(puzzle.nonce.count), self._goal))
+        label = f"race for {node.settings.name}: {text}"
+        node.do(Search(self._task, puzzle, range(puzzle.nonce.count), self._goal, label=label))
         if len(self.claims) <= CLAIMS_MAX:  # With more, the ledger may still watch their races.
             node.ask(self.history.question(text))
 
