@@ -15,6 +15,7 @@ from tests.browser.conftest import Visit
 from tests.browser.pictures import STARTED, about, pool
 from tests.browser.stage import Stage
 from tests.browser.test_server import _visit
+from tests.ports import free_port
 from tests.processes.conftest import Network
 from tests.processes.test_up import Command
 
@@ -86,6 +87,21 @@ def test_up_changes_its_own_jobs_and_those_of_other_clients(chromium, network, t
         press(page, "ours", "Resume", "running")
         press(page, "ours", "Cancel", "cancelled")
         assert not any("refused" in row.text for row in command.see().told.values())
+
+
+def test_each_node_has_one_row_with_its_block(chromium, network) -> None:
+    pool, _ = network.pool("--dashboard", "0", "--verbose"), network.miner()
+    options = "--journal", "off", "--target", "2**190", "--pool", network.address
+    coins = "--coins", "--pay-to", nonsuch.Wallet(bytes(32)).address
+    for name in "AB":
+        network.start("peer", name, "0", f"X@{free_port()}", *coins, *options)
+    with _visit(chromium, pool.first("dashboard served")["url"]) as page:
+        for _ in range(8):
+            pool.wait_for("job ended")
+        for name in "AB":
+            expect(line_of(page, f"block 1 for peer {name}")).to_contain_text("running")
+        expect(page.locator(".jobs tbody tr")).to_have_count(2)
+        expect(page.locator("#hero h2")).to_contain_text("block 1 for peer")
 
 
 def test_a_simulation_changes_its_jobs(chromium, tmp_path) -> None:

@@ -44,6 +44,38 @@ def test_the_highest_hash_is_no_target() -> None:
     assert (row_of(story).highest, row_of(story).wanted) == (True, "")
 
 
+def test_a_node_has_one_row_which_joins_the_jobs_of_a_block() -> None:
+    story = Story("pool")
+
+    def accept(job, block, first, renews=""):
+        options = {"message": block, "wanted": WANTED, "node": "host:1", "renews": renews}
+        story.tells("pool", accepted(job, first=first, last=LAST, **options))
+        story.tells("pool", facts.ShardLeased("m", job, first, first + 100))
+
+    accept("a", "block 1", 5000)
+    story.tells("m", facts.ShardTaken("b", 70, 170))  # It passes the fact of the pool.
+    accept("b", "block 1", 70, renews="a")
+    story.tells("m", facts.Worked("a", 5000, 5100, 1.0))
+    story.tells("pool", facts.JobEnded("a", "withdrawn", node="host:1"))
+    story.tells("m", facts.Worked("b", 70, 170, 1.0))
+    [row] = story.table("jobs", Job).values()
+    assert (row.message, row.state, row.done, row.renewed) == ("block 1", "running", 200, True)
+    assert shards_of(story) == [(5000, "done", "m", ""), (5100, "done", "m", "")]
+    story.tells("pool", facts.JobFinished("b", 169, 100, 1.0, "0" * 64))
+    accept("c", "block 2", 0)
+    story.tells("pool", facts.AuditPassed("m", "the pool", "b", 70, 170))
+    assert [row.message for row in story.table("jobs", Job).values()] == ["block 2"]
+    assert story.told == ["Job 'block 1' has its answer after 200 nonces in 8.0 s: nonce 169."]
+
+
+@pytest.mark.parametrize("end", [facts.JobEnded("j", "", node="host:1"), facts.Restored(0, 0, 1)])
+def test_the_row_of_a_node_ends_with_the_node_or_the_pool(end) -> None:
+    story = Story("pool")
+    story.tells("pool", accepted(node="host:1"))
+    story.tells("pool", end)
+    assert not story.table("jobs", Job)
+
+
 def test_a_paused_job_has_no_speed_and_its_released_shard_is_not_lost() -> None:
     story = Story("pool")
     story.tells("pool", accepted(owner="ada", priority=2))

@@ -46,7 +46,8 @@ class Searched(NamedTuple):
 class WatchedJob:
     """What is known of a job besides its row.
 
-    If it is `outlined`, the pool reports only some of its shards, but all of its progress.
+    If it is `outlined`, the pool reports only some of its shards, but all of its progress. Its
+    shards have `reached` this nonce.
     """
 
     def __init__(self, row: Job, shards: Table[Shard]) -> None:
@@ -57,7 +58,7 @@ class WatchedJob:
         self.done = 0
         self.shard_map = ShardMap(row.job, shards)
         self.painted = False
-        self._reached = self._shard_nonces = 0
+        self.reached = self._shard_nonces = 0
         self.outlined = False
         self.latest: deque[Searched] = deque()
         self.latest_nonces = 0
@@ -95,7 +96,7 @@ class WatchedJob:
         row = self.row
         if self.over or row.paused:
             return False
-        if not has_miners or not (self._reached or int(row.done)):
+        if not has_miners or not (self.reached or int(row.done)):
             return True
         return bool(row.why) and not row.rate  # A job that takes turns with others has a rate.
 
@@ -116,8 +117,8 @@ class WatchedJob:
 
     def extend_map(self, stop: int, shard_nonces: int = 0) -> None:
         """Make room in the map for the nonces before `stop`, and for shards of this size."""
-        if stop > self._reached or shard_nonces > self._shard_nonces:
-            self._reached = max(self._reached, stop)
+        if stop > self.reached or shard_nonces > self._shard_nonces:
+            self.reached = max(self.reached, stop)
             self._shard_nonces = max(self._shard_nonces, shard_nonces)
             self.show_map()
 
@@ -127,7 +128,7 @@ class WatchedJob:
         if row.wanted:
             usual = max(1, MAPPED_WORK_FACTOR * int(row.expected))
             least = min(usual, MAPPED_SHARDS * self._shard_nonces)
-            needed = max(self._reached - int(row.first), least, 0) or usual
+            needed = max(self.reached - int(row.first), least, 0) or usual
             if needed > usual:
                 mapped = min(mapped, usual << ((needed - 1) // usual).bit_length())
             else:

@@ -82,6 +82,12 @@ class JobList:
             self._hide_shards(next(iter(self._ended_painted.values())))
         self._show_next_hidden_job()
 
+    def remove(self, name: str, at: float) -> None:
+        """End a job and remove its row, if it is known."""
+        if job := self.listed.get(name) or self._unlisted.get(name):
+            self.end(job, "ended", at)
+            self._remove_row(name)
+
     def limit_shards(self) -> None:
         """While there are too many shards, hide those of an ended job, or of the largest."""
         while len(self.shards.rows) > SHARDS_MAX:

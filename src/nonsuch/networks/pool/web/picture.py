@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import math
 from collections import deque
+from functools import partial
 
 from nonsuch.basics.token_buckets import Budget
 from nonsuch.errors import LocalError
@@ -25,6 +26,7 @@ from nonsuch.networks.pool.web.job import Searched, WatchedJob
 from nonsuch.networks.pool.web.job_list import JobList
 from nonsuch.networks.pool.web.job_svg import WIDTH, job_svg
 from nonsuch.networks.pool.web.job_text import progress_of
+from nonsuch.networks.pool.web.node_jobs import NodeJobs
 from nonsuch.text import svg
 from nonsuch.text.formatting import format_duration, format_rate, plural
 from nonsuch.web.observations import Observation
@@ -84,6 +86,9 @@ class PoolPart(Part):
     def __init__(self, board: Board) -> None:
         super().__init__(board)
         self._jobs = JobList()
+        self._node_jobs = NodeJobs(self._jobs)
+        for handler in self.handlers.values():
+            handler.take_fact = partial(self._node_jobs.pass_on, handler.take_fact)
         self._job_news = Budget(JOB_NEWS_A_SECOND, JOB_NEWS_AT_ONCE)
         self._speeds: dict[str, deque[Searched]] = {}
         self._caught = ""
@@ -214,6 +219,8 @@ class PoolPart(Part):
         self._set_job_options(job, fact)
         job.schedule(paused=False, priority=fact.priority)
         self._fill_job_row(job, fact, now.at)
+        if fact.node:
+            return  # Its answer is the news.
         sender = f", from {fact.client}" if fact.client else ""
         goal = fact.wanted or f"nonces {fact.first:,} to {fact.last:,}"
         proofs = f"{plural(fact.count, 'nonce')} with " if fact.count > 1 else ""
@@ -277,6 +284,8 @@ class PoolPart(Part):
 
     def _on_best_improved(self, now: Observation, fact: facts.BestImproved) -> None:
         job = self._jobs.get(fact.job)
+        if job.row.renewed and fact.hash > (job.row.best_hash or fact.hash):
+            return
         job.best += 1
         nonce = whole(fact.nonce)
         job.row.best_nonce, job.row.best_hash = nonce, fact.hash
@@ -295,8 +304,11 @@ class PoolPart(Part):
         self._jobs.end(job, "done", now.at)
         if row.wanted:
             row.found = 0 if fact.nonce is None else 1 + fact.more
-        row.done = whole(min(job.total, fact.hashes) if job.total else fact.hashes)
-        after = f"after {plural(fact.hashes, 'nonce')} in {fact.seconds:.1f} s"
+        hashes, seconds = fact.hashes, fact.seconds
+        if row.renewed:
+            hashes, seconds = max(hashes, job.done), now.at - (row.submitted or 0.0)
+        row.done = whole(min(job.total, hashes) if job.total else hashes)
+        after = f"after {plural(hashes, 'nonce')} in {seconds:.1f} s"
         if fact.nonce is None:
             text = f"Job {row.message[:40]!r} has finished {after}: no nonce meets its target."
         else:
@@ -379,10 +391,10 @@ class PoolPart(Part):
         if row != self.totals.get(TOTALS):
             self.totals.put(TOTALS, row)
         for described in fact.jobs_described:
-            job = self._jobs.listed.get(described.job)
+            job = self._jobs.listed.get(name := self._node_jobs.row_of(described.job))
             why = "" if described.paused else described.why
             if job is not None and job.row.why != why:
-                self._jobs.get(described.job).explain(why)
+                self._jobs.get(name).explain(why)
 
     # Facts of a pool that has its own dashboard.
 

@@ -25,7 +25,8 @@ class Job(msgspec.Struct):
     A `paused` job is still "running", and a `cancelled` one has "ended". `owner` names its user.
     It has `found` of the `count` proofs that it wants; None if the dashboard does not know that.
     These need `expected` hashes on average; 0 if that is unknown, or if it has no target. Its
-    shard map has `mapped` nonces: with a target, only the beginning of its range.
+    shard map has `mapped` nonces: with a target, only the beginning of its range. If a node has
+    `renewed` it, the row also shows that node's further jobs for the same block.
 
     `verified` says only that the reports of the answer agree, as far as they can be compared: the
     hash is that of the message and the nonce, and the client got the same nonce. It is also true
@@ -63,6 +64,7 @@ class Job(msgspec.Struct):
     expected: float = 0.0
     mapped: Whole = 0
     waiting: bool = False
+    renewed: bool = False
 
 
 class JobTotals(msgspec.Struct):

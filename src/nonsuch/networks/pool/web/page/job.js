@@ -67,6 +67,7 @@ function ideaOf(job) {
   if (job.highest) return `Wanted: the highest hash. Nonces ${nonces}.`;
   if (!wanted) return `Nonces ${nonces}, cut into shards.`;
   const goal = `Wanted: ${wanted.replace(LONG_DIGITS, "$1…$2")}.`;
+  if (job.renewed) return `${goal} Renewed each second.`;
   return `${goal} ${isPart ? "Shown: nonces" : "Nonces"} ${nonces}.`;
 }
 

@@ -57,7 +57,7 @@ export function jobTable({ store, act, ask }, choose) {
     say(state, `${stateOf(job)}${job.priority && isOpen(job) ? `, priority ${job.priority}` : ""}`);
     say(searched, `${progress.value}${UNITS[progress.of]}`);
     say(answer, proofsOf(job) || (job.nonce == null ? "–" : nonceOf(job)));
-    const hidden = !(isOpen(job) && mayAct(store.about));
+    const hidden = !(isOpen(job) && !job.renewed && mayAct(store.about)); // a node's job lasts a second
     [job.paused ? "Resume" : "Pause", "Cancel"].forEach((verb, index) => {
       say(buttons.children[index], verb);
       put(buttons.children[index], { hidden, "aria-label": `${verb} the job ${name}` });
