@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import math
 import random
 from collections.abc import Callable
 from functools import partial
@@ -23,10 +24,12 @@ from nonsuch.networks.pool.records import JobOpened
 from nonsuch.networks.pool.scenarios import pool as scenario
 from nonsuch.networks.pool.scenarios.cheats import CHEATS, PoolCheat
 from nonsuch.networks.pool.scenarios.pool import Broken, PoolScenario, PoolStory
-from nonsuch.networks.pool.server import audit_policy, result_validation
+from nonsuch.networks.pool.search_client import SearchClient
+from nonsuch.networks.pool.server import audit_policy, fair_share, result_validation
 from nonsuch.networks.pool.server.audit_queue import AuditQueue
+from nonsuch.networks.pool.server.fair_share import Flow
 from nonsuch.networks.pool.server.job_queue import JobQueue
-from nonsuch.networks.pool.server.miner_record import MinerRecord
+from nonsuch.networks.pool.server.miner_record import MinerRecord, Standing
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import LOCAL, Capacity, Core, Effect, Event, Received, Search
 from nonsuch.sim.network import HOSTILE, LAN, PERFECT, Conditions
@@ -280,6 +283,32 @@ def test_a_pool_that_shares_its_miners_between_jobs_and_not_users_is_found(monke
     monkeypatch.setattr(JobOpened, "user", "everybody")
     with pytest.raises(Broken, match="jobs of one user, another gets only"):
         PoolScenario(14).run()
+
+
+def test_a_pool_in_which_only_the_oldest_jobs_take_turns_is_found(monkeypatch):
+    def without_the_longest_waiting(flow, miner, seats=Flow._seats):
+        return {seat: job for seat, job in seats(flow, miner).items() if seat >= 0}
+
+    monkeypatch.setattr(fair_share, "ENDLESS_CLASS", math.inf)
+    monkeypatch.setattr(Flow, "_seats", without_the_longest_waiting)
+    assert "client-endless" in str(_first_failure(monkeypatch, Pool))
+
+
+def test_a_pool_that_keeps_the_shards_of_ended_jobs_is_found(monkeypatch):
+    monkeypatch.setattr(Standing, "forget_job", lambda *_: None)
+    assert "still refers to jobs that have ended" in str(_first_failure(monkeypatch, Pool))
+
+
+def test_a_pool_that_never_answers_a_node_is_found(monkeypatch):
+    monkeypatch.setattr(SearchClient, "_on_answer", lambda *_: None)
+    assert "no advance in 600 s: {('node', 0)}" in str(_first_failure(monkeypatch, Pool))
+
+
+@pytest.mark.full
+def test_two_users_get_fair_parts_of_the_work_while_the_miners_wait_for_audits():
+    run = PoolScenario(800266)
+    run.run()
+    assert "two users get fair parts of the hash rate" in run.run_report.held
 
 
 @pytest.mark.quick

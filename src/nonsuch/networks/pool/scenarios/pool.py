@@ -8,14 +8,16 @@ pools have tiny limits. Then all faults end, some workers a little later, and th
 * every client has the answer that a plain search gives;
 * no honest miner was accused;
 * if the settings ask for that, every shard was audited;
-* every core's own `check_invariants` held after every event.
+* every core's own `check_invariants` held after every event;
+* nothing in the pool refers to a job that has ended.
 
 If there are liars and only some shards are audited, the answer must be valid, but need not be the
 best: random audits cannot guarantee more.
 
-Some runs then get endless jobs of one user, of which not all miners can search all, and a job of a
-few nonces. Until then, no job may stand still for `STILL_SECONDS`. Finally that user may add up to
-200 jobs, and another user's job must still get `FAIR_PART` of the hash rate.
+Some runs have a node with `--pool` from the start. Some then get endless jobs of the node's user,
+of which not all miners can search all, and a job of a few nonces. Each endless job must advance,
+and the node must find blocks. No job may stand still for `STILL_SECONDS`. Finally that user may add
+up to 200 jobs, and another user's job must still get `FAIR_PART` of the work.
 
 Some runs end with a new pool without faults, whose jobs have a bound on their time (`timing.py`).
 """
@@ -23,10 +25,14 @@ Some runs end with a new pool without faults, whose jobs have a bound on their t
 from __future__ import annotations
 
 import functools
+import gc
+import math
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import islice
 from typing import NamedTuple
+from weakref import WeakKeyDictionary, WeakSet
 
 from msgspec.structs import replace
 
@@ -42,8 +48,10 @@ from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.plan import PLAN
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.relay import SHARDS_A_LEASE
+from nonsuch.networks.pool.scenarios.chain_node import ChainNode
 from nonsuch.networks.pool.scenarios.cheats import CHEATS, PoolCheat
 from nonsuch.networks.pool.scenarios.timing import TimedPool, check_further_miner
+from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Core, Wire
 from nonsuch.scenarios.base import STREAMS, BaseStory, Broken, Scenario, random_clock
@@ -71,10 +79,18 @@ CROWDED_PART = 0.25
 CROWDED_SECONDS = 8.0
 """Share of runs that get endless jobs, and how long these run before the job of a few nonces."""
 
+ENDLESS_JOBS = 5
+"""More than have seats (`fair_share.JOBS_IN_TURN`). One more is for LiteMiner's miners too."""
+
+NODE = "node"
+NODE_SEEDS = 5
+"""The last of this many seeds in a row has a node with `--pool`. Half of these renew searches."""
+
 FAIR_PART = 0.45
 FAIR_SECONDS = 60.0
-"""The least part of all hashes that the second of two users gets in this time, on a good network
-without liars. With relays the time is as many times longer as their leases."""
+"""The least part that the second of two users gets, on a good network without liars, of the work
+that all miners can do in this time. That work takes longer if they wait for audits. With relays it
+is as many times more as their leases are longer."""
 
 SHARED_PART = 0.25
 GREEDY_JOBS = (3, 20, 200)
@@ -193,6 +209,10 @@ class PoolScenario(Scenario[PoolStory]):
         self._above: dict[str, str] = {"pool": ""}
         self._clusters: dict[str, list[float]] = {}
         self._is_shared = False
+        self._nodes = [NODE] * ((seed + 1) % NODE_SEEDS == 0)
+        self._endless: list[str] = []
+        self._progress: Counter[str] = Counter()
+        self._seen_jobs = WeakKeyDictionary[Pool, WeakSet[Job]]()
         self._add_nodes()
 
     def play(self) -> PoolStory:
@@ -206,8 +226,9 @@ class PoolScenario(Scenario[PoolStory]):
         self.note_held("each client gets an answer")
         if self.rng.random() < CROWDED_PART:
             self._add_endless_jobs()
-            if self._is_fast_and_honest and self.rng.random() < SHARED_PART:
-                self._check_fair_share()
+        self._check_advance()
+        if self._endless and self._is_fast_and_honest and self.rng.random() < SHARED_PART:
+            self._check_fair_share()
         self._check_outcome()
         if self.rng.random() < TIMED_PART:
             self._check_job_times()
@@ -216,8 +237,9 @@ class PoolScenario(Scenario[PoolStory]):
 
     def _add_endless_jobs(self) -> None:
         """Add endless jobs for all miners and for some, and later a job of a few nonces."""
-        for number, puzzle in enumerate((self._draw_puzzle()[0], liteminer(b"message 0"))):
-            name = f"client-endless-{number}"
+        puzzles = [self._draw_puzzle()[0]] * ENDLESS_JOBS
+        for number, puzzle in enumerate((*puzzles, liteminer(b"message 0"))):
+            self._endless.append(name := f"client-endless-{number}")
             self._add_client(_Case(name, Submit(name, PuzzleForm.of(puzzle), 0, 2**60), (), GREEDY))
         self.world.run(self.world.seconds + CROWDED_SECONDS)
         puzzle = plain(b"message 0 ")
@@ -229,6 +251,19 @@ class PoolScenario(Scenario[PoolStory]):
         self.wait_until(lambda: not self.progress(), seconds, f"11 nonces take over {seconds:g} s")
         self.note_held("a small job finishes beside endless ones")
 
+    def _check_advance(self) -> None:
+        """Each endless job reports further hashes to its client, and the node gets a block."""
+
+        def steps() -> dict[str, int]:
+            blocks = {name: self.world.core_of(name, ChainNode).blocks for name in self._nodes}
+            return blocks | {name: max(1, self._progress[name]) for name in self._endless}
+
+        before = steps()
+        if not self.world.run_until(lambda: not steps().items() & before.items(), MENDED_SECONDS):
+            raise Broken(f"no advance in {MENDED_SECONDS:g} s: {steps().items() & before.items()}")
+        if before:
+            self.note_held("each endless job advances, and each node with --pool gets a block")
+
     @property
     def _is_fast_and_honest(self) -> bool:
         return self._conditions_name in ("perfect", "lan") and not self.cheats
@@ -236,7 +271,9 @@ class PoolScenario(Scenario[PoolStory]):
     def _check_fair_share(self) -> None:
         """Give the first user more jobs, and a second user one. All miners can search these."""
         world, form = self.world, PuzzleForm.of(liteminer(b"message 0"))
-        world.run(max(world.seconds, self.trouble_seconds + STUCK_SECONDS))
+        for name in self._nodes:
+            world.crash(name)  # Its jobs are too short-lived to be counted.
+        world.run(max(world.seconds + 1.0, self.trouble_seconds + STUCK_SECONDS))
         self._is_shared = True
         has_relays = self._relay_count > 0
         for number in range(self.rng.choice(GREEDY_JOBS[:2] if has_relays else GREEDY_JOBS)):
@@ -244,11 +281,13 @@ class PoolScenario(Scenario[PoolStory]):
             self._add_client(_Case(name, Submit(name, form, 0, 2**60), (), GREEDY), stays=False)
         self._add_client(_Case("client-modest", Submit("modest", form, 0, 2**60), ()), stays=False)
         world.run(world.seconds + 1.0)
-        pool = world.core_of("pool", Pool)
+        pool, hashes = world.core_of("pool", Pool), Counter[str]()
+        work = pool.roster.rate_of("").rate * FAIR_SECONDS * (SHARDS_A_LEASE if has_relays else 1)
         before = {job: job.tried for job in pool.jobs.values()}
-        world.run(world.seconds + FAIR_SECONDS * (SHARDS_A_LEASE if has_relays else 1))
-        hashes = {job.id: job.tried - tried for job, tried in before.items()}
-        if (part := hashes["modest"] / sum(hashes.values())) < FAIR_PART:
+        while hashes.total() < work:  # `bound_waits` ends this loop if the jobs stand still.
+            world.run(world.seconds + 1.0)
+            hashes = Counter({job.id: job.tried - tried for job, tried in before.items()})
+        if (part := hashes["modest"] / hashes.total()) < FAIR_PART:
             raise Broken(f"beside {len(hashes) - 1} jobs of one user, another gets only {part:.0%}")
         self.note_held("two users get fair parts of the hash rate")
 
@@ -305,6 +344,9 @@ class PoolScenario(Scenario[PoolStory]):
         self._add_miners()
         if self._has_liteminer:
             self._add_liteminers()
+        node = partial(ChainNode, GREEDY, 1.0 if self.seed % 2 else math.inf)
+        for name in self._nodes:
+            self._add_node(name, lambda: node(world.new_rng()), CLIENT_RATE)
         for job in self._jobs:
             begins = rng.choice([0.0, rng.uniform(0, self.trouble_seconds / 2)])
             world.at(begins, partial(self._add_client, job))
@@ -385,7 +427,7 @@ class PoolScenario(Scenario[PoolStory]):
         """See `Scenario`."""
         world, rng = self.world, self.rng
         clients = [job.client for job in self._jobs]
-        victim = rng.choice([*self._honest, *self._honest, "pool", *clients])
+        victim = rng.choice([*self._honest, *self._honest, "pool", *clients, *self._nodes])
         seconds = rng.uniform(0.1, 12)
         kind = rng.choice(["crash", "freeze", "slow", "partition", "cut"])
         keep_disk = rng.random() < 0.8
@@ -417,7 +459,7 @@ class PoolScenario(Scenario[PoolStory]):
         """End all faults, except that some workers stay frozen for a while."""
         world, rng = self.world, self.rng
         clients = (job.client for job in self._jobs)
-        nodes = (*self._honest, *self._liars, "pool", *clients)
+        nodes = (*self._honest, *self._liars, "pool", *clients, *self._nodes)
         self.end_faults(name for name in nodes if name in self._above)
         for name in (*self._honest, "pool"):
             world.set_hash_rate(name, 10 ** rng.uniform(*MENDED_RATES))
@@ -433,9 +475,11 @@ class PoolScenario(Scenario[PoolStory]):
     def hear(self, emitted: Told) -> None:
         """Report the answers, and the cheats that are caught."""
         _, node, fact = emitted
-        if isinstance(fact, facts.Cheated) and fact.address in self._liars:
+        if isinstance(fact, facts.Progressed):
+            self._progress[node] = fact.done
+        elif isinstance(fact, facts.Cheated) and fact.address in self._liars:
             self.note_caught(node, fact.address, fact.reason)
-        elif isinstance(fact, facts.JobFinished) and node == "pool":
+        elif isinstance(fact, facts.JobFinished) and node == "pool" and not fact.label:
             answer = "no nonce meets the target" if fact.nonce is None else f"nonce {fact.nonce}"
             self.note_incident(f"the pool answers {fact.job}: {answer}")
 
@@ -449,13 +493,29 @@ class PoolScenario(Scenario[PoolStory]):
     def _stalled_jobs(self) -> Iterator[str]:
         """The jobs, except while a shard is audited: a slow miner may need minutes for that.
 
-        Of hundreds of jobs each has a rare turn, so `_check_fair_share` has the bound for these.
+        An endless job has a rare turn among hundreds, or behind relays. `_check_advance` and
+        `_check_fair_share` have the bounds for these.
         """
         pool = self.world.core_of("pool", Pool)
+        self._check_references(pool)
         audited = {audit.job for audit in {*pool.desk}.difference(pool.desk.waiting)}
+        has_rare_turns = self._is_shared or self._relay_count > 0
         for job in pool.jobs.values():
-            if job not in audited and not (self._is_shared and job.user == GREEDY):
+            if job not in audited and not (has_rare_turns and job.user == GREEDY):
                 yield f"job {job.id} stays at {job.done} nonces"
+
+    def _check_references(self, pool: Pool) -> None:
+        """Python frees a job as soon as nothing refers to it. Only open audits may delay that."""
+        seen = self._seen_jobs.setdefault(pool, WeakSet())
+        seen.update(pool.jobs.values())
+
+        def kept() -> list[str]:
+            return [job.id for job in seen if pool.jobs.get(job.id) is not job and not job.audits]
+
+        if kept():
+            gc.collect()
+        if names := kept():
+            raise Broken(f"the pool still refers to jobs that have ended: {sorted(names)}")
 
     def _check_outcome(self) -> None:
         for _, cheated in self.facts_of(facts.Cheated):
@@ -470,7 +530,7 @@ class PoolScenario(Scenario[PoolStory]):
                 raise Broken(f"{wrong}: {job.submit}")
             if self._settings.audit_fraction == 1 and job.client != LITEMINER_CLIENT:
                 self._check_audits(job.submit, answer.nonces)
-        self.note_held("no honest miner is accused")
+        self.note_held("no honest miner is accused", "nothing refers to a job that has ended")
         if exact:
             self.note_held("each answer equals that of a plain search")
         else:
