@@ -77,8 +77,7 @@ class JobQueue:
         This is usual in a large pool, and the account would cost a fifth of the time for a result.
         """
         queue = self.queue
-        is_alone = not queue or (len(queue) == 1 and queue[0] is job)
-        return is_alone and not miner.account.usages
+        return not miner.account.usages and (not queue or (len(queue) == 1 and queue[0] is job))
 
     @property
     def awaits_node(self) -> bool:
@@ -213,7 +212,8 @@ class JobQueue:
         """The nonces that all miners should finish together: with a target, only the next few.
 
         Only the other miners of a job search behind its proof. So it gets larger shards in a small
-        pool or beside other jobs, and whole ones from a single slot.
+        pool or beside other jobs, and whole ones from a single slot. Between two jobs of a node,
+        other jobs get only short shards.
         """
         nonces: float = self.nonces_left(job)
         jobs, others = len(self.queue), self._near_slots(job, speed) - 1
@@ -221,9 +221,10 @@ class JobQueue:
             part = PROOF_PART * jobs * (1 + SMALL_POOL_GAIN / others)
             nonces = min(nonces, part * min(nonces, job.proof_work))
         least = RIVALS_SECONDS * self._roster.rate_of(job.function).rate
-        if least and self.awaits_node and not job.is_transient:
-            return least
-        return max(nonces, least) if self._jobs_take_turns else nonces
+        if self._jobs_take_turns:
+            nonces = max(nonces, least)
+        is_in_gap = least and self.awaits_node and not job.is_transient
+        return min(nonces, least) if is_in_gap else nonces
 
     def may_prefetch(self, job: Job, speed: Speed, count: int) -> bool:
         """Whether a miner whose slots are all busy may have a further lease of `count` nonces."""
