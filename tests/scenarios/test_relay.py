@@ -129,6 +129,14 @@ class Levels:
         )
 
 
+@pytest.mark.slow
+def test_the_audits_of_one_job_do_not_use_the_turns_of_its_users_other_jobs() -> None:
+    """LiteMiner's miners search one job, and a relay audits that and mines for a node."""
+    run = RelayScenario(1169)
+    run.run()
+    assert any("endless job advances" in text for text in run.run_report.held)
+
+
 def test_every_level_works() -> None:
     levels = Levels(0)
     levels.ends()

@@ -103,6 +103,21 @@ def test_the_nodes_of_one_user_take_nothing_from_another_user():
     assert all(node.blocks for node in nodes)
 
 
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_quick_blocks_leave_a_job_of_the_same_user_its_part(block_work, nodes):
+    """Express leases alone could use all of a user's half."""
+    block_work(0.2 * RATE)
+    network = pool_of(1)
+    network.world.checks = False
+    User(network, "ben").submits("other")
+    User(network, "anna").submits("job")
+    chains = [add_node(network, name=f"node-{number}") for number in range(nodes)]
+    network.runs(20)
+    part = 0.5 / (nodes + 1)
+    assert part_of_others(network, 200) == pytest.approx(part, rel=0.25)
+    assert min(node.blocks for node in chains) > 0.6 * part * 220 / 0.2
+
+
 def test_a_node_says_that_a_higher_priority_of_its_user_keeps_it_waiting():
     network = pool_of(1)
     anna = User(network, "anna")

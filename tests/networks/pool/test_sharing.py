@@ -175,6 +175,17 @@ def test_a_near_answer_does_not_wait_for_long_searches(last, others):
     assert anna.waits_for("near", seconds=8 * (others + 1) * 2)[0].nonce == 100
 
 
+def test_short_jobs_one_after_the_other_leave_a_long_job_of_their_user_its_turns():
+    network = pool_of(1)
+    anna = User(network, "anna")
+    User(network, "ben").submits("ben")
+    anna.submits("long")
+    for number in range(150):
+        anna.submits(f"short {number}", int(0.3 * RATE))
+        anna.waits_for(f"short {number}")
+    assert anna.status["long"].done > 0.15 * RATE * network.world.seconds
+
+
 def test_a_batch_gets_early_answers():
     network = pool_of(1)
     anna = User(network, "anna")

@@ -153,7 +153,8 @@ class AuditPolicy:
         is_urgent: bool = False,
     ) -> None:
         """Record a shard as done, on disk too unless it will be audited."""
-        miner.standing.add(entry)
+        miner.standing.unaudited.append(entry)
+        self._pool.searchers[entry.job].add(miner.standing)
         count = entry.stop - entry.start
         # If all nonces are shares, the pool has hashed them all.
         is_proved = entry.job.total <= SHARES_EXPECTED and len(scan.shares) == count

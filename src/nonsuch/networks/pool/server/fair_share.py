@@ -240,6 +240,12 @@ class FairShare:
         """How many other jobs have the flow and the priority of this queued one."""
         return len(self.flow_of(job).ranks) - 1
 
+    def count_other_flows(self, job: Job) -> int:
+        """How many other flows with the user and the priority of this job are queued."""
+        queue = self.users.get(job.user)
+        flows = queue.tiers.get(job.priority, {}) if queue else {}
+        return len(flows) - (job.flow in flows)
+
     def is_outranked(self, job: Job) -> bool:
         """Whether the user of this queued job has one of a higher priority in the queue."""
         return self.users[job.user].priorities[-1] > job.priority

@@ -19,8 +19,6 @@ from bisect import bisect_left
 from collections import deque
 from collections.abc import Iterable, Sequence
 from itertools import compress
-from typing import TYPE_CHECKING
-from weakref import WeakSet
 
 import msgspec
 
@@ -32,9 +30,6 @@ from nonsuch.work.questions import expected_work
 from nonsuch.work.ranges import RangeSet
 from nonsuch.work.shares import limit_above
 from nonsuch.work.target import Target
-
-if TYPE_CHECKING:
-    from nonsuch.networks.pool.server.miner_record import Standing
 
 RATE_MEMORY_SECONDS = 5.0
 """The time over which a job's rate is averaged, for each job that takes turns with it."""
@@ -124,8 +119,6 @@ class Job:
         """Open audits of its shards."""
         self.audit_turn = 0.0
         """The `Audit.turn` of the latest one."""
-        self.searched_by: WeakSet[Standing] = WeakSet()
-        """The miners that may have unaudited shards of it."""
         self.ended = ""
         """Why the job ends without an answer. It then gets no further lease."""
         self.order = 0

@@ -27,8 +27,9 @@ from __future__ import annotations
 
 import math
 import random
-from collections import Counter, deque
+from collections import Counter, defaultdict, deque
 from collections.abc import Iterable
+from weakref import WeakSet
 
 from nonsuch.core import Server
 from nonsuch.errors import RemoteProtocolError
@@ -40,7 +41,7 @@ from nonsuch.networks.pool.server.fair_share import order_of
 from nonsuch.networks.pool.server.job import Job, Shard
 from nonsuch.networks.pool.server.job_queue import JobQueue
 from nonsuch.networks.pool.server.lease_reports import LeaseReports
-from nonsuch.networks.pool.server.miner_record import LeaseRecord, MinerRecord
+from nonsuch.networks.pool.server.miner_record import LeaseRecord, MinerRecord, Standing
 from nonsuch.networks.pool.server.result_validation import Scan
 from nonsuch.networks.pool.server.shard_size import ShardSize, seconds_min
 from nonsuch.networks.pool.server.slow_hashes import OWN, SlowHashQueue
@@ -86,6 +87,8 @@ class JobLifecycle(Server[PoolSession]):
         self.jobs: dict[str, Job] = {}
         self.active: dict[str, Job] = {}
         self.audited: dict[str, Job] = {}
+        self.searchers = defaultdict[Job, WeakSet[Standing]](WeakSet)
+        """The miners that may have unaudited shards of a job, as long as anything knows them."""
         self._unvisited: list[str] = []
         self.leases: dict[int, LeaseRecord] = {}
         self.reports = LeaseReports(
@@ -473,7 +476,7 @@ class JobLifecycle(Server[PoolSession]):
         """Remove the last references to a job that has ended."""
         del self.audited[job.id]
         self.active.pop(job.id, None)
-        for standing in job.searched_by:
+        for standing in self.searchers.pop(job, ()):
             standing.forget_job(job)
         for miner in self.roster.forget_job(job):
             self.send(miner.peer, messages.Retire(job.id))

@@ -3,7 +3,8 @@
 **Short jobs** do not wait for a miner's present leases. A job is short if all miners together could
 finish it in one shard time. Each busy miner takes one small *express* lease of such a job, the
 shortest first, and searches it at once, beside its other leases. This costs the job no credit, but
-its user pays for the time.
+its user pays for the time. So that they do not use all of that, a user's express leases get no
+more time than one flow should, while further jobs of the user wait.
 
 **Distant miners** get no part of a job whose answer would wait longer for their results than their
 hash rate saves. So a further miner does not make a job slower.
@@ -109,6 +110,8 @@ class JobQueue:
             return False  # The jobs of a batch would only slow each other down.
         miner.account.shard_seconds = self._size.seconds(miner.speed)
         is_greedy = len(self._fair_share.users) > 1 and miner.account.is_far_ahead(job.user)
+        has_others = len(self._fair_share.users[job.user].arrivals) > 1
+        is_greedy |= has_others and miner.account.is_in_debt(job.user)
         return not (is_greedy or self.is_outranked(job))
 
     def is_outranked(self, job: Job) -> bool:
@@ -116,8 +119,11 @@ class JobQueue:
         return job.queued and self._fair_share.is_outranked(job)
 
     def charge(self, lease: LeaseRecord) -> None:
-        """A lease is given: its user pays for its expected time."""
-        if not self._is_only_job(lease.job, lease.miner):
+        """A lease is given: its user pays for its expected time.
+
+        Audits have their own turns. Those of one job could otherwise use all of its user's time.
+        """
+        if not (lease.is_audit or self._is_only_job(lease.job, lease.miner)):
             seconds = min(lease.expected_seconds, self._size.seconds(lease.miner.speed))
             lease.charged = seconds / max(1, lease.miner.speed.slots)
             lease.miner.account.charge(lease.job, lease.charged)
@@ -125,17 +131,22 @@ class JobQueue:
     def settle_charge(self, lease: LeaseRecord, now: float) -> None:
         """A lease has left its miner: its user pays for its true time instead."""
         miner, account = lease.miner, lease.miner.account
-        if self._is_only_job(lease.job, miner):
+        if lease.is_audit or self._is_only_job(lease.job, miner):
             return
         began = now if lease.began_at is None else lease.began_at
         seconds = ((lease.returned_at or now) - began) / max(1, miner.speed.slots)
         account.open(self._fair_share.users)
         account.charge(lease.job, -lease.charged)
-        if lease.is_express and (slowed := next(iter(miner.leases.values()), None)):
+        slowed = next(iter(miner.leases.values()), None)
+        if lease.is_express and slowed and not slowed.is_audit:
             account.charge(lease.job, EXPRESS_PART * seconds)
             account.charge(slowed.job, -EXPRESS_PART * seconds)
+            others = max(1, self._fair_share.count_other_flows(lease.job))
+            account.add_debt(lease.job.user, EXPRESS_PART * seconds * others)
+            account.add_debt(slowed.job.user, EXPRESS_PART * seconds)
         else:
             account.charge(lease.job, seconds)
+            account.add_debt(lease.job.user, -seconds)
             account.advance(seconds, len(self._fair_share.users))
         if len(self.queue) == 1 and not self.awaits_node:
             account.close_if_even(self.queue[0].user)

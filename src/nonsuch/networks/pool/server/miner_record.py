@@ -157,11 +157,6 @@ class Standing(msgspec.Struct, eq=False, weakref=True):
         drift, slow = self.drift, self.slow_drift
         return drift.observed + slow.observed, round(drift.expected + slow.expected, 1)
 
-    def add(self, entry: Unaudited) -> None:
-        """The miner has returned a shard."""
-        self.unaudited.append(entry)
-        entry.job.searched_by.add(self)
-
     def forget_job(self, job: Job) -> None:
         """A job has ended, so none of its shards can be searched again."""
         self.unaudited = deque(entry for entry in self.unaudited if entry.job is not job)

@@ -26,14 +26,16 @@ ABSENT_USERS_MAX = 16
 class Usage(msgspec.Struct, eq=False):
     """The `seconds` of a user at one miner, or of one of its `flows`.
 
-    A flow has the `credits` of its seats, the seat whose `turn` it is, and the `seat` that pays for
-    the next lease.
+    A user has an `express_debt`: the time of its express leases that its other leases have not
+    matched. A flow has the `credits` of its seats, the seat whose `turn` it is, and the `seat`
+    that pays for the next lease.
     """
 
     seconds: float
     is_new: bool = True
     flows: Account = msgspec.field(default_factory=lambda: Account())
     passed: tuple[object, int] = (None, 0)
+    express_debt: float = 0.0
     credits: dict[int, float] = {}
     turn: int | None = None
     seat: int | None = None
@@ -97,6 +99,15 @@ class Account(msgspec.Struct, eq=False):
     def is_far_ahead(self, user: str) -> bool:
         """Whether this user has had much more than an equal part."""
         return self.usage(user).seconds > self.clock + LEAD_MAX * self.shard_seconds
+
+    def is_in_debt(self, user: str) -> bool:
+        """Whether this user's express leases have had much more time than its other ones."""
+        return self.usage(user).express_debt > LEAD_MAX * self.shard_seconds
+
+    def add_debt(self, user: str, seconds: float) -> None:
+        """Add to a user's `express_debt`, or subtract from it. One lease can end a debt."""
+        usage, most = self.usage(user), (LEAD_MAX + 1) * self.shard_seconds
+        usage.express_debt = max(0.0, min(usage.express_debt + seconds, most))
 
     def charge(self, job: Job, seconds: float) -> None:
         """Add to the time of a job's user and flow; a negative time corrects an earlier charge."""
