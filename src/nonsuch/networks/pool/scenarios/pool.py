@@ -83,7 +83,7 @@ ENDLESS_JOBS = 5
 """More than have seats (`fair_share.JOBS_IN_TURN`). One more is for LiteMiner's miners too."""
 
 NODE = "node"
-NODE_SEEDS = 5
+NODE_SEEDS = 10
 """The last of this many seeds in a row has a node with `--pool`. Half of these renew searches."""
 
 FAIR_PART = 0.45
@@ -344,7 +344,7 @@ class PoolScenario(Scenario[PoolStory]):
         self._add_miners()
         if self._has_liteminer:
             self._add_liteminers()
-        node = partial(ChainNode, GREEDY, 1.0 if self.seed % 2 else math.inf)
+        node = partial(ChainNode, GREEDY, math.inf if self.seed // NODE_SEEDS % 2 else 1.0)
         for name in self._nodes:
             self._add_node(name, lambda: node(world.new_rng()), CLIENT_RATE)
         for job in self._jobs:
