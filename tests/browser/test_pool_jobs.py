@@ -91,7 +91,7 @@ def test_up_changes_its_own_jobs_and_those_of_other_clients(chromium, network, t
 
 def test_each_node_has_one_row_with_its_block(chromium, network) -> None:
     pool, _ = network.pool("--dashboard", "0", "--verbose"), network.miner()
-    options = "--journal", "off", "--target", "2**190", "--pool", network.address
+    options = "--journal", "off", "--target", "2**200", "--pool", network.address
     coins = "--coins", "--pay-to", nonsuch.Wallet(bytes(32)).address
     for name in "AB":
         network.start("peer", name, "0", f"X@{free_port()}", *coins, *options)

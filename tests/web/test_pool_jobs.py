@@ -76,6 +76,13 @@ def test_the_row_of_a_node_ends_with_the_node_or_the_pool(end) -> None:
     assert not story.table("jobs", Job)
 
 
+def test_the_job_with_which_a_node_tests_the_pool_is_not_shown() -> None:
+    story = Story("pool")
+    story.tells("pool", accepted(last=0, node="host:1"))
+    story.tells("pool", facts.JobFinished("j", 0, 1, 0.0, "9" * 64))
+    assert (story.table("jobs", Job), story.told) == ({}, [])
+
+
 def test_a_paused_job_has_no_speed_and_its_released_shard_is_not_lost() -> None:
     story = Story("pool")
     story.tells("pool", accepted(owner="ada", priority=2))

@@ -60,7 +60,7 @@ def search_of(effects: list[Effect]) -> Search:
 
 def test_it_searches_from_the_headers_nonce_to_the_last() -> None:
     bench = AgentBench()
-    one, label = header(nonce=5000), "the block after …00000000 for an agent"
+    one, label = header(nonce=5000), "an agent's block after …00000000"
     assert bench.hear(one) == [
         Emit(facts.HeaderReceived(one.data.hex())),
         Search(1, one.puzzle, range(5000, NONCE_COUNT), First(EASY), label=label),

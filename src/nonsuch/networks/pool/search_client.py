@@ -128,10 +128,10 @@ class SearchClient(JobTracker):
 
     def _raise_if_never_accepted(self, reason: str) -> None:
         if not self._was_accepted:
-            raise PoolRefused(
-                f"the pool at {self.link.address} refuses this node: {reason}; check --pool, and"
-                " put a token into the variable NONSUCH_UPSTREAM_TOKEN"
-            )
+            token = ", and put a token into the variable NONSUCH_UPSTREAM_TOKEN"
+            advice = "check --pool" + token * ("token" in reason)
+            pool = f"the pool at {self.link.address}"
+            raise PoolRefused(f"{pool} refuses this node: {reason}; {advice}")
 
     def _on_progress(self, status: Status) -> None:
         why = "the job is paused" if status.paused else facts.progress_of(status).why_waiting

@@ -68,9 +68,9 @@ def prepare_invitation(
         note("the earlier invitation is now invalid; --invite keeps the new one")
     elif is_lost:
         warn(
-            f"this pool has run before, but {own.certificate} was missing, so its invitation is"
-            " new. If miners have an earlier invitation, stop the pool and restore the whole state"
-            " folder"
+            f"this pool has run before, but had no {own.certificate}, so its invitation is new. At"
+            " its first --invite, that is right. If miners have an earlier invitation, stop the"
+            " pool and restore the whole state folder"
         )
     elif _has_other_secrets(own):
         warn(

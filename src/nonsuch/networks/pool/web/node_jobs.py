@@ -28,7 +28,7 @@ class NodeJobs:
         self._rows = BoundedDict[str, tuple[WatchedJob, str]](JOBS_MAX)
         """By a node's address: the job that has its row, and the id of its latest job."""
         self._renewals = BoundedDict[str, tuple[str, int]](JOBS_GONE_MAX)
-        """By the id of a renewing job: that of the row, and what to add to its nonces."""
+        """By the id of a renewing job: that of the row, if any, and what to add to its nonces."""
 
     def row_of(self, name: str) -> str:
         """The id of the row that shows this job."""
@@ -39,7 +39,9 @@ class NodeJobs:
         while isinstance(fact, facts.Restored) and self._rows:  # No such job outlives its pool.
             self._jobs.remove(self._rows.popitem()[1][0].row.job, now.at)
         if isinstance(fact, facts.JobAccepted) and fact.node:
-            if not self._renew_row(fact, now.at):
+            if fact.first == fact.last:  # The node tests the pool, which is no news.
+                self._renewals[fact.job] = "", 0
+            elif not self._renew_row(fact, now.at):
                 take(now, fact)
                 self._rows[fact.node] = self._jobs.get(fact.job), fact.job
         elif isinstance(fact, facts.JobEnded) and fact.node:
@@ -47,7 +49,7 @@ class NodeJobs:
             if job and latest == fact.job:
                 self._jobs.remove(job.row.job, now.at)
         elif renewal := self._renewals.get(getattr(fact, "job", "")):
-            if not isinstance(fact, facts.JobOutlined):
+            if renewal[0] and not isinstance(fact, facts.JobOutlined):
                 take(now, _moved(fact, *renewal))
         else:
             take(now, fact)
