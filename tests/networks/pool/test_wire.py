@@ -430,7 +430,7 @@ def test_the_longest_report_fits() -> None:
     client.says(Hello("client", name=name))
     for number in range(100):
         table.miner(f"{name}{number:04}").says(Capacity(0))
-        form = PuzzleForm.of(Puzzle("\0" * 200))
+        form = PuzzleForm.of(Puzzle("\1" * 200))
         client.says(Submit(f"{name}{number:04}", form, 0, NUMBER_MAX, bytes(31) + b"\1"))
     client.says(Ask())
     (report,) = client.of(Report)
