@@ -99,7 +99,7 @@ def test_the_names_of_files_may_be_in_capitals(run, tmp_path):
     (tmp_path / "OWN.TOML").write_text('experiment = "OWN.PY:Labelled"', encoding="utf-8")
     words = "--precision", "0.05", "--processes", "2", "--label", "a", "--bias", "1"
     answer = run("study", str(tmp_path / "OWN.TOML"), *words, "--out", str(tmp_path / "OWN.CSV"))
-    # On a busy machine, the two workers need so long to start that the study reports its progress.
+    # On a busy machine, the study may take over ten seconds. It then reports its progress.
     complaints = [line for line in answer.errors.splitlines() if not line.endswith(" left")]
     assert (answer.code, complaints) == (0, [])
     assert "\na,1.0,'@heads," in (tmp_path / "OWN.CSV").read_text(encoding="utf-8")
