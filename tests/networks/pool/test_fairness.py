@@ -17,6 +17,7 @@ from nonsuch.networks.pool.scenarios.hash_functions import EarlierMiner, StandIn
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.sim.conditions import PERFECT, Conditions
 from nonsuch.sim.world import World
+from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target
 from tests.networks.pool.table import PUZZLE, THOROUGH, TRUSTING, Table, lowest, submit
 
@@ -144,6 +145,17 @@ def test_a_job_of_a_second_or_two_shares_the_processor(relays, job):
         network.submits(name)
     network.runs(30)
     assert network.answers(network.submits("short", **job), 4.0)
+
+
+def test_an_idle_miner_audits_at_once_although_its_slots_were_never_all_busy():
+    network = Network(settings=PoolSettings(audit_fraction=1, audits_max=2))
+    network.miner("measured", only=PUZZLE)
+    assert network.answers(network.submits("first", 1000), 10)
+    for name in "ab":
+        network.miner(name)
+        network.world.set_workers(name, [RATE] * 16)
+    network.runs(1)
+    assert network.answers(network.submits("second", 1000, puzzle=Puzzle("other")), 1.0)
 
 
 @pytest.mark.parametrize("frozen", ["a", "b"])

@@ -290,8 +290,10 @@ class AuditQueue:
         speed, usual = miner.speed, self._others_slot_rate(audit.suspect, audit.job)
         if not usual or speed.by_function.get(audit.job.function, 0.0) >= usual:
             return True
-        seconds_max = SHARDS_AN_AUDIT_MAX * self._settings.shard_seconds
-        return speed.measured and audit.count <= seconds_max * speed.rate_for(audit.job)
+        rate = speed.rate_for(audit.job)
+        if not speed.measured:  # A miner with many slots stays so until all are busy at once.
+            rate = min(rate, usual) if miner.results else 0.0
+        return audit.count <= rate * SHARDS_AN_AUDIT_MAX * self._settings.shard_seconds
 
     def own_rate(self, job: Job) -> float:
         """What the pool is taken to hash of this job in a second."""
