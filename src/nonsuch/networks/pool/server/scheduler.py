@@ -140,9 +140,13 @@ class Scheduler:
         if not self._pool.desk.waiting:
             return self._lease_shard(miner)
         # A miner gets shards and audits in turn: cheaters can cause more audits than others can do.
-        if miner.audited:
-            return self._lease_shard(miner) or self._lease_next_audit(miner)
-        return self._lease_next_audit(miner) or self._lease_shard(miner)
+        if not miner.audited:
+            return self._lease_next_audit(miner) or self._lease_shard(miner)
+        if self._lease_shard(miner):
+            return True
+        # The last shards of a job wait for a free slot. With audits in advance, none would come.
+        is_slot_awaited = not miner.has_room and self._pool.dispatcher.next_job(miner)
+        return not is_slot_awaited and self._lease_next_audit(miner)
 
     def _lease_shard(self, miner: MinerRecord) -> bool:
         if self._pool.desk.holds_back(miner) or not self._may_hold_more_leases(miner):
