@@ -82,6 +82,19 @@ def test_a_node_gets_its_half_beside_an_endless_job(
     assert node.blocks
 
 
+@pytest.mark.slow
+def test_a_node_gets_its_part_of_the_miners_of_a_relay(block_work):
+    """Blocks of 0.3 s need express leases, and these get less than half of a relay."""
+    block_work(0.3 * 4 * RATE)
+    network = pool_of(4, relays=1)
+    network.world.checks = False
+    User(network, "ben").submits("job")
+    node = add_node(network)
+    network.runs(30)
+    assert 0.45 <= part_of_others(network, 200) / 4 <= 0.65  # The pool sees only one miner.
+    assert node.blocks > 230
+
+
 @pytest.mark.parametrize("owner", ["anna", "ben"])
 def test_a_node_finds_blocks_beside_a_batch_of_tiny_jobs(block_work, owner):
     block_work(8)

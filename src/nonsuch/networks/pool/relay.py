@@ -317,6 +317,10 @@ class RelayJobQueue(JobQueue):
         """The oldest job, but first that of an express lease."""
         return min(filter(miner.can_search, self.queue), key=self._seconds_to_finish, default=None)
 
+    def may_prefetch(self, job: Job, speed: Speed, count: int) -> bool:
+        """No part of an express lease waits behind a whole shard."""
+        return self._seconds_to_finish(job) > 0 and super().may_prefetch(job, speed, count)
+
     def _seconds_to_finish(self, job: Job) -> float:
         """Only the pool above knows whether a job is short."""
         return 0.0 if isinstance(job, RelayJob) and job.search.at_once else math.inf
