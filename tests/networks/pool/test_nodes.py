@@ -107,6 +107,23 @@ def test_a_node_finds_blocks_beside_a_batch_of_tiny_jobs(block_work, owner):
     assert 100 < node.blocks < 400
 
 
+@pytest.mark.parametrize("owner", ["anna", "ben"])
+def test_quick_blocks_do_not_pause_for_a_stack_of_tiny_leases(block_work, owner):
+    """A miner with such a stack takes no express lease, so the node would wait for a whole turn."""
+    block_work(8)
+    network = pool_of(1)
+    network.world.checks = False
+    user, node = User(network, owner), add_node(network)
+    network.runs(3)
+    for number in range(600):
+        user.submits(f"job {number}", first=100 * number, target=Target.from_work(8))
+    for _ in range(20):
+        before = node.blocks
+        network.runs(0.5)
+        assert node.blocks > before
+    assert len(user.ends) > 200
+
+
 def test_the_nodes_of_one_user_take_nothing_from_another_user():
     network = pool_of(1)
     User(network, "ben").submits("job")

@@ -51,6 +51,7 @@ class JobQueue:
         self._settings, self._roster, self._size = settings, roster, size
         self._fair_share = FairShare()
         self.queue: list[Job] = []
+        self._node_jobs: set[Job] = set()
         self.versions = Counter[int]()
         self.short: list[tuple[float, int]] = []
 
@@ -62,6 +63,8 @@ class JobQueue:
             return
         job.queued = not job.queued
         self.versions[job.puzzle_version] += 1 if job.queued else -1
+        if job.is_transient:
+            self._node_jobs ^= {job}
         if job.queued:
             insort(self.queue, job, key=order_of)
             self._fair_share.add(job)
@@ -84,6 +87,14 @@ class JobQueue:
     def awaits_node(self) -> bool:
         """Whether a node's next job may come at once. It should not wait behind much other work."""
         return bool(self._fair_share.awaited)
+
+    @property
+    def wants_tiny_leases(self) -> bool:
+        """Whether miners should hold many leases. Then they take no express lease of a node."""
+        if len(self.queue) <= PREFETCH_SHARDS * self._roster.slots or self.awaits_node:
+            return False
+        seconds = map(self._seconds_to_finish, self._node_jobs)
+        return min(seconds, default=math.inf) > self._settings.shard_seconds
 
     def next_job(self, miner: MinerRecord) -> Job | None:
         """The job of this miner's next lease; None if it can search none."""

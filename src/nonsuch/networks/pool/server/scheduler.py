@@ -16,7 +16,6 @@ from nonsuch.networks.pool.server.audit_queue import Audit
 from nonsuch.networks.pool.server.connected_miners import nearest_first
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.job_lifecycle import WAKE_SECONDS, JobLifecycle
-from nonsuch.networks.pool.server.job_queue import PREFETCH_SHARDS
 from nonsuch.networks.pool.server.miner_record import MinerRecord
 from nonsuch.networks.pool.server.shard_size import TAIL_SECONDS
 from nonsuch.networks.pool.server.stragglers import COPY_GAIN, Stragglers
@@ -114,8 +113,7 @@ class Scheduler:
             sent += self.stragglers.copy_late_lease(miner)
         while sent < most and self._lease_work(miner):
             sent += 1
-        has_many_jobs = len(pool.dispatcher.queue) > PREFETCH_SHARDS * pool.roster.slots
-        if sent >= most and has_many_jobs and not pool.dispatcher.awaits_node:
+        if sent >= most and pool.dispatcher.wants_tiny_leases:
             sent += self._add_tiny_leases(miner)
         if miner.has_room and sent < SERVED_AT_ONCE:
             sent += self.stragglers.copy_slow_lease(miner)
