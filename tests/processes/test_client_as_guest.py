@@ -180,8 +180,9 @@ def test_a_local_pool_ends_if_its_variable_gets_another_value(caplog):
 
 def drop_a_client(address):
     """Returns when a further client was dropped and has closed, so earlier ones have had time."""
-    closed = threading.Event()
-    Client(address)._connection.resources.callback(closed.set)
+    closed, client = threading.Event(), Client(address)
+    client._connection.resources.callback(closed.set)
+    del client  # Only now, or it could close before it has the callback.
     gc.collect()
     assert closed.wait(EVENT_SECONDS)
     time.sleep(2 * UNUSED_POLL_SECONDS)
