@@ -6,6 +6,8 @@
 * **Commits.** All waiting records go to disk together, which takes a random time. They are written
   at a random moment in that time and acknowledged at its end. A crash before that moment loses the
   records; a crash after it keeps them. Both lose every effect that waited for the acknowledgement.
+* **Steps.** A *step* is an effect that others can notice, or the beginning of a commit. The world's
+  `Watcher` may crash or freeze the node before each step, also between two effects of one event.
 """
 
 from __future__ import annotations
@@ -24,7 +26,27 @@ from nonsuch.sim.network import Network
 from nonsuch.sim.processor import Processor
 from nonsuch.sim.surroundings import Surroundings
 
-__all__ = ["Disk", "Machine"]
+__all__ = ["Disk", "Machine", "Watcher", "Write"]
+
+
+class Write(NamedTuple):
+    """The step that begins a commit, which takes `seconds`."""
+
+    records: list[node.Persist]
+    seconds: float
+
+
+class Watcher:
+    """What a world reports of its nodes, besides their facts. This base does nothing."""
+
+    def on_start(self, name: str) -> None:
+        """A node is about to read its disk."""
+
+    def before_step(self, name: str, step: node.Effect | Write) -> None:
+        """A node is about to carry out an effect, or to write."""
+
+    def on_send(self, name: str, receiver: str, message: object) -> None:
+        """A message leaves a node. `receiver` is empty unless it goes over a connection."""
 
 
 class _Commit(NamedTuple):
@@ -62,13 +84,16 @@ class _MachineWorld(Surroundings, Protocol):
 
     network: Network
     datagrams: DatagramNetwork
+    watcher: Watcher
 
 
 class Machine:
     """A machine and its core, through all restarts. `life` counts the starts.
 
     `backlog` has the events that came while the node was frozen. `tick_number` is the number of the
-    current timer, which fires at `tick_at`; None if no timer is set.
+    current timer, which fires at `tick_at`; None if no timer is set. `held` has the effects that a
+    freeze has interrupted. A `delegate` is a second core in the same process, which does the
+    searches: `delegated` has their numbers.
     """
 
     core: node.Core
@@ -88,6 +113,9 @@ class Machine:
         self.up = False
         self.frozen = False
         self.backlog: deque[Callable[[], object]] = deque()
+        self.held: deque[node.Effect] = deque()
+        self.delegate: Machine | None = None
+        self.delegated: set[int] = set()
         self.effects = EffectQueue(self._carry_out_effect, keeps=disk is not None)
         self.commit: _Commit | None = None
         self.tick_at: int | None = None
@@ -109,10 +137,13 @@ class Machine:
         self.world.note(self.name, "start")
         self.network.start(self.name)
         self.datagrams.start(self.name)
+        if self.delegate is not None:
+            self.delegate.start()
         self.world.call_at(self.world.microseconds, partial(self._send_start_events, self.life))
 
     def _send_start_events(self, life: int) -> None:
         if self.life == life and self.up:
+            self.world.watcher.on_start(self.name)
             self.receive(node.Started(() if self.disk is None else self.disk.read()))
             self.tell_capacity()
             self.datagrams.greet(self.name)
@@ -133,6 +164,8 @@ class Machine:
             self._write_to_disk(commit.records)
         self._clear_volatile_state()
         self.network.crash(self.name, silent=silent)
+        if self.delegate is not None:
+            self.delegate.crash(silent=silent)
 
     def stop_soon(self) -> None:
         """Stop the core in an orderly way, after all that is due now."""
@@ -143,6 +176,10 @@ class Machine:
         if not self.up or self.life != life:
             return
         self.handle(node.Stopping())
+        if not self.network.is_up(self.name):
+            return  # It has crashed at one of its last steps.
+        if self.delegate is not None:
+            self.delegate.stop_soon()
         # Decisions are kept, although the peers that wait for them get no answer any more.
         if self.commit is not None:
             self._write_to_disk([*self.commit.records, *self.effects.records()])
@@ -152,6 +189,8 @@ class Machine:
     def _clear_volatile_state(self) -> None:
         self.up = self.frozen = False
         self.backlog.clear()
+        self.held.clear()
+        self.delegated.clear()
         self.effects.clear()
         self.commit = None
         self.tick_at = None
@@ -164,6 +203,8 @@ class Machine:
             self.world.note(self.name, "freeze")
             self.frozen = True
             self.processor.replan()
+            if self.delegate is not None:
+                self.delegate.freeze()
 
     def thaw(self) -> None:
         """Continue, with the events that came meanwhile."""
@@ -172,6 +213,10 @@ class Machine:
         self.world.note(self.name, "thaw")
         self.frozen = False
         self.processor.replan()
+        if self.delegate is not None:
+            self.delegate.thaw()
+        while self.held:
+            self._perform(self.held.popleft())
         while self.backlog and not self.frozen:
             self.backlog.popleft()()
 
@@ -262,6 +307,7 @@ class Machine:
         done_at = world.microseconds + max(1, round(seconds * SECOND))
         self.commit = _Commit(records, world.rng.randint(world.microseconds + 1, done_at))
         world.call_at(done_at, partial(self._on_disk_synced, self.commit))
+        world.watcher.before_step(self.name, Write(records, seconds))
 
     def _write_to_disk(self, records: list[node.Persist]) -> None:
         assert self.disk is not None
@@ -279,16 +325,22 @@ class Machine:
         self._start_commit()
 
     def _carry_out_effect(self, effect: node.Effect) -> None:
+        if not isinstance(effect, node.Emit | node.Persist):
+            self.world.watcher.before_step(self.name, effect)
+        if self.frozen:
+            self.held.append(effect)
+        elif self.up:
+            self._perform(effect)
+
+    def _perform(self, effect: node.Effect) -> None:
         network, name = self.network, self.name
         match effect:
             case node.Send(peer=peer, message=message):
                 self._route_message(peer, message)
             case node.Emit(fact=fact):
                 self.world.tell(name, fact)
-            case node.Search():
-                self.processor.begin(effect)
-            case node.Cancel(task=task):
-                self.processor.cancel(task)
+            case node.Search() | node.Cancel():
+                self._change_searches(effect)
             case node.Close(peer=peer, why=why):
                 network.hang_up(name, peer, why)
             case node.Dial(address=address):
@@ -301,8 +353,37 @@ class Machine:
                 pass  # Without a disk there is nothing to do.
 
     def _route_message(self, peer: int, message: object) -> None:
+        self.world.watcher.on_send(self.name, self.network.name_of(self.name, peer), message)
         if peer == node.LOCAL:
             if self.local is not None:
                 self.local(message)
         elif not self.datagrams.send(self.name, peer, message):
             self.network.send(self.name, peer, message)
+
+    def _change_searches(self, effect: node.Search | node.Cancel) -> None:
+        if self.delegate is not None:
+            self._delegate_search(self.delegate, effect)
+        elif isinstance(effect, node.Search):
+            self.processor.begin(effect)
+        else:
+            self.processor.cancel(effect.task)
+
+    # Searches of a second core, as in `live.delegated_searches`.
+
+    def _delegate_search(self, delegate: Machine, effect: node.Search | node.Cancel) -> None:
+        if isinstance(effect, node.Search):
+            self.delegated.add(effect.task)
+        elif not effect.is_renewed:
+            self.delegated.discard(effect.task)
+        self._call_soon(partial(delegate.receive, node.Received(node.LOCAL, effect)))
+
+    def on_delegated_event(self, event: object) -> None:
+        """Take what the delegate sends to `LOCAL`."""
+        assert isinstance(event, node.Advanced | node.Searched)
+        self._call_soon(lambda: self.receive(event) if event.task in self.delegated else None)
+
+    def _call_soon(self, action: Callable[[], None]) -> None:
+        """Do this after the present event, unless the process ends before."""
+        life = self.life
+        call = partial(self.when_awake, lambda: action() if self.life == life else None)
+        self.world.call_at(self.world.microseconds, call)

@@ -192,6 +192,11 @@ class Network:
         """Whether the machine runs, and messages can reach it."""
         return self._hosts[name].state == "up"
 
+    def name_of(self, name: str, peer: int) -> str:
+        """The node at the other end of this node's connection; empty if it has none such."""
+        end = self._hosts[name].ends.get(peer)
+        return "" if end is None else end.other.host.name
+
     # Effects of the cores.
 
     def send(self, name: str, peer: int, message: object) -> None:

@@ -142,7 +142,7 @@ class Processor:
     def __init__(self, world: Surroundings, machine: _ProcessorHost) -> None:
         self._world = world
         self._machine = machine
-        self._rate = 0.0
+        self.rate = 0.0
         self.workers: tuple[float, ...] | None = None
         self._assigned: list[int | None] = []
         self._tasks: dict[int, _RunningSearch] = {}
@@ -153,7 +153,7 @@ class Processor:
         """Search at `rate` hashes per second from now on."""
         if not 0 <= rate < math.inf:
             raise LocalError(f"{rate} is not a hash rate: it must be finite and at least 0")
-        self._rate = rate
+        self.rate = rate
         self.replan()
 
     def set_workers(self, rates: Sequence[float]) -> None:
@@ -214,7 +214,7 @@ class Processor:
 
     def _rates_by_task(self) -> dict[int, float]:
         if self.workers is None:
-            return dict.fromkeys(self._tasks, self._rate / max(1, len(self._tasks)))
+            return dict.fromkeys(self._tasks, self.rate / max(1, len(self._tasks)))
         fastest = max(self.workers, default=0.0)
         local = {number: fastest for number, task in self._tasks.items() if not task.needs_worker}
         waiting = (task for task in self._tasks if task not in self._assigned and task not in local)

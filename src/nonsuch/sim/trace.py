@@ -22,15 +22,22 @@ _PUZZLE_DEFAULTS = {
 
 
 class Trace:
-    """A history with its last `lines` lines. Equal histories have equal hashes."""
+    """A history with its last `lines` lines. Equal histories have equal hashes.
+
+    The hash takes up to half of a run's time. Turn `hashes` off if nobody reads it.
+    """
 
     def __init__(self, lines: int) -> None:
+        self.hashes = True
         self._hash = blake2b(digest_size=16)
         self._encoder = msgspec.json.Encoder(enc_hook=repr, order="deterministic")
         self._last: deque[tuple[int, str, object]] = deque(maxlen=lines)
 
     def note(self, microseconds: int, name: str, what: object) -> None:
         """Add an event, an effect or a fault of the node `name`."""
+        self._last.append((microseconds, name, what))
+        if not self.hashes:
+            return
         try:
             line = self._encoder.encode(what)
         except (TypeError, ValueError):
@@ -40,7 +47,6 @@ class Trace:
                 line = line.replace(default, without)
         kind = type(what).__name__
         self._hash.update(b"%d %b %b " % (microseconds, name.encode(), kind.encode()) + line)
-        self._last.append((microseconds, name, what))
 
     @property
     def hash(self) -> str:

@@ -34,7 +34,7 @@ from nonsuch.sim.access import AccessLink
 from nonsuch.sim.conditions import LAN, SECOND, Conditions
 from nonsuch.sim.connection import Wires
 from nonsuch.sim.datagrams import DatagramNetwork, Datagrams
-from nonsuch.sim.machine import Disk, Machine
+from nonsuch.sim.machine import Disk, Machine, Watcher
 from nonsuch.sim.network import Network, Partition
 from nonsuch.sim.surroundings import Ranks
 from nonsuch.sim.trace import Trace
@@ -106,6 +106,7 @@ class World:
         self.ranks = Ranks() if ranks is None else ranks
         self.network = Network(self, conditions)
         self.datagrams = DatagramNetwork(self, self.network)
+        self.watcher = Watcher()
         self._observe = observe
         self._machines: dict[str, Machine] = {}
         self._heap: list[tuple[int, int, Callable[[], object]]] = []
@@ -164,6 +165,17 @@ class World:
             self.datagrams.add(name, datagrams)
         node.start()
 
+    def delegate_searches(self, name: str, delegate: str) -> None:
+        """Let `delegate` do the node's searches, as with `--pool`. Both are then one process."""
+        node = self._machine_named(name)
+        node.delegate = self._machine_named(delegate)
+        node.delegate.local = node.on_delegated_event
+
+    @property
+    def names(self) -> list[str]:
+        """The names of all machines."""
+        return [*self._machines]
+
     def core(self, name: str) -> Core:
         """The node's core; if the node is down, its last one."""
         return self._machine_named(name).core
@@ -177,6 +189,22 @@ class World:
     def is_up(self, name: str) -> bool:
         """Whether the node runs. A frozen node counts as running."""
         return self._machine_named(name).up
+
+    def is_writing(self, name: str) -> bool:
+        """Whether records of the node are on their way to its disk."""
+        return self._machine_named(name).commit is not None
+
+    def now(self, name: str) -> float:
+        """The time that the node's core gets with each event."""
+        return self._machine_named(name).now()
+
+    def hash_rate(self, name: str) -> float:
+        """The machine's hashes per second, without its workers."""
+        return self._machine_named(name).processor.rate
+
+    def new_core(self, name: str) -> Core:
+        """A core as the node's next start would make it. The world does not run it."""
+        return self._machine_named(name).factory()
 
     def in_touch(self, *names: str) -> bool:
         """Whether these nodes run, none is frozen, and no partition separates any two."""
@@ -405,6 +433,10 @@ class World:
     def trace_hash(self) -> str:
         """The hash of everything so far, in hexadecimal. Equal histories have equal hashes."""
         return self._trace.hash
+
+    def skip_trace_hash(self) -> None:
+        """Add nothing more to `trace_hash`. The history is the same, and up to twice as fast."""
+        self._trace.hashes = False
 
     def trace(self) -> list[str]:
         """The last events and effects, for people."""
