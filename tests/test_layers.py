@@ -49,7 +49,10 @@ MAY_IMPORT = {
         *("protocols", "class_lists", "text", "basics", "work", "errors"),
     },
     "sim": {"effects", "tally", "node", "protocols", "basics", "work", "errors"},
-    "scenarios": {"sim", "networks", "core", "reporting", "node", "protocols", "work", "errors"},
+    "scenarios": {
+        *("sim", "networks", "registry", "core", "reporting", "node"),
+        *("protocols", "work", "errors"),
+    },
     "study": {
         *("scenarios", "sim", "networks", "node", "text", "basics", "version", "work", "errors"),
         "search",  # only its count of processors

@@ -66,6 +66,7 @@ class Network:
     - `picture`: a class based on `Part`, which makes the dashboard's rows of its facts;
     - `solver`: a function that has the network search for `nonsuch solve --pool`;
     - `search_client`: a function that makes the client for the `--pool` of other nodes;
+    - `simulated_pool`: a function that adds such a pool, and its miners, to a scenario;
     - `records`: for each kind of node, the module that reads its journals of format 1;
     - `verifiers`: for each kind of node with a chain, its `Verifier` for `nonsuch journal verify`.
 
@@ -92,6 +93,7 @@ class Network:
     demo: str = ""
     search_client: str = ""
     verifiers: Mapping[str, str] = field(default_factory=dict)
+    simulated_pool: str = ""
 
     @property
     def page(self) -> Path | None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import random
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
 from functools import partial
 from typing import Generic, TypedDict, TypeVar
 
@@ -73,7 +73,9 @@ F = TypeVar("F", bound=Fact)
 class Scenario(ABC, Generic[S]):
     """One run of a scenario. `nonsuch simulate` calls it `network`; `plan` is its kind.
 
-    `rng` draws the nodes and their faults. The simulation itself has its own generator.
+    `rng` draws the nodes and their faults. The simulation itself has its own generator. Of the
+    drawn faults, only those whose numbers are in `kept_faults` happen; with None, all happen.
+    Some seeds must bring each of the `required` situations about.
     """
 
     network: str
@@ -81,6 +83,8 @@ class Scenario(ABC, Generic[S]):
     conditions = STREAMS
     trouble_seconds = 60.0
     faults_max = 10
+    kept_faults: Container[int] | None = None
+    required: tuple[str, ...] = ()
 
     def __init__(self, seed: int, ranks: Ranks | None = None) -> None:
         self.seed = seed
@@ -106,12 +110,16 @@ class Scenario(ABC, Generic[S]):
             if not hasattr(error, "__notes__"):  # Errors from inside the simulation have a trace.
                 error.add_note("\n".join(self.world.trace()))
             error.add_note(f"(network {self._conditions_name}, cheats {self.cheats})")
-            command = f"nonsuch simulate --network {self.network} --seed {self.seed}"
-            error.add_note(f"repeat it with: {command}")
+            error.add_note(f"repeat it with: {self.command}")
             raise
         if self._has_bounded_waits:
             self.note_held("progress never stalls without a fault")
         return story
+
+    @property
+    def command(self) -> str:
+        """The command that repeats this run."""
+        return f"nonsuch simulate --network {self.network} --seed {self.seed}"
 
     @abstractmethod
     def play(self) -> S:
@@ -179,6 +187,10 @@ class Scenario(ABC, Generic[S]):
         """Report properties that were just checked."""
         self.run_report.held += properties
 
+    def note_situation(self, situation: str) -> None:
+        """Report that a situation has occurred, such as "a crash during a write"."""
+        self.run_report.situations.add(situation)
+
     def note_caught(self, node: str, cheat: str, reason: str) -> None:
         """Report that `node` has found the work of `cheat` invalid. Each cheat counts once."""
         if cheat not in self.run_report.caught:
@@ -206,16 +218,25 @@ class Scenario(ABC, Generic[S]):
     def draw_faults(self) -> None:
         """Plan at most `faults_max` faults within `trouble_seconds`."""
         for _ in range(self.rng.randint(0, self.faults_max)):
-            self.after(self.rng.uniform(0.5, self.trouble_seconds), self.draw_fault())
+            self.after(self.rng.uniform(0.5, self.trouble_seconds), self._next_fault())
+
+    def _next_fault(self) -> Callable[[], object]:
+        """Draw a fault, also one that is omitted: the later ones must stay the same."""
+        fault, number = self.draw_fault(), self.run_report.drawn
+        self.run_report.drawn += 1
+        return fault if self.kept_faults is None or number in self.kept_faults else lambda: None
 
     def crash(
         self, name: str, seconds: float, *, silent: bool = False, keep_disk: bool = True
     ) -> None:
         """Crash a node, and start it again after a while."""
         if self.world.is_up(name):
-            self.note_incident(f"{name} crashes, and restarts within {seconds:.1f} s", "crashes")
+            self._note_end(name, "loses its power" if silent else "crashes", seconds, "crashes")
         self.world.crash(name, silent=silent)
         self.after(seconds, lambda: self.restart(name, keep_disk=keep_disk))
+
+    def _note_end(self, name: str, how: str, seconds: float, fault: str) -> None:
+        self.note_incident(f"{name} {how}, and restarts within {seconds:.1f} s", fault)
 
     def freeze(self, name: str, seconds: float) -> None:
         """Freeze a node for a while."""
@@ -258,18 +279,26 @@ class Scenario(ABC, Generic[S]):
 
 
 def play_seed(kind: type[Scenario[BaseStory]], seed: int) -> Report:
-    """Run a seed. Any exception is a finding, and becomes the report's `error`.
+    """Run a seed; see `play_run`.
 
     The workers of `simulate` call this. They start sooner without the modules of the command line.
     """
-    report = Report()
+    return play_run(partial(kind, seed))
+
+
+def play_run(create: Callable[[], Scenario[BaseStory]]) -> Report:
+    """Run a new scenario. Any exception is a finding, and becomes the report's `error`."""
+    report, world = Report(), None
     try:
-        scenario = kind(seed)
-        report = scenario.run_report
+        scenario = create()
+        report, world = scenario.run_report, scenario.world
         report.cheats = scenario.cheats
+        world.skip_trace_hash()
         story = scenario.run()
         report.events, report.seconds = story.events, story.seconds
     except Exception as error:  # noqa: BLE001
         notes = "\n".join(getattr(error, "__notes__", ()))
         report.error = f"{type(error).__name__}: {error}\n{notes}"
+        if world is not None:
+            report.seconds, report.trace = world.seconds, world.trace()
     return report

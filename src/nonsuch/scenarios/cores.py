@@ -1,6 +1,7 @@
 """Cores on which scenarios build.
 
-There is a simple client, a core whose messages are changed, and a wire that passes bytes on.
+There is a simple client, a core whose messages are changed, a wire that passes bytes on, and a copy
+of a node that answers questions.
 """
 
 from __future__ import annotations
@@ -9,6 +10,34 @@ from collections.abc import Sequence
 
 from nonsuch import node
 from nonsuch.core import BaseCore
+from nonsuch.sim.world import World
+
+ASKER = 10**6
+"""The number of the connection to a `NodeCopy`: above those of all datagram peers."""
+
+
+class NodeCopy:
+    """What a node would be after a restart at this moment, if no other node could reach it.
+
+    So no client and no peer can repeat what the node has lost. `effects` has all that it has done.
+    """
+
+    def __init__(self, world: World, name: str) -> None:
+        self._core, self._now = world.new_core(name), world.now(name)
+        self.effects: list[node.Effect] = []
+        self.handle(node.Started(world.records(name)))
+        self.handle(node.Connected(ASKER, "judge"))
+
+    def handle(self, event: node.Event) -> list[node.Effect]:
+        """Hand an event to the copy. No time passes."""
+        effects = self._core.handle(event, self._now)
+        self.effects += effects
+        return effects
+
+    def ask(self, message: object, peer: int = ASKER) -> list[object]:
+        """Send it a message. Returns its replies."""
+        effects = self.handle(node.Received(peer, message))
+        return [e.message for e in effects if isinstance(e, node.Send) and e.peer == peer]
 
 
 class RawBytesWire:

@@ -19,7 +19,8 @@ class Report(msgspec.Struct):
     """One run, also a failed one: then `error` is not empty.
 
     `held` has the properties that this run has checked. Of its `cheats`, honest nodes have `caught`
-    some.
+    some. The seed has switched the `features` on. `situations` are those that have occurred, such
+    as "a crash during a write". It has `drawn` this many faults. `trace` ends at the error.
     """
 
     links: str = ""
@@ -30,3 +31,7 @@ class Report(msgspec.Struct):
     events: int = 0
     seconds: float = 0.0
     error: str = ""
+    features: list[str] = msgspec.field(default_factory=list)
+    situations: set[str] = msgspec.field(default_factory=set)
+    drawn: int = 0
+    trace: list[str] = msgspec.field(default_factory=list)

@@ -48,6 +48,7 @@ NETWORK = Network(
     picture=".web.picture:PoolPart",
     solver=".cli.submit:submit_question",
     search_client=".cli.requests:search_client",
+    simulated_pool=".scenarios.chain_pool:add_pool",
     records={"pool": ".records"},
     view="web/page",
 )
