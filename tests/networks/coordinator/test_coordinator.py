@@ -759,3 +759,60 @@ def test_with_rounds_each_fifteen_seconds_have_one_block() -> None:
         assert set(headers) == set(range(1, 4 + height))
         assert {header.parent for header in headers.values()} == {bench.core.ledger.tip}
     assert bench.core.statistics(bench.now).stale == 6
+
+
+# A wrong clock.
+
+
+def set_clock(bench, ahead_seconds):
+    bench.happens(Received(LOCAL, Clock(UNIX + bench.now + ahead_seconds)))
+
+
+def mine_slowly(bench, blocks):
+    """One block every 15 s. Returns their headers."""
+    headers = []
+    for _ in range(blocks):
+        headers.append(sent(bench.waits(15))[1])
+        assert told(bench.solve(1), facts.BlockAccepted)
+    return headers
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_headers_stay_new_while_the_clock_is_behind_the_chain_and_the_log_says_so(restarts):
+    bench = CoordinatorBench(agents=1)
+    set_clock(bench, 3600)
+    mine_slowly(bench, 12)
+    if restarts:
+        bench = CoordinatorBench(1, bench.disk.read())
+    set_clock(bench, 0)
+    assert len({sent(bench.waits(15))[1] for _ in range(20)}) == 20
+    (fact,) = bench.told(facts.ClockBehind)
+    assert 3500 < fact.seconds < 3800
+    header = bench.headers[1]
+    assert told(bench.answer(1, bench.forge(timestamp=header.timestamp + 60)), facts.BlockAccepted)
+
+
+@pytest.mark.parametrize("retarget", ["aserti", "bitcoin"])
+def test_a_clock_that_is_set_back_does_not_make_blocks_much_harder(retarget):
+    rule = {"retarget": retarget, "half_life_seconds": 150, "period_blocks": 20}
+    bench = CoordinatorBench(1, settings=CoordinatorSettings(target=EASY, **rule))
+    mine_slowly(bench, 12)
+    set_clock(bench, -5e7)
+    assert mine_slowly(bench, 40)[-1].target.work < 1.5 * EASY.work
+
+
+@pytest.mark.parametrize(("ahead_seconds", "blocks", "later"), [(5e7, 3, 2), (130, 12, 100)])
+def test_headers_return_to_the_clock_as_soon_as_the_chain_allows_it(ahead_seconds, blocks, later):
+    bench = CoordinatorBench(agents=1)
+    mine_slowly(bench, 12)
+    set_clock(bench, ahead_seconds)
+    mine_slowly(bench, blocks)
+    set_clock(bench, 0)
+    assert mine_slowly(bench, later)[-1].timestamp == UNIX + bench.now
+
+
+def test_an_agent_cannot_push_the_time_further_and_further_ahead():
+    bench = CoordinatorBench(agents=1)
+    for _ in range(12):
+        bench.answer(1, bench.forge(timestamp=int(UNIX) + 120))
+    assert told(bench.answer(1, bench.forge(timestamp=int(UNIX) + 121)), facts.AnswerRefused)

@@ -32,6 +32,15 @@ class Restored(reporting.Fact, frozen=True):
     tip: str
 
 
+class ClockBehind(reporting.Fact, frozen=True):
+    """The clock is `seconds` behind the time in the headers: it was set back."""
+
+    sentence = reporting.Sentence(" has a clock that is {seconds} s behind its chain.", "bad")
+
+    seconds: int
+    advice: str = "set the clock if it is wrong; until it catches up, blocks are dated ahead of it"
+
+
 class AgentJoined(reporting.Fact, frozen=True):
     """An agent has joined; the coordinator now has `agents` of them."""
 

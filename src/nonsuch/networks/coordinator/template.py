@@ -72,6 +72,11 @@ class HeaderTemplate:
         self._roots: set[bytes] = set()
         self._first_timestamp = self._timestamp = ledger.earliest
 
+    @property
+    def next_timestamp(self) -> int:
+        """The earliest valid time that no header for this block has had."""
+        return self._timestamp + bool(self._roots)
+
     def issue(self, indexes: Iterable[int], unix: float) -> Iterator[Header]:
         """A header for each of these indexes, dated `unix`, or the earliest valid time after it."""
         self._timestamp = min(max(self._timestamp, int(unix)), TIMESTAMP_MAX)
