@@ -7,6 +7,7 @@ must hold. A failure names the command that repeats it.
 from __future__ import annotations
 
 import random
+import traceback
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
 from functools import partial
@@ -66,16 +67,15 @@ def random_clock(rng: random.Random) -> MachineClock:
     return {"clock_rate": rate, "clock_offset_seconds": offset_seconds}
 
 
-S = TypeVar("S", bound=BaseStory)
+S_co = TypeVar("S_co", bound=BaseStory, covariant=True)
 F = TypeVar("F", bound=Fact)
 
 
-class Scenario(ABC, Generic[S]):
+class Scenario(ABC, Generic[S_co]):
     """One run of a scenario. `nonsuch simulate` calls it `network`; `plan` is its kind.
 
     `rng` draws the nodes and their faults. The simulation itself has its own generator. Of the
     drawn faults, only those whose numbers are in `kept_faults` happen; with None, all happen.
-    Some seeds must bring each of the `required` situations about.
     """
 
     network: str
@@ -84,7 +84,6 @@ class Scenario(ABC, Generic[S]):
     trouble_seconds = 60.0
     faults_max = 10
     kept_faults: Container[int] | None = None
-    required: tuple[str, ...] = ()
 
     def __init__(self, seed: int, ranks: Ranks | None = None) -> None:
         self.seed = seed
@@ -102,7 +101,7 @@ class Scenario(ABC, Generic[S]):
             ranks=ranks,
         )
 
-    def run(self) -> S:
+    def run(self) -> S_co:
         """Run the scenario. Raises `Broken`, or the error of a core's own check."""
         try:
             story = self.play()
@@ -110,19 +109,17 @@ class Scenario(ABC, Generic[S]):
             if not hasattr(error, "__notes__"):  # Errors from inside the simulation have a trace.
                 error.add_note("\n".join(self.world.trace()))
             error.add_note(f"(network {self._conditions_name}, cheats {self.cheats})")
-            error.add_note(f"repeat it with: {self.command}")
+            error.add_note(f"repeat it with: {self._repeating_command()}")
             raise
         if self._has_bounded_waits:
             self.note_held("progress never stalls without a fault")
         return story
 
-    @property
-    def command(self) -> str:
-        """The command that repeats this run."""
+    def _repeating_command(self) -> str:
         return f"nonsuch simulate --network {self.network} --seed {self.seed}"
 
     @abstractmethod
-    def play(self) -> S:
+    def play(self) -> S_co:
         """Let faults happen, end them, then check what must hold."""
 
     @abstractmethod
@@ -185,7 +182,7 @@ class Scenario(ABC, Generic[S]):
 
     def note_held(self, *properties: str) -> None:
         """Report properties that were just checked."""
-        self.run_report.held += properties
+        self.run_report.held += [text for text in properties if text not in self.run_report.held]
 
     def note_situation(self, situation: str) -> None:
         """Report that a situation has occurred, such as "a crash during a write"."""
@@ -298,7 +295,9 @@ def play_run(create: Callable[[], Scenario[BaseStory]]) -> Report:
         report.events, report.seconds = story.events, story.seconds
     except Exception as error:  # noqa: BLE001
         notes = "\n".join(getattr(error, "__notes__", ()))
-        report.error = f"{type(error).__name__}: {error}\n{notes}"
+        frame = traceback.extract_tb(error.__traceback__)[-1]
+        place = "" if isinstance(error, Broken) else f" (in {frame.name}, line {frame.lineno})"
+        report.error = f"{type(error).__name__}: {error}{place}\n{notes}"
         if world is not None:
             report.seconds, report.trace = world.seconds, world.trace()
     return report

@@ -19,15 +19,15 @@ from typing import Any, NamedTuple
 
 from nonsuch import registry
 from nonsuch.node import LOCAL, Clock, Effect, Received, Send
-from nonsuch.scenarios.base import STREAMS, WATCH_SECONDS, S, Scenario
+from nonsuch.scenarios.base import STREAMS, WATCH_SECONDS, S_co, Scenario
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.sim.machine import Watcher, Write
 from nonsuch.sim.world import Ranks
 
 Fault = Callable[[], object]
 
-FAULT_SECONDS_MAX = 15.0
-"""Longer than most time limits of the nodes."""
+FAULT_SECONDS_MAX = (2.0, 15.0)
+"""Short faults let the work advance between them. Long ones exceed most time limits of the nodes."""
 
 OVERTIME = 3
 """If the work does not end, the faults end after this many times `trouble_seconds`."""
@@ -68,7 +68,7 @@ class _Aim(NamedTuple):
     part: float
 
 
-class FaultScenario(Scenario[S], Watcher):
+class FaultScenario(Scenario[S_co], Watcher):
     """A scenario with the shared faults. A subclass adds its nodes, and fills these lists:
 
     - `victims`: the nodes that faults hit. One that is listed twice is hit twice as often.
@@ -76,6 +76,7 @@ class FaultScenario(Scenario[S], Watcher):
     - `forgetful`: those that may lose their disks.
 
     Its `on_send` puts what a node acknowledges into `promises`, which `check_restart` judges.
+    Each of the `required` situations must occur in some of the seeds that the tests run.
     `cases` has the features of each tiny case; `case` is the name of this one, or empty for a seed.
     `steps` counts the steps of the victims, and `step_faults` has faults by these numbers.
     """
@@ -102,13 +103,11 @@ class FaultScenario(Scenario[S], Watcher):
         self._mends: dict[object, Fault] = {}
         self.world.watcher = self
 
-    @property
-    def command(self) -> str:
-        """See `Scenario`."""
-        every_step = f"nonsuch simulate --network {self.network} --every-step"
-        return (
-            every_step + " --full" * (len(self.step_faults) > 1) if self.case else super().command
-        )
+    def _repeating_command(self) -> str:
+        if not self.case:
+            return super()._repeating_command()
+        full = " --full" * (len(self.step_faults) > 1)
+        return f"nonsuch simulate --network {self.network} --every-step{full}"
 
     # What a subclass adds.
 
@@ -168,7 +167,7 @@ class FaultScenario(Scenario[S], Watcher):
     def draw_fault(self) -> Fault:
         """See `Scenario`."""
         rng = self.fault_rng
-        victim, seconds = rng.choice(self.victims), rng.uniform(0.1, FAULT_SECONDS_MAX)
+        victim, seconds = rng.choice(self.victims), rng.uniform(0.1, rng.choice(FAULT_SECONDS_MAX))
         faults = {
             **self._draw_ends(victim, seconds),
             **self._draw_delays(victim, seconds),
@@ -187,7 +186,7 @@ class FaultScenario(Scenario[S], Watcher):
             "crash at a write": partial(self._aims.append, _Aim(True, crash, rng.random())),
             "crash at open work": partial(self._aims.append, _Aim(False, crash, 0.0)),
             "stop": partial(self._stop, victim, seconds),
-            "blackout": lambda: [crash(name, silent=True) for name in dict.fromkeys(self.victims)],
+            "blackout": partial(self._black_out, seconds),
         }
         if victim in self.forgetful:
             faults["lost disk"] = partial(crash, victim, keep_disk=False)
@@ -256,6 +255,13 @@ class FaultScenario(Scenario[S], Watcher):
             self._note_end(name, "is stopped", seconds, "stops")
             self.world.stop(name)
             self.after(seconds, partial(self.restart, name))
+
+    def _black_out(self, seconds: float) -> None:
+        told = len(self.run_report.incidents)
+        for name in dict.fromkeys(self.victims):
+            self.crash(name, seconds, silent=True)
+        del self.run_report.incidents[told:]
+        self.note_incident(f"all machines lose their power for up to {seconds:.1f} s", "blackouts")
 
     def restart(self, name: str, *, keep_disk: bool = True) -> None:
         """See `Scenario`. A node that has lost its disk need not keep its promises."""
