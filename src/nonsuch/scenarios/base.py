@@ -67,11 +67,11 @@ def random_clock(rng: random.Random) -> MachineClock:
     return {"clock_rate": rate, "clock_offset_seconds": offset_seconds}
 
 
-S_co = TypeVar("S_co", bound=BaseStory, covariant=True)
+S = TypeVar("S", bound=BaseStory)
 F = TypeVar("F", bound=Fact)
 
 
-class Scenario(ABC, Generic[S_co]):
+class Scenario(ABC, Generic[S]):
     """One run of a scenario. `nonsuch simulate` calls it `network`; `plan` is its kind.
 
     `rng` draws the nodes and their faults. The simulation itself has its own generator. Of the
@@ -101,7 +101,7 @@ class Scenario(ABC, Generic[S_co]):
             ranks=ranks,
         )
 
-    def run(self) -> S_co:
+    def run(self) -> S:
         """Run the scenario. Raises `Broken`, or the error of a core's own check."""
         try:
             story = self.play()
@@ -119,7 +119,7 @@ class Scenario(ABC, Generic[S_co]):
         return f"nonsuch simulate --network {self.network} --seed {self.seed}"
 
     @abstractmethod
-    def play(self) -> S_co:
+    def play(self) -> S:
         """Let faults happen, end them, then check what must hold."""
 
     @abstractmethod

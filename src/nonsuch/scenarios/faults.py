@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 
 from nonsuch import registry
 from nonsuch.node import LOCAL, Clock, Effect, Received, Send
-from nonsuch.scenarios.base import STREAMS, WATCH_SECONDS, S_co, Scenario
+from nonsuch.scenarios.base import STREAMS, WATCH_SECONDS, S, Scenario
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.sim.machine import Watcher, Write
 from nonsuch.sim.world import Ranks
@@ -27,7 +27,7 @@ from nonsuch.sim.world import Ranks
 Fault = Callable[[], object]
 
 FAULT_SECONDS_MAX = (2.0, 15.0)
-"""Short faults let the work advance between them. Long ones exceed most time limits of the nodes."""
+"""Short faults let the work advance between them. Long ones exceed most time limits."""
 
 OVERTIME = 3
 """If the work does not end, the faults end after this many times `trouble_seconds`."""
@@ -68,7 +68,7 @@ class _Aim(NamedTuple):
     part: float
 
 
-class FaultScenario(Scenario[S_co], Watcher):
+class FaultScenario(Scenario[S], Watcher):
     """A scenario with the shared faults. A subclass adds its nodes, and fills these lists:
 
     - `victims`: the nodes that faults hit. One that is listed twice is hit twice as often.
