@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 import math
 
 import pytest
@@ -14,36 +13,33 @@ from nonsuch.networks.peer import messages
 from nonsuch.networks.peer import sync as peer_sync
 from nonsuch.networks.peer.discovery import Discovery
 from nonsuch.networks.peer.shared_state import SharedState
-from nonsuch.scenarios.base import Broken
 from tests.scenarios.histories import hashes_elsewhere
+from tests.scenarios.seeds import assert_seeds_pass, first_error
 
 SEEDS = {
-    "gossip-splits": (8, 11, 12, 13, 14, 15, 37, 50, 105, 135, 297, 849, 861),
-    "peer-splits": (4, 18, 26, 101, 159, 267, 326),
+    "gossip-splits": (8, 11, 12, 13, 14, 15, 37, 105, 135, 297, 849, 861),
+    "peer-splits": (4, 18, 26, 101, 159, 267),
 }
-"""Each has failed with earlier cores. Seeds with deep branches in large meshes take longer."""
-
-
-@functools.cache
-def story(network, seed):
-    return scenario(network)(seed).run()
-
-
-@pytest.mark.parametrize(("network", "seed"), [(n, seed) for n in SEEDS for seed in SEEDS[n]])
-def test_nodes_agree_in_time_and_are_then_quiet(network, seed):
-    assert story(network, seed).agreed_seconds <= story(network, seed).allowed_seconds
+"""The links and branches of each have failed with earlier cores."""
 
 
 @pytest.mark.parametrize("network", SEEDS)
-def test_the_seeds_have_all_layouts_and_a_long_chain(network):
-    stories = [story(network, seed) for seed in SEEDS[network]]
-    assert {story.layout for story in stories} == {"star", "line", "mesh"}
-    assert max(story.height for story in stories) > 1000
+def test_nodes_agree_in_time_and_are_then_quiet(network):
+    kind = scenario(network)
+    assert_seeds_pass(kind, SEEDS[network])
+    assert {kind(seed).layout for seed in SEEDS[network]} == {"star", "line", "mesh"}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("network", "seed"), [("gossip-splits", 50), ("peer-splits", 326)])
+def test_long_downloads_that_have_failed_with_earlier_cores_pass(network, seed):
+    assert not first_error(scenario(network), [seed])
 
 
 @pytest.mark.parametrize(("network", "seed"), [("gossip-splits", 14), ("peer-splits", 18)])
 def test_a_seed_is_the_same_history_in_another_process(network, seed):
-    assert hashes_elsewhere(scenario(network), [seed]) == [story(network, seed).trace_hash]
+    kind = scenario(network)
+    assert hashes_elsewhere(kind, [seed]) == [kind(seed).run().trace_hash]
 
 
 def nothing(*_):
@@ -61,7 +57,7 @@ def asks_for_all_headers(sync, session, heartbeat, take=peer_sync.Sync.on_heartb
         ("gossip-splits", 15, gossip_sync.Sync, "_ask", nothing, "no agreement"),
         ("gossip-splits", 15, gossip_sync, "ANSWER_BLOCKS", 1, "no agreement"),
         ("gossip-splits", 13, propagation, "ECHO_RATE", math.inf, "agree, but exchange"),
-        ("peer-splits", 11, peer_sync.Sync, "_start_best_download", nothing, "no agreement"),
+        ("peer-splits", 18, peer_sync.Sync, "_start_best_download", nothing, "no agreement"),
         ("peer-splits", 4, Discovery, "_call", nothing, "no agreement"),
         ("peer-splits", 18, peer_sync.Sync, "on_heartbeat", asks_for_all_headers, "but exchange"),
         ("peer-splits", 18, SharedState, "silence_allowed", lambda *_: 8.0, "dropped an honest"),
@@ -71,5 +67,4 @@ def test_a_slow_or_noisy_core_breaks_a_bound(
     monkeypatch, network, seed, owner, name, fault, failure
 ):
     monkeypatch.setattr(owner, name, fault)
-    with pytest.raises(Broken, match=failure):
-        scenario(network)(seed).run()
+    assert failure in first_error(scenario(network), [seed])

@@ -2,9 +2,10 @@
 
 A seed draws a star, a line or a full mesh, each machine's access link, each node's settings, and
 the chains on the disks: a common beginning, and branches of different lengths. Some nodes have no
-block yet, and some blocks are long. The branches stay apart for a while. Then nodes crash, freeze
-and are cut off during their downloads. In half of the seeds one node mines, on any branch. After
-the faults, these must hold:
+block yet, and some blocks are long. The branches stay apart for a while. Then they meet, with the
+faults of `faults.py` during their downloads. In half of the seeds one node mines, on any branch.
+A node that restarts must have a chain as long as the one that it began with. After the faults,
+these must hold:
 
 * all nodes have the same tip within a time that follows from the missing bytes and the links
   (`await_agreement`), and its chain is at least as long as any before;
@@ -15,12 +16,13 @@ from __future__ import annotations
 
 import math
 from abc import abstractmethod
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from functools import partial
 from itertools import combinations, pairwise, starmap
 
 from nonsuch.node import DATAGRAM_BYTES_MAX
-from nonsuch.scenarios.base import BaseStory, Broken, Scenario
+from nonsuch.scenarios.base import BaseStory, Broken
+from nonsuch.scenarios.faults import FaultScenario
 from nonsuch.sim.access import SEGMENT_BYTES, AccessLink
 from nonsuch.sim.conditions import LAN, Conditions
 from nonsuch.sim.world import Ranks
@@ -35,6 +37,8 @@ BLOCK_SECONDS = 10.0
 
 DEPTH_MAX = 5000
 """Blocks of the longest branch. The logarithm is uniform, so about one seed in six has 1,000."""
+
+LONG_BLOCKS, LONG_CHAIN = 1000, "a chain of over 1,000 blocks"
 
 CHECKED_DEPTH_MAX = 30
 """A core's own check reads its whole chain. With deeper branches it would take minutes."""
@@ -75,7 +79,7 @@ class SplitStory(BaseStory, frozen=True):
     idle_bytes_per_second: float
 
 
-class SplitScenario(Scenario[SplitStory]):
+class SplitScenario(FaultScenario[SplitStory]):
     """One run. A network's subclass makes its nodes and blocks.
 
     `add_node` puts the time between each node's heartbeats into `periods`. The nodes' disks have
@@ -84,6 +88,7 @@ class SplitScenario(Scenario[SplitStory]):
 
     conditions = {"lan": LAN, "lossy": Conditions(loss=0.02, delay_seconds_mean=0.01)}  # noqa: RUF012
     faults_max = 4
+    required = (*FaultScenario.required, LONG_CHAIN)
     has_connections = True
     bandwidths: tuple[int, ...] = BANDWIDTHS
     subject: str
@@ -100,6 +105,7 @@ class SplitScenario(Scenario[SplitStory]):
         self.layout = rng.choice(list(layouts))
         self.is_mutual = rng.random() < 0.5  # Otherwise only the later node names the earlier one.
         self.pairs = layouts[self.layout]
+        self.victims, self.forgetful = [*names], [*names]
         self.long_every = rng.choice([math.inf, 50, 3])
         self.datagram_bytes_max = rng.choice([DATAGRAM_BYTES_MAX, 1280])
         self.depth = round(DEPTH_MAX ** rng.random())
@@ -107,6 +113,7 @@ class SplitScenario(Scenario[SplitStory]):
         self.trouble_seconds = rng.choice([0.5, 20.0])
         self.periods: list[float] = []
         self._links: dict[str, AccessLink] = {}
+        self._stored: dict[str, int] = {}
 
     @abstractmethod
     def add_node(self, name: str, neighbours: list[str]) -> None:
@@ -141,12 +148,15 @@ class SplitScenario(Scenario[SplitStory]):
         )
         self.after(BLOCK_SECONDS, partial(self._feed_miner, 0))
         self.world.run(apart_seconds)
+        self.promises |= {name: {"blocks": count} for name, count in self._stored.items()}
         self.run_faults()
-        self.end_faults(self.names)
+        self.end_faults()
         agreement = self.await_agreement()
         idle_rate = self.check_quiet()
         self.note_held("all nodes reach the longest chain in time", "then each link is quiet")
         height = len(list(self.best_chain(self.names[0])))
+        if height > LONG_BLOCKS:
+            self.note_situation(LONG_CHAIN)
         return SplitStory(*self.story_fields(), self.layout, height, *agreement, idle_rate)
 
     def add_machines(self) -> None:
@@ -175,6 +185,7 @@ class SplitScenario(Scenario[SplitStory]):
                 records.append(record)
             for name in sorted(sides[branch]):
                 self.world.write_records(name, self.subject, records)
+                self._stored[name] = count
         return sides
 
     def _feed_miner(self, number: int) -> None:
@@ -182,15 +193,23 @@ class SplitScenario(Scenario[SplitStory]):
         if self.miner:
             self.submit_block_data(number)
 
-    def draw_fault(self) -> Callable[[], object]:
-        """See `Scenario`."""
-        victim, seconds = self.rng.choice(self.names), self.rng.uniform(0.1, 20)
-        faults = [
-            partial(self.crash, victim, seconds, silent=seconds > 10),
-            partial(self.freeze, victim, seconds),
-            partial(self.partition, {victim}, self.names, seconds),
-        ]
-        return self.rng.choice(faults)
+    def has_work(self) -> bool:
+        """See `FaultScenario`."""
+        return super().has_work() or not self._have_same_tip()
+
+    def open_work(self, name: str) -> str:
+        """See `FaultScenario`."""
+        return "" if self._have_same_tip() else "a fork that is not decided"
+
+    def check_restart(self, name: str) -> None:
+        """Look at the node itself once it has read its disk: a copy would double the time."""
+
+        def check() -> None:
+            count, stored = len(list(self.best_chain(name))), self._stored[name]
+            if count < stored:
+                raise Broken(f"{name} restarts with {count} blocks, but it began with {stored}")
+
+        self.world.at_process(name, self.world.core(name), self.world.seconds, check)
 
     # The two invariants.
 
