@@ -194,6 +194,12 @@ def test_a_renewed_job_gets_no_further_lease_and_ends_with_its_last(end):
     assert (other.leases, table.pool.jobs, table.pool.leases) == ({}, {}, {})
 
 
+def test_a_proof_in_the_nonce_that_the_pool_hashes_itself_answers_a_node_at_once():
+    client = transient_client(Table())
+    client.says(submit(2**64 - 1, target=Target.from_work(1)))
+    assert client.answers == [2**64 - 1]
+
+
 def test_only_a_transient_job_can_be_renewed():
     table = Table()
     client, miner = table.client(), table.miner()

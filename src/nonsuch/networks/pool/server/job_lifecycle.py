@@ -114,6 +114,7 @@ class JobLifecycle(Server[PoolSession]):
         self.jobs[job.id] = job
         self.dispatcher.update(job)
         self.changes.append((job, record))
+        self._note_if_proved(job)  # The pool may have hashed its last nonce itself.
 
     def next_order(self) -> int:
         """The number of the next job, in the order of arrival."""
@@ -370,6 +371,9 @@ class JobLifecycle(Server[PoolSession]):
             job.report_best()
         for number in needless:
             self.revoke(number)
+        self._note_if_proved(job)
+
+    def _note_if_proved(self, job: Job) -> None:
         if job.is_transient and len(job.proofs) == job.opened.count:
             self._proved.append(job)
 
