@@ -18,3 +18,7 @@ def test_published_miners_go_on_whenever_the_gap_comes(gap: str) -> None:
 @pytest.mark.parametrize("seed", [1300, 1866, 2669, 5063])
 def test_two_of_ours_that_return_do_not_take_each_other_for_published_miners(seed: int) -> None:
     assert GapScenario(seed).run().gap == "store"
+
+
+def test_one_of_ours_does_not_repeat_the_late_genesis_that_another_has_sent() -> None:
+    assert GapScenario(9000013).run().gap == "lost"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from nonsuch.networks.gossip import third_party
+from nonsuch.networks.gossip.messages import Hello
 from nonsuch.networks.gossip.propagation import REPEATED_SECONDS
 from nonsuch.networks.gossip.third_party import REMINDED_BLOCKS
 from nonsuch.networks.gossip.wire import GossipLines
@@ -248,6 +249,23 @@ def test_a_silent_peer_gets_the_tip_each_minute_once_no_miner_was_heard_for_ten(
     hand.waits(60)
     assert hand.timeline(1) == {670: [1]}
     assert hand.timeline(2) == {600: [0], 660: [0], 670: [1], 730: [1]}
+
+
+@pytest.mark.parametrize("tip_from", [1, 100], ids=["datagram", "connection"])
+def test_a_silent_peer_gets_the_tip_of_another_of_ours_only_when_that_one_is_gone(tip_from):
+    """The miner that has found it has sent it, and a second copy would end the peer's search."""
+    hand, [genesis] = Hand(uniform=False, calls=True), chain(1)
+    hand.waits(1)
+    hand.happens(Connected(100, "10.0.0.1:5000", GossipLines.name, "host-1:5000"))
+    hand.happens(Received(100, Hello()))
+    hand.waits(1)
+    hand.hear(genesis, tip_from)
+    for _ in range(130):
+        hand.hear(genesis)
+        hand.waits(1)
+    assert not hand.timeline(2)
+    hand.waits(60)
+    assert hand.timeline(2) == {180: [0]}
 
 
 def test_a_later_peer_does_not_delay_the_tip_for_a_silent_one():

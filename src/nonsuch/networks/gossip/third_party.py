@@ -12,7 +12,8 @@ another one finds a block. Therefore a peer that does not repeat gets only:
   If their branch gets longer than ours in the meantime, the rest is not sent.
 * **An answer**, if they have built on a branch with less work than ours. That work is lost anyway.
 * **Our tip**, after each minute without a block of ours, if no third-party miner has sent a block
-  for ten minutes. Such a miner may have started, and waits for its first block.
+  for ten minutes. Such a miner may have started, and waits for its first block. If the tip has come
+  from a node of our kind, its finder does this, unless no such node is heard any more.
 
 Some of these programs send from a temporary port. So a peer that has never sent anything may be one
 of them, and a stranger's block may come from any peer.
@@ -83,6 +84,7 @@ class ThirdPartyMiners:
         self._unconfirmed_budget = Budget(UNCONFIRMED_RATE, UNCONFIRMED_BURST)
         self._confirmed = self._stranger_built = b""
         self.is_ours_to_answer = True
+        self._is_tip_from_our_kind = False
         self._heard_at = -math.inf
         self._reminders = self._reminded_to = 0
         self._paced: deque[_PacedBlock] = deque(maxlen=PACED_MAX)
@@ -121,6 +123,7 @@ class ThirdPartyMiners:
     def forward(self, entry: Entry[GossipBlock], sender: Peer) -> None:
         """Send a new block to third-party miners, but only if it is our own."""
         if entry is self._tree.tip:
+            self._is_tip_from_our_kind = sender.repeats
             self.is_ours_to_answer = not sender.repeats or (
                 sender.connected and self._is_outsider(sender)
             )
@@ -129,9 +132,12 @@ class ThirdPartyMiners:
 
     def _is_outsider(self, sender: Peer) -> bool:
         """Whether a connection cannot be that of a miner which knows our third-party miners."""
+        return not (sender.takes_requests and self._hears_our_kind())
+
+    def _hears_our_kind(self) -> bool:
+        """Whether datagrams of a configured peer that runs this program arrive."""
         now, peers = self._core.now, self.propagation.repeating_peers()
-        is_heard = any(not peer.connected and is_heard_lately(peer, now) for peer in peers)
-        return not (sender.takes_requests and is_heard)
+        return any(not peer.connected and is_heard_lately(peer, now) for peer in peers)
 
     def answer(self, peer: Peer, entry: Entry[GossipBlock]) -> None:
         """Like `Propagation.answer` for a branch with less work, but also to third-party miners."""
@@ -146,6 +152,8 @@ class ThirdPartyMiners:
     def _send_tip_to_silent(self) -> None:
         """Send our tip to peers that have never sent a block, if no third-party miner is heard."""
         self.propagation.schedule(GREETED_SECONDS, self._send_tip_to_silent)
+        if self._is_tip_from_our_kind and self._hears_our_kind():
+            return  # Its finder has sent it, and a second copy would end their search.
         if self._core.now >= self._heard_at + ABSENT_SECONDS:
             silent = [peer for peer in self.miners() if not peer.last_sent]
             ready = [peer for peer in silent if not self.withholds(peer)]
