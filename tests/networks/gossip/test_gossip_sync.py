@@ -219,6 +219,36 @@ def test_the_miner_pauses_only_while_a_long_download_extends_its_chain():
     assert hand.core.searches
 
 
+@pytest.mark.parametrize("lead", [3, 40, 10**9])
+def test_blocks_that_a_liar_mines_between_those_of_others_cause_no_pause(lead):
+    hand = miner(BLOCKS[:1], mines=True)
+    for height, block in enumerate(BLOCKS[1:200], 1):
+        hand.happens(Received(A, Heartbeat(b"?" * 32, height + lead)))
+        hand.hear(block, A if height % 20 else 1)
+        assert hand.core.searches
+
+
+def test_blocks_that_drip_after_a_long_download_keep_up_its_pause_for_ten_minutes_at_most():
+    hand, searches = miner(BLOCKS[:1], mines=True), []
+    hand.happens(Received(A, Heartbeat(b"?" * 32, 10**9)))
+    batch(hand, A, BLOCKS[1:50])
+    for block in BLOCKS[50:660]:
+        hand.hear(block, A)
+        hand.waits(1)
+        searches.append(hand.core.searches)
+    assert searches == [False] * 600 + [True] * 10
+
+
+@pytest.mark.parametrize("is_stale", [False, True])
+def test_an_own_block_interrupts_a_download_only_if_it_stays_on_the_chain(is_stale):
+    hand = miner(BLOCKS[:1], mines=True)
+    hand.happens(Received(A, LONGER))
+    hand.hear_all(BLOCKS[1:20], A)
+    hand.mine()
+    hand.hear_all(chain(20, BLOCKS[19].id if is_stale else hand.tip.id, b"more"), A)
+    assert hand.core.searches != is_stale
+
+
 def test_a_peer_with_empty_answers_is_asked_less_and_less_often():
     hand, times = miner(BLOCKS[:1]), []
     for second in range(200):

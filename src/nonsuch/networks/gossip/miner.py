@@ -75,8 +75,14 @@ PAYLOAD_BYTES_MAX = 2**24
 REPORT_SECONDS = 10.0
 """Least time between two reports about the same misbehaving peer."""
 
-DOWNLOAD_SECONDS = 2.0
-"""The pause after a long download has extended the chain: the next batch makes any block stale."""
+DOWNLOAD_BLOCKS = 32
+"""A download is long if it has put more blocks in a row on the chain. A claimed height costs
+nothing, but a minority of the hash rate does not win that often against a miner that searches."""
+
+DOWNLOAD_SECONDS, DOWNLOAD_SECONDS_MAX = 2.0, 600.0
+"""The pause after a long download has extended the chain: the next batch makes any block stale.
+Any peer outruns a miner that pauses, so after the maximum it must show as many blocks again. With
+a minute, downloads on slow lines would take twice as long."""
 
 CHECKED_BLOCKS, CHECKED_EVERY = 32, 64
 
@@ -119,6 +125,8 @@ class Miner(BaseCore):
         self._stored_without_hash: Counter[bytes] = Counter()  # No line has matched these yet.
         self._skipped: list[bytes] = []  # Lines to report. The store's size bounds them.
         self._counter_blocks = 0
+        self._download_tip: Entry[GossipBlock] | None = None
+        self._download_blocks, self._download_until = 0, math.inf
         self._task = 0
         self._template: _BlockTemplate | None = None
         self._forced_parent: bytes | None = None
@@ -147,6 +155,17 @@ class Miner(BaseCore):
         until = self.planned_at(self._mine_on_tip)
         if until == math.inf or until < self.now + seconds:
             self.at(self.now + seconds, self._mine_on_tip)
+
+    def _pause_for_download(self, tip: Entry[GossipBlock], change: _BlockAdded) -> None:
+        """Wait for the rest of a download, if its blocks have shown that it is a long one."""
+        base = change.fork if isinstance(change, Reorged) else tip.parent
+        if base is not self._download_tip or self.now >= self._download_until:
+            self._download_blocks, self._download_until = 0, math.inf
+        self._download_tip = tip
+        self._download_blocks += len(change.connected) if isinstance(change, Reorged) else 1
+        if self._download_blocks > DOWNLOAD_BLOCKS:
+            self._download_until = min(self._download_until, self.now + DOWNLOAD_SECONDS_MAX)
+            self._wait_before_search(DOWNLOAD_SECONDS)
 
     def on_searched(self, event: node.Searched) -> None:
         """Publish the block."""
@@ -286,7 +305,7 @@ class Miner(BaseCore):
         self._propagation.note_arrival(block)
         self._forward(entry, peer)
         if entry is self.tree.tip and peer.is_far_ahead_of(entry):
-            self._wait_before_search(DOWNLOAD_SECONDS)
+            self._pause_for_download(entry, change)
         self._propagation.note_sync_progress(peer, block)
         lags = is_fresh and isinstance(change, SideBranch) and self._has_less_work(entry)
         if lags and not self._propagation.is_syncing(peer):
