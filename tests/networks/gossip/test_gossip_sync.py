@@ -183,6 +183,19 @@ def test_a_liar_delays_the_request_to_an_honest_peer_only_once(drips, seconds):
     assert asked(batch(hand, B, BLOCKS[1:300])) == [B]
 
 
+def test_after_a_wait_in_vain_no_liar_delays_the_request_for_a_few_blocks():
+    hand, again = miner(BLOCKS[:1], (A, B, B + 1)), B + 1
+    hand.happens(Received(A, Heartbeat(b"?" * 32, 10**9)))
+    assert not asked(hand.happens(Received(B, Heartbeat(BLOCKS[2].id, 2))))
+    assert asked(hand.waits(3)) == [B]
+    hand.happens(Disconnected(A, "closed"))
+    batch(hand, B, BLOCKS[1:3])
+    assert asked(hand.happens(Received(again, Heartbeat(b"?" * 32, 10**9)))) == [again]
+    assert asked(hand.happens(Received(B, Heartbeat(BLOCKS[4].id, 4)))) == [B]
+    batch(hand, B, BLOCKS[3:5])
+    assert not asked(hand.happens(Received(B, LONGER))), "a long download still has one source"
+
+
 def test_of_two_downloads_of_one_branch_the_slower_one_waits():
     hand = miner(BLOCKS[:1], (A, B))
     hand.happens(Received(A, LONGER))

@@ -8,6 +8,7 @@ depth. The blocks of a batch are validated like all others.
 **One source at a time.** A miner asks the peer that has waited longest, and keeps asking it while
 its batches bring new blocks. A peer may lie about its chain, or send slowly. No download is ended
 for that: another peer is asked as well, and the one whose batch brings nothing new waits again.
+If a peer has had to wait and then brings the missing blocks, peers with a small lead wait no more.
 
 **A missing beginning** (`missed_blocks.py`). The height of such a chain is only assumed. So a miner
 fetches every tip of such a peer, and the whole chain of any other peer if it lacks a beginning.
@@ -38,6 +39,10 @@ peer has waited for the second. Both double for a peer whose batch another one h
 PATIENCE_MAX = 64
 """The largest factor for these times. On a slow line, each further batch costs seconds."""
 
+NEAR_BLOCKS, WARY_SECONDS = 32, 3600.0
+"""After a wait in vain, peers with at most this lead are asked at once for this long. Their answers
+are usually short, and a liar that connects again must not delay each lost block."""
+
 IDLE_SECONDS, NEXT_REQUEST_SECONDS = 2.0, 30.0
 """How long a call stays open after a download, and after a batch that is not the last: on a slow
 line, the next request comes late."""
@@ -57,6 +62,7 @@ class _Source(msgspec.Struct, eq=False):
     last: bytes = b""
     newest: bytes = b""
     is_asked: bool = False
+    has_waited: bool = False
     waits_since: float = math.inf
     patience: int = 1
     ask_at: float = -math.inf
@@ -70,7 +76,7 @@ class Sync:
         self._propagation, self._core, self._tree = propagation, propagation.core, propagation.tree
         self._sources: dict[int, _Source] = {}
         self._latest = b""
-        self._progress_at = -math.inf
+        self._progress_at = self._wary_until = -math.inf
 
     def take(self, peer: Peer, message: object) -> None:
         """Take a message of a connection that is no block."""
@@ -131,8 +137,11 @@ class Sync:
         )
         if is_useful and is_first and self._has_missing_blocks(source):
             self._ask(source)
-        else:
-            self.review()
+            return
+        if is_first and source.has_waited:
+            self._wary_until = self._core.now + WARY_SECONDS
+        source.has_waited = False
+        self.review()
 
     def review(self) -> None:
         """Ask the peers whose turn it is. Call this each second."""
@@ -145,9 +154,13 @@ class Sync:
         for source in sorted(waiting, key=lambda source: source.waits_since):
             waited = (now - source.waits_since) / source.patience
             stalled = min(waited, (now - self._progress_at) / source.patience)
-            if not is_busy or stalled >= STALLED_SECONDS or waited >= WAIT_SECONDS_MAX:
+            is_near = 0 < source.claims.height - self._tree.height <= NEAR_BLOCKS
+            is_due = stalled >= STALLED_SECONDS or waited >= WAIT_SECONDS_MAX
+            if not is_busy or is_due or (is_near and now < self._wary_until):
                 self._ask(source)
                 is_busy = True
+            else:
+                source.has_waited = True
 
     def _note_need(self, source: _Source) -> None:
         waits = not source.is_asked and self._has_missing_blocks(source)
