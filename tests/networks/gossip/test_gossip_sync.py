@@ -314,6 +314,16 @@ def test_a_newcomer_adopts_the_chain_of_a_peer_that_lacks_the_beginning():
     assert hand.stands_on(BLOCKS[29])
 
 
+def test_a_claim_without_blocks_delays_an_adoption_by_a_minute():
+    hand = miner([], mines=True, uniform=False)
+    hand.hear_all(BLOCKS[20:30])
+    while not hand.core.searches and hand.now < 200:
+        hand.happens(Received(A, LONGER))
+        hand.waits(1)
+    assert hand.now == 90
+    assert hand.stands_on(BLOCKS[29])
+
+
 # Calls.
 
 

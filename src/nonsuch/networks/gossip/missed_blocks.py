@@ -30,7 +30,8 @@ branch without its beginning (`BlockTree.adopt`) if all of this holds:
 4. The others have shown more work than we have done since our start, on our chain and on theirs.
    What we mine before we know where they are does not count.
 5. A third-party miner has sent orphans in this time, or a node of our kind has its tip there.
-6. We are not fetching a chain, which may have the branch's beginning.
+6. We are not fetching a chain, which may have the branch's beginning. If no block of it joins our
+   tree, it is only a claim, and prolongs the third rule by at most `CLAIMED_SECONDS`.
 
 **Attacks.** An attacker can open a gap with blocks on a parent that does not exist. Nodes of our
 kind still get all blocks, and each block of another miner on our chain ends a pause. If several of
@@ -87,6 +88,9 @@ they would need too long to do as much work, which an adoption requires."""
 
 ADOPTED_SECONDS = 30.0
 """Time after the first block of a branch until it can be accepted without its beginning."""
+
+CLAIMED_SECONDS = 60.0
+"""Longest delay of an adoption by claims: twice the wait of an honest peer behind a liar."""
 
 ADOPTED_BLOCKS, REPLACING_BLOCKS = 4, 8
 """Known blocks of a branch, at least: before it is accepted if we have no chain, and before it
@@ -330,13 +334,15 @@ class GapWatcher:
         if self._foreign_at:
             quiet_since = self._foreign_at[-1]
         enough = ADOPTED_BLOCKS if self._tree.tip is None else REPLACING_BLOCKS
+        quiet_until = quiet_since + max(ADOPTED_SECONDS, QUIET_BLOCKS * pace)
+        if any(peer.is_ahead for peer in self._propagation.peers.values()):
+            quiet_until = max(quiet_until, since + ADOPTED_SECONDS) + CLAIMED_SECONDS
         return (
             branch.blocks >= enough
             and now >= since + ADOPTED_SECONDS
             and branch.work > self._work_added_since(branch.since)
-            and now >= quiet_since + max(ADOPTED_SECONDS, QUIET_BLOCKS * pace)
+            and now >= quiet_until
             and self._work_balance + branch.work > 0
-            and not any(peer.is_ahead for peer in self._propagation.peers.values())
         )
 
     def _is_in_use(self, parent: bytes, branch: Awaiting) -> bool:
