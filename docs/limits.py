@@ -64,7 +64,7 @@ from nonsuch.networks.peer.coins.ledger import DROPPED_MAX
 from nonsuch.networks.peer.dialects.messages import BLOCKS_MAX as DIALECT_BLOCKS_MAX
 from nonsuch.networks.peer.dialects.messages import REQUEST_BYTES_MAX as DIALECT_BYTES_MAX
 from nonsuch.networks.peer.discovery import ADDRESSES_KNOWN_MAX, PEERS_WANTED, RENEW_SECONDS
-from nonsuch.networks.peer.ledger import WAITING_BYTES_MAX
+from nonsuch.networks.peer.ledger import ASIDE_BLOCKS_MAX, WAITING_BYTES_MAX
 from nonsuch.networks.peer.messages import BLOCKS_MAX, HEADERS_MAX, TRANSACTIONS_MAX
 from nonsuch.networks.peer.mining import TEMPLATES_MAX
 from nonsuch.networks.peer.settings import NEIGHBOURS_MAX, PeerSettings
@@ -208,6 +208,7 @@ ROWS = {
         "Change of a connection": RENEW_SECONDS,
         "Downloads": (DOWNLOADS_MAX, "peers"),
         "Branch with less work": (PLAN_BLOCKS_MAX, "headers"),
+        "Blocks set aside": (ASIDE_BLOCKS_MAX, "blocks"),
         "Block interval with `--coins`": PeerSettings.block_seconds,
         "Dropped payments": (DROPPED_MAX, "payments"),
         "Block templates": (TEMPLATES_MAX, "templates"),

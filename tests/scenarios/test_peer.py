@@ -94,7 +94,7 @@ def test_a_peer_that_takes_a_repeated_payment_for_the_first_is_found(
 def test_a_peer_that_keeps_its_blocks_from_the_future_is_found(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(ClockSkew, "_drop_future_blocks", lambda *_: None)
+    monkeypatch.setattr(ClockSkew, "_set_blocks_aside", lambda *_: 0)
     assert "do not agree" in str(_first_failure(25))
 
 

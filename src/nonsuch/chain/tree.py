@@ -205,7 +205,7 @@ class BlockTree(Generic[B]):
 
     `validate(block, parent)` raises an `InvalidBlock` if the block breaks a rule; `parent` is None
     for a child of the root. It is called just before the block is connected, when its parent is in
-    the tree. `forget` is called with each entry that is evicted, a parent before its children.
+    the tree. `forget` is called with each entry that is evicted or removed, parents first.
     `beats_tip(entry, tip, prefer)` says whether a new entry of another branch becomes the tip; more
     work must win, so it is free only in a tie. Raises `LocalError` if `siblings_max` is below 2.
     """
@@ -481,12 +481,32 @@ class BlockTree(Generic[B]):
 
     def _evict_subtree(self, victim: Entry[B]) -> None:
         for entry in list(_walk_subtree(victim)):
-            del self._entries[entry.block.id]
-            self._leaves.pop(entry, None)
-            entry.children = ()
             self.evicted[entry.block.id] = None
-            if self._on_evicted is not None:
-                self._on_evicted(entry)
+            self._forget_entry(entry)
+
+    def remove(self, entries: Sequence[Entry[B]], tie_key: Callable[[B], int]) -> Reorged[B] | None:
+        """Take these entries out: no genesis, and with each entry all its descendants.
+
+        Returns the change of the tip, if any. Of equal branches, the one whose last block has the
+        lowest `tie_key` wins, and then the oldest. The blocks may be connected again. O(n).
+        """
+        for entry in entries:
+            assert entry.parent is not None, "a genesis stays"
+            entry.parent.children = tuple(one for one in entry.parent.children if one is not entry)
+            self._forget_entry(entry)
+        self._leaves = {entry: None for entry in self if not entry.children}
+        self._order_at_check = -1
+        if self.tip is None or self.tip in self._leaves:
+            return None
+        best = min(self._leaves, key=lambda leaf: (-leaf.chainwork, tie_key(leaf.block)))
+        return self._switch_to_branch(best)
+
+    def _forget_entry(self, entry: Entry[B]) -> None:
+        del self._entries[entry.block.id]
+        self._leaves.pop(entry, None)
+        entry.children = ()
+        if self._on_evicted is not None:
+            self._on_evicted(entry)
 
     # The best chain.
 

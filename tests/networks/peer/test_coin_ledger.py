@@ -220,7 +220,7 @@ def test_a_corrected_clock_takes_payments_out_of_blocks_from_the_future():
     assert desk.ledger.template(UNIX - 30).timestamp == UNIX
     desk.happens(Received(LOCAL, Clock(UNIX - 100)))
     assert desk.ask(messages.AskTemplate()).reason == "the tip is ahead of its clock"
-    desk.core._clock_skew._drop_future_blocks()
+    desk.core._clock_skew._set_blocks_aside()
     desk.happens(Tick())
     assert desk.states(TO_BOB, TO_CAROL, onward) == ["dropped", "waiting", "dropped"]
     assert records.PaymentDropped(onward) in desk.disk.read()
@@ -229,7 +229,7 @@ def test_a_corrected_clock_takes_payments_out_of_blocks_from_the_future():
 def test_a_corrected_clock_reports_a_payment_whose_rival_remains():
     desk = Desk(FUNDED.mine(TO_BOB, timestamp=int(UNIX)), FUNDED.mine(TO_CAROL))
     desk.happens(Received(LOCAL, Clock(UNIX - 100)))
-    desk.core._clock_skew._drop_future_blocks()
+    desk.core._clock_skew._set_blocks_aside()
     assert desk.states(TO_BOB, TO_CAROL) == ["replaced", "confirmed"]
     assert len(desk.told(facts.PaymentDropped)) == 1
 

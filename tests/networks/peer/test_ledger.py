@@ -425,12 +425,12 @@ def test_a_clock_that_is_set_back_takes_out_the_blocks_of_the_future_and_all_beh
     put(ledger, side, *chain, *make_blocks(side, 1, timestamp=now + 1))
     assert [ledger.is_ahead_of(back - seconds) for seconds in (59, 60)] == [False, True]
     ledger.submit(said(0), UNIX)
-    earlier = ledger.without_future(back)
-    earlier.check()
+    assert ledger.set_aside(now)[0] == 3
+    ledger.check()
     kept = [block.id for block in (ledger.genesis, side, *chain[:-2])]
-    assert [entry.block.id for entry in earlier.tree] == kept
-    assert list(earlier.waiting) == [*transactions_of(*chain[-2:]), said(0), *side.transactions]
-    assert (ledger.reorgs, earlier.reorgs) == (1, 2)
+    assert [entry.block.id for entry in ledger.tree] == kept
+    assert list(ledger.waiting) == [*transactions_of(*chain[-2:]), *side.transactions, said(0)]
+    assert ledger.reorgs == 2
 
 
 def test_the_check_that_simulations_rely_on_notices_changes_that_bypass_the_rules():

@@ -8,9 +8,11 @@ and also warns the clients whose transactions it accepts.
 its configured neighbours, or of all peers if it has no neighbours. An attacker can open many
 connections, but is not a configured neighbour.
 
-**After a clock was set back**, this peer may have blocks from the future, which it found alone. No
-other peer takes them. When the others confirm its new time, it leaves these blocks, and their
-transactions wait again.
+**After a clock was set back**, this peer may have blocks from the future. If the clock is right
+now, no other peer takes them, and the peer must leave them to mine again. If it is slow, they are
+the true chain. So the peer only sets them aside until their time comes (`propagation.py`), and only
+if the clocks of other machines confirm its own. Peers on one machine have one clock, which proves
+nothing: without other machines, the peer first waits for the clock to be set.
 
 Peers of earlier versions do not send their time. If a block of such a peer is refused as too new,
 its timestamp counts as the peer's time until the connection ends.
@@ -19,15 +21,14 @@ its timestamp counts as the peer's time until the connection ends.
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from nonsuch.basics.token_buckets import REPORT_AGAIN_SECONDS, REPORTS_BURST, REPORTS_RATE, Budget
-from nonsuch.chain.tree import Entry, branch
 from nonsuch.chain.validation import AHEAD_SECONDS_MAX
-from nonsuch.networks.peer import facts
-from nonsuch.networks.peer.block import Block
-from nonsuch.networks.peer.ledger import Ledger
+from nonsuch.networks.peer import facts, records
 from nonsuch.networks.peer.shared_state import PeerSession, SharedState
+from nonsuch.text.addresses import host_of, is_loopback
+from nonsuch.text.formatting import plural
 
 FAR_SECONDS = AHEAD_SECONDS_MAX / 4
 """Clocks that differ by more are reported. At twice this time, peers can stop mining on the blocks
@@ -37,7 +38,12 @@ that differ by half of its limit."""
 COMPARE_SECONDS = 1.0
 """Delay from noticing a wrong clock to comparing all clocks: more peers may connect soon."""
 
+ONE_CLOCK_SECONDS = 30.0
+"""How long blocks from the future stay in the chain if all peers are on one machine. A time service
+has usually set a slow clock by then."""
+
 THIS_PEER = "this peer"
+IF_SLOW = "set the clock if it is slow"
 OR_ELSE = "or blocks are refused"
 
 
@@ -51,17 +57,30 @@ class ClockSkew:
         # When each wrong clock was reported last: by the peer, and whether its clock is surely
         # the wrong one.
         self._reported_at: dict[tuple[str, bool], float] = {}
+        self._ahead_since = math.inf
+        self._reports_ahead_at = -math.inf
         self.warning = ""
 
     def on_heartbeat(self, session: PeerSession, unix: int) -> None:
         """Take the time from a peer's heartbeat; 0 if it has none."""
-        peer = self._peer
         if unix:
-            session.clock = unix - peer.now
+            session.clock = unix - self._peer.now
         differs = abs(self._seconds_ahead(session)) > self._far_seconds
-        strange = differs or bool(self._reported_at) or peer.ledger.is_ahead_of(peer.unix)
-        if strange and peer.planned_at(self._compare_clocks) == math.inf:
-            peer.at(peer.now + COMPARE_SECONDS, self._compare_clocks)
+        if differs or self._reported_at or self._ahead_since < math.inf:
+            self._compare_soon()
+
+    def settle(self) -> None:
+        """After each event: notice if our own blocks are ahead of our clock."""
+        peer = self._peer
+        if not peer.ledger.is_ahead_of(peer.unix):
+            self._ahead_since = math.inf
+        elif self._ahead_since == math.inf:
+            self._ahead_since, self._reports_ahead_at = peer.now, -math.inf
+            self._compare_soon()
+
+    def _compare_soon(self) -> None:
+        if self._peer.planned_at(self._compare_clocks) == math.inf:
+            self._peer.at(self._peer.now + COMPARE_SECONDS, self._compare_clocks)
 
     def on_block_too_new(self, session: PeerSession, timestamp: int) -> None:
         """A block of this peer was refused, because its timestamp is too new."""
@@ -78,14 +97,15 @@ class ClockSkew:
         peers = sorted(self._peer.peers(), key=lambda session: session.is_configured)
         by_node = {session.node: session for session in peers if session.clock is not None}
         voters = [session for session in by_node.values() if session.is_configured]
-        clocks = [0.0, *map(self._seconds_ahead, voters or by_node.values())]
+        voters = voters or [*by_node.values()]
+        clocks = [0.0, *map(self._seconds_ahead, voters)]
         right = _majority_time(clocks, self._far_seconds)
         wrong = list(self._wrong_clock_facts(by_node.values(), right))
         self._emit_wrong_clocks(wrong, is_sure=right is not None)
         farthest = max(map(self._seconds_ahead, by_node.values()), key=abs, default=0.0)
         self.warning = _clock_warning_for_client(right, farthest, self._far_seconds)
-        if by_node and right is not None and abs(right) <= self._far_seconds:
-            self._drop_future_blocks()
+        if self._peer.ledger.is_ahead_of(self._peer.unix):
+            self._on_future_blocks(is_confirmed=self._is_confirmed(voters))
 
     def _wrong_clock_facts(
         self, sessions: Iterable[PeerSession], right: float | None
@@ -119,16 +139,35 @@ class ClockSkew:
                 self._peer.emit(fact)
             self._reported_at[key] = reported_at
 
-    def _drop_future_blocks(self) -> None:
-        """Other clocks confirm ours: leave blocks that are still in the future."""
-        peer, old = self._peer, self._peer.ledger
-        if old.is_ahead_of(peer.unix):
-            peer.ledger = new = old.without_future(peer.unix)
-            common = (entry.height for entry in branch(new.tip) if _is_on_best_chain(old, entry))
-            fork = next(common)  # At least the genesis.
-            left, joined = old.tip.height - fork, new.tip.height - fork
-            name = new.tip.block.id.hex()
-            peer.emit(facts.Reorganised(left, joined, fork, name, new.tip.height))
+    def _is_confirmed(self, voters: Collection[PeerSession]) -> bool:
+        """Whether the clocks of these peers confirm ours. Each machine counts once."""
+        hosts = {host_of(one.address).strip("[]"): self._seconds_ahead(one) for one in voters}
+        others = [ahead for host, ahead in hosts.items() if not is_loopback(host)]
+        if not voters or (not others and self._peer.now < self._ahead_since + ONE_CLOCK_SECONDS):
+            return False
+        right = _majority_time([0.0, *(others or hosts.values())], self._far_seconds)
+        return right is not None and abs(right) <= self._far_seconds
+
+    def _on_future_blocks(self, *, is_confirmed: bool) -> None:
+        """Report blocks that are ahead of our clock, and set them aside if it is confirmed."""
+        peer = self._peer
+        ahead = peer.ledger.seconds_ahead_of(peer.unix)
+        count = self._set_blocks_aside() if is_confirmed else 0
+        if count or peer.now >= self._reports_ahead_at:
+            self._reports_ahead_at = peer.now + REPORT_AGAIN_SECONDS
+            then = f"; {plural(count, 'block')} set aside until then" if count else ""
+            advice = f"the newest block is {format_span(ahead)} ahead of this machine's clock{then}"
+            peer.emit(facts.ClocksDiffer(THIS_PEER, round(-ahead), f"{advice}: {IF_SLOW}"))
+
+    def _set_blocks_aside(self) -> int:
+        peer = self._peer
+        after = math.floor(peer.unix + peer.ledger.ahead_seconds_max)
+        count, change = peer.ledger.set_aside(after)
+        if count:
+            peer.keep(records.CHAIN_SUBJECT, records.BlocksSetAside(after))
+        if change:
+            peer.emit(facts.reorganisation_of(change))
+        return count
 
 
 def _majority_time(clocks: Sequence[float], far_seconds: float) -> float | None:
@@ -136,11 +175,6 @@ def _majority_time(clocks: Sequence[float], far_seconds: float) -> float | None:
     middle = sorted(clocks)[len(clocks) // 2]
     agreeing = sum(abs(clock - middle) <= far_seconds for clock in clocks)
     return middle if 2 * agreeing > len(clocks) else None
-
-
-def _is_on_best_chain(ledger: Ledger, entry: Entry[Block]) -> bool:
-    here = ledger.tree.entry(entry.block.id)
-    return here is not None and ledger.tree.on_best(here)
 
 
 def _clock_warning_for_client(right: float | None, farthest: float, far_seconds: float) -> str:

@@ -54,8 +54,8 @@ class PeerLedger(Ledger):
     def __init__(self, settings: PeerSettings) -> None:
         super().__init__(settings, genesis_block(settings.network, settings.target))
 
-    def _wins_tie(self, block_id: bytes) -> bool:
-        return block_id < self.tip.block.id
+    def _tie_key(self, block_id: bytes) -> int:
+        return int.from_bytes(block_id)
 
     def check_header(self, header: Header) -> None:
         """See `Ledger`."""
@@ -112,7 +112,7 @@ class PeerLedger(Ledger):
         first = self.waiting.first(BLOCK_TRANSACTIONS)
         return super().is_next(template) and template.transactions == tuple(first)
 
-    # After a restart, or after the clock was set back.
+    # After a restart.
 
     def _check_transaction(self, transaction: AnyTransaction) -> None:
         check_transaction(transaction)
@@ -126,6 +126,3 @@ class PeerLedger(Ledger):
         check_keys(keys, header.root)
         self._refuse_duplicates(self._index.candidates(keys), parent)
         return Block(record.data, header.id, self.genesis.work), keys
-
-    def _new_ledger(self) -> PeerLedger:
-        return PeerLedger(self._settings)

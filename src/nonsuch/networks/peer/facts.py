@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable
 from nonsuch import reporting
 from nonsuch.chain.facts import BlockContent
 from nonsuch.chain.facts import Reorganised as Reorganised
+from nonsuch.chain.tree import Reorged
 from nonsuch.networks.peer.block import AnyTransaction, Block
 
 CONTENTS_MAX = 20
@@ -175,6 +176,13 @@ class OnlyValidating(reporting.Fact, frozen=True):
     sentence = reporting.Sentence(" only validates: {advice}.")
 
     advice: str
+
+
+def reorganisation_of(change: Reorged[Block]) -> Reorganised:
+    """The event for this change of the tip."""
+    assert change.fork is not None, "all branches have the same genesis"
+    left, joined, fork = len(change.disconnected), len(change.connected), change.fork.height
+    return Reorganised(left, joined, fork, change.block.id.hex(), fork + joined)
 
 
 def content_of(block: Block, height: int, line_of: Callable[[AnyTransaction], str]) -> BlockContent:

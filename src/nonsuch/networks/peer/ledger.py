@@ -5,6 +5,8 @@ says which blocks of the tree may contain it, and a block that repeats a transac
 is invalid. A waiting transaction is never in the best chain: those in a new block leave the
 mempool, and those that a reorganisation takes out of the chain go back to its front.
 
+**Blocks from the future** can be set aside: they leave the tree, and return when their time comes.
+
 **The rule** is all that differs between two kinds of peer: the form of a transaction, the checks of
 a block, the winner of a tie, and the next block. `committed_ledger.py` has the default rule, and
 `coins/ledger.py` the coin rule.
@@ -15,6 +17,7 @@ from __future__ import annotations
 import hashlib
 import math
 from abc import ABC, abstractmethod
+from collections import deque
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import islice
 
@@ -54,11 +57,21 @@ from nonsuch.networks.peer.consensus_rules import (
     WrongTransaction,
 )
 from nonsuch.networks.peer.messages import KNOWN_MAX, SHORT_KEY_BYTES
-from nonsuch.networks.peer.records import BlockKept, PaymentDropped, TransactionPooled
+from nonsuch.networks.peer.records import (
+    BlockKept,
+    BlocksSetAside,
+    ChainRecord,
+    PaymentDropped,
+    TransactionPooled,
+)
 from nonsuch.networks.peer.settings import PeerSettings
 
 CORRECTED_SECONDS = 60.0
 """A clock that is set back by less than this makes no difference."""
+
+ASIDE_BLOCKS_MAX = 2**18
+"""Blocks from the future that a peer sets aside: a month of blocks that take ten seconds. If there
+are more, they stay in the chain."""
 
 WAITING_BYTES_MAX = 2**22
 """Most bytes in the mempool: five thousand of the longest transactions take half of it."""
@@ -103,6 +116,9 @@ class Ledger(ABC):
         self._entries: list[Entry[Block] | None] = []
         self._index = CandidateIndex()
         self._unix = 0.0
+        self._latest_timestamp = 0
+        # Each block after the latest timestamp of its branch; sorted by that, and parents first.
+        self._aside: deque[tuple[int, Block]] = deque()
         self._digest: bytes | None = None
         self._is_checked = False
         self._keys: list[bytes] | None = None
@@ -122,7 +138,11 @@ class Ledger(ABC):
         return work > ours.chainwork or (work == ours.chainwork and self._wins_tie(tip))
 
     def _wins_tie(self, block_id: bytes) -> bool:
-        return False
+        return self._tie_key(block_id) < self._tie_key(self.tip.block.id)
+
+    def _tie_key(self, block_id: bytes) -> int:
+        """Of two branches with the same work, the lower key wins, and then the older branch."""
+        return 0
 
     def is_confirmed(self, key: bytes) -> bool:
         """Whether the transaction with this key is in the best chain."""
@@ -186,9 +206,10 @@ class Ledger(ABC):
         assert entry.order == len(self._entries), "entries must come in order"
         self._entries.append(entry)
         self._index.add(entry.block.keys, entry.order)
+        self._latest_timestamp = max(self._latest_timestamp, entry.block.timestamp)
 
     def _remove_from_index(self, entry: Entry[Block]) -> None:
-        """Remove an entry from the index, because the tree has no room for it."""
+        """Remove an entry from the index, because it has left the tree."""
         self._entries[entry.order] = None
         self._index.remove(entry.block.keys, entry.order)
 
@@ -317,11 +338,65 @@ class Ledger(ABC):
         """Whether a template is still for the next block."""
         return template.parent == self.tip.block.id
 
-    # After a restart, or after the clock was set back.
+    # Blocks from the future.
+
+    def is_too_new(self, timestamp: int, unix: float) -> bool:
+        """Whether a block with this timestamp is not valid yet."""
+        return timestamp > unix + self.ahead_seconds_max
+
+    def seconds_ahead_of(self, unix: float) -> float:
+        """How far the newest block of the tree is ahead of this time."""
+        return self._latest_timestamp - unix
+
+    def is_ahead_of(self, unix: float) -> bool:
+        """Whether the tree has blocks that are too new: our clock was set back since they came."""
+        return self.is_too_new(self._latest_timestamp, unix + CORRECTED_SECONDS)
+
+    def set_aside(self, after: int) -> tuple[int, Reorged[Block] | None]:
+        """Set aside the blocks dated `after` this time, and all that follow them, if there is room.
+
+        Returns their number, and the change of the tip. Their transactions wait again.
+        """
+        entries = self._entries_after(after)
+        if len(self._aside) + len(entries) > ASIDE_BLOCKS_MAX:
+            return 0, None
+        if change := self._move_aside(entries):
+            self.reorgs += 1
+            self._on_reorg(change)
+        self._clear_caches()
+        return len(entries), change
+
+    def _entries_after(self, after: int) -> list[Entry[Block]]:
+        entries: dict[Entry[Block], None] = {}
+        for entry in islice(self.tree, 1, None):  # The first is the genesis.
+            if entry.parent in entries or entry.block.timestamp > after:
+                entries[entry] = None
+        return [*entries]
+
+    def _move_aside(self, entries: Sequence[Entry[Block]]) -> Reorged[Block] | None:
+        earlier = [block for _, block in self._aside if block.id not in self.tree]
+        dated: dict[bytes, tuple[int, Block]] = {}
+        for block in (*(entry.block for entry in entries), *earlier):
+            inherited = dated[block.parent][0] if block.parent in dated else 0
+            dated[block.id] = max(block.timestamp, inherited), block
+        self._aside = deque(sorted(dated.values(), key=lambda pair: pair[0]))
+        change = self.tree.remove(entries, lambda block: self._tie_key(block.id))
+        self._latest_timestamp = max(entry.block.timestamp for entry in self.tree)
+        return change
+
+    def has_due_block(self, unix: float) -> bool:
+        """Whether the time has come for a block that was set aside."""
+        return bool(self._aside) and not self.is_too_new(self._aside[0][0], unix)
+
+    def take_due_block(self) -> Block:
+        """That block, for `connect`. It may be in the tree again already."""
+        return self._aside.popleft()[1]
+
+    # After a restart.
 
     def restore_records(self, stored: Sequence[object]) -> None:
         """Restore the tree and the mempool from a journal. Raises `RecordsRefused`."""
-        self.restore_blocks(record for record in stored if isinstance(record, BlockKept))
+        self.restore_blocks(one for one in stored if isinstance(one, ChainRecord))
         pooled = [record.transaction for record in stored if isinstance(record, TransactionPooled)]
         try:
             for transaction in pooled:
@@ -338,7 +413,7 @@ class Ledger(ABC):
     def _review_mempool(self) -> None:  # noqa: B027
         """Drop the waiting transactions that the best chain has made invalid."""
 
-    def restore_blocks(self, records: Iterable[BlockKept]) -> None:
+    def restore_blocks(self, records: Iterable[ChainRecord]) -> None:
         """Add the blocks from our own disk; `records.py` says what is checked again.
 
         Call this before any transaction waits. If it raises `LocalError`, the ledger is unusable.
@@ -348,6 +423,11 @@ class Ledger(ABC):
         left: list[tuple[Block, ...]] = []
         try:
             for record in records:
+                if isinstance(record, BlocksSetAside):
+                    if reorg := self._move_aside(self._entries_after(record.after)):
+                        left.append(reorg.disconnected)
+                    tip = self.tip
+                    continue
                 number += 1
                 header = read_header(record.data)
                 if number == 1:
@@ -396,36 +476,6 @@ class Ledger(ABC):
     def _other_genesis_text(self) -> str:
         return f"another --network than {self._settings.network!r}"
 
-    def is_ahead_of(self, unix: float) -> bool:
-        """Whether the chain ends in blocks that are too new: our clock was set back since then."""
-        return max(recent_timestamps(self.tip)) > unix + self.ahead_seconds_max + CORRECTED_SECONDS
-
-    def without_future(self, unix: float) -> Ledger:
-        """A ledger like this one, but without blocks that are too new, and all that follow them.
-
-        The transactions in these blocks wait again.
-        """
-        ledger, tree = self._new_ledger(), self.tree
-        records: list[BlockKept] = []
-        left: dict[bytes, Entry[Block]] = {}
-        for entry in islice(tree, 1, None):  # The first is the genesis.
-            block = entry.block
-            if block.timestamp > unix + self.ahead_seconds_max or block.parent in left:
-                left[block.id] = entry
-            else:
-                records.append(BlockKept.of(block))
-        ledger.restore_blocks(records)
-        ledger.reorgs = self.reorgs + 1
-        ledger.restore(self.waiting)
-        chain = [entry.block for entry in left.values() if tree.on_best(entry)]
-        ledger.restore(self._returning(chain))
-        ledger._review_mempool()
-        return ledger
-
-    @abstractmethod
-    def _new_ledger(self) -> Ledger:
-        """A ledger of the same rule, with only the genesis."""
-
     @abstractmethod
     def _read_stored_block(
         self, record: BlockKept, header: Header, parent: Entry[Block]
@@ -435,6 +485,7 @@ class Ledger(ABC):
     def _index_stored_block(self, record: BlockKept, header: Header, parent: Entry[Block]) -> Block:
         block, keys = self._read_stored_block(record, header, parent)
         self._index.add(keys, len(self._entries))
+        self._latest_timestamp = max(self._latest_timestamp, header.timestamp)
         return block
 
     def _restore_side_block(self, record: BlockKept, header: Header) -> Change[Block]:

@@ -82,7 +82,9 @@ class Peer(SharedState):
         self.end()
 
     def settle(self) -> None:
-        """Report a new tip, fetch from another peer if one has gone, and search for a block."""
+        """Follow the clock, report a new tip, fetch what is missing, and search for a block."""
+        self._clock_skew.settle()
+        self._propagation.settle()
         self._propagation.report_tip()
         self._sync.settle()
         self._mining.update()

@@ -17,6 +17,7 @@ people before that.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable
 
 from nonsuch.chain.mempool import TransactionRefused
@@ -30,6 +31,12 @@ from nonsuch.networks.peer.coins.ledger import CoinLedger
 from nonsuch.networks.peer.consensus_rules import WrongTransaction
 from nonsuch.networks.peer.shared_state import HEARTBEAT_SECONDS_MIN, PeerSession, SharedState
 from nonsuch.node import LOCAL
+
+RETURN_SECONDS = 1.0
+"""Delay before blocks that were set aside return, so a peer starts with the tip that it had."""
+
+RETURN_BLOCKS_MAX, RETURN_PAUSE_SECONDS = 64, 0.001
+"""Blocks that return at once, and the time between for other events."""
 
 
 class Propagation:
@@ -92,7 +99,7 @@ class Propagation:
     ) -> list[Change[Block]]:
         """Add a block that was checked by itself to the tree, announce it, and write it to disk.
 
-        `session` is the peer that sent it; None for our own block.
+        `session` is the peer that sent it; None for our own block, or one that returns.
         """
         peer = self._peer
         source = LOCAL if session is None else session.number
@@ -135,15 +142,25 @@ class Propagation:
                 self._joined_count += isinstance(change, Extended)
                 if isinstance(change, Reorged):
                     self._joined_count += len(change.connected)
-                    self._emit_reorg(change)
+                    self._peer.emit(facts.reorganisation_of(change))
             case _:
                 pass
 
-    def _emit_reorg(self, change: Reorged[Block]) -> None:
-        assert change.fork is not None, "all branches have the same genesis"
-        left, joined, fork = len(change.disconnected), len(change.connected), change.fork.height
-        tip = change.block.id.hex()
-        self._peer.emit(facts.Reorganised(left, joined, fork, tip, fork + joined))
+    def settle(self) -> None:
+        """After each event: see whether blocks that were set aside can return."""
+        peer = self._peer
+        if peer.ledger.has_due_block(peer.unix) and peer.planned_at(self._return) == math.inf:
+            peer.at(peer.now + RETURN_SECONDS, self._return)
+
+    def _return(self) -> None:
+        peer, tip = self._peer, self._peer.ledger.tip
+        for _ in range(RETURN_BLOCKS_MAX):
+            if peer.ledger.has_due_block(peer.unix):
+                self.take_block(peer.ledger.take_due_block(), None, announces=False)
+        if peer.ledger.has_due_block(peer.unix):
+            peer.at(peer.now + RETURN_PAUSE_SECONDS, self._return)
+        elif peer.ledger.tip is not tip:
+            self.send_to(peer.peers(), self.heartbeat())
 
     def report_tip(self) -> None:
         """After each event: report a new tip, and the content of the blocks that have joined."""

@@ -1,10 +1,11 @@
 """The records of a peer on disk: every block of its tree, and every waiting transaction.
 
 Blocks are kept for ever, side branches too, in the order in which they joined the tree. Reading
-them in this order builds the same tree again. A transaction has its own subject, and its record is
-deleted when a block of the best chain contains it. If that block leaves the chain, the transaction
-waits again: the block is still on disk, so the transaction is not lost. A peer that discovers
-also keeps addresses, each with its own subject.
+them in this order builds the same tree again. A record between them says when the peer has set
+blocks aside; a block that returns is written again. A transaction has its own subject, and its
+record is deleted when a block of the best chain contains it. If that block leaves the chain, the
+transaction waits again: the block is still on disk, so the transaction is not lost. A peer that
+discovers also keeps addresses, each with its own subject.
 
     a block    tag · header and transactions · keys, the beginnings of five · SHA-256 of all that
 
@@ -64,6 +65,15 @@ class BlockKept(msgspec.Struct, frozen=True, gc=False):
         return cls(block.data, b"".join([key[:KEY_BYTES] for key in block.keys]))
 
 
+class BlocksSetAside(msgspec.Struct, frozen=True, array_like=True, tag=5):
+    """The blocks dated `after` this Unix time have left the tree, and all that follow them."""
+
+    after: int
+
+
+ChainRecord = BlockKept | BlocksSetAside
+
+
 class TransactionPooled(msgspec.Struct, frozen=True, array_like=True, tag=1):
     """An accepted transaction that waits for a block."""
 
@@ -107,7 +117,9 @@ _KEYS = slice(-_DIGEST_BYTES - 2 - _KEYS_BYTES, -_DIGEST_BYTES - 2)
 _DATA = slice(len(_BEGINS), _KEYS.start - 2)
 
 _encoder = msgspec.msgpack.Encoder()
-_decoder = msgspec.msgpack.Decoder(TransactionPooled | PaymentDropped | AddressKept)
+_decoder = msgspec.msgpack.Decoder(
+    TransactionPooled | PaymentDropped | AddressKept | BlocksSetAside
+)
 
 
 def unpack_keys(keys: bytes) -> tuple[bytes, ...]:

@@ -316,7 +316,7 @@ class SharedState(BasePeer):
         super().__init__(settings, rng, origin_seconds)
         self.node = rng.randbytes(messages.NODE_BYTES)
         self.address = settings.address
-        self.ledger = new_ledger(self.settings)  # It is replaced if our clock is corrected.
+        self.ledger = new_ledger(self.settings)
 
 
 def new_ledger(settings: PeerSettings) -> Ledger:

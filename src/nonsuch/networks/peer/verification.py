@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+
 import msgspec
 
 from nonsuch.chain.validation import InvalidBlock
@@ -11,7 +13,7 @@ from nonsuch.networks.peer.block import read_header
 from nonsuch.networks.peer.dialects import ledger as dialect_records
 from nonsuch.networks.peer.original import GENESIS_HASHES, GENESIS_INDEX
 from nonsuch.networks.peer.original_chain import OriginalChain
-from nonsuch.networks.peer.records import BlockKept, decode_record
+from nonsuch.networks.peer.records import BlocksSetAside, ChainRecord, decode_record
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.shared_state import new_ledger
 from nonsuch.work.presets import PEER_TARGET
@@ -20,13 +22,19 @@ from nonsuch.work.presets import PEER_TARGET
 def _verify(stored: StoredChain) -> ValidChain | BrokenRule:
     options = {**stored.options, "coins": stored.owner.endswith("--coins")}
     ledger = new_ledger(PeerSettings(**options))  # type: ignore[arg-type]
-    for record in (record for record in stored.records if isinstance(record, BlockKept)):
+    records = [record for record in stored.records if isinstance(record, ChainRecord)]
+    asides_left = sum(isinstance(record, BlocksSetAside) for record in records)
+    for record in records:
+        if isinstance(record, BlocksSetAside):
+            ledger.set_aside(record.after)
+            asides_left -= 1
+            continue
         height, block_id = None, ""
         try:
             header = read_header(record.data)
             parent = ledger.tree.entry(header.parent)
             height, block_id = parent.height + 1 if parent else None, header.id.hex()
-            ledger.restore_untrusted(record, header, stored.unix)
+            ledger.restore_untrusted(record, header, math.inf if asides_left else stored.unix)
         except (InvalidBlock, msgspec.DecodeError) as error:
             return BrokenRule(height, block_id, getattr(error, "rule", "form"), str(error))
     tree, tip = ledger.tree, ledger.tip

@@ -251,7 +251,7 @@ class CoinLedger(Ledger):
         """See `Ledger`."""
         return "the tip is ahead of its clock" if self._miner else "it runs without --pay-to"
 
-    # After a restart, or after the clock was set back.
+    # After a restart.
 
     def restore_records(self, stored: Sequence[object]) -> None:
         """See `Ledger`."""
@@ -277,11 +277,6 @@ class CoinLedger(Ledger):
         self.accounts.move_to(self.tip)
         payment = rule.read_payment(transaction)
         return payment.id in self.dropped or payment.sequence < self.accounts.of(payment.payer)[1]
-
-    def _new_ledger(self) -> CoinLedger:
-        ledger = type(self)(self._settings)
-        ledger.dropped = self.dropped
-        return ledger
 
     def _check_state(self) -> None:
         super()._check_state()
