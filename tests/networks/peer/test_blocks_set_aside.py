@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from nonsuch.chain.verification import StoredChain
-from nonsuch.networks.peer import facts, records, verification
+from nonsuch.networks.peer import facts, messages, records, verification
 from nonsuch.networks.peer.committed_ledger import PeerLedger
 from nonsuch.node import LOCAL, Clock, Received
 from tests.networks.peer import coins
@@ -157,3 +157,41 @@ def test_a_journal_with_blocks_that_were_set_aside_is_valid():
     options = {"target": PLAIN.target}
     stored = StoredChain(owner="peer", records=net.journal(), options=options, unix=UNIX)
     assert verification._verify(stored).height == 1
+
+
+def count_sent(net, name):
+    """The ids of the blocks, and the headers, that a peer sends from now on."""
+    sent = []
+
+    def edit(sender, send):
+        if sender == name and isinstance(send.message, messages.Blocks):
+            sent.extend(("block", form.header) for form in send.message.blocks)
+        if sender == name and isinstance(send.message, messages.Headers):
+            sent.extend(("header", header) for header in send.message.headers)
+        return [send]
+
+    net.edit = edit
+    return sent
+
+
+@both_rules
+def test_a_slow_peer_fetches_a_block_once_and_only_when_its_time_has_come(has_coins):
+    net = Pair(has_coins, [], second_blocks=blocks_at(has_coins, 2 * SLOW, -2, -1))
+    sent = count_sent(net, "b")
+    net.set_clocks(SLOW, "a")
+    net.waits(120)
+    assert net.heights() == [1, 3]
+    assert [kind for kind, _ in sent] == ["header"] * 3 + ["block"] + ["header"] * 2
+    net.set_clocks(0)
+    net.waits(6)
+    assert (net.heights(), net.machines["a"].core.counts["errors"]) == ([3, 3], 0)
+
+
+def test_a_peer_that_leaves_a_branch_from_the_future_is_asked_for_its_new_one():
+    net = Pair(False, [], second_blocks=blocks_at(False, 10**6))
+    net.set_clocks(10**6, "b")
+    net.waits(20)
+    for block in blocks_at(False, -2, -1):
+        net.machines["b"].core._propagation.take_block(block, None, announces=False)
+    net.waits(6)
+    assert net.heights() == [2, 2]

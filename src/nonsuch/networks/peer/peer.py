@@ -54,7 +54,7 @@ class Peer(SharedState):
         self._discovery = Discovery(self)
         self._clock_skew = ClockSkew(self)
         self._propagation = Propagation(self, self._clock_skew)
-        self._sync = Sync(self, self._propagation)
+        self._sync = Sync(self, self._propagation, self._clock_skew)
         self._mining = Mining(self, self._propagation)
         self._requests = ClientRequests(self, self._propagation, self._mining, self._clock_skew)
 

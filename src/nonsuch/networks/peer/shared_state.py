@@ -76,6 +76,13 @@ class Claim(NamedTuple):
     tip: bytes
 
 
+class FutureBranch(NamedTuple):
+    """Headers that a peer has shown: the `timestamp` that is too new, and the id of the `last`."""
+
+    timestamp: int
+    last: bytes
+
+
 class PeerSession(core.Session, eq=False, kw_only=True):
     """One connection. `stalls` counts how often it did not send what it claimed to have.
 
@@ -102,6 +109,7 @@ class PeerSession(core.Session, eq=False, kw_only=True):
     is_called_back: bool = False
     pings: int = 0
     claim: Claim | None = None
+    future: FutureBranch | None = None
     stalls: float = 0.0
     asks_at: float = -math.inf
     blocks: Budget = _budget_field(BLOCKS_RATE, BLOCKS_BURST)

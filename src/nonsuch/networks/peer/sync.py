@@ -16,6 +16,9 @@ as its *rival*. A download ends when it is overtaken: its answer has only blocks
 A branch may be of any length, and is fetched in rounds. Each round begins after the last block of
 the previous one (`chain/sync.py`). A round without a new header is the last. If targets vary,
 cheap headers prove little. Then a round takes headers until they show nearly the work of our chain.
+
+A block that is too new for our clock is not requested. Until its time comes, that peer is asked
+only for the headers after those that it has shown. Its answer says if it has left that branch.
 """
 
 from __future__ import annotations
@@ -23,6 +26,7 @@ from __future__ import annotations
 import math
 from collections import deque
 from functools import partial
+from itertools import takewhile
 
 import msgspec
 
@@ -39,8 +43,9 @@ from nonsuch.networks.peer.block import (
     Header,
     work_of_bits,
 )
+from nonsuch.networks.peer.clock_skew import ClockSkew
 from nonsuch.networks.peer.propagation import Propagation
-from nonsuch.networks.peer.shared_state import Claim, PeerSession, SharedState
+from nonsuch.networks.peer.shared_state import Claim, FutureBranch, PeerSession, SharedState
 
 WINDOW_BLOCKS = 2 * messages.BLOCKS_MAX
 """Blocks requested at once: two messages, so that one is checked while the next arrives."""
@@ -96,9 +101,10 @@ class _Download(msgspec.Struct, eq=False):
 class Sync:
     """Fetches what other peers have and this one lacks."""
 
-    def __init__(self, peer: SharedState, propagation: Propagation) -> None:
+    def __init__(self, peer: SharedState, propagation: Propagation, clock_skew: ClockSkew) -> None:
         self._peer = peer
         self._propagation = propagation
+        self._clock_skew = clock_skew
         self._downloads: dict[int, _Download] = {}
         self._rival_count = 0
 
@@ -213,8 +219,11 @@ class Sync:
 
     def _request_headers(self, download: _Download) -> None:
         locator = locator_after(self._peer.ledger.tree, download.last)
-        if download.plan:
-            locator.insert(0, download.plan[-1])
+        session = download.session
+        if session.future and self._is_due(session.future.timestamp):
+            session.future = None
+        if download.plan or session.future:
+            locator.insert(0, session.future.last if session.future else download.plan[-1])
         self._send_request(download, messages.AskHeaders(tuple(locator)))
 
     def answer_headers(self, session: PeerSession, message: messages.AskHeaders) -> None:
@@ -231,18 +240,44 @@ class Sync:
         if download is None or download.requested:
             self._peer.charge(session, UNASKED_COST, "headers that were not requested")
             return
-        headers, ledger = [Header(data) for data in message.headers], self._peer.ledger
-        if download.plan and not (headers and headers[0].parent == download.plan[-1]):
+        headers = [Header(data) for data in message.headers]
+        if session.future:
+            self._follow_future_branch(download, session.future, headers)
+        elif download.plan and not (headers and headers[0].parent == download.plan[-1]):
             self._abort_download(download, Lapse("it does not continue its branch"))
-            return
+        else:
+            self._plan_blocks(download, headers)
+
+    def _is_due(self, timestamp: int) -> bool:
+        return not self._peer.ledger.is_too_new(timestamp, self._peer.unix)
+
+    def _follow_future_branch(
+        self, download: _Download, future: FutureBranch, headers: list[Header]
+    ) -> None:
+        """Go on waiting, unless the peer has left that branch: then begin again."""
+        if headers and headers[0].parent != future.last:
+            download.session.future = None
+            self._request_headers(download)
+        else:
+            download.session.future = future._replace(last=headers[-1].id) if headers else future
+            self._abort_download(download, None)
+
+    def _plan_blocks(self, download: _Download, headers: list[Header]) -> None:
+        session, ledger = download.session, self._peer.ledger
         before = download.end if download.plan else None
-        end = download.end = self._validate_headers(headers, before)
-        download.plan.extend(header.id for header in headers if header.id not in ledger.tree)
+        due = [*takewhile(lambda header: self._is_due(header.timestamp), headers)]
+        end = download.end = self._validate_headers(due, before)
+        self._validate_headers(headers[len(due) :], end)
+        download.plan.extend(header.id for header in due if header.id not in ledger.tree)
         if end is None or end.header.id in ledger.tree:
             download.plan.clear()
         if end and download.plan and ledger.is_worth_keeping(end.work):
             download.last = end.header.id
             self._request_blocks(download)
+        elif len(due) < len(headers):
+            session.future = FutureBranch(headers[len(due)].timestamp, headers[-1].id)
+            self._clock_skew.on_block_too_new(session, session.future.timestamp)
+            self._abort_download(download, None)
         elif len(download.plan) >= PLAN_BLOCKS_MAX:
             why = f"{len(download.plan):,} headers of its branch have less work than our chain"
             self._abort_download(download, Lapse(why))

@@ -112,6 +112,14 @@ class CoinLedger(Ledger):
                 self._invalid[block.id] = str(error)
             raise
 
+    def is_too_new(self, timestamp: int, unix: float) -> bool:
+        """See `Ledger`. The rule decides, as it does for a whole block."""
+        try:
+            rule.check_clock(timestamp, unix)
+        except validation.TimestampTooNew:
+            return True
+        return False
+
     def is_worth_keeping(self, work: int) -> bool:
         """See `Ledger`."""
         return work >= self.tree.best(max(0, self.tip.height - NEAR_BLOCKS)).chainwork
