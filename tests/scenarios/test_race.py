@@ -3,67 +3,78 @@
 from __future__ import annotations
 
 import functools
+import re
 
 import pytest
 from msgspec.structs import replace
 
+from nonsuch.networks.race.client_sessions import ClientSessions
 from nonsuch.networks.race.ledger import Ledger
 from nonsuch.networks.race.ledger_position import LedgerIndex, RaceHistory
 from nonsuch.networks.race.ledger_requests import Watches
 from nonsuch.networks.race.ledger_server import Keeper
-from nonsuch.networks.race.messages import Claim, Enter, Lost, Question, Won
+from nonsuch.networks.race.messages import Claim, Enter, Lost, Question, Reply, Won
 from nonsuch.networks.race.node import RaceNode
 from nonsuch.networks.race.races import Races
 from nonsuch.networks.race.scenarios.cheats import CHEATS
-from nonsuch.networks.race.scenarios.race import Broken, RaceScenario
+from nonsuch.networks.race.scenarios.race import RaceScenario
+from nonsuch.scenarios.every_step import PAIRS
 from tests.scenarios.histories import hashes_elsewhere
+from tests.scenarios.seeds import assert_seeds_pass, first_error, first_step_error
 
-SEEDS = 60
-CHUNK = 20
-
-story = functools.cache(lambda seed: RaceScenario(seed).run())
-"""Of a seed; it is the same each time."""
+SEEDS = range(24)
 
 
-@pytest.mark.parametrize("first", range(0, SEEDS, CHUNK))
-def test_every_seed_ends_well(first: int) -> None:
-    for seed in range(first, first + CHUNK):
-        assert story(seed).seconds < 400
+def test_every_seed_ends_well() -> None:
+    reports = assert_seeds_pass(RaceScenario, SEEDS)
+    assert {report.links for report in reports} == {"perfect", "lan", "hostile"}
+    assert {kind for report in reports for kind in report.cheats} == set(CHEATS)
+    features = {feature for report in reports for feature in report.features}
+    assert features >= {"a ledger server", "an older ledger", "another ledger", "--pool"}
 
 
-def test_a_node_that_stands_still_for_a_moment_cuts_no_text() -> None:
-    assert story(34122).arrivals > 0
-
-
-def test_the_seeds_are_about_everything() -> None:
-    stories = [story(seed) for seed in range(SEEDS)]
-    assert {story.network for story in stories} == {"perfect", "lan", "hostile"}
-    assert {story.keeper for story in stories} == {True, False}
-    assert {story.replaced for story in stories} == {True, False}
-    assert {story.went_back for story in stories} == {True, False}
-    assert {kind for story in stories for kind in story.cheats} == set(CHEATS)
-    assert sum(story.arrivals for story in stories) > 1200
-    assert sum(story.wins for story in stories) > 300
-    assert sum(story.stopped for story in stories) > 300
+@pytest.mark.parametrize("pairs", [0, pytest.param(PAIRS, marks=pytest.mark.full)])
+@pytest.mark.parametrize("case", RaceScenario.cases)
+def test_every_fault_at_every_step_ends_well(case: str, pairs: int) -> None:
+    assert not first_step_error(RaceScenario, case, pairs)
 
 
 @pytest.mark.quick
 def test_a_seed_is_the_same_history_in_another_process() -> None:
-    seeds = range(4)
-    assert hashes_elsewhere(RaceScenario, seeds) == [story(seed).trace_hash for seed in seeds]
+    assert hashes_elsewhere(RaceScenario, [1]) == [RaceScenario(1).run().trace_hash]
 
 
-# The scenario has teeth.
+# The scenario finds planted bugs.
 
 
 def _first_failure(first: int = 0) -> str:
     """What breaks. Earlier seeds than `first` do not notice this mistake."""
-    for seed in range(first, first + 100):
-        try:
-            RaceScenario(seed).run()
-        except Broken as error:
-            return str(error)
-    pytest.fail("no seed among a hundred noticed")
+    return first_error(RaceScenario, range(first, first + 100))
+
+
+def test_a_reply_before_the_disk_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    def hasty(sessions: ClientSessions, client, text: str, why: str) -> None:
+        sessions._node.send(client.number, Reply(text), at_once=True)
+        reply(sessions, client, "", why)
+
+    reply = ClientSessions._reply_and_close
+    monkeypatch.setattr(ClientSessions, "_reply_and_close", hasty)
+    assert "an arrival is lost" in first_step_error(RaceScenario, "shared file")
+
+
+def test_a_node_that_forgets_its_claims_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    def forgetful(history: RaceHistory, records: tuple[object, ...]) -> list[object]:
+        return [replace(record, claim=None) for record in restore(history, records)]
+
+    restore = RaceHistory.restore
+    monkeypatch.setattr(RaceHistory, "restore", forgetful)
+    assert "repeats race" in first_step_error(RaceScenario, "shared file")
+
+
+def test_a_ledger_that_ignores_posted_claims_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    decide = Ledger.decide
+    monkeypatch.setattr(Ledger, "decide", lambda *arguments: decide(*arguments[:-1]))
+    assert "has finished earlier" in _first_failure(25)
 
 
 def test_a_transaction_that_is_taken_before_it_is_on_disk_is_found(
@@ -76,7 +87,7 @@ def test_a_transaction_that_is_taken_before_it_is_on_disk_is_found(
             write(node, subject, record)
 
     monkeypatch.setattr(RaceNode, "replace", forgetful)
-    assert "an arrival is lost" in _first_failure(4)
+    assert "an arrival is lost" in _first_failure()
 
 
 def test_a_ledger_that_writes_every_claim_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -86,7 +97,7 @@ def test_a_ledger_that_writes_every_claim_is_found(monkeypatch: pytest.MonkeyPat
         return decide(ledger, text, ledger.count(text) + 1 if claim else place, claim, posted)
 
     monkeypatch.setattr(Ledger, "decide", gullible)
-    assert "more winners than races" in _first_failure()
+    assert re.search("not one winner a race|in the ledger twice", _first_failure())
 
 
 def test_a_node_that_does_not_recognise_its_own_entry_is_found(
@@ -98,7 +109,7 @@ def test_a_node_that_does_not_recognise_its_own_entry_is_found(
         decided(races, replace(result, end_time="") if isinstance(result, Lost) else result)
 
     monkeypatch.setattr(Races, "on_result", blind)
-    assert "has lost to itself" in _first_failure(4)
+    assert "has lost to itself" in _first_failure(43)
 
 
 def test_a_node_that_counts_from_the_wrong_place_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -106,7 +117,7 @@ def test_a_node_that_counts_from_the_wrong_place_is_found(monkeypatch: pytest.Mo
         return max(race.number, ledger.count(race.text))
 
     monkeypatch.setattr(LedgerIndex, "position_of", place)
-    assert "not one winner a race" in _first_failure(4)
+    assert "not one winner a race" in _first_failure()
 
 
 def test_a_node_that_counts_races_which_the_ledger_has_lost_is_found(
@@ -131,7 +142,7 @@ def test_a_claim_that_is_not_sent_again_is_found(monkeypatch: pytest.MonkeyPatch
 
 def test_a_keeper_that_believes_every_node_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Keeper, "_verify_claim", lambda *_: None)
-    failure = _first_failure(21)
+    failure = _first_failure()
     assert "a wrong entry" in failure or "no entry" in failure
 
 
@@ -139,7 +150,7 @@ def test_a_ledger_that_forgets_watches_before_the_file_is_written_is_found(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(Watches, "copy", lambda watches: watches)
-    assert "is never told that it has lost" in _first_failure()
+    assert "is never told that it has lost" in _first_failure(5)
 
 
 def test_a_race_without_a_watch_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -160,4 +171,4 @@ def test_a_node_that_holds_its_claims_back_for_a_while_is_found(
         node.at(node.now + seconds, functools.partial(ask, node, question))
 
     monkeypatch.setattr(RaceNode, "ask", hesitant)
-    assert "waits in race" in _first_failure()
+    assert "waits in race" in _first_failure(3)

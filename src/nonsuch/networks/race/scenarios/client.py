@@ -2,17 +2,32 @@
 
 from __future__ import annotations
 
+import random
 from collections.abc import Sequence
 from functools import partial
 
 from nonsuch.core import BaseCore
+from nonsuch.networks.race.messages import TRANSACTION_BYTES_MAX, End, Fragment
 from nonsuch.node import Connected, Dial, Disconnected, Started
+
+Pieces = Sequence[tuple[float, object]]
+
+PIECE_SECONDS_MAX = 0.15
+"""Between two pieces of a text: less than any pause that ends it."""
+
+_INVALID_BYTES = (
+    *(b"GET / HTTP/1.1\r\n\r\n", b"GET / HTTP/1.0", b"\x16\x03\x01", b" \n", b"caf\xe9"),
+    b"x" * (TRANSACTION_BYTES_MAX + 1),
+    ("鉱" * (TRANSACTION_BYTES_MAX // 3 + 1)).encode("utf-16"),
+)
+INVALID: Sequence[Pieces] = [[], *([(0, Fragment(data)), (0, End())] for data in _INVALID_BYTES)]
+"""Clients that a node must refuse: a silent one, browsers, and empty, garbled or long texts."""
 
 
 class RaceClient(BaseCore):
     """A client that sends these pieces, each after a wait, and then waits for its reply."""
 
-    def __init__(self, pieces: Sequence[tuple[float, object]]) -> None:
+    def __init__(self, pieces: Pieces) -> None:
         super().__init__()
         self._pieces = pieces
 
@@ -30,3 +45,13 @@ class RaceClient(BaseCore):
     def on_disconnected(self, event: Disconnected) -> None:
         """Every reply ends its connection."""
         self.finish()
+
+
+def draw_pieces(text: str, rng: random.Random) -> Pieces:
+    """A text in up to four pieces, with one of the ways to end it."""
+    data = rng.choice(["", " ", "\n"]).encode() + text.encode()
+    cuts = sorted(rng.sample(range(1, len(data)), rng.randint(0, min(3, len(data) - 1))))
+    bounds = zip([0, *cuts], [*cuts, len(data)], strict=True)
+    pieces: list[object] = [Fragment(data[start:stop]) for start, stop in bounds]
+    pieces += [Fragment(b"\n")] * rng.randint(0, 1) + [End()] * rng.randint(0, 1)
+    return [(rng.uniform(0, PIECE_SECONDS_MAX), piece) for piece in pieces]

@@ -9,8 +9,12 @@ import math
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from nonsuch.networks.race import messages
+from msgspec.structs import replace
+
+from nonsuch.errors import LocalError
+from nonsuch.networks.race import facts, messages
 from nonsuch.networks.race.ledger import key_of
+from nonsuch.networks.race.ledger_link import KEEPER
 from nonsuch.networks.race.ledger_position import LedgerIndex
 from nonsuch.networks.race.ledger_requests import Answers, ServedLedger, Watches, asker_of
 from nonsuch.networks.race.messages import Asked, Enter, Leave, Question, Told
@@ -24,17 +28,24 @@ FILE_SECONDS = 0.01
 FILE_SECONDS_MAX = 0.05
 """How long a slow owner may take for one question, and to notice that the file has changed."""
 
+POSTED_SECONDS = 10.0
+"""As beside a real file, an older claim is deleted: its process may have been killed."""
+
 FAILURE = 0.05
 """How often it cannot be written, as when a disk is full for a moment."""
 
 
 class MemoryFile:
-    """The entries and the posted claims, which outlive every process."""
+    """The entries and the posted claims, which outlive every process.
+
+    `damage` has invalid entries at the end of the file, until a person repairs it.
+    """
 
     def __init__(self, world: World, entries: list[dict[str, object]]) -> None:
         self.world = world
         self.entries = entries
         self.posted: list[messages.Claim] = []
+        self.damage: list[dict[str, object]] = []
         self._owners: list[FileOwner] = []
 
     def slow_owner(self, name: str) -> FileOwner:
@@ -42,11 +53,29 @@ class MemoryFile:
         self._owners.append(FileOwner(self, name, slow=True))
         return self._owners[-1]
 
+    def post(self, claim: messages.Claim) -> None:
+        """Show a claim to the other processes."""
+        self.posted.append(claim)
+        self.world.at(self.world.seconds + POSTED_SECONDS, partial(self.discard, [claim]))
+
+    def discard(self, claims: Sequence[object]) -> None:
+        """Delete these posted claims."""
+        self.posted = [claim for claim in self.posted if claim not in claims]
+
     def write(self, writer: FileOwner, entries: list[dict[str, object]]) -> None:
         """One owner appends, and all others notice."""
         if entries:
+            self._check_earliest_wins(entries[0])
             self.entries += entries
             self._on_change(entries, writer)
+
+    def _check_earliest_wins(self, entry: dict[str, object]) -> None:
+        """Claims are for the same race if their nodes have seen the same entries."""
+        for won in (claim for claim in self.posted if claim.entry.as_dict() == entry):
+            for rival in (claim for claim in self.posted if claim.text == won.text):
+                is_earlier = rival.entry.end_time < won.entry.end_time
+                if is_earlier and replace(rival, entry=won.entry) == won:
+                    raise Broken(f"{rival.entry.node} has finished earlier, and loses to {entry}")
 
     def replace(self, entries: list[dict[str, object]]) -> None:
         """A person puts another file there."""
@@ -114,6 +143,7 @@ class FileOwner:
         self._core = core
         self._ledger = ServedLedger()
         self._watched = _WatchChecker()
+        self._state: object = facts.LedgerUsable()
 
     def __call__(self, message: object) -> None:
         """The core has a question."""
@@ -123,7 +153,7 @@ class FileOwner:
         assert isinstance(message, Question | Asked), "a core asks nothing else"
         assert self._ledger.ask(message), "the file is never away for long"
         if isinstance(message, messages.Claim):
-            self._file.posted.append(message)
+            self._file.post(message)
         if self._slow:
             self._schedule_action(partial(self._answer_questions, 1))
         else:
@@ -136,12 +166,11 @@ class FileOwner:
 
     def _answer_questions(self, questions_max: int) -> None:
         questions = self._ledger.begin_turn(questions_max)
-        entries = self._ledger.serve(self._file.entries, self._file.posted)
-        if self._slow and self._world.rng.random() < FAILURE:
+        if (entries := self._serve()) is None:
             self._schedule_action(partial(self._answer_questions, questions_max))
             return
         self._file.write(self, entries)
-        self._file.posted = [claim for claim in self._file.posted if claim not in questions]
+        self._file.discard(questions)
         answers = self._ledger.finish_turn()
         for answer in answers:
             self._schedule_action(partial(self._world.deliver, self._name, Received(LOCAL, answer)))
@@ -149,6 +178,22 @@ class FileOwner:
             self._watched.note_served(questions, answers)
             if (enter := self._watched.unanswered_watch(self._file.entries)) is not None:
                 raise Broken(f"{self._name} is never told that it has lost {enter}")
+
+    def _serve(self) -> list[dict[str, object]] | None:
+        """The new entries; None if the file cannot be used now."""
+        file = self._file
+        try:
+            entries = self._ledger.serve(file.entries + file.damage, file.posted)
+        except LocalError as error:
+            self._report_state(facts.LedgerUnusable(str(error)))
+            return None
+        self._report_state(facts.LedgerUsable())
+        return None if self._slow and self._world.rng.random() < FAILURE else entries
+
+    def _report_state(self, state: object) -> None:
+        if self._name == KEEPER and state != self._state:
+            self._state = state
+            self._schedule_action(partial(self._world.deliver, self._name, Received(LOCAL, state)))
 
     def _schedule_action(self, action: Callable[[], None]) -> None:
         """Do this soon, unless the process has died."""

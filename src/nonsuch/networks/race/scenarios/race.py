@@ -1,57 +1,46 @@
-"""Three nodes that race for the same texts, through half a minute of everything that can go wrong.
+"""Three nodes that race for the same texts, with the shared faults.
 
-A seed draws the network, the machines and their clocks, whether the ledger is a file that the nodes
-share or behind a keeper, with some liars among its nodes, what is in it already, clients and a plan
-of faults. Clients send a few texts again and again, to each node in another order, in pieces.
-Nodes and the keeper crash, freeze, are cut off and slow; in some seeds a person deletes the ledger,
-or puts an older copy of it back. Then all is mended, and what must hold is checked:
-
-* nothing that was accepted is lost: every arrival was raced for;
-* every race has exactly one entry: the ledger has a text as often as the node where it arrived most
-  often has had it;
-* whatever happened to the ledger, a text that all nodes take at the end gets one entry more;
-* a client that watches a race hears that it is lost as soon as the ledger says so;
-* every entry is right: the first nonce, its hash, and all keys in their order;
-* each win that a node reports is in the ledger and is reported once, and no node loses to itself;
-* no honest node was taken for a liar;
-* every core's own `check_invariants` held after every event (the world sees to that).
+A seed draws the network, the machines, the features and the clients. The ledger is a file that the
+nodes share, or is on a ledger server that also has cheats among its nodes. Clients send a few texts
+again and again, to each node in another order, in pieces. The ledger may be damaged for a while,
+and a person may delete it or put an older copy back. No node loses its disk: the guarantee needs
+the journal, which numbers the races.
 
 During the whole run, a node that can reach the ledger must get the result of each claim in time,
 also while other nodes are frozen. It must not leave an open race without a search or a claim.
+After the faults, all races must end as `judge.py` says. Then each text comes once more, and must
+get one more entry, whatever has happened to the ledger.
 """
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC
 from functools import partial
-from operator import itemgetter
+
+from msgspec.structs import replace
 
 from nonsuch.networks.race import facts
-from nonsuch.networks.race.ledger import Entry, key_of
 from nonsuch.networks.race.ledger_link import KEEPER
-from nonsuch.networks.race.ledger_position import PastRaces
 from nonsuch.networks.race.ledger_server import Keeper
 from nonsuch.networks.race.messages import End, Fragment
 from nonsuch.networks.race.node import ANSWER_SECONDS, RaceNode
 from nonsuch.networks.race.plan import PLAN
-from nonsuch.networks.race.scenarios.cheats import CHEATS, RaceCheat, first_proof
-from nonsuch.networks.race.scenarios.client import RaceClient
+from nonsuch.networks.race.scenarios.cheats import CHEATS, DIFFICULTY, TOKEN, RaceCheat
+from nonsuch.networks.race.scenarios.client import INVALID, Pieces, RaceClient, draw_pieces
+from nonsuch.networks.race.scenarios.judge import BLAMELESS, OLD, RaceJudge, Submission
 from nonsuch.networks.race.scenarios.ledger import MemoryFile
 from nonsuch.networks.race.settings import KeeperSettings, RaceSettings
 from nonsuch.node import Core
-from nonsuch.scenarios.base import BaseStory, Broken, Scenario, random_clock
-from nonsuch.scenarios.plans import ORIGIN_SECONDS
+from nonsuch.scenarios.base import BaseStory, Broken, random_clock
+from nonsuch.scenarios.faults import Fault, FaultScenario
 from nonsuch.sim.world import Told
 
 CLIENTS_SECONDS = 20.0
-"""After this time, all clients have sent their texts."""
+"""After this time, all clients have their replies, unless their connections are dead."""
 
 MENDED_SECONDS = 300.0
 """How long mended nodes may take to have run all their races; one takes a few seconds."""
-
-JOINED_SECONDS = 60.0
 
 FILE_WAIT_SECONDS_MAX = 3.0
 """Longest wait for a result from a shared file: 60 turns of `FILE_SECONDS_MAX`."""
@@ -60,26 +49,19 @@ KEEPER_WAIT_SECONDS_MAX = ANSWER_SECONDS + 5.0 + FILE_WAIT_SECONDS_MAX
 """The same from a keeper: a node gives up a dead connection, and dials again within 5 s. A hostile
 network may cut or block the next connections too, so it gets three times as long."""
 
-DIFFICULTY = 1
 HASH_RATE = 200.0
 """Of one node: it finds a nonce in some seconds."""
 
-PIECE_SECONDS_MAX = 0.15
-"""Between two pieces of a text: less than any pause that ends it."""
+LOW_LIMITS = {"connections_max": 2, "open_max": 4, "outage_seconds": 3, "transaction_seconds": 5}
+"""Settings with which the few clients of a seed reach each limit."""
 
-BLAMELESS = ("no hello",)
-"""Why an honest node may be let go: it was frozen, or the network was."""
-
-NODES = tuple(PLAN.name(number) for number in (1, 2, 3))
 TEXTS = (
-    "Your transaction data",
-    "Alice pays Bob 5",
-    "Bob pays Carol 5",
-    "příliš žluťoučký kůň",
-    "鉱夫",
-    "two\nlines",
-    "x" * 2000,
+    *("Your transaction data", "Alice pays Bob 5", "Bob pays Carol 5", "GET rich"),
+    *("příliš žluťoučký kůň", "鉱夫", "two\nlines", "x" * 2000, "0", "-"),
 )
+
+OPEN_RACE, OPEN_CLAIM = "an open race", "an undecided claim"
+CLOSE_FINISH = "a node that finds the nonce too late"
 
 
 class RaceStory(BaseStory, frozen=True):
@@ -93,130 +75,155 @@ class RaceStory(BaseStory, frozen=True):
     stopped: int
 
 
-class RaceScenario(Scenario[RaceStory]):
-    """One run of the scenario."""
+class RaceScenario(FaultScenario[RaceStory]):
+    """One run of the scenario. In a tiny case, two nodes get one text twice."""
 
     network = "race"
     plan = PLAN
     trouble_seconds = 30.0
     faults_max = 8
+    required = (*FaultScenario.required, f"a restart with {OPEN_CLAIM}", CLOSE_FINISH)
+    cases: Mapping[str, tuple[str, ...]] = {
+        "shared file": ("equal machines",),
+        "ledger server": ("a ledger server",),
+    }
 
-    def __init__(self, seed: int) -> None:
-        super().__init__(seed)
-        rng = self.rng
-        self._has_keeper = rng.random() < 0.5
-        cheats = rng.sample(CHEATS, rng.choice([0, 0, 1, 2]))
-        self.cheats = tuple(cheats) if self._has_keeper else ()
-        self._replaced, self._went_back = rng.choices(
-            [(False, False), (True, False), (False, True)], [6, 2, 2]
-        )[0]
-        self._by_hand = self._replaced or self._went_back  # Entries may be gone.
-        self._texts = rng.sample(TEXTS, rng.randint(1, 4))
-        self._clients: dict[str, tuple[str, str]] = {}
-        olds = [_legacy_entry(rng.choice(self._texts)) for _ in range(rng.choice([0, 0, 1, 3]))]
+    def __init__(self, seed: int, case: str = "") -> None:
+        super().__init__(seed, case=case)
+        rng, feature = self.rng, self.feature
+        self._nodes = self.member_names(2 if case else 3)
+        self._has_keeper = feature("a ledger server")
+        self._went_back = feature("an older ledger", 0.2)
+        self._replaced = not self._went_back and feature("another ledger", 0.2)
+        text_count = len(TEXTS) if feature("many texts", 0.2) else rng.randint(1, 4)
+        self._texts = TEXTS[1:2] if case else rng.sample(TEXTS, text_count)
+        old_count = rng.choice([1, 3]) * feature("old entries")
+        olds = [_legacy_entry(rng.choice(self._texts)) for _ in range(old_count)]
         self._file = MemoryFile(self.world, olds)
+        self._judge = RaceJudge(self, self._nodes, self._file)
+        self._judge.is_replaced = self._replaced or self._went_back
+        self._add_nodes()
         if self._has_keeper:
-            settings = KeeperSettings(difficulty=DIFFICULTY)
-            self._add_machine(KEEPER, lambda: Keeper(settings), has_file=True)
-        for name in NODES:
-            self._add_machine(name, partial(self._new_node, name), has_file=not self._has_keeper)
-        for kind in self.cheats:
-            self.world.add(kind, partial(self._new_cheat, kind), dials=KEEPER)
+            self._add_keeper()
+        if case:
+            self.trouble_seconds = 2.0
 
     def play(self) -> RaceStory:
         """See `Scenario`."""
-        world, rng = self.world, self.rng
         keeper_seconds = KEEPER_WAIT_SECONDS_MAX * (3 if self._conditions_name == "hostile" else 1)
         wait_seconds = keeper_seconds if self._has_keeper else FILE_WAIT_SECONDS_MAX
         self.bound_waits(self._pending_waits, wait_seconds)
-        self.wait_until(self._have_all_joined, JOINED_SECONDS, "the nodes do not find the ledger")
-        begins = world.seconds
-        for number in range(rng.randint(3, 20)):
-            self._schedule_clients(number, begins)
-        self.draw_faults()
-        if self._by_hand:
-            world.at(begins + rng.uniform(1, self.trouble_seconds), self._replace_ledger)
-        world.run(begins + self.trouble_seconds)
-        self.end_faults((*NODES, KEEPER) if self._has_keeper else NODES)
-        for name in NODES:
-            world.set_hash_rate(name, HASH_RATE)
+        if self._judge.is_replaced:  # Afterwards the disks do not show where a node has joined.
+            self._run_until_races_end()
+            self.after(self.rng.uniform(1, self.trouble_seconds), self._replace_ledger)
+        elif self.feature("a damaged ledger at the start", 0.2):
+            self._damage_ledger(self.rng.uniform(1, 10))
+        self._schedule_clients()
+        self.run_faults()
+        self.end_faults()
         self._run_until_races_end()
-        world.run(world.seconds + 1)
-        self._check_outcome()
+        self._judge.check_outcome()
         self._resend_all_and_check()
-        self.note_incident(f"all races are over; entries in the ledger: {len(self._file.entries)}")
-        self.note_held("each entry has the first nonce", "no honest node is accused")
+        return self._story()
+
+    def _story(self) -> RaceStory:
+        wins, stopped = len(self._file.entries), self.count_facts(facts.RaceStopped)
+        self.note_incident(f"all races are over; entries in the ledger: {wins}")
+        self.note_held("each entry has a valid proof", "no honest node is accused")
         self.note_held("no race has two winners")
-        if not self._by_hand:
+        if not self._judge.is_replaced:
             self.note_held("no transaction is lost, unless a person replaces the ledger")
-        return RaceStory(
-            *self.story_fields(),
-            self._has_keeper,
-            self._replaced,
-            self._went_back,
-            sum(self._received_text_counts().values()),
-            len(self._file.entries),
-            self.count_facts(facts.RaceStopped),
-        )
+        arrivals = sum(sum(counts.values()) for counts in self.promises.values())
+        features = self._has_keeper, self._replaced, self._went_back
+        return RaceStory(*self.story_fields(), *features, arrivals, wins, stopped)
 
-    # The nodes.
+    # The nodes and their clients.
 
-    def _add_machine(self, name: str, factory: Callable[[], Core], *, has_file: bool) -> None:
-        rate = HASH_RATE * self.world.rng.uniform(0.3, 1.5)
+    def _add_nodes(self) -> None:
+        settings = RaceSettings(DIFFICULTY, TOKEN, has_keeper=self._has_keeper, zone=UTC)
+        settings = replace(settings, finishes=self.feature("--finish", 0.25))
+        self._settings = replace(settings, **LOW_LIMITS if self.feature("low limits", 0.2) else {})
+        are_equal = self.feature("equal machines", 0.3)
+        for name in self._nodes:
+            rate = HASH_RATE * (1 if are_equal else self.rng.uniform(0.3, 1.5))
+            self._add_machine(name, partial(self._new_node, name), rate)
+        self.clocks += self._nodes
+        self._judge.has_pool = self.feature("--pool", 0.15)
+        if self._judge.has_pool:
+            self.add_pool(self._nodes)
+
+    def _add_keeper(self) -> None:
+        world, settings = self.world, KeeperSettings(DIFFICULTY, TOKEN)
+        self._add_machine(KEEPER, lambda: Keeper(settings), 0.0)
+        if self.feature("a node with a wrong token", 0.2):
+            wrong = replace(self._settings, name="stranger", token="of another class")
+            world.add(wrong.name, partial(RaceNode, wrong, world.new_rng()), dials={KEEPER: KEEPER})
+        if self.feature("cheats", 0.6):
+            self.cheats = tuple(self.rng.sample(CHEATS, self.rng.randint(1, 3)))
+        for kind in self.cheats:
+            world.add(kind, partial(RaceCheat, kind, self._texts, world.new_rng()), dials=KEEPER)
+
+    def _add_machine(self, name: str, factory: Callable[[], Core], rate: float) -> None:
         links, clock = self.plan.links((KEEPER,)), random_clock(self.world.rng)
-        owner = self._file.slow_owner(name) if has_file else None
+        owner = self._file.slow_owner(name) if name == KEEPER or not self._has_keeper else None
         self.world.add(name, factory, hash_rate=rate, local=owner, **links, **clock)
+        self.victims.append(name)
 
     def _new_node(self, name: str) -> RaceNode:
-        settings = RaceSettings(
-            name=name,
-            difficulty=DIFFICULTY,
-            has_keeper=self._has_keeper,
-            finishes=self.seed % 4 == 0,
-            zone=UTC,
-        )
-        return RaceNode(settings, self.world.new_rng(), ORIGIN_SECONDS)
+        settings = replace(self._settings, name=name)
+        return RaceNode(settings, self.world.new_rng(), self.origin_seconds(name))
 
-    def _new_cheat(self, kind: str) -> RaceCheat:
-        return RaceCheat(kind, self._texts, DIFFICULTY, self.world.new_rng())
-
-    def _schedule_clients(self, number: int, begins: float) -> None:
+    def _schedule_clients(self) -> None:
         """A client sends a text to all nodes, as `tee` does, or to some of them, or late."""
-        rng = self.rng
-        text = rng.choice(self._texts)
-        receivers = rng.sample(NODES, rng.choice([1, 2, 3, 3, 3]))
-        at = begins + rng.uniform(0, self.trouble_seconds)
-        for name in receivers:
-            client = f"client-{number}-{name}"
-            pieces = self._draw_text_fragments(text)
-            self._clients[client] = name, text
-            late = rng.choice([0, 0, rng.uniform(0, 0.01), rng.uniform(0, 10)])
-            begin = partial(self._start_client, client, name, pieces)
-            self.world.at(at + late, begin)
+        rng, seconds = self.rng, self.trouble_seconds
+        if self.case:
+            self._send_all_texts()
+            self.after(0.2, self._send_all_texts)
+            return
+        for _ in range(rng.randint(3, 20)):
+            text, at = rng.choice(self._texts), rng.choice([0, *[rng.uniform(0, seconds)] * 9])
+            for name in rng.sample(self._nodes, rng.choice([1, 2, 3, 3, 3])):
+                late = rng.choice([0, 0, rng.uniform(0, 0.01), rng.uniform(0, 10)])
+                start = partial(self._start_client, name, text, draw_pieces(text, rng))
+                self.after(min(at + late, seconds), start)
+        for pieces in INVALID if self.feature("invalid transactions", 0.3) else ():
+            start = partial(self._start_client, rng.choice(self._nodes), "", pieces)
+            self.after(rng.uniform(0, seconds), start)
 
-    def _start_client(self, client: str, name: str, pieces: list[tuple[float, object]]) -> None:
+    def _send_all_texts(self) -> None:
+        for text in self._texts:
+            for name in self._nodes:
+                self._start_client(name, text, [(0.0, Fragment(text.encode())), (0.0, End())])
+
+    def _start_client(self, name: str, text: str, pieces: Pieces) -> None:
+        client = f"client-{len(self._judge.submissions) + 1}"
+        self._judge.submissions[client] = Submission(name, text)
         self.world.add(client, lambda: RaceClient(pieces), dials=name, storage=False)
 
-    def _draw_text_fragments(self, text: str) -> list[tuple[float, object]]:
-        rng = self.rng
-        data = rng.choice(["", " ", "\n"]).encode() + text.encode()
-        # A newline in the middle would end it: it comes with what is behind it.
-        cuts = sorted(rng.sample(range(1, len(data)), rng.randint(0, 3)))
-        bounds = zip([0, *cuts], [*cuts, len(data)], strict=True)
-        wait = partial(rng.uniform, 0, PIECE_SECONDS_MAX)
-        pieces: list[tuple[float, object]] = [
-            (wait(), Fragment(data[start:stop])) for start, stop in bounds
-        ]
-        match rng.choice(["end", "newline", "both", "pause"]):
-            case "end":
-                pieces.append((wait(), End()))
-            case "newline":
-                pieces.append((wait(), Fragment(b"\n")))
-            case "both":
-                pieces += [(wait(), Fragment(b"\n")), (0.0, End())]
-            case _:
-                pass
-        return pieces
+    def _node_core(self, name: str) -> RaceNode:
+        return self.world.core_of(name, RaceNode)
+
+    # Faults.
+
+    def has_work(self) -> bool:
+        """See `FaultScenario`."""
+        return super().has_work() or any(map(self.open_work, self._nodes))
+
+    def open_work(self, name: str) -> str:
+        """See `FaultScenario`."""
+        core = self.world.core(name)
+        if isinstance(core, RaceNode) and core.races.waiting:
+            return OPEN_CLAIM if core.races.claims else OPEN_RACE
+        return OPEN_RACE if isinstance(core, Keeper) and core.statistics().races else ""
+
+    def own_faults(self, victim: str, seconds: float) -> Mapping[str, Fault]:
+        """See `FaultScenario`."""
+        return {"damaged ledger": partial(self._damage_ledger, seconds)}
+
+    def _damage_ledger(self, seconds: float) -> None:
+        self.note_incident(f"the ledger is damaged for up to {seconds:.1f} s", "damaged ledgers")
+        self._file.damage[:] = [{"node": "a person"}]
+        self._mend_later("ledger", seconds, self._file.damage.clear)
 
     def _replace_ledger(self) -> None:
         """A person puts an older copy back, deletes the ledger, or brings another one."""
@@ -227,29 +234,24 @@ class RaceScenario(Scenario[RaceStory]):
         else:
             self._file.replace(rng.choice([[], [_legacy_entry(self._texts[0])]]))
 
-    def draw_fault(self) -> Callable[[], object]:
-        """See `Scenario`."""
-        rng = self.rng
-        nodes = [*NODES, KEEPER] if self._has_keeper else [*NODES]
-        victim = rng.choice(nodes)
-        seconds = rng.uniform(0.1, 15)
-        rate = rng.choice([0.0, HASH_RATE / 10, HASH_RATE * 10])
-        crash = partial(self.crash, victim, seconds, silent=seconds > 12)
-        acts: list[Callable[[], object]] = [
-            crash,
-            crash,
-            partial(self.freeze, victim, seconds),
-            partial(self.partition, {victim}, nodes, seconds, silent=seconds > 5),
-            partial(self.world.set_hash_rate, victim, rate),
-        ]
-        return rng.choice(acts)
-
     # What must hold.
 
+    def on_send(self, name: str, receiver: str, message: object) -> None:
+        """See `Watcher`."""
+        self._judge.on_send(name, receiver, message)
+
+    def check_restart(self, name: str) -> None:
+        """See `FaultScenario`."""
+        self._judge.check_restart(name)
+        if any(getattr(record, "claim", None) for record in self.world.records(name)):
+            self.note_situation(f"a restart with {OPEN_CLAIM}")
+
     def hear(self, emitted: Told) -> None:
-        """Report the cheats that are caught."""
+        """Report close finishes, and the cheats that are caught."""
         _, node, fact = emitted
-        if (
+        if isinstance(fact, facts.RaceLost) and not self._settings.finishes:
+            self.note_situation(CLOSE_FINISH)
+        elif (
             isinstance(fact, facts.PeerDropped)
             and fact.address in self.cheats
             and not fact.reason.startswith(BLAMELESS)
@@ -257,117 +259,46 @@ class RaceScenario(Scenario[RaceStory]):
             self.note_caught(node, fact.address, fact.reason)
 
     def _pending_waits(self) -> Iterator[str]:
-        for name in NODES:
+        for name in () if self._file.damage else self._nodes:
             races = self._node_core(name).races
-            if self.world.in_touch(name, KEEPER if self._has_keeper else name):
+            if races.waiting and self.world.in_touch(name, KEEPER if self._has_keeper else name):
                 # A text may wait in the queue while others are searched.
                 for text in races.claims if races.searches else races.waiting:
                     yield f"{name} waits in race {races.history.race_number(text)} for {text:.40}"
 
-    def _node_core(self, name: str) -> RaceNode:
-        return self.world.core_of(name, RaceNode)
-
-    def _have_all_joined(self) -> bool:
-        return {name for name, _ in self.facts_of(facts.LedgerJoined)} == set(NODES)
-
     def _run_until_races_end(self) -> None:
-        self.world.run(self.world.seconds + CLIENTS_SECONDS)
-        self.wait_until(self._are_all_races_over, MENDED_SECONDS, "races that do not end")
+        world, clients = self.world, self._judge.submissions
+        world.run_until(lambda: not any(map(world.is_up, reversed(clients))), CLIENTS_SECONDS)
+        self.wait_until(self._are_all_ready, MENDED_SECONDS, "races that do not end")
+
+    def _are_all_ready(self) -> bool:
+        """Whether each node accepts transactions, and has the end of its last race on disk.
+
+        The posted claim of a killed node could still bring an entry back into an older ledger.
+        """
+        cores = map(self._node_core, self._nodes)
+        is_idle = all(c.races.history.joined and not (c.races.waiting or c.outage) for c in cores)
+        return is_idle and not (self._file.posted or any(map(self.world.is_writing, self._nodes)))
 
     def progress(self) -> object:
         """See `Scenario`."""
-        return {name: self._node_core(name).statistics(0.0) for name in NODES}
-
-    def _are_all_races_over(self) -> bool:
-        return not any(self._node_core(name).races.waiting for name in NODES)
-
-    def _received_text_counts(self) -> Counter[tuple[str, str]]:
-        return Counter((name, fact.text) for name, fact in self.facts_of(facts.TransactionReceived))
-
-    def _check_outcome(self) -> None:
-        for entry in self._file.entries:
-            if entry["node"] != "old":
-                self._check_entry(entry)
-        claims = Counter(map(itemgetter("node", "start_time", "end_time"), self._file.entries))
-        if any(count > 1 for (node, _, _), count in claims.items() if node != "old"):
-            raise Broken("one claim is in the ledger twice")
-        arrivals = self._received_text_counts()
-        texts = {text for _, text in arrivals}
-        if self._conditions_name != "hostile" and not texts <= set(self._texts):
-            raise Broken(f"a text that no client has sent: {texts - set(self._texts)}")
-        for text in sorted(texts):
-            self._check_wins_of_text(text, [arrivals[name, text] for name in NODES])
-        self._check_reported_wins()
-        for _, dropped in self.facts_of(facts.PeerDropped):
-            if dropped.address in NODES and not dropped.reason.startswith(BLAMELESS):
-                raise Broken(f"{dropped.address} is honest, and was dropped: {dropped.reason}")
-
-    def _check_reported_wins(self) -> None:
-        entries = [fact.entry for _, fact in self.facts_of(facts.LedgerUpdated)]
-        if len(set(entries)) < len(entries):
-            raise Broken("a node has told twice that it has won a race")
-        if self._by_hand:
-            return
-        if any(entry.as_dict() not in self._file.entries for entry in entries):
-            raise Broken("a node has told that it has won, and has not")
-        losers = [(name, lost.winner) for name, lost in self.facts_of(facts.RaceLost)]
-        losers += [(name, stopped.winner) for name, stopped in self.facts_of(facts.RaceStopped)]
-        if any(name == winner for name, winner in losers):
-            raise Broken("a node has lost to itself")
-
-    def _check_wins_of_text(self, text: str, arrived: list[int]) -> None:
-        """`arrived` is how often each node replied to a client that the text was accepted.
-
-        A node may have taken one more: it crashed behind the disk and before the reply.
-        """
-        wins = self._entry_count(text) - self._old_entry_count(text)
-        pasts = (self._node_core(name).races.history.closed for name in NODES)
-        finished = [past.get(key_of(text), PastRaces()).finished for past in pasts]
-        summary = f"{text[:40]!r}: taken {arrived}, finished {finished}, {wins} won"
-        if self._by_hand:
-            sent = Counter(name for name, sent_text in self._clients.values() if sent_text == text)
-            if text in self._texts and wins > max(sent.values(), default=0):
-                raise Broken(f"more winners than races: {summary}")
-            return
-        if any(done < taken for done, taken in zip(finished, arrived, strict=True)):
-            raise Broken(f"an arrival is lost: {summary}")
-        if wins != max(finished):
-            raise Broken(f"not one winner a race: {summary}")
-
-    def _old_entry_count(self, text: str) -> int:
-        olds = (entry for entry in self._file.entries if entry["node"] == "old")
-        return sum(entry["transaction_data"] == text for entry in olds)
-
-    def _entry_count(self, text: str) -> int:
-        return sum(entry["transaction_data"] == text for entry in self._file.entries)
+        return {name: self._node_core(name).statistics(0.0) for name in self._nodes}
 
     def _resend_all_and_check(self) -> None:
         """Every text comes once more, to all nodes: it gets one entry, and not two."""
-        counts = {text: self._entry_count(text) for text in self._texts}
-        before = self._received_text_counts()
-        for text in self._texts:
-            for name in NODES:
-                pieces: list[tuple[float, object]] = [(0.0, Fragment(text.encode())), (0.0, End())]
-                self._start_client(f"last {text} {name}", name, pieces)
+        judge, nodes = self._judge, self._nodes
+        counts = {text: judge.entry_count(text) for text in self._texts}
+        before = {(name, text): judge.accepted(name, text) for name in nodes for text in counts}
+        self._send_all_texts()
         self._run_until_races_end()
-        arrivals = self._received_text_counts()
         for text, count in counts.items():
-            everywhere = all(arrivals[name, text] == before[name, text] + 1 for name in NODES)
-            history = self._replaced and self._old_entry_count(text)
-            if everywhere and not history and self._entry_count(text) != count + 1:
-                counted = f"{self._entry_count(text) - count} winners of {text[:40]!r}"
-                raise Broken(f"not one winner a race: {counted}")
-
-    def _check_entry(self, entry: dict[str, object]) -> None:
-        text = entry["transaction_data"]
-        assert isinstance(text, str)
-        if (entry["nonce"], entry["hash"]) != first_proof(text, "00" * DIFFICULTY):
-            raise Broken(f"a wrong entry: {entry}")
-        if tuple(entry) != Entry.__struct_fields__ or entry["node"] not in NODES:
-            raise Broken(f"no entry: {entry}")
+            everywhere = all(judge.accepted(name, text) == before[name, text] + 1 for name in nodes)
+            history = self._replaced and judge.entry_count(text, OLD)
+            if everywhere and not history and (more := judge.entry_count(text) - count) != 1:
+                raise Broken(f"not one winner a race: {more} winners of {text[:40]!r}")
 
 
 def _legacy_entry(text: str) -> dict[str, object]:
     """An entry of an earlier program, with a key that this one does not know."""
-    entry = {"node": "old", "transaction_data": text, "nonce": 1, "remark": ["kept"]}
+    entry = {"node": OLD, "transaction_data": text, "nonce": 1, "remark": ["kept"]}
     return {**entry, "start_time": "then", "end_time": "then"}
