@@ -6,9 +6,9 @@ import contextlib
 import itertools
 import re
 from collections import Counter, deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
-from typing import Annotated
+from typing import Annotated, NamedTuple
 
 import msgspec
 from rich.progress import Progress
@@ -19,6 +19,8 @@ from nonsuch.cli.inputs import check_processes
 from nonsuch.cli.options import option
 from nonsuch.cli.terminal import errors, output, print_json
 from nonsuch.scenarios.base import BaseStory, Scenario, play_seed
+from nonsuch.scenarios.every_step import PAIRS, play_case, shrink, step_faults
+from nonsuch.scenarios.faults import FaultScenario
 from nonsuch.scenarios.reports import Report
 from nonsuch.search.machine import default_threads
 from nonsuch.subprocesses.executor import WorkerPool, result_of_seed
@@ -34,14 +36,33 @@ SEEDS_HERE_MAX = 20
 SEEDS_AHEAD = 100
 """Seeds for each process that are given out before the oldest one is waited for."""
 
+DETAILED_MAX = 1
+"""Failures that are shrunk and told in detail. Each further one gets a line."""
+
+LISTED_MAX = 5
+"""Failures that get at least a line. One mistake may fail hundreds of runs."""
+
+STORY_LINES, STEP_LINES, LINE_CHARACTERS = 10, 3, 100
+"""What a failure shows of its story and its last steps, so that it fits one screen."""
+
 ScenarioClass = type[Scenario[BaseStory]]
-SeedResult = tuple[int, Report]
 
 _HASH = re.compile(r"([0-9a-f]{8})[0-9a-f]{8,}")
 
 
+class _Run(NamedTuple):
+    """A seed, or the run with this number of a tiny `case`."""
+
+    number: int
+    play: Callable[[], Report]
+    case: str = ""
+
+
 class _Totals(msgspec.Struct):
-    """The sum of all reports, as --json prints it. `links` and `held` count seeds."""
+    """The sum of all reports, as --json prints it. Only `faults` does not count seeds.
+
+    With --every-step, each run of one of the `cases` counts as a seed.
+    """
 
     network: str
     seeds: int = 0
@@ -53,8 +74,11 @@ class _Totals(msgspec.Struct):
     links: Counter[str] = msgspec.field(default_factory=Counter)
     faults: Counter[str] = msgspec.field(default_factory=Counter)
     held: Counter[str] = msgspec.field(default_factory=Counter)
+    features: Counter[str] = msgspec.field(default_factory=Counter)
+    situations: Counter[str] = msgspec.field(default_factory=Counter)
+    cases: Counter[str] = msgspec.field(default_factory=Counter)
 
-    def add(self, seed: int, report: Report) -> None:
+    def add(self, run: _Run, report: Report) -> None:
         self.seeds += 1
         self.events += report.events
         self.seconds += report.seconds
@@ -63,8 +87,11 @@ class _Totals(msgspec.Struct):
         self.links[report.links] += 1
         self.faults.update(incident.fault for incident in report.incidents if incident.fault)
         self.held.update(dict.fromkeys(report.held, 1))
+        self.features.update(report.features)
+        self.situations.update(sorted(report.situations))
+        self.cases.update([run.case] if run.case else [])
         if report.error:
-            self.broken.append(seed)
+            self.broken.append(run.number)
 
 
 def scenario(name: str) -> ScenarioClass:
@@ -100,82 +127,151 @@ def simulate(
     seed: Annotated[
         int | None, option("SEED", "Only this seed, with its story", least=0, most=SEEDS_MAX)
     ] = None,
+    every_step: Annotated[bool, options.flag("Each fault at each step of tiny cases")] = False,
+    full: Annotated[
+        bool, options.flag("With --every-step, also a sample of pairs of faults")
+    ] = False,
+    trace: Annotated[bool, options.flag("The last 60 steps of each failure")] = False,
 ) -> int:
     """Each seed is a network that runs for about a minute of virtual time.
 
     Machines crash, connections break, and some nodes cheat. The nodes run the same code as the
     other commands. The report lists the faults, and each property with the number of seeds that
     have checked it, such as an exact answer or consensus on one blockchain. The exit code is 1 if a
-    seed fails. The failing seeds are printed, and fail again in the same way.
+    seed fails. The failing seeds are printed, and fail again in the same way. The first is told
+    without the faults that it does not need.
 
     Example: nonsuch simulate --network pool --seeds 1000
     """
     kind = scenario(network)
     check_processes(processes)
-    workers = processes or default_threads()
-    if seed is not None:
-        if first or seeds not in (1, SEEDS_USUAL):
-            raise LocalError(
-                f"--seed {seed} runs one seed; for more, write --first {seed} --seeds N"
-            )
-        first, seeds = seed, 1
-    totals, report = _Totals(network), Report()
-    with Progress(
-        console=errors.console, transient=True, disable=not errors.console.is_terminal
-    ) as progress:
-        bar = progress.add_task("seeds", total=seeds)
-        for number, report in _run_seeds(kind, range(first, first + seeds), workers):
-            progress.advance(bar)
-            totals.add(number, report)
-            if report.error:
-                errors.print(as_typed(f"nonsuch: seed {number}: {report.error}"))
+    if seed is not None and (first or seeds not in (1, SEEDS_USUAL)):
+        raise LocalError(f"--seed {seed} runs one seed; for more, write --first {seed} --seeds N")
+    if every_step and (seed is not None or first or seeds != SEEDS_USUAL):
+        raise LocalError("--every-step uses no seeds: remove --seed, --seeds and --first")
+    if full and not every_step:
+        raise LocalError("--full adds pairs of faults to --every-step: add that option")
+    numbers = range(first, first + seeds) if seed is None else range(seed, seed + 1)
+    steps = _step_runs(kind, PAIRS if full else 0) if every_step else []
+    runs = steps or (_Run(number, partial(play_seed, kind, number)) for number in numbers)
+    count, workers = len(steps or numbers), processes or default_threads()
+    totals, report = _play_all(kind, runs, count, workers, has_trace=trace)
     if json:
         print_json(msgspec.json.encode(totals).decode())
     elif seed is None:
         _print_totals(totals)
     else:
-        _print_story(network, seed, report)
+        _print_story(network, seed, report, is_told=bool(report.error) and not trace)
     return EXIT_BROKEN if totals.broken else 0
+
+
+def _step_runs(kind: ScenarioClass, pairs: int) -> list[_Run]:
+    if not (issubclass(kind, FaultScenario) and kind.cases):
+        known = [name for name in _scenarios() if getattr(scenario(name), "cases", None)]
+        raise LocalError(f"{kind.network} has no tiny case; choose from {', '.join(known)}")
+    plans = ((case, faults) for case in kind.cases for faults in step_faults(kind, case, pairs))
+    return [
+        _Run(number, partial(play_case, kind, case, faults), case)
+        for number, (case, faults) in enumerate(plans, 1)
+    ]
+
+
+def _play_all(
+    kind: ScenarioClass, runs: Iterable[_Run], count: int, workers: int, *, has_trace: bool
+) -> tuple[_Totals, Report]:
+    """Print each failure at once. Returns the sum, and the last report."""
+    required = kind.required if issubclass(kind, FaultScenario) else ()
+    totals = _Totals(kind.network, situations=Counter(dict.fromkeys(required, 0)))
+    with Progress(
+        console=errors.console, transient=True, disable=not errors.console.is_terminal
+    ) as progress:
+        bar = progress.add_task("seeds", total=count)
+        for run, report in _reports(kind, runs, min(workers, count), count):
+            progress.advance(bar)
+            totals.add(run, report)
+            name = f"case {run.case}, run {run.number}" if run.case else f"seed {run.number}"
+            if report.error and has_trace:
+                errors.print(as_typed(f"nonsuch: {name}: {report.error}"))
+            elif report.error and len(totals.broken) <= DETAILED_MAX:
+                shrunk = report if run.case else shrink(kind, run.number, report)
+                _print_failure(name, report, shrunk)
+            elif report.error and len(totals.broken) <= LISTED_MAX:
+                errors.print(_brief(f"nonsuch: {name}: {report.error}"))
+    return totals, report
+
+
+def _brief(text: str, lines: int = 1) -> str:
+    line, most = _HASH.sub(r"\1…", text.partition("\n")[0]), lines * LINE_CHARACTERS
+    return line if len(line) <= most else line[: most - 1] + "…"
+
+
+def _print_failure(name: str, failed: Report, shrunk: Report) -> None:
+    before, after = (sum(bool(one.fault) for one in run.incidents) for run in (failed, shrunk))
+    errors.print(_brief(f"nonsuch: {name}: {shrunk.error}", 3))
+    if after < before:
+        errors.print(f"it needs only {after} of its {plural(before, 'fault')}:")
+    # If the story is too long, its faults and its last lines stay.
+    shown = sorted(shrunk.incidents, key=lambda incident: bool(incident.fault))[-STORY_LINES:]
+    for incident in shrunk.incidents:
+        if incident in shown:
+            errors.print(_brief(f"{incident.seconds:5.1f} s  {incident.text}"))
+    for line in shrunk.trace[-STEP_LINES:]:
+        errors.print(_brief(f"step     {line}"))
+    errors.print(as_typed(failed.error.rpartition("\n")[2]))
 
 
 def _print_totals(totals: _Totals) -> None:
     def listed(counts: Counter[str]) -> str:
         return ", ".join(f"{name} {count:,}" for name, count in counts.most_common()) or "none"
 
-    time = format_duration(totals.seconds)
+    time, unit = format_duration(totals.seconds), "run" if totals.cases else "seed"
     output.print(f"network  {totals.network}")
     output.print(f"links    {listed(totals.links)}")
+    for label, counts in (("cases", totals.cases), ("features", totals.features)):
+        if counts:
+            output.print(f"{label:8} {listed(counts)}")
     output.print(f"events   {format_count(totals.events)} in {time} of virtual time")
     output.print(f"faults   {listed(totals.faults)}")
     if totals.cheats:
         output.print(f"cheats   {plural(totals.cheats, 'cheating node')}, {totals.caught:,} caught")
-    for text, count in totals.held.most_common():
-        output.print(f"checked  {text} ({plural(count, 'seed')})")
-    output.print(f"seeds    {format_count(totals.seeds)} simulated, {len(totals.broken)} failed")
-    if totals.broken:
+    for label, counts in (("occurred", +totals.situations), ("checked", totals.held)):
+        for text, count in counts.most_common():
+            output.print(f"{label:8} {text} ({plural(count, unit)})")
+    for text, count in totals.situations.items():
+        if not (count or totals.cases):
+            output.print(f"missing  {text}")
+    output.print(
+        f"{unit + 's':8} {format_count(totals.seeds)} simulated, {len(totals.broken)} failed"
+    )
+    if totals.broken and not totals.cases:
         output.print(f"failed   {', '.join(map(str, totals.broken))}")
 
 
-def _print_story(network: str, seed: int, report: Report) -> None:
+def _print_story(network: str, seed: int, report: Report, *, is_told: bool) -> None:
     output.print(f"network  {network}")
     output.print(f"links    {report.links}")
     output.print(f"cheats   {', '.join(map(repr, report.cheats)) or 'none'}")
-    for seconds, text, _ in report.incidents:
+    if report.features:
+        output.print(f"features {', '.join(report.features)}")
+    for seconds, text, _ in () if is_told else report.incidents:
         output.print(f"{seconds:5.1f} s  " + _HASH.sub(r"\1…", text))
-    for text in report.held:
+    for text in () if is_told else report.held:
         output.print(f"checked  {text}")
     passed = f"passed after {format_duration(report.seconds)} of virtual time"
     output.print(f"seed     {seed} {'failed' if report.error else passed}")
 
 
-def _run_seeds(kind: ScenarioClass, seeds: range, workers: int) -> Iterator[SeedResult]:
-    if workers == 1 or len(seeds) <= SEEDS_HERE_MAX:
-        yield from ((seed, play_seed(kind, seed)) for seed in seeds)
+def _reports(
+    kind: ScenarioClass, runs: Iterable[_Run], workers: int, count: int
+) -> Iterator[tuple[_Run, Report]]:
+    if workers == 1 or count <= SEEDS_HERE_MAX:
+        yield from ((run, run.play()) for run in runs)
         return
     prepare = partial(id, kind)  # A worker imports the scenario when it reads this call.
-    with contextlib.closing(WorkerPool(min(workers, len(seeds)), prepare)) as pool:
-        futures = (pool.submit(play_seed, kind, seed) for seed in seeds)
+    with contextlib.closing(WorkerPool(workers, prepare)) as pool:
+        futures = ((run, pool.submit(run.play)) for run in runs)
         pending = deque(itertools.islice(futures, SEEDS_AHEAD * workers))
-        for seed in seeds:
-            yield seed, result_of_seed(pending.popleft(), seed)
+        while pending:
+            run, future = pending.popleft()
+            yield run, result_of_seed(future, run.number)
             pending.extend(itertools.islice(futures, 1))

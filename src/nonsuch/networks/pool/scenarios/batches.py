@@ -4,6 +4,7 @@ They submit, pause, rank and cancel jobs, and lose their patience in outages. On
 during the faults, and the others afterwards, each with endless jobs. These must hold:
 
 * each request gets its reply, and each job its exact answer or an end with a true cause;
+* after each restart, the pool has what it has told its clients (`judge.py`);
 * after a client has left, the pool has only its detached jobs;
 * the only unread answer of a further user does not expire;
 * if the limits have a reserve, urgent jobs pass their user's endless batch.
@@ -11,7 +12,8 @@ during the faults, and the others afterwards, each with endless jobs. These must
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import hashlib
+from collections.abc import Mapping
 from functools import partial
 
 from msgspec.structs import replace
@@ -23,9 +25,11 @@ from nonsuch.networks.pool.messages import Answer, Ask, Ended, Hello, Schedule, 
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.plan import PLAN
 from nonsuch.networks.pool.pool import Pool
+from nonsuch.networks.pool.scenarios.judge import PoolJudge
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import LOCAL, Received
-from nonsuch.scenarios.base import BaseStory, Broken, Scenario
+from nonsuch.scenarios.base import BaseStory, Broken
+from nonsuch.scenarios.faults import Fault, FaultScenario
 from nonsuch.work.presets import plain
 
 _TINY = PoolSettings(
@@ -49,7 +53,7 @@ MENDED_SECONDS = 600.0
 """What the clients do in a run, their patience, and the time for all replies after the faults."""
 
 
-class BatchScenario(Scenario[BaseStory]):
+class BatchScenario(FaultScenario[BaseStory]):
     """One run. `_open` has the jobs, changes and reports that each client waits for."""
 
     network = "batches"
@@ -58,6 +62,8 @@ class BatchScenario(Scenario[BaseStory]):
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
         world = self.world
+        self.victims, self.forgetful = ["pool", "pool", "miner"], ["pool"]
+        self._judge = PoolJudge(self, expire=True)
         self._jobs: dict[str, dict[str, Submit]] = {name: {} for name in CLIENTS}
         self._open: dict[str, set[tuple[type, str]]] = {name: set() for name in CLIENTS}
         self._cancelled: set[str] = set()
@@ -80,7 +86,7 @@ class BatchScenario(Scenario[BaseStory]):
             self.after(self.rng.uniform(0.1, self.trouble_seconds), self._act)
         self.after(self.rng.uniform(0.1, self.trouble_seconds), partial(self._leave, "cleo"))
         self.run_faults()
-        self.end_faults(["pool", "miner"])
+        self.end_faults()
         self.after(1.0, self._resume_all_jobs)
         self.wait_until(lambda: not self.progress(), MENDED_SECONDS, "requests have no reply")
         if UNREAD.job in self.world.core_of("pool", Pool).clients.answers.gone:
@@ -112,12 +118,23 @@ class BatchScenario(Scenario[BaseStory]):
             has_ended = partial(self._open[name].isdisjoint, {(Submit, [*self._jobs[name]][-1])})
             self.wait_until(has_ended, self.trouble_seconds, "an urgent job waits")
 
-    def draw_fault(self) -> Callable[[], object]:
-        """See `Scenario`."""
-        seconds, node = self.rng.uniform(0.1, 20), self.rng.choice(["miner", *CLIENTS])
-        crash = partial(self.crash, "pool", seconds, keep_disk=self.rng.random() < 0.8)
-        partition = partial(self.partition, [node], ["pool"], seconds, silent=seconds > 5)
-        return self.rng.choice([crash, partition, partial(self.freeze, "pool", seconds)])
+    def open_work(self, name: str) -> str:
+        """See `FaultScenario`."""
+        count = len(self.world.core_of(name, Pool).jobs) if name == "pool" else 0
+        return f"{count} open jobs" if count > 1 else ""
+
+    def on_send(self, name: str, receiver: str, message: object) -> None:
+        """See `Watcher`."""
+        self._judge.on_send(name, message)
+
+    def check_restart(self, name: str) -> None:
+        """See `FaultScenario`."""
+        self._judge.check_restart()
+
+    def own_faults(self, victim: str, seconds: float) -> Mapping[str, Fault]:
+        """A client that crashes would forget its requests, so it is only cut off."""
+        client = self.fault_rng.choice([*CLIENTS])
+        return {"client": partial(self.partition, [client], ["pool"], seconds, silent=seconds > 5)}
 
     def _act(self) -> None:
         rng = self.rng
@@ -141,6 +158,7 @@ class BatchScenario(Scenario[BaseStory]):
             job = f"{name} {len(self._jobs[name])}"
             submit = Submit(job, form, 1, last, priority=priority, again=True, detached=detached)
             self._jobs[name][job] = submit
+            self._judge.jobs.add(job)
             self._send(name, submit)
 
     def _send(self, name: str, request: messages.Request) -> None:
@@ -176,7 +194,10 @@ class BatchScenario(Scenario[BaseStory]):
 
     def _is_right(self, job: Submit, end: Answer | Ended, user: str) -> bool:
         if isinstance(end, Answer):
-            return end.nonce == min(range(1, job.last + 1), key=job.puzzle.puzzle().digest)
+            texts = {
+                nonce: b"%s%d" % (job.puzzle.prefix, nonce) for nonce in range(1, job.last + 1)
+            }
+            return end.nonce == min(texts, key=lambda nonce: hashlib.sha256(texts[nonce]).digest())
         is_refused = end.cause == "refused" and not job.last
         return is_refused or end.cause == "later" or bool({job.job, user} & self._cancelled)
 

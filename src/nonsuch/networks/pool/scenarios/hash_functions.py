@@ -98,14 +98,15 @@ class HashesScenario(relay.RelayScenario):
 
     network = "hashes"
     ranks = StandIns()
+    cases = {}  # noqa: RUF012
 
-    def _draw_puzzle(self) -> tuple[Puzzle, Sequence[int], int]:
+    def _draw_puzzle(self, *, is_long: bool = False) -> tuple[Puzzle, Sequence[int], int]:
         rng = self.rng
         name, most = rng.choice(list(LAST_OF.items()))
         puzzle = replace(plain(b"message %d " % rng.randrange(pool.MESSAGES)), hash=name)
         if (self.seed + 1) % ENCODINGS_SEEDS == 0:
             puzzle = replace(puzzle, nonce=rng.choice(ENCODINGS), backwards=rng.random() < 0.5)
-        last = rng.choice([0, 1, rng.randint(2, most), most])
+        last = most if is_long else rng.choice([0, 1, rng.randint(2, most), most])
         return puzzle, _ranks_of_nonces(puzzle, max(RANKS_MIN, most + 1)), last
 
     def _add_miners(self) -> None:

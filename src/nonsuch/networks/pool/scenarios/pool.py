@@ -1,9 +1,10 @@
-"""A pool, its miners and its clients, with random faults for a minute.
+"""A pool, its miners and its clients, with faults until all jobs are answered.
 
-A seed draws the network, the machines, the jobs and the faults: crashes with and without loss of
-the disk, frozen processes, cut links, slow processors and lying miners. Some miners search on many
+A seed draws the network, the machines, the jobs and some lying miners. Some miners search on many
 workers, which may join, leave or freeze. Some miners, and a client, use LiteMiner's wire. Some
-pools have tiny limits. Then all faults end, some workers a little later, and these must hold:
+pools have tiny limits, and in some a person pauses jobs. After each restart the pool must have what
+it has told its clients (`judge.py`). Then all faults end, some workers a little later, and these
+must hold:
 
 * every client has the answer that a plain search gives;
 * no honest miner was accused;
@@ -26,9 +27,10 @@ from __future__ import annotations
 
 import functools
 import gc
+import hashlib
 import math
-from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import islice
 from typing import NamedTuple
@@ -38,23 +40,36 @@ from msgspec.structs import replace
 
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.client import Client
+from nonsuch.networks.pool.job_tracker import JobTracker
 from nonsuch.networks.pool.liteminer import (
     LiteMinerClientWire,
     LiteMinerMinerWire,
     LiteMinerPoolWire,
 )
-from nonsuch.networks.pool.messages import Hello, PuzzleForm, Submit, target_bytes
+from nonsuch.networks.pool.messages import (
+    Answer,
+    Hello,
+    Lease,
+    PuzzleForm,
+    Schedule,
+    Status,
+    Submit,
+    target_bytes,
+)
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.plan import PLAN
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.relay import SHARDS_A_LEASE
 from nonsuch.networks.pool.scenarios.chain_node import ChainNode
 from nonsuch.networks.pool.scenarios.cheats import CHEATS, PoolCheat
+from nonsuch.networks.pool.scenarios.judge import PoolJudge
 from nonsuch.networks.pool.scenarios.timing import TimedPool, check_further_miner
+from nonsuch.networks.pool.server.client_jobs import SNAPSHOT_RECORDS
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.settings import PoolSettings
-from nonsuch.node import Core, Wire
-from nonsuch.scenarios.base import STREAMS, BaseStory, Broken, Scenario, random_clock
+from nonsuch.node import LOCAL, Core, Received, Wire
+from nonsuch.scenarios.base import STREAMS, BaseStory, Broken, random_clock
+from nonsuch.scenarios.faults import Fault, FaultScenario
 from nonsuch.sim.network import TORTURE, Conditions, Wires
 from nonsuch.sim.world import Ranks, Told, World
 from nonsuch.work.presets import liteminer, plain
@@ -102,13 +117,11 @@ TIMED_MINERS = (4, 12)
 TIMED_RATES = (500.0, 2000.0)
 """Share of runs that time jobs without faults, and the ranges for their miners and hash rates."""
 
-TINY_SEEDS = 3
+TINY_PART = 0.3
 TINY_LIMITS = (1, 2, 8)
-"""The last of this many seeds in a row draws the limits of waiting audits and open leases."""
+"""Share of the pools with tiny limits of waiting audits and open leases, and these limits."""
 
 GREEDY = "greedy"
-
-QUICK_CLIENT = "client-quick"
 
 CONDITIONS: Mapping[str, Conditions] = {**STREAMS, "torture": TORTURE}
 
@@ -149,6 +162,23 @@ CLIENT_RATE = 1000.0
 LAST_MAX = 20_000
 """The last nonce of the longest jobs: some ten seconds of honest work."""
 
+LONG_LAST_MIN = 5000
+"""Each seed has a job of at least this many nonces, so that its faults meet open work."""
+
+TRUSTING_PART = 0.12
+"""Share of the pools with liars that audit only some shards. Their answers need not be the best."""
+
+PAUSE_SECONDS = 3.0
+"""How often a person pauses or resumes jobs."""
+
+TINY_TEXT, TINY_LAST, TINY_SHARD = b"tiny 21094 ", 300, 100
+"""The job of the tiny cases. Its lowest hashes are those of 0, 69 and 129. So a miner that leaves
+out its first share hides the best one, and the second shard shows its proof before the first."""
+
+HALF_DONE = "a crash of the pool with a half-done job"
+OPEN_AUDIT = "a crash of the pool with an open audit"
+PAUSED = "a crash of the pool with a paused job"
+EXACT_BESIDE_CHEAT = "an exact answer beside a cheat"
 
 _RANKS = Ranks()
 """All seeds search the same few puzzles, so they share the hashes."""
@@ -168,52 +198,105 @@ class _Case(NamedTuple):
     submit: Submit
     answer: tuple[int, ...]
     person: str = ""
+    ranks: Sequence[int] = ()
 
 
 @functools.cache
 def _ranks_of_nonces(puzzle: Puzzle) -> list[int]:
-    """Computed by plain hashing, without the code that is tested."""
-    return [puzzle.rank(digest) for digest in puzzle.digests(range(LAST_MAX + 1))]
+    """Computed with `hashlib`, without the code that is tested."""
+    texts = (b"%s%d" % (puzzle.prefix, nonce) for nonce in range(LAST_MAX + 1))
+    return [int.from_bytes(hashlib.sha256(text).digest()) for text in texts]
 
 
-class PoolScenario(Scenario[PoolStory]):
+def _case_of(
+    name: int | str,
+    puzzle: Puzzle,
+    ranks: Sequence[int],
+    nonces: range,
+    *,
+    target: Target | None = None,
+    count: int = 1,
+) -> _Case:
+    if target is None:
+        answer: tuple[int, ...] = (min(nonces, key=ranks.__getitem__),)
+    else:
+        answer = tuple(islice((nonce for nonce in nonces if ranks[nonce] <= target.value), count))
+    data = None if target is None else target_bytes(target)
+    form, client = PuzzleForm.of(puzzle), f"client-{name}"
+    submit = Submit(f"job-{client}", form, nonces[0], nonces[-1], data, count)
+    return _Case(client, submit, answer, ranks=ranks)
+
+
+class PoolScenario(FaultScenario[PoolStory]):
     """One run of the scenario."""
 
     network = "pool"
     plan = PLAN
     conditions = CONDITIONS
-    trouble_seconds = 40.0
-    faults_max = 12
+    trouble_seconds = 20.0
+    faults_max = 8
     ranks = _RANKS
+    required = (*FaultScenario.required, HALF_DONE, OPEN_AUDIT, PAUSED, EXACT_BESIDE_CHEAT)
+    cases: Mapping[str, Collection[str]] = {
+        "lowest": (),
+        "proofs": ("targets",),
+        "cheat": ("cheats",),
+        "snapshot": ("snapshots", "cheats"),
+        "pause": ("snapshots", "pauses", "targets"),
+    }
 
-    def __init__(self, seed: int) -> None:
-        super().__init__(seed, self.ranks)
-        rng = self.rng
-        # Two cheats of one kind would lie alike, so neither could audit the other.
-        self.cheats = tuple(rng.choices(CHEATS, k=rng.choice([0, 0, 1, 2])))
+    def __init__(self, seed: int, case: str = "") -> None:
+        super().__init__(seed, self.ranks, case)
+        self._judge = PoolJudge(self)
+        self._above: dict[str, str] = {"pool": ""}
+        self._honest: list[str] = []
+        self._clusters: dict[str, list[float]] = {}
+        self._is_shared = False
+        self._mended_at = 0.0
+        self._nodes = [NODE] * ((seed + 1) % NODE_SEEDS == 0)
+        self._endless: list[str] = []
+        self._answers = defaultdict[str, set[tuple[int, ...]]](set)
+        self._progress: Counter[str] = Counter()
+        self._seen_jobs = WeakKeyDictionary[Pool, WeakSet[Job]]()
+        self._has_snapshots = self.feature("snapshots")
+        self._has_liteminer = self.feature("LiteMiner", LITEMINER_PART)
+        if case:
+            self._choose_tiny_case()
+        else:
+            self._draw_cheats_and_jobs()
         self._liars = {f"{kind}-{index}": kind for index, kind in enumerate(self.cheats)}
+        self._judge.jobs |= {job.submit.job for job in self._jobs if job.client != LITEMINER_CLIENT}
+        self._add_nodes()
+
+    def _draw_cheats_and_jobs(self) -> None:
+        rng = self.rng
+        self.cheats = tuple(rng.choices(CHEATS, k=rng.choice([0, 0, 1, 2])))
         audit = rng.choice([0.02, 0.2, 1.0])
+        if self.cheats:
+            audit = min(audit, 0.2) if rng.random() < TRUSTING_PART else 1.0
         # Two cheats that leave out the same share agree, and there may be no other auditor.
         self._thorough = audit == 1.0 and self.cheats != ("withholds", "withholds")
-        self._jobs = [self._draw_job(f"client-{number}") for number in range(rng.randint(1, 3))]
-        self._has_liteminer = rng.random() < LITEMINER_PART
+        self._jobs = [self._draw_job(number) for number in range(rng.randint(1, 3))]
         size = rng.choice([None, SHARD_NONCES]) if self._has_liteminer else None
         self._settings = PoolSettings(
             shard_nonces=size, audit_fraction=audit, blind_audit_fraction=audit, jobs_max=250
         )
-        if (seed + 1) % TINY_SEEDS == 0:
-            audits, leases = self.world.new_rng().choices(TINY_LIMITS, k=2)
+        if self.feature("tiny limits", TINY_PART):
+            audits, leases = rng.choices(TINY_LIMITS, k=2)
             self._settings = replace(self._settings, audits_max=audits, leases_max=leases)
         if self._has_liteminer:
             self._jobs.append(self._draw_liteminer_job())
-        self._above: dict[str, str] = {"pool": ""}
-        self._clusters: dict[str, list[float]] = {}
-        self._is_shared = False
-        self._nodes = [NODE] * ((seed + 1) % NODE_SEEDS == 0)
-        self._endless: list[str] = []
-        self._progress: Counter[str] = Counter()
-        self._seen_jobs = WeakKeyDictionary[Pool, WeakSet[Job]]()
-        self._add_nodes()
+
+    def _choose_tiny_case(self) -> None:
+        self._thorough = self.feature("cheats")
+        self.cheats = ("withholds",) * self._thorough
+        self._settings = PoolSettings(shard_nonces=TINY_SHARD, audit_fraction=float(self._thorough))
+        puzzle, nonces = plain(TINY_TEXT), range(TINY_LAST + 1)
+        ranks = _ranks_of_nonces(puzzle)
+        self._jobs = [_case_of(0, puzzle, ranks, nonces)]
+        if self.feature("targets"):
+            case = partial(_case_of, puzzle=puzzle, ranks=ranks, target=Target(ranks[129]))
+            self._jobs = [case(0, nonces=nonces[1:]), case(1, nonces=nonces, count=3)]
 
     def play(self) -> PoolStory:
         """See `Scenario`."""
@@ -224,13 +307,13 @@ class PoolScenario(Scenario[PoolStory]):
         seconds = self.trouble_seconds + MENDED_SECONDS
         self.wait_until(lambda: not self.progress(), seconds, "clients have no answer")
         self.note_held("each client gets an answer")
-        if self.rng.random() < CROWDED_PART:
+        if self.feature("endless jobs", CROWDED_PART):
             self._add_endless_jobs()
         self._check_advance()
         if self._endless and self._is_fast_and_honest and self.rng.random() < SHARED_PART:
             self._check_fair_share()
         self._check_outcome()
-        if self.rng.random() < TIMED_PART:
+        if self.feature("timed jobs", TIMED_PART):
             self._check_job_times()
         given_up = self.count_facts(facts.SearchGivenUp)
         return PoolStory(*self.story_fields(), tuple(self._clusters), given_up)
@@ -243,8 +326,7 @@ class PoolScenario(Scenario[PoolStory]):
             self._add_client(_Case(name, Submit(name, PuzzleForm.of(puzzle), 0, 2**60), (), GREEDY))
         self.world.run(self.world.seconds + CROWDED_SECONDS)
         puzzle = plain(b"message 0 ")
-        answer = (min(range(11), key=_ranks_of_nonces(puzzle).__getitem__),)
-        quick = _Case(QUICK_CLIENT, Submit("quick", PuzzleForm.of(puzzle), 0, 10), answer)
+        quick = _case_of("quick", puzzle, _ranks_of_nonces(puzzle), range(11))
         self._jobs.append(quick)
         self._add_client(quick)
         seconds = QUICK_SECONDS if self._is_fast_and_honest else STILL_SECONDS
@@ -273,7 +355,7 @@ class PoolScenario(Scenario[PoolStory]):
         world, form = self.world, PuzzleForm.of(liteminer(b"message 0"))
         for name in self._nodes:
             world.crash(name)  # Its jobs are too short-lived to be counted.
-        world.run(max(world.seconds + 1.0, self.trouble_seconds + STUCK_SECONDS))
+        world.run(max(world.seconds + 1.0, self._mended_at))
         self._is_shared = True
         has_relays = self._relay_count > 0
         for number in range(self.rng.choice(GREEDY_JOBS[:2] if has_relays else GREEDY_JOBS)):
@@ -305,26 +387,21 @@ class PoolScenario(Scenario[PoolStory]):
 
     # Nodes.
 
-    def _draw_job(self, client: str) -> _Case:
+    def _draw_job(self, number: int) -> _Case:
         rng = self.rng
-        puzzle, ranks, last = self._draw_puzzle()
-        first = rng.choice([0, 0, rng.randint(0, last)])
-        work = (len(ranks) // 400, len(ranks) // 4)
-        target = Target.from_work(rng.randint(*work)) if rng.random() < 0.3 else None
-        nonces, count = range(first, last + 1), 1 if target is None else 1 + self.seed % PROOFS_MAX
-        if target is None:
-            answer: tuple[int, ...] = (min(nonces, key=ranks.__getitem__),)
-        else:
-            proofs = (nonce for nonce in nonces if target.admits(ranks[nonce]))
-            answer = tuple(islice(proofs, count))
-        data = None if target is None else target_bytes(target)
-        submit = Submit(f"job-{client}", PuzzleForm.of(puzzle), first, last, data, count)
-        return _Case(client, submit, answer)
+        puzzle, ranks, last = self._draw_puzzle(is_long=not number)
+        nonces = range(rng.choice([0, 0, rng.randint(0, last)]), last + 1)
+        if rng.random() >= 0.3:
+            return _case_of(number, puzzle, ranks, nonces)
+        target = Target.from_work(rng.randint(len(ranks) // 400, len(ranks) // 4))
+        count = rng.randint(1, PROOFS_MAX)
+        return _case_of(number, puzzle, ranks, nonces, target=target, count=count)
 
-    def _draw_puzzle(self) -> tuple[Puzzle, Sequence[int], int]:
+    def _draw_puzzle(self, *, is_long: bool = False) -> tuple[Puzzle, Sequence[int], int]:
         """A job's puzzle, the ranks of the longest job that it can have, and the last nonce."""
         puzzle = plain(b"message %d " % self.rng.randrange(MESSAGES))
-        return puzzle, _ranks_of_nonces(puzzle), self._draw_last_nonce()
+        last = self.rng.randint(LONG_LAST_MIN, LAST_MAX) if is_long else self._draw_last_nonce()
+        return puzzle, _ranks_of_nonces(puzzle), last
 
     def _draw_last_nonce(self) -> int:
         rng = self.rng
@@ -333,23 +410,39 @@ class PoolScenario(Scenario[PoolStory]):
     def _draw_liteminer_job(self) -> _Case:
         """A job that LiteMiner's wire can express: it begins at 0 and has no target."""
         puzzle = liteminer(b"message %d" % self.rng.randrange(MESSAGES))
-        last, ranks = self._draw_last_nonce(), _ranks_of_nonces(puzzle)
-        submit = Submit("job", PuzzleForm.of(puzzle), 0, last)
-        return _Case(LITEMINER_CLIENT, submit, (min(range(last + 1), key=ranks.__getitem__),))
+        nonces = range(self._draw_last_nonce() + 1)
+        return _case_of("liteminer", puzzle, _ranks_of_nonces(puzzle), nonces)
 
     def _add_nodes(self) -> None:
         world, rng = self.world, self.rng
         world.add("pool", self._create_pool, listens=True, hash_rate=500)
-        self._honest: list[str] = []
-        self._add_miners()
+        if self.case:
+            self._add_tiny_miners()
+        else:
+            self._add_miners()
         if self._has_liteminer:
             self._add_liteminers()
         node = partial(ChainNode, GREEDY, math.inf if self.seed // NODE_SEEDS % 2 else 1.0)
         for name in self._nodes:
             self._add_node(name, lambda: node(world.new_rng()), CLIENT_RATE)
-        for job in self._jobs:
-            begins = rng.choice([0.0, rng.uniform(0, self.trouble_seconds / 2)])
+        self.victims += ["pool"] * (1 + len(self._honest) // 2) + self._honest + self._nodes
+        self.forgetful += ["pool"]
+        for number, job in enumerate(self._jobs):
+            is_late = number and not self.case and rng.random() < 0.5
+            begins = rng.uniform(0, self.trouble_seconds / 4) if is_late else 0.01
             world.at(begins, partial(self._add_client, job))
+            world.at(begins, partial(self.victims.append, job.client))
+        if self.feature("pauses"):
+            world.add("person", lambda: JobTracker(Hello("client"), world.new_rng()), dials="pool")
+            self.after(0.05, partial(self._pause_or_resume, is_first=True))
+
+    def _add_tiny_miners(self, above: str = "pool") -> None:
+        """The first miner gets the first shard, and may be a cheat."""
+        for name, kind in self._liars.items():
+            self._add_node(name, self._cheat_factory(kind), 300.0, above=above)
+        for name, rate in zip(self.member_names(2), (300.0, 200.0), strict=True):
+            self._honest.append(name)
+            self._add_node(name, self._miner_factory(name, rate), rate, above=above)
 
     def _add_miners(self) -> None:
         rng = self.rng
@@ -361,6 +454,15 @@ class PoolScenario(Scenario[PoolStory]):
         for name, kind in self._liars.items():
             self._add_node(name, self._cheat_factory(kind), 1000.0)
             self._maybe_add_workers(name, 1000.0)
+
+    def _pause_or_resume(self, *, is_first: bool = False) -> None:
+        """It resumes again and again, because a pause may arrive late on an old connection."""
+        self.after(PAUSE_SECONDS, self._pause_or_resume)
+        for job in sorted(self._judge.jobs):
+            is_chosen = is_first if self.case else self.rng.random() < 0.3
+            pauses = is_chosen and not self.has_faults_ended
+            if pauses or self._judge.is_paused(job):
+                self.world.deliver("person", Received(LOCAL, Schedule(job, paused=pauses)))
 
     def _add_liteminers(self) -> None:
         rng, wires = self.rng, self._gob_wires(LiteMinerMinerWire)
@@ -423,54 +525,79 @@ class PoolScenario(Scenario[PoolStory]):
 
     # Faults.
 
-    def draw_fault(self) -> Callable[[], object]:
-        """See `Scenario`."""
-        world, rng = self.world, self.rng
-        clients = [job.client for job in self._jobs]
-        victim = rng.choice([*self._honest, *self._honest, "pool", *clients, *self._nodes])
-        seconds = rng.uniform(0.1, 12)
-        kind = rng.choice(["crash", "freeze", "slow", "partition", "cut"])
-        keep_disk = rng.random() < 0.8
-        if victim in self._clusters and rng.random() < 0.5:
-            return self._draw_worker_fault(victim, seconds)
-        crash = partial(self.crash, victim, seconds, silent=seconds > 9, keep_disk=keep_disk)
-        actions: dict[str, Callable[[], object]] = {
-            "crash": crash,
-            "freeze": partial(self.freeze, victim, seconds),
-            "slow": partial(world.set_hash_rate, victim, 10),
-            "partition": lambda: self.partition({victim}, self._above, seconds, silent=seconds > 3),
-            "cut": crash if victim == "pool" else lambda: world.cut(victim, self._above[victim]),
-        }
-        return lambda: victim in self._above and actions[kind]()  # Clients are added later.
+    def has_work(self) -> bool:
+        """See `FaultScenario`."""
+        return any(job.client not in self._above for job in self._jobs) or bool(self.progress())
 
-    def _draw_worker_fault(self, name: str, seconds: float) -> Callable[[], object]:
+    def open_work(self, name: str) -> str:
+        """See `FaultScenario`. The pool hashes one nonce of each job itself."""
+        jobs = self.world.core_of(name, Pool).jobs.values() if name == "pool" else ()
+        parts = (job.done / job.total for job in jobs if job.done > 1)
+        return next((f"a job at {part:.0%}" for part in parts), "")
+
+    def crash(
+        self, name: str, seconds: float, *, silent: bool = False, keep_disk: bool = True
+    ) -> None:
+        """See `Scenario`."""
+        if name == "pool" and self.world.is_up(name):
+            jobs = self.world.core_of(name, Pool).jobs.values()
+            for job in jobs:
+                found = {HALF_DONE: job.done > 1, OPEN_AUDIT: job.audits, PAUSED: job.paused}
+                self.run_report.situations.update(filter(found.get, found))
+        super().crash(name, seconds, silent=silent, keep_disk=keep_disk)
+
+    def own_faults(self, victim: str, seconds: float) -> Mapping[str, Fault]:
         """Freeze a worker for a while, or change the number of workers, perhaps to none."""
-        world, rng, rates = self.world, self.rng, self._clusters[name]
+        if not self._clusters:
+            return {}
+        name, rates = self.fault_rng.choice([*self._clusters.items()])
         stuck = [0.0, *rates[1:]]
-        changed = rng.choice([stuck, stuck, rates[: len(rates) // 2], [*rates, *rates], []])
+        changed = self.fault_rng.choice([stuck, stuck, rates[: len(rates) // 2], rates * 2, []])
 
         def change() -> None:
-            world.set_workers(name, changed)
-            world.at(world.seconds + 2 * seconds, lambda: world.set_workers(name, rates))
+            count = f"{sum(map(bool, changed))} workers instead of {len(rates)}"
+            self.note_incident(f"{name} has {count} for {2 * seconds:.1f} s", "changes of workers")
+            self.world.set_workers(name, changed)
+            self.after(2 * seconds, partial(self.world.set_workers, name, rates))
 
-        return change
+        return {"workers": change}
 
     def _end_all_faults(self) -> None:
         """End all faults, except that some workers stay frozen for a while."""
         world, rng = self.world, self.rng
-        clients = (job.client for job in self._jobs)
-        nodes = (*self._honest, *self._liars, "pool", *clients, *self._nodes)
-        self.end_faults(name for name in nodes if name in self._above)
+        self.end_faults()
         for name in (*self._honest, "pool"):
             world.set_hash_rate(name, 10 ** rng.uniform(*MENDED_RATES))
+        self._mended_at = world.seconds + STUCK_SECONDS
         for name, rates in self._clusters.items():
             mended = [WORKER_RATE] * len(rates)
             world.set_workers(name, mended)
             if rng.random() < STUCK_PART:
                 world.set_workers(name, [0.0, *mended[1:]])
-            world.at(self.trouble_seconds + STUCK_SECONDS, partial(world.set_workers, name, mended))
+            world.at(self._mended_at, partial(world.set_workers, name, mended))
 
     # Checks.
+
+    def on_send(self, name: str, receiver: str, message: object) -> None:
+        """See `Watcher`."""
+        self._judge.on_send(name, message)
+        if name == "pool" and isinstance(message, Answer):
+            self._answers[receiver].add(message.nonces)
+        elif name == "pool" and isinstance(message, Status) and message.proofs:
+            self._check_first_proofs(message)
+        elif name == "pool" and isinstance(message, Lease) and self._has_snapshots:
+            for job in self.world.core_of(name, Pool).clients.open.values():
+                job.written = SNAPSHOT_RECORDS  # As after hours: the next record is a snapshot.
+
+    def check_restart(self, name: str) -> None:
+        """See `FaultScenario`."""
+        self._judge.check_restart()
+
+    def _check_first_proofs(self, status: Status) -> None:
+        answer = next(job.answer for job in self._jobs if job.submit.job == status.job)
+        expected = answer[status.proofs_from :][: len(status.proofs)]
+        if not self.cheats and status.proofs != expected:
+            raise Broken(f"{status.job} reports the proofs {status.proofs}, and not {expected}")
 
     def hear(self, emitted: Told) -> None:
         """Report the answers, and the cheats that are caught."""
@@ -482,6 +609,9 @@ class PoolScenario(Scenario[PoolStory]):
         elif isinstance(fact, facts.JobFinished) and node == "pool" and not fact.label:
             answer = "no nonce meets the target" if fact.nonce is None else f"nonce {fact.nonce}"
             self.note_incident(f"the pool answers {fact.job}: {answer}")
+        elif isinstance(fact, facts.JobContinued) and node == "pool":
+            done = sum(stop - start for start, stop in fact.done)
+            self.note_incident(f"the pool's journal has {fact.job}, and {done:,} searched nonces")
 
     def _client_of(self, job: _Case) -> Client:
         return self.world.core_of(job.client, Client)
@@ -501,7 +631,8 @@ class PoolScenario(Scenario[PoolStory]):
         audited = {audit.job for audit in {*pool.desk}.difference(pool.desk.waiting)}
         has_rare_turns = self._is_shared or self._relay_count > 0
         for job in pool.jobs.values():
-            if job not in audited and not (has_rare_turns and job.user == GREEDY):
+            is_excused = job in audited or self._judge.is_paused(job.id)
+            if not is_excused and not (has_rare_turns and job.user == GREEDY):
                 yield f"job {job.id} stays at {job.done} nonces"
 
     def _check_references(self, pool: Pool) -> None:
@@ -523,20 +654,29 @@ class PoolScenario(Scenario[PoolStory]):
                 raise Broken(f"{cheated.address} is honest, and was accused: {cheated}")
         exact = self._thorough or not self.cheats
         for job in self._jobs:
-            answer = self._client_of(job).answer
-            assert answer is not None
-            if exact and answer.nonces != job.answer:
-                wrong = f"{job.client} got {answer.nonces}, but the answer is {job.answer}"
-                raise Broken(f"{wrong}: {job.submit}")
-            if self._settings.audit_fraction == 1 and job.client != LITEMINER_CLIENT:
-                self._check_audits(job.submit, answer.nonces)
-        self.note_held("no honest miner is accused", "nothing refers to a job that has ended")
+            if answer := self._client_of(job).answer:  # A client that restarts asks again.
+                self._answers[job.client].add(answer.nonces)
+            for nonces in sorted(self._answers[job.client]):
+                self._check_answer(job, nonces, is_exact=exact)
+        self.note_held("each answer is valid", "no honest miner is accused")
+        self.note_held("nothing refers to a job that has ended")
         if exact:
             self.note_held("each answer equals that of a plain search")
+            self.run_report.situations |= {EXACT_BESIDE_CHEAT} if self.cheats else set()
         else:
             self.note_incident("not checked: the best answer, which these cheats may hide")
         if self._settings.audit_fraction == 1:
             self.note_held("a pool that must audit all shards skips none")
+
+    def _check_answer(self, job: _Case, nonces: tuple[int, ...], *, is_exact: bool) -> None:
+        if is_exact and nonces != job.answer:
+            raise Broken(f"{job.client} got {nonces}, but the answer is {job.answer}: {job.submit}")
+        first, last, target = job.submit.first, job.submit.last, job.submit.target
+        limit = math.inf if target is None else int.from_bytes(target)
+        if not all(first <= nonce <= last and job.ranks[nonce] <= limit for nonce in nonces):
+            raise Broken(f"{job.client} got {nonces}, which is not valid: {job.submit}")
+        if self._settings.audit_fraction == 1 and job.client != LITEMINER_CLIENT:
+            self._check_audits(job.submit, nonces)
 
     def _check_audits(self, job: Submit, nonces: Sequence[int]) -> None:
         """The pool itself hashes a job's last nonce, and all those of a job with few nonces."""

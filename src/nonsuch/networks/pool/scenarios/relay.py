@@ -1,4 +1,4 @@
-"""A pool whose miners are behind relays, with random faults for a minute.
+"""A pool whose miners are behind relays, with faults until all jobs are answered.
 
 This is the pool's scenario with one or two more levels. Relays crash, freeze and are cut off like
 miners; some of their miners lie, and some relays lie themselves. The same must hold, with one
@@ -24,6 +24,13 @@ class RelayScenario(pool.PoolScenario):
     """One run. `_relays` has the names of the honest relays."""
 
     network = "relay"
+    cases = {"lowest": (), "proofs": ("targets",), "cheat": ("cheats",)}  # noqa: RUF012
+
+    def _add_tiny_miners(self, above: str = "relay-0") -> None:
+        self._relays = [above]
+        self._honest.append(above)
+        self._add_node(above, self._relay_factory(above), HASH_RATE, listens=True)
+        super()._add_tiny_miners(above)
 
     def _add_miners(self) -> None:
         rng = self.rng
