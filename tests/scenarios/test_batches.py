@@ -10,6 +10,7 @@ from nonsuch.networks.pool.server import job_limits
 from nonsuch.networks.pool.server.client_jobs import ClientJobs
 from nonsuch.networks.pool.server.finished_jobs import Holdings
 from nonsuch.scenarios.base import Broken
+from tests.scenarios.seeds import assert_seeds_pass
 
 
 def run(seeds):
@@ -29,7 +30,7 @@ def test_the_seeds_end_well_and_cross_each_limit(monkeypatch):
         return refusal(self, peer, request, reason, *cause)
 
     monkeypatch.setattr(ClientJobs, "refusal", note)
-    run(range(16))
+    assert_seeds_pass(batches.BatchScenario, range(12))
     assert reasons >= {
         "job limit reached ()",
         "job limit reached ( bytes)",

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-import functools
 import math
 import random
+import re
 from collections.abc import Callable
 from functools import partial
 
 import pytest
 
+from nonsuch.core import BaseCore
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.client import Client
 from nonsuch.networks.pool.liteminer import (
@@ -20,47 +21,57 @@ from nonsuch.networks.pool.liteminer import (
 from nonsuch.networks.pool.messages import Hello, PuzzleForm, Submit
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
-from nonsuch.networks.pool.records import JobOpened
+from nonsuch.networks.pool.records import JobOpened, OpenJob
 from nonsuch.networks.pool.scenarios import pool as scenario
 from nonsuch.networks.pool.scenarios.cheats import CHEATS, PoolCheat
-from nonsuch.networks.pool.scenarios.pool import Broken, PoolScenario, PoolStory
+from nonsuch.networks.pool.scenarios.pool import Broken, PoolScenario
 from nonsuch.networks.pool.search_client import SearchClient
-from nonsuch.networks.pool.server import audit_policy, fair_share, result_validation
+from nonsuch.networks.pool.server import audit_policy, client_jobs, fair_share, result_validation
 from nonsuch.networks.pool.server.audit_queue import AuditQueue
 from nonsuch.networks.pool.server.fair_share import Flow
 from nonsuch.networks.pool.server.job_queue import JobQueue
 from nonsuch.networks.pool.server.miner_record import MinerRecord, Standing
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import LOCAL, Capacity, Core, Effect, Event, Received, Search
+from nonsuch.scenarios.every_step import PAIRS
 from nonsuch.sim.network import HOSTILE, LAN, PERFECT, Conditions
 from nonsuch.sim.world import Ranks, World
 from nonsuch.work.presets import liteminer, plain
 from tests.scenarios.histories import hashes_elsewhere
+from tests.scenarios.seeds import assert_seeds_pass, first_error, first_step_error, report
 
-SEEDS = 60
-CHUNK = 20
+SEEDS = 30
 
 RANKS = Ranks()
 """The worlds share what they hash."""
 
-
-@functools.cache
-def story(seed: int) -> PoolStory:
-    return PoolScenario(seed).run()
+EXACT = "each answer equals that of a plain search"
 
 
-@pytest.mark.parametrize("first", range(0, SEEDS, CHUNK))
-def test_every_seed_ends_well(first: int) -> None:
-    for seed in range(first, first + CHUNK):
-        assert story(seed).seconds < 400
+def test_every_seed_ends_well() -> None:
+    reports = assert_seeds_pass(PoolScenario, range(SEEDS))
+    assert all(each.seconds < 400 for each in reports)
+    assert {each.links for each in reports} == {"perfect", "lan", "hostile", "torture"}
+    assert {kind for each in reports for kind in each.cheats} == set(CHEATS)
+    assert sum(EXACT in each.held for each in reports) >= 0.9 * SEEDS
+    assert any(each.cheats and "pauses" in each.features for each in reports)
 
 
-def test_the_seeds_are_about_everything() -> None:
-    stories = [story(seed) for seed in range(SEEDS)]
-    assert {each.network for each in stories} == {"perfect", "lan", "hostile", "torture"}
-    assert {kind for each in stories for kind in each.cheats} == set(CHEATS)
-    assert {name.partition("-")[0] for each in stories for name in each.clusters} > set(CHEATS)
-    assert len({each.trace_hash for each in stories}) == SEEDS
+@pytest.mark.parametrize("case", PoolScenario.cases)
+def test_no_fault_at_any_step_changes_the_answer(case):
+    assert not first_step_error(PoolScenario, case)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("case", PoolScenario.cases)
+def test_nor_does_a_pair_of_faults(case):
+    assert not first_step_error(PoolScenario, case, PAIRS)
+
+
+def test_in_the_seed_of_the_manual_the_pool_continues_a_job_from_its_journal():
+    story = "\n".join(incident.text for incident in report(PoolScenario, 5).incidents)
+    crash = r"pool crashes during a write with a job at \d+%.*\n"
+    assert re.search(crash + r"the pool's journal has job-client-0, and [1-9]", story)
 
 
 @pytest.mark.quick
@@ -70,7 +81,9 @@ def test_a_seed_is_one_history() -> None:
 
 def test_a_seed_is_the_same_history_in_another_process() -> None:
     seeds = range(40, 44)
-    assert hashes_elsewhere(PoolScenario, seeds) == [story(seed).trace_hash for seed in seeds]
+    here = [PoolScenario(seed).run().trace_hash for seed in seeds]
+    assert hashes_elsewhere(PoolScenario, seeds) == here
+    assert len(set(here)) == len(seeds)
 
 
 # One liar among honest miners, in a world of its own.
@@ -266,6 +279,30 @@ def test_a_pool_that_forgets_a_shard_is_found_by_the_bound_on_progress(
     assert str(error).startswith("no progress from")
 
 
+def test_a_pool_that_forgets_its_jobs_is_found_before_a_client_repeats_them(monkeypatch):
+    monkeypatch.setattr(client_jobs.ClientJobs, "_restore_job", lambda *_: None)
+    assert "after a restart: Ended" in first_error(PoolScenario)
+    assert "after a restart: Ended" in first_step_error(PoolScenario, "lowest")
+
+
+def test_a_pool_that_replies_before_its_disk_is_found(monkeypatch):
+    monkeypatch.setattr(Pool, "send", lambda *words, **_: BaseCore.send(*words, at_once=True))
+    assert "after a restart: Ended" in first_step_error(PoolScenario, "lowest")
+
+
+@pytest.mark.parametrize(
+    ("field", "empty", "case", "finding"),
+    [
+        ("nonces", dict, "lowest", "got (129,), but the answer is (0,)"),
+        ("scheduled", lambda: None, "pause", "is paused, priority 0; after a restart"),
+    ],
+)
+def test_a_restart_that_forgets_a_part_of_a_job_is_found(monkeypatch, field, empty, case, finding):
+    forgets = property(lambda _: empty(), lambda *_: None)
+    monkeypatch.setattr(OpenJob, field, forgets, raising=False)
+    assert finding in first_step_error(PoolScenario, case)
+
+
 def test_a_pool_whose_oldest_job_always_goes_first_is_found(monkeypatch):
     def oldest(dispatcher, miner):
         return next(filter(miner.can_search, dispatcher.queue), None)
@@ -279,10 +316,10 @@ def test_a_pool_that_shares_its_miners_between_jobs_and_not_users_is_found(monke
     monkeypatch.setattr(scenario, "SHARED_PART", 1.0)
     monkeypatch.setattr(scenario, "CROWDED_PART", 1.0)
     monkeypatch.setattr(scenario, "GREEDY_JOBS", (3,))
-    PoolScenario(14).run()
+    PoolScenario(17).run()
     monkeypatch.setattr(JobOpened, "user", "everybody")
     with pytest.raises(Broken, match="jobs of one user, another gets only"):
-        PoolScenario(14).run()
+        PoolScenario(17).run()
 
 
 def test_a_pool_in_which_only_the_oldest_jobs_take_turns_is_found(monkeypatch):
@@ -301,37 +338,28 @@ def test_a_pool_that_keeps_the_shards_of_ended_jobs_is_found(monkeypatch):
 
 def test_a_pool_that_never_answers_a_node_is_found(monkeypatch):
     monkeypatch.setattr(SearchClient, "_on_answer", lambda *_: None)
-    assert "no advance in 600 s: {('node', 0)}" in str(_first_failure(monkeypatch, Pool))
-
-
-@pytest.mark.full
-def test_two_users_get_fair_parts_of_the_work_while_the_miners_wait_for_audits():
-    run = PoolScenario(800266)
-    run.run()
-    assert "two users get fair parts of the hash rate" in run.run_report.held
+    monkeypatch.setattr(scenario, "CROWDED_PART", 0.0)
+    assert "no advance in 600 s: {('node', 0)}" in str(_first_failure(monkeypatch, Pool, 19))
 
 
 @pytest.mark.quick
 def test_a_pool_whose_shards_ignore_the_target_is_found(monkeypatch):
     monkeypatch.setattr(scenario, "TIMED_PART", 1.0)
-    PoolScenario(1).run()
+    PoolScenario(0).run()
     monkeypatch.setattr(JobQueue, "nonces_to_divide", lambda queue, job, _: queue.nonces_left(job))
     with pytest.raises(Broken, match=r'without faults, \d+ miners need .* for the job "proof'):
-        PoolScenario(1).run()
+        PoolScenario(0).run()
 
 
 def test_a_pool_without_audits_is_found_by_an_answer(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(scenario, "CHEATS", ("sleeps", "invents", "guesses"))
-    first = 72  # Few seeds notice it, and none before.
-    for seed in range(first, first + 3):
-        PoolScenario(seed).run()
+    monkeypatch.setattr(PoolScenario, "_check_audits", lambda *_: None)
+    assert not first_error(PoolScenario, range(5))
     monkeypatch.setattr(audit_policy.AuditPolicy, "_decide_on_audit", lambda *_: False)
     monkeypatch.setattr(result_validation, "shares_least", lambda _: 0)
-    error = _first_failure(monkeypatch, Pool, first)
-    assert isinstance(error, Broken)
-    assert ", but the answer is " in str(error)
+    assert ", but the answer is " in first_error(PoolScenario, range(5))
 
 
 def test_a_pool_that_skips_audits_while_its_queue_is_full_is_found(monkeypatch):

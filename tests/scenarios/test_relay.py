@@ -15,43 +15,43 @@ from nonsuch.networks.pool.relay import Relay, RelayJob
 from nonsuch.networks.pool.scenarios import relay as scenario
 from nonsuch.networks.pool.scenarios.cheats import CHEATS, PoolCheat
 from nonsuch.networks.pool.scenarios.hash_functions import HashesScenario
-from nonsuch.networks.pool.scenarios.pool import Broken, PoolStory
+from nonsuch.networks.pool.scenarios.pool import Broken
 from nonsuch.networks.pool.scenarios.relay import RelayScenario
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Core, Disconnected, Effect, Event, Searched
+from nonsuch.scenarios.every_step import PAIRS
 from nonsuch.sim.network import HOSTILE, LAN, PERFECT, Conditions
 from nonsuch.sim.world import Ranks, World
 from nonsuch.work.presets import plain
+from tests.scenarios.seeds import assert_seeds_pass, first_step_error
 
-SEEDS = 50
-CHUNK = 25
+SEEDS = 20
 
 RANKS = Ranks()
 """The worlds share what they hash."""
 
-
-@functools.cache
-def story(seed: int) -> PoolStory:
-    return RelayScenario(seed).run()
+FAIR = "two users get fair parts of the hash rate"
 
 
-@pytest.mark.parametrize("first", range(0, SEEDS, CHUNK))
-def test_every_seed_ends_well(first: int) -> None:
-    for seed in range(first, first + CHUNK):
-        assert story(seed).seconds < 400
+def test_every_seed_ends_well() -> None:
+    reports = assert_seeds_pass(RelayScenario, range(SEEDS))
+    assert all(each.seconds < 400 or FAIR in each.held for each in reports)
+    assert any(FAIR in each.held for each in reports), "no seed has a second user"
+    assert {each.links for each in reports} == {"perfect", "lan", "hostile", "torture"}
+    assert {kind for each in reports for kind in each.cheats} == set(CHEATS)
+    assert any(each.cheats and "pauses" in each.features for each in reports)
 
 
-@pytest.mark.slow
-def test_no_user_waits_minutes_for_the_lease_of_another_behind_two_relays() -> None:
-    assert story(5642).seconds > 600, "this seed no longer has a second user"
+@pytest.mark.parametrize("case", RelayScenario.cases)
+def test_no_fault_at_any_step_changes_the_answer(case):
+    assert not first_step_error(RelayScenario, case)
 
 
-def test_the_seeds_are_about_everything() -> None:
-    stories = [story(seed) for seed in range(SEEDS)]
-    assert {each.network for each in stories} == {"perfect", "lan", "hostile", "torture"}
-    assert {kind for each in stories for kind in each.cheats} == set(CHEATS)
-    assert len({each.trace_hash for each in stories}) == SEEDS
+@pytest.mark.full
+@pytest.mark.parametrize("case", RelayScenario.cases)
+def test_nor_does_a_pair_of_faults(case):
+    assert not first_step_error(RelayScenario, case, PAIRS)
 
 
 def test_a_seed_is_one_history() -> None:

@@ -296,8 +296,8 @@ def play_run(create: Callable[[], Scenario[BaseStory]]) -> Report:
     except Exception as error:  # noqa: BLE001
         notes = "\n".join(getattr(error, "__notes__", ()))
         frame = traceback.extract_tb(error.__traceback__)[-1]
-        place = "" if isinstance(error, Broken) else f" (in {frame.name}, line {frame.lineno})"
-        report.error = f"{type(error).__name__}: {error}{place}\n{notes}"
+        origin = "" if isinstance(error, Broken) else f" (in {frame.name}, line {frame.lineno})"
+        report.error = f"{type(error).__name__}: {error}{origin}\n{notes}"
         if world is not None:
             report.seconds, report.trace = world.seconds, world.trace()
     return report

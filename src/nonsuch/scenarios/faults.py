@@ -257,10 +257,10 @@ class FaultScenario(Scenario[S], Watcher):
             self.after(seconds, partial(self.restart, name))
 
     def _black_out(self, seconds: float) -> None:
-        told = len(self.run_report.incidents)
+        before = len(self.run_report.incidents)
         for name in dict.fromkeys(self.victims):
             self.crash(name, seconds, silent=True)
-        del self.run_report.incidents[told:]
+        del self.run_report.incidents[before:]
         self.note_incident(f"all machines lose their power for up to {seconds:.1f} s", "blackouts")
 
     def restart(self, name: str, *, keep_disk: bool = True) -> None:

@@ -161,7 +161,7 @@ def simulate(
     elif seed is None:
         _print_totals(totals)
     else:
-        _print_story(network, seed, report, is_told=bool(report.error) and not trace)
+        _print_story(network, seed, report, is_brief=bool(report.error) and not trace)
     return EXIT_BROKEN if totals.broken else 0
 
 
@@ -211,10 +211,9 @@ def _print_failure(name: str, failed: Report, shrunk: Report) -> None:
     if after < before:
         errors.print(f"it needs only {after} of its {plural(before, 'fault')}:")
     # If the story is too long, its faults and its last lines stay.
-    shown = sorted(shrunk.incidents, key=lambda incident: bool(incident.fault))[-STORY_LINES:]
-    for incident in shrunk.incidents:
-        if incident in shown:
-            errors.print(_brief(f"{incident.seconds:5.1f} s  {incident.text}"))
+    shown = sorted(enumerate(shrunk.incidents), key=lambda line: bool(line[1].fault))
+    for _, (seconds, text, _) in sorted(shown[-STORY_LINES:]):
+        errors.print(_brief(f"{seconds:5.1f} s  {text}"))
     for line in shrunk.trace[-STEP_LINES:]:
         errors.print(_brief(f"step     {line}"))
     errors.print(as_typed(failed.error.rpartition("\n")[2]))
@@ -247,15 +246,15 @@ def _print_totals(totals: _Totals) -> None:
         output.print(f"failed   {', '.join(map(str, totals.broken))}")
 
 
-def _print_story(network: str, seed: int, report: Report, *, is_told: bool) -> None:
+def _print_story(network: str, seed: int, report: Report, *, is_brief: bool) -> None:
     output.print(f"network  {network}")
     output.print(f"links    {report.links}")
     output.print(f"cheats   {', '.join(map(repr, report.cheats)) or 'none'}")
     if report.features:
         output.print(f"features {', '.join(report.features)}")
-    for seconds, text, _ in () if is_told else report.incidents:
+    for seconds, text, _ in () if is_brief else report.incidents:
         output.print(f"{seconds:5.1f} s  " + _HASH.sub(r"\1…", text))
-    for text in () if is_told else report.held:
+    for text in () if is_brief else report.held:
         output.print(f"checked  {text}")
     passed = f"passed after {format_duration(report.seconds)} of virtual time"
     output.print(f"seed     {seed} {'failed' if report.error else passed}")

@@ -36,32 +36,32 @@ class PoolJudge:
 
     def is_paused(self, job: str) -> bool:
         """Whether the pool has last called this job paused."""
-        told = self._scenario.promises["pool"].get(job)
-        return isinstance(told, Status) and told.paused
+        said = self._scenario.promises["pool"].get(job)
+        return isinstance(said, Status) and said.paused
 
     def check_restart(self) -> None:
         """Ask a copy of the pool for each job."""
         promises, copy = self._scenario.promises["pool"], NodeCopy(self._scenario.world, "pool")
-        for number, (job, told) in enumerate(promises.items(), 1):
+        for number, (job, said) in enumerate(promises.items(), 1):
             copy.handle(Connected(number, "judge"))  # One connection may send only few requests.
             copy.ask(Hello("client"), number)
             reply = promises[job] = copy.ask(Watch(job), number)[-1]
-            if not self._is_kept(told, reply):
-                raise Broken(f"the pool has said {_brief(told)}; after a restart: {_brief(reply)}")
+            if not self._is_kept(said, reply):
+                raise Broken(f"the pool has said {_brief(said)}; after a restart: {_brief(reply)}")
 
-    def _is_kept(self, told: Status | Answer | Ended, reply: object) -> bool:
+    def _is_kept(self, said: Status | Answer | Ended, reply: object) -> bool:
         """The disk may also have a later change that the pool has not acknowledged yet."""
         if isinstance(reply, Ended):
-            is_withdrawn = told.job in self._withdrawn and not isinstance(told, Answer)
+            is_withdrawn = said.job in self._withdrawn and not isinstance(said, Answer)
             return {"cancelled": is_withdrawn, "expired": self._expire}.get(reply.cause, False)
         if isinstance(reply, Answer):
-            is_same = isinstance(told, Answer) and told.nonces == reply.nonces
-            return is_same or isinstance(told, Status)
-        if not (isinstance(told, Status) and isinstance(reply, Status)):
+            is_same = isinstance(said, Answer) and said.nonces == reply.nonces
+            return is_same or isinstance(said, Status)
+        if not (isinstance(said, Status) and isinstance(reply, Status)):
             return False
-        asked = self._schedules.get(told.job, Schedule(told.job))
-        priorities = told.priority, asked.priority
-        return reply.paused in (told.paused, asked.paused) and reply.priority in priorities
+        asked = self._schedules.get(said.job, Schedule(said.job))
+        priorities = said.priority, asked.priority
+        return reply.paused in (said.paused, asked.paused) and reply.priority in priorities
 
 
 def _brief(reply: object) -> object:
