@@ -66,8 +66,8 @@ class StrategicMiner(Miner):
             return
         self._mined_on = Entry(block, self._mined_on, 0)
         self._new.append(self._mined_on)
-        self._emit_mined(self._mined_on)
         self.keep(CHAIN_SUBJECT, self._record_of(block))
+        self._emit_mined(self._mined_on)
 
     def _is_stored(self, block: GossipBlock) -> bool:
         return self._is_known(block.id) or super()._is_stored(block)

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from nonsuch.networks.gossip import third_party
-from nonsuch.networks.gossip.messages import Hello
+from nonsuch.networks.gossip.messages import Hello, Payload
 from nonsuch.networks.gossip.propagation import REPEATED_SECONDS
 from nonsuch.networks.gossip.third_party import REMINDED_BLOCKS
 from nonsuch.networks.gossip.wire import GossipLines
-from nonsuch.node import STRANGER, Connected, Dial, Received, Send, Stopping
+from nonsuch.node import LOCAL, STRANGER, Connected, Dial, Received, Send, Stopping
 from tests.networks.gossip.hand import Hand, chain, mined, sent, stored
 
 
@@ -84,6 +84,14 @@ def test_old_blocks_do_not_wait_for_the_disk_and_then_leave_together() -> None:
     hand = Hand(peers=1, uniform=False, mines=True, genesis=True)
     effects = hand.mine() + hand.mine() + hand.waits(1)
     assert [each.at_once for each in effects if isinstance(each, Send)] == [True] * 3
+
+
+def test_only_the_new_block_of_a_payload_waits_for_the_disk() -> None:
+    hand = Hand(peers=1, uniform=False, mines=True, genesis=True)
+    hand.happens(Received(LOCAL, Payload(b"tea")))
+    effects = hand.mine() + hand.mine() + hand.waits(1) + hand.mine() + hand.waits(1)
+    sends = [each for each in effects if isinstance(each, Send) and each.message.data == b"tea"]
+    assert [each.at_once for each in sends] == [False, True]
 
 
 def test_a_miner_is_not_sent_echoes_because_a_copy_of_its_block_was_faster() -> None:

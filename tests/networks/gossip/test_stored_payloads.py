@@ -14,7 +14,7 @@ from nonsuch.networks.gossip.messages import (
     decode_record,
     encode_record,
 )
-from nonsuch.node import LOCAL, Persist, Received, Send
+from nonsuch.node import LOCAL, Emit, Persist, Received, Send
 from tests.networks.gossip.hand import Hand, chain, kept, mined, stored
 
 (GENESIS,) = chain(1)
@@ -177,6 +177,13 @@ def test_a_payload_is_on_disk_before_a_peer_gets_it():
     story.restart([b"tea"])
     kinds = [type(effect) for effect in story.hand.mine() if isinstance(effect, Persist | Send)]
     assert kinds[:2] == [Persist, Send]
+
+
+def test_a_payload_is_on_disk_before_it_is_reported_as_mined():
+    story = Restarts()
+    story.restart([b"tea"])
+    kinds = [type(effect) for effect in story.hand.mine() if isinstance(effect, Persist | Emit)]
+    assert kinds == [Persist, Emit]
 
 
 def test_the_text_of_a_block_does_not_make_it_an_own_one():

@@ -201,6 +201,11 @@ class Miner(BaseCore):
                 f"this miner's genesis {block.id.hex()} is not the pinned one:"
                 " unset genesis or genesis_hash"
             )
+        if self._own[block.id]:
+            # After a crash, a payload that only peers have would be mined twice, and one that only
+            # the log has would be lost.
+            self.keep(CHAIN_SUBJECT, self._record_of(block))
+            self._third_party.payload_block = block
         self._emit_mined(entry)
         self._on_new_blocks(changes, ITSELF)
 
@@ -267,9 +272,6 @@ class Miner(BaseCore):
                 case Extended() | Reorged() | SideBranch():
                     if not self._is_stored(change.block):
                         records.append(self._record_of(change.block))
-                    if records and self._own.get(change.block.id):
-                        # After a crash, a payload that only peers have would be mined twice.
-                        self.keep(CHAIN_SUBJECT, records.pop())
                     self._on_block_added(change, peer, is_fresh=change.block is sent)
                 case Orphaned():
                     self._gaps.on_orphan(change.block, peer)
@@ -292,8 +294,8 @@ class Miner(BaseCore):
         return OwnBlock(block.data, block.parent, block.p_o_w, key, self._file_hashes.get(key))
 
     def _is_stored(self, block: GossipBlock) -> bool:
-        """An evicted block is on disk already, from the first time that it came."""
-        return block.id in self.tree.evicted
+        """Evicted blocks are on disk from the first time that they came, and so are payloads."""
+        return block.id in self.tree.evicted or bool(self._own.get(block.id))
 
     def _on_block_added(self, change: _BlockAdded, peer: Peer, *, is_fresh: bool) -> None:
         """Pass on a block that has joined the tree, and report it."""

@@ -72,6 +72,7 @@ class ThirdPartyMiners:
     Such a peer gets no block of ours while `withholds`, which `GapWatcher` sets, is true for it.
     `_withheld_from` is the height of the first such block (1 for the genesis), or 0. Only one node
     may answer them: `is_ours_to_answer` is false if a peer of our kind has sent us the tip.
+    `payload_block` is our latest block with a payload.
     """
 
     withholds: Callable[[Peer], bool]
@@ -84,6 +85,7 @@ class ThirdPartyMiners:
         self._unconfirmed_budget = Budget(UNCONFIRMED_RATE, UNCONFIRMED_BURST)
         self._confirmed = self._stranger_built = b""
         self.is_ours_to_answer = True
+        self.payload_block: GossipBlock | None = None
         self._is_tip_from_our_kind = False
         self._heard_at = -math.inf
         self._reminders = self._reminded_to = 0
@@ -228,9 +230,11 @@ class ThirdPartyMiners:
             peers, block, _ = self._paced.popleft()
             pause = LAST_PACE_SECONDS if len(self._paced) == 1 else PACE_SECONDS
             self._paced_at = self._core.now + pause
+            # Datagrams that wait for the disk would leave together. Only a payload's new block
+            # waits: after a crash it would be mined twice.
+            at_once = block is not self.payload_block or [block] != self.propagation.tip_blocks()
             for peer in peers:
-                # Datagrams that wait for the disk would leave together.
-                self._core.send(peer.number, block.announcement, at_once=True)
+                self._core.send(peer.number, block.announcement, at_once=at_once)
         if self._paced:
             self._core.at(self._paced_at, self._send_next_paced)
 
