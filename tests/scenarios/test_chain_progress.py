@@ -39,7 +39,7 @@ def first_template(pool, template, take=StratumPool._on_template):
     [
         (
             "gossip",
-            7,
+            1,
             GapWatcher,
             "_is_in_startup_pause",
             lambda gaps: gaps._tree.height > 2,
@@ -56,7 +56,7 @@ def first_template(pool, template, take=StratumPool._on_template):
         ),
         (
             "gossip-published",
-            15,
+            4,
             GapWatcher,
             "_must_pause_for_gap",
             always,

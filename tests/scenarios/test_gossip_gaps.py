@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from nonsuch.networks.gossip.scenarios.missed_blocks import FIRST_BLOCKS, GAPS, SPEEDS, GapScenario
+from nonsuch.networks.gossip.scenarios.missed_blocks import FIRST_BLOCKS, GAPS, GapScenario
+from tests.scenarios.seeds import assert_seeds_pass
 
 
-@pytest.mark.parametrize("gap", GAPS)
-def test_published_miners_go_on_whenever_the_gap_comes(gap: str) -> None:
-    first = GAPS.index(gap) * FIRST_BLOCKS
-    stories = [GapScenario(seed).run() for seed in range(first, first + FIRST_BLOCKS)]
-    assert {each.gap for each in stories} == {gap}
-    assert {SPEEDS[0], SPEEDS[-1]} <= {each.speed for each in stories}
+@pytest.mark.parametrize("step", [3, pytest.param(1, marks=pytest.mark.full)])
+def test_published_miners_go_on_whenever_the_gap_comes(step: int) -> None:
+    """With a step of 3, each moment still has a gap, and each kind of gap has several moments."""
+    assert_seeds_pass(GapScenario, range(0, len(GAPS) * FIRST_BLOCKS, step))
 
 
 @pytest.mark.parametrize("seed", [1300, 1866, 2669, 5063])

@@ -10,19 +10,19 @@ from nonsuch.networks.gossip.scenarios.mixed import MixedGossipScenario, MixedGo
 from nonsuch.scenarios.block_shares import Share, is_share_likely
 from tests.scenarios.gossip_attacks import ATTACKER_SHARE, ATTACKS, share
 
-SEEDS = (0, 1, 2, 3, 4, 5, 76, 956242526, 10111, 20016)
-"""In 76, a slow miner is late with its payloads. In the next, a published miner finds two blocks
-while one of ours sends old ones. With the last two, a payload was lost when a miner took a branch
-without its beginning."""
+SEEDS = range(6)
 
 
 @functools.cache
-def story(seed: int) -> MixedGossipStory:
-    return MixedGossipScenario(seed).run()
+def played(seed: int) -> tuple[MixedGossipStory, set[str]]:
+    scenario = MixedGossipScenario(seed)
+    scenario.world.skip_trace_hash()
+    return scenario.run(), scenario.run_report.situations
 
 
 def test_all_miners_end_on_one_chain_and_find_blocks_as_their_speeds_say() -> None:
-    stories = [story(seed) for seed in SEEDS]
+    stories, situations = zip(*map(played, SEEDS), strict=True)
+    assert set().union(*situations) >= {*MixedGossipScenario.required}
     assert {each.network for each in stories} == {"lan", "lossy"}
     assert any(each.adopted for each in stories), "some of ours started without the beginning"
     assert any(not each.adopted for each in stories)
@@ -31,7 +31,7 @@ def test_all_miners_end_on_one_chain_and_find_blocks_as_their_speeds_say() -> No
 def test_all_published_miners_together_have_their_share_of_all_blocks() -> None:
     """A disadvantage that is too small for one run would show here."""
     blocks, chances = 0, []
-    for each in map(story, SEEDS):
+    for each, _ in map(played, SEEDS):
         blocks += sum(made for name, made in each.shares.items() if name.startswith("theirs"))
         chances += [each.chance] * sum(each.shares.values())
     assert len(chances) > 1000

@@ -2,48 +2,84 @@
 
 from __future__ import annotations
 
-import functools
-
 import pytest
 
+from nonsuch.networks.gossip import miner
 from nonsuch.networks.gossip.facts import MiningPaused
-from nonsuch.networks.gossip.scenarios.cheats import CHEATS
+from nonsuch.networks.gossip.scenarios.cheats import CHEATS, MINING_CHEATS
 from nonsuch.networks.gossip.scenarios.gossip import (
     HASH_RATE,
     MENDED_SECONDS,
+    STALE_PAYLOAD,
     GossipScenario,
-    GossipStory,
     _HonestMiners,
     stale_share,
 )
+from nonsuch.scenarios.every_step import PAIRS, play_case
 from nonsuch.sim.conditions import LAN, PERFECT, Conditions
 from nonsuch.sim.world import World
 from tests.scenarios.histories import hashes_elsewhere
+from tests.scenarios.seeds import assert_seeds_pass, first_error, first_step_error
 
-SEEDS = (*range(8), 10, 11, 13, 15)
-"""Seeds with a storm take as long as six others, so only seed 3 has one."""
-
-
-@functools.cache
-def story(seed: int) -> GossipStory:
-    return GossipScenario(seed).run()
+SEEDS = (1, 11, 13, 21, 23, 28, 29, 30, 44)
+"""They have all cheats. In 11 one claims a false height; in 13 a pool's last nonce is a proof."""
 
 
-@pytest.mark.parametrize("first", range(0, len(SEEDS), 6))
-def test_after_all_trouble_there_is_one_chain_and_it_is_the_one_with_most_work(first: int) -> None:
-    stories = [story(seed) for seed in SEEDS[first : first + 6]]
-    assert all(each.height > 0 for each in stories)
+def test_after_all_trouble_there_is_one_chain_and_it_is_the_one_with_most_work() -> None:
+    reports = assert_seeds_pass(GossipScenario, SEEDS)
+    assert {cheat for each in reports for cheat in each.cheats} == {*CHEATS, *MINING_CHEATS}
+    assert {"--pool", "files of payloads"} <= {name for each in reports for name in each.features}
 
 
-def test_the_seeds_have_something_to_get_over() -> None:
-    stories = [story(seed) for seed in SEEDS]
-    assert any(each.reorgs > 3 for each in stories)
-    assert len({cheat for each in stories for cheat in each.cheats}) == len(CHEATS)
+@pytest.mark.parametrize("pairs", [0, pytest.param(PAIRS, marks=pytest.mark.full)])
+def test_a_fork_with_payloads_survives_each_fault_at_each_step(pairs: int) -> None:
+    assert STALE_PAYLOAD in play_case(GossipScenario, "fork", {}).situations
+    assert not first_step_error(GossipScenario, "fork", pairs)
+
+
+def nothing(*_):
+    return None
+
+
+def pauses_for_a_claim(core, *_):
+    core._wait_before_search(miner.DOWNLOAD_SECONDS)
+
+
+@pytest.mark.parametrize(
+    ("seed", "owner", "name", "fault", "failure"),
+    [
+        (29, miner, "check_work", nothing, "blocks without work"),
+        (44, miner, "_beats_tip", lambda new, tip, _: new.height >= tip.height, "longest-chain"),
+        (10, miner.Miner, "_requeue_payloads", nothing, "the chain lacks these"),
+        (11, miner.Miner, "_pause_for_download", pauses_for_a_claim, "was shown no work"),
+        (1, miner.Miner, "keep", nothing, "has not stored them"),
+    ],
+)
+def test_the_judge_finds_a_mistake(monkeypatch, seed, owner, name, fault, failure) -> None:
+    monkeypatch.setattr(owner, name, fault)
+    assert failure in first_error(GossipScenario, [seed])
 
 
 def test_a_restarted_miner_fetches_the_equal_branch_for_which_it_pauses() -> None:
-    """Its peers have moved, so it takes their datagrams for those of third-party miners."""
-    assert story(857548773).height > 8
+    """Its peer has moved, so it takes that one's datagrams for those of a third-party miner."""
+    world = World(3, LAN)
+    group = _HonestMiners(world, ["restarts", "moves"], HASH_RATE)
+    world.run(20)
+    world.move("moves")
+    world.partition({"restarts"}, {"moves"})
+    height = group.miner("moves").tree.height + 3
+    world.set_hash_rate("moves", 0)
+    for name in group.names:
+        tree = group.miner(name).tree
+        world.set_hash_rate(name, HASH_RATE)
+        assert world.run_until(lambda tree=tree: tree.height == height, 100)
+        world.set_hash_rate(name, 0)
+    world.run(world.seconds + 1)
+    world.restart("restarts")
+    world.heal()
+    world.run(world.seconds + 40)
+    assert any(isinstance(told.fact, MiningPaused) for told in world.facts)
+    assert group.miner("restarts").searches
 
 
 def test_a_restarted_miner_also_fetches_a_shorter_branch_and_ends_its_pause() -> None:
@@ -66,7 +102,7 @@ def test_a_restarted_miner_also_fetches_a_shorter_branch_and_ends_its_pause() ->
 
 
 def test_a_seed_is_one_history_on_every_machine() -> None:
-    assert hashes_elsewhere(GossipScenario, [3]) == [story(3).trace_hash]
+    assert hashes_elsewhere(GossipScenario, [3]) == [GossipScenario(3).run().trace_hash]
 
 
 def test_no_two_seeds_have_a_block_in_common() -> None:

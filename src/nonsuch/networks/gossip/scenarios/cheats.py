@@ -7,16 +7,23 @@ since targets in simulations are easy, but no more than an honest miner would fi
     withholder    mines a branch in secret, and publishes it late, all at once
     equivocator   two blocks on every tip, each for one half of its peers
     flooder       blocks with work, but without a known parent
-    storm         everything that it has heard, again and again
+    storm         bursts of everything that it has heard
     spoofer       old blocks and garbage with the addresses of other miners
     boaster       claims the longest chain over each connection, and answers no request
+
+Three more cheats are the shipped miner, and do their own hashing:
+
+    liar          claims a false height, and can be reached only over its own connections
+    forger        mines with an easier target, so that its invalid chain is the longest
+    founder       mines a longer chain on another genesis than the one that the others have pinned
 """
 
 from __future__ import annotations
 
+import hashlib
 import random
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 
 from nonsuch.core import BaseCore
 from nonsuch.networks.gossip.messages import (
@@ -27,18 +34,19 @@ from nonsuch.networks.gossip.messages import (
     Heartbeat,
     Hello,
 )
-from nonsuch.node import Connected, Received, Started
-from nonsuch.work.presets import gossip
+from nonsuch.node import Connected, Effect, Received, Send, Started
+from nonsuch.scenarios.cores import TamperingCore
 from nonsuch.work.target import Target
 
 CHEATS = ("lazy", "withholder", "equivocator", "flooder", "storm", "spoofer", "boaster")
+MINING_CHEATS = ("liar", "forger", "founder")
 
 TICK_SECONDS = 0.5
 HEARD_MAX = 256
 """Blocks that a cheat remembers."""
 
 STORM_DATAGRAMS = 40
-"""Datagrams to each peer in one tick."""
+"""Datagrams to each peer in one burst. Bursts are as rare as the blocks of other cheats."""
 
 WITHHELD_BLOCKS = 12
 """Length of the secret branch of a withholder."""
@@ -48,11 +56,21 @@ BOASTED_HEIGHT = 10**9
 
 def mine(data: bytes, parent: bytes, target: Target) -> GossipBlock:
     """Mine a block."""
-    puzzle = gossip(data, parent)
-    nonce = 0
-    while not target.admits(puzzle.prove(nonce).rank):
+    nonce, text = 0, data + parent
+    while True:
+        p_o_w = nonce.to_bytes(NONCE_SIZE, "big")
+        if target.admits(int.from_bytes(hashlib.sha256(text + p_o_w).digest(), "big")):
+            return GossipBlock(data, parent, p_o_w, target.work)
         nonce += 1
-    return GossipBlock(data, parent, nonce.to_bytes(NONCE_SIZE, "big"), target.work)
+
+
+class HeightLiar(TamperingCore):
+    """A miner whose heartbeats claim a chain that does not exist."""
+
+    def edit(self, send: Send) -> Sequence[Effect]:
+        """See `TamperingCore`."""
+        boast = Send(send.peer, Heartbeat(b"\1" * len(ROOT), BOASTED_HEIGHT))
+        return [boast if isinstance(send.message, Heartbeat) else send]
 
 
 class Follower(BaseCore):
@@ -147,7 +165,7 @@ class GossipCheat(Follower):
 
     def _act_on_tick(self) -> None:
         match self._name:
-            case "storm" if self.heard:
+            case "storm" if self._finds_block_now():
                 self._broadcast(self._rng.choices(self.heard, k=STORM_DATAGRAMS))
             case "lazy":
                 self._number += 1

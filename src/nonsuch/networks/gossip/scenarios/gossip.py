@@ -1,33 +1,51 @@
 """Gossip miners among malicious ones, with random faults for a minute.
 
 A seed draws the network (datagrams may be lost, doubled, late or damaged), the miners, their
-clocks, some cheats and the faults: crashes with and without loss of the disk, frozen processes,
-partitions, a node that can reach only cheats, and nodes that get an address which no other knows.
-Then all faults end, except that moved nodes stay where they are. Only one miner continues to mine,
-and these must hold:
+features and some cheats. Each miner has a user who gives it payloads. Besides the faults of
+`faults.py`, a miner may reach only cheats, become faster, or get an address which no other knows.
+Then all faults end, except that moved miners stay where they are. Only one miner continues to mine,
+and these must hold (`judge.py`):
 
-* all honest miners have the same tip;
-* its branch has at least as much work as any that they knew when the faults ended;
-* every core's own `check_invariants` held after every event.
+* all honest miners have the same tip, also after a restart, and each block of its chain has work;
+* that chain is at least as long as any that they had stored when the faults ended;
+* each payload is in the chain or in its miner's queue, and only once. A restart may lose only a
+  payload that was typed and has no block yet.
 
-At all times, each miner must search, and get the blocks of a better chain (`_stalled_miners`).
+At all times, a block becomes a miner's tip exactly if its branch is longer. A payload that was
+sent or reported as mined is on the disk. Each miner must get the blocks of a better chain. It must
+search for one block, unless it has just started or was shown work to wait for: no lie stops it.
 
 `stale_share` measures the same miners with no fault but lost datagrams.
 """
 
 from __future__ import annotations
 
+import itertools
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 
-from nonsuch.networks.gossip.facts import MiningPaused, PeerMisbehaves
+from msgspec.structs import replace
+
+from nonsuch.networks.gossip import facts
+from nonsuch.networks.gossip.messages import DATA_BYTES_MAX, ROOT, Announcement, FileEnd, Payload
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.plan import PLAN
-from nonsuch.networks.gossip.scenarios.cheats import CHEATS, GossipCheat
+from nonsuch.networks.gossip.scenarios import judge
+from nonsuch.networks.gossip.scenarios.cheats import (
+    CHEATS,
+    MINING_CHEATS,
+    GossipCheat,
+    HeightLiar,
+    mine,
+)
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.networks.gossip.wire import GossipWire
-from nonsuch.node import Core
-from nonsuch.scenarios.base import STREAMS, BaseStory, Broken, Scenario, random_clock
+from nonsuch.node import LOCAL, Cancel, Core, Effect, Received, Search
+from nonsuch.scenarios.base import STREAMS, BaseStory, Broken, random_clock
+from nonsuch.scenarios.faults import Fault, FaultScenario
+from nonsuch.sim.access import AccessLink
+from nonsuch.sim.machine import Write
 from nonsuch.sim.network import TORTURE, Conditions
 from nonsuch.sim.world import Ranks, Told, World
 from nonsuch.work.target import Target
@@ -40,6 +58,19 @@ WAIT_SECONDS_MAX = 45.0
 """Longest wait without a fault: a silent peer is called after 5 s, a call fails after 10 s, and the
 next one follows within 30 s."""
 
+IDLE_SECONDS_MAX, GAP_SECONDS_MAX = 1.0, 70.0
+"""Longest time without a search: for no reason, and after the latest block that has work but no
+known parent. A miner waits 60 s for the next such block."""
+
+FILE_LINES, TYPED_SECONDS = 5, 10.0
+"""A user has a file with this many payloads, or types one after this mean time."""
+
+CASE_SECONDS, FORK_BEGIN_SECONDS, FORK_SECONDS = 7.5, 3.0, 3.5
+"""The length of a tiny case, and the time in which its miners are apart."""
+
+STALE_PAYLOAD, LINES_SKIPPED = "a payload in a stale block", "a file that is read again"
+LIAR_MINES = "a block of a miner that lies about its height"
+
 TARGET = Target.from_work(400)
 HASH_RATE = 60.0
 """Hash rate of one honest miner. Three of them find a block in some two seconds."""
@@ -48,6 +79,8 @@ CHUNK_NONCES = 32
 """Nonces that are hashed together. A miner tries some dozens before the next block comes."""
 
 CHEAT_BLOCK_SECONDS = 5.0
+FORGED_TARGET = Target.from_work(80)
+"""With it, a forger is faster than five honest miners."""
 
 CONDITIONS: Mapping[str, Conditions] = {
     **STREAMS,
@@ -84,20 +117,34 @@ def stale_share(loss: float, seeds: Iterable[int]) -> tuple[float, int]:
     return beside / total, total
 
 
+def _genesis_data(seed: int) -> bytes:
+    """A hash depends on the contents alone. With the same genesis, all seeds would begin alike."""
+    return f"genesis of seed {seed}".encode()
+
+
 class _HonestMiners:
-    """Honest miners in a simulation. Each is a peer of all others and of `others`."""
+    """Honest miners in a simulation. Each is a peer of all others and of `others`.
+
+    `changes` has the unusual settings of some miners.
+    """
 
     def __init__(
-        self, world: World, names: Sequence[str], hash_rate: float, others: Sequence[str] = ()
+        self,
+        world: World,
+        names: Sequence[str],
+        hash_rate: float,
+        others: Sequence[str] = (),
+        changes: Mapping[str, Mapping[str, object]] | None = None,
     ) -> None:
         self.world = world
         self.names = list(names)
         self._others = list(others)
-        # A hash depends on the contents alone. With the same genesis, all seeds would begin alike.
-        genesis = f"genesis of seed {world.seed}".encode()
-        for number, name in enumerate(names):
-            settings = GossipSettings(
-                name=name, target=TARGET, genesis=number == 0, genesis_data=genesis, calls=True
+        self.settings: dict[str, GossipSettings] = {}
+        usual = GossipSettings(target=TARGET, genesis_data=_genesis_data(world.seed), calls=True)
+        for name in names:
+            own = (changes or {}).get(name, {})
+            self.settings[name] = settings = replace(
+                usual, name=name, genesis=name == names[0], **own
             )
             self.add(name, partial(Miner, settings), hash_rate * world.rng.uniform(0.7, 1.3))
 
@@ -123,49 +170,212 @@ class _HonestMiners:
         self.world.set_hash_rate(self.names[0], HASH_RATE)
 
 
-class GossipScenario(Scenario[GossipStory]):
-    """One run of the scenario."""
+class GossipScenario(FaultScenario[GossipStory]):
+    """One run of the scenario. `promises` has the payloads' blocks that were reported or sent."""
 
     network = "gossip"
     plan = PLAN
     conditions = CONDITIONS
+    required = (*FaultScenario.required, STALE_PAYLOAD, LINES_SKIPPED, LIAR_MINES)
+    cases = {"fork": ("files of payloads",)}  # noqa: RUF012
 
-    def __init__(self, seed: int) -> None:
-        super().__init__(seed, Ranks(CHUNK_NONCES))
+    def __init__(self, seed: int, case: str = "") -> None:
+        super().__init__(seed, Ranks(CHUNK_NONCES), case)
         rng = self.rng
-        self.cheats = tuple(rng.sample(CHEATS, rng.choice([0, 0, 1, 1, 2, 3])))
-        names = self.member_names(rng.randint(2, 5))
-        self._group = _HonestMiners(self.world, names, HASH_RATE, self.cheats)
+        count = 0 if case else rng.choice([0, 1, 1, 2, 2, 3])
+        self.cheats = tuple(rng.sample((*CHEATS, *MINING_CHEATS), count))
+        self._names = names = self.member_names(2 if case else rng.randint(2, 5))
+        self.victims, self.forgetful = [*names], [*names]
+        self._has_files = self.feature("files of payloads")
+        self._group = self._add_miners()
         for kind in self.cheats:
-            self._group.add(kind, partial(self._create_cheat, kind), 0.0)
+            self._add_cheat(kind)
+        # A pool may find any valid nonce, so its genesis cannot be pinned beforehand.
+        if "founder" not in self.cheats and self.feature("--pool", 0.25):
+            self.add_pool(names[:2])
+        self._runs = defaultdict[str, judge.Run](judge.Run)
+        self._adopters: set[str] = set()
+        self._numbers = itertools.count()
+
+    def _add_miners(self) -> _HonestMiners:
+        names = self._names
+        changes: dict[str, dict[str, object]] = {name: {} for name in names}
+        if self.feature("a pause between blocks", 0.2):
+            changes[names[0]]["block_seconds"] = IDLE_SECONDS_MAX / 2
+        if len(names) > 2 and self.feature("a miner that only relays", 0.2):
+            changes[names[-1]]["mines"] = False
+        if "founder" in self.cheats:
+            for name in names:
+                changes[name]["genesis_hash"] = mine(_genesis_data(self.seed), ROOT, TARGET).id
+        known = [kind for kind in self.cheats if kind != "liar"]
+        return _HonestMiners(self.world, names, HASH_RATE * (3 if self.case else 1), known, changes)
 
     def play(self) -> GossipStory:
         """See `Scenario`."""
-        group = self._group
+        world, group, names = self.world, self._group, self._names
         self.bound_waits(self._stalled_miners, WAIT_SECONDS_MAX)
+        self.bound_waits(self._miners_idle_without_reason, IDLE_SECONDS_MAX)
+        self.bound_waits(self._miners_in_gaps, GAP_SECONDS_MAX)
+        if self.case:
+            self._plan_fork()
         self.run_faults()
-        self.end_faults(group.names, self.cheats)
+        self.end_faults(leaving=self.cheats)
         group.leave_one_mining()
-        most = max(self._chainwork_of(name) for name in group.names)
-        self.wait_until(group.have_same_tip, MENDED_SECONDS, "the miners have different tips")
-        if min(self._chainwork_of(name) for name in group.names) < most:
-            raise Broken(f"a branch with more work, {most}, was lost: {self.progress()}")
-        reorgs = max(group.miner(name).statistics().reorgs for name in group.names)
-        height = group.miner(group.names[0]).tree.height
-        self.note_incident(f"{len(group.names)} honest miners agree on block {height}")
+        world.run(world.seconds)  # Miners that were down read their disks.
+        most = max(len(judge.longest_chain(self._stored(name))) for name in names)
+        self.wait_until(
+            self._have_stored_same_tip, MENDED_SECONDS, "the miners have different tips"
+        )
+        for name in names:
+            self._check_final_chain(name, most)
+        reorgs = max(group.miner(name).statistics().reorgs for name in names)
+        height = group.miner(names[0]).tree.height
+        self.note_incident(f"{len(names)} honest miners agree on block {height}")
         self.note_held("all honest miners reach the same tip", "no branch with more work is lost")
+        self.note_held("the final chain is valid", "each payload is in the chain or queue once")
         return GossipStory(*self.story_fields(), height, reorgs)
 
+    def _plan_fork(self) -> None:
+        """In a tiny case, both miners find blocks while they are apart."""
+        self.trouble_seconds = CASE_SECONDS
+        self.after(
+            FORK_BEGIN_SECONDS, partial(self.partition, self._names[:1], self._names, FORK_SECONDS)
+        )
+
+    # The users.
+
+    def on_start(self, name: str) -> None:
+        """The user gives the same file again, but a new one to a miner with an empty disk."""
+        super().on_start(name)
+        if name not in self._names:
+            return
+        stored, before = self._stored(name), self._runs[name].payloads
+        on_disk = {block.data for block in stored.values()}
+        kept = [data for data in before if stored and (self._has_files or data in on_disk)]
+        height = len(judge.longest_chain(stored)) - 1
+        self._runs[name] = judge.Run(self.world.seconds, height, kept)
+        self._call_later(name, 0.0, self._give_file if self._has_files else self._type_payload)
+
+    def _call_later(self, name: str, seconds: float, act: Callable[[str], None]) -> None:
+        world = self.world
+        world.at_process(name, world.core(name), world.seconds + seconds, partial(act, name))
+
+    def _new_payload(self) -> bytes:
+        return b"payload %d" % next(self._numbers)
+
+    def _give_file(self, name: str) -> None:
+        lines = self._runs[name].payloads
+        lines += [] if lines else [self._new_payload() for _ in range(FILE_LINES)]
+        for data in (*lines, bytes(DATA_BYTES_MAX + 1)):
+            self.world.deliver(name, Received(LOCAL, Payload(data, from_file=True)))
+        self.world.deliver(name, Received(LOCAL, FileEnd()))
+
+    def _type_payload(self, name: str) -> None:
+        self._call_later(name, self.rng.uniform(0, 2 * TYPED_SECONDS), self._type_payload)
+        self._runs[name].payloads.append(data := self._new_payload())
+        self.world.deliver(name, Received(LOCAL, Payload(data)))
+
+    # What the miners report, and what they have stored.
+
     def hear(self, emitted: Told) -> None:
-        """Report the cheats that are caught."""
-        _, node, fact = emitted
-        # Only this cheat makes invalid blocks. Others forward them, or a link damages theirs.
-        if isinstance(fact, PeerMisbehaves) and fact.peer == "lazy":
-            self.note_caught(node, fact.peer, fact.reason)
+        """See `Scenario`."""
+        _, name, fact = emitted
+        if name not in self._names:
+            return
+        match fact:
+            case facts.BlockMined() | facts.BlockAccepted():
+                self._on_block_reported(name, fact)
+            case facts.MiningPaused():
+                self._runs[name].has_gap = True
+            case facts.BeginningMissing():
+                self._adopters.add(name)
+            case facts.PayloadsSkipped():
+                self.note_situation(LINES_SKIPPED)
+            # Only these cheats make invalid blocks. Others forward them, or a link damages theirs.
+            case facts.PeerMisbehaves(peer="lazy" | "forger" | "founder"):
+                self.note_caught(name, fact.peer, fact.reason)
+            case _:
+                pass
+
+    def _on_block_reported(self, name: str, fact: facts.BlockMined | facts.BlockAccepted) -> None:
+        run, is_own = self._runs[name], isinstance(fact, facts.BlockMined)
+        is_tip = isinstance(fact, facts.BlockMined) or fact.best
+        if is_tip != (fact.height > run.height) and name not in self._adopters:
+            raise Broken(f"{name} breaks the longest-chain rule at height {run.height}: {fact}")
+        run.height = max(run.height, fact.height)
+        run.searches &= not is_own
+        run.accepted, run.accepted_at = 0 if is_own else run.accepted + 1, self.world.seconds
+        if is_own and fact.data.encode() in run.payloads:
+            self.promises[name][bytes.fromhex(fact.block)] = fact.data
+        if is_tip and fact.data.startswith("liar"):
+            self.note_situation(LIAR_MINES)
+
+    def on_send(self, name: str, receiver: str, message: object) -> None:
+        """If a miner forgot the block of a payload that others have, it would mine it twice."""
+        if isinstance(message, Announcement) and message.data in self._runs[name].payloads:
+            self.promises[name] |= dict.fromkeys(judge.hashed([message]), message.data.decode())
+
+    def before_step(self, name: str, step: Effect | Write) -> None:
+        """A search for a stale block would take half of the hash rate."""
+        if isinstance(step, Search | Cancel) and name in self._names:
+            run = self._runs[name]
+            if run.searches and isinstance(step, Search):
+                raise Broken(f"{name} begins a search, but has not stopped the last one")
+            run.searches = isinstance(step, Search)
+        super().before_step(name, step)
+
+    def _stored(self, name: str) -> judge.Blocks:
+        return judge.hashed(self.world.records(name))
+
+    def check_restart(self, name: str) -> None:
+        """See `FaultScenario`."""
+        judge.check_promises(self.world, name, self.promises[name])
+        judge.check_store(self.world, name, TARGET, has_adopted=name in self._adopters)
+
+    def open_work(self, name: str) -> str:
+        """See `FaultScenario`."""
+        waits = name in self._names and self._group.miner(name).statistics().payloads
+        return "waiting payloads" if waits and self.promises.get(name) else ""
+
+    def _have_stored_same_tip(self) -> bool:
+        return self._group.have_same_tip() and not any(map(self.world.is_writing, self._names))
+
+    def _check_final_chain(self, name: str, most: int) -> None:
+        has_adopted, statistics = name in self._adopters, self._group.miner(name).statistics()
+        chain = judge.check_store(self.world, name, TARGET, has_adopted=has_adopted)
+        if statistics.tip not in [block.hex() for block in chain][-1:]:
+            raise Broken(f"a restart would change the tip of {name}: {self.progress()}")
+        if any(block.data.startswith(b"founder") for block in chain.values()):
+            raise Broken(f"the chain of {name} does not begin with the pinned genesis")
+        if has_adopted:
+            return  # It cannot know the length of the missing beginning, nor its payloads.
+        if len(chain) < most:
+            raise Broken(f"a branch with more work, {most} blocks, was lost: {self.progress()}")
+        judge.check_payloads(name, self._runs[name].payloads, chain, statistics.payloads)
+        if self.promises[name].keys() - chain.keys():
+            self.note_situation(STALE_PAYLOAD)
+
+    # Cheats and faults.
+
+    def _add_cheat(self, kind: str) -> None:
+        rates = {"liar": HASH_RATE, "forger": HASH_RATE, "founder": len(self._names) * HASH_RATE}
+        self._group.add(kind, partial(self._create_cheat, kind), rates.get(kind, 0.0))
+        if kind == "liar":
+            self.world.set_access(kind, AccessLink(datagram_bytes_max=1))
 
     def _create_cheat(self, kind: str) -> Core:
-        rng = self.world.new_rng()
-        return GossipCheat(kind, TARGET, CHEAT_BLOCK_SECONDS, rng, self._send_forgery)
+        settings = GossipSettings(kind, TARGET, calls=True)
+        match kind:
+            case "liar":
+                return HeightLiar(Miner(settings))
+            case "forger":
+                return Miner(replace(settings, target=FORGED_TARGET))
+            case "founder":
+                pinned = mine(settings.genesis_data, ROOT, TARGET).id
+                return Miner(replace(settings, genesis=True, genesis_hash=pinned))
+            case _:
+                rng = self.world.new_rng()
+                return GossipCheat(kind, TARGET, CHEAT_BLOCK_SECONDS, rng, self._send_forgery)
 
     def _send_forgery(self) -> None:
         core, rng = self.world.core_of("spoofer", GossipCheat), self.world.rng
@@ -175,39 +385,51 @@ class GossipScenario(Scenario[GossipStory]):
             data = GossipWire().encode(rng.choice(core.heard))
         self.world.send_datagram("spoofer", target, data, source=source)
 
-    def draw_fault(self) -> Callable[[], object]:
-        """See `Scenario`."""
-        rng, names = self.rng, self._group.names
-        victim = rng.choice(names)
-        seconds = rng.uniform(0.1, 15)
-        keep_disk = rng.random() < 0.7
-        faults: list[Callable[[], object]] = [
-            partial(self.crash, victim, seconds, keep_disk=keep_disk),
-            partial(self.freeze, victim, seconds),
-            partial(self.partition, {victim}, (*names, *self.cheats), seconds),
-            partial(self.partition, {victim}, names, seconds),  # Only cheats reach it.
-            partial(self.world.set_hash_rate, victim, 5 * HASH_RATE),
-        ]
-        if victim != names[0]:  # If all had moved, none could find another.
-            faults.append(partial(self.world.move, victim))
-        return rng.choice(faults)
+    def own_faults(self, victim: str, seconds: float) -> Mapping[str, Fault]:
+        """See `FaultScenario`."""
+        world, names = self.world, self._names
+        faults: dict[str, Fault] = {}
+        if victim in names:
+            faults["only cheats"] = partial(self.partition, {victim}, names, seconds)
+            faults["fast processor"] = partial(world.set_hash_rate, victim, 5 * HASH_RATE)
+        if victim in names[1:]:  # If all had moved, none could find another.
+            faults["move"] = partial(world.move, victim)
+        return faults
+
+    # Waits.
+
+    def _idle_miners(self) -> Iterator[tuple[str, int]]:
+        """Miners that could search but do not, and the orphans for which each says it waits."""
+        for name in self._names:
+            miner = self._group.miner(name)
+            is_idle = miner.tree.tip and not miner.searches and self._group.settings[name].mines
+            if is_idle and self.world.in_touch(name):
+                yield name, len(miner.tree.orphans) * self._runs[name].has_gap
+
+    def _miners_idle_without_reason(self) -> Iterator[str]:
+        for name, orphans in self._idle_miners():
+            if not orphans and not self._runs[name].may_wait(self.world.seconds):
+                yield f"{name} does not search, although it was shown no work to wait for"
+
+    def _miners_in_gaps(self) -> Iterator[str]:
+        for name, orphans in self._idle_miners():
+            yield f"{name} does not search, and waits for the parents of {orphans} blocks"
 
     def _stalled_miners(self) -> Iterator[str]:
         """Miners that do not search, and those that get no further on a chain with more work."""
         world, group = self.world, self._group
-        for name in group.names:
-            miner = group.miner(name)
-            is_idle = miner.tree.tip and not miner.searches and world.in_touch(name)
-            # A cheat that poses as a third-party miner can cause a pause; see `missed_blocks.py`.
-            if is_idle and not (self.cheats and name in dict(self.facts_of(MiningPaused))):
+        for name, orphans in self._idle_miners():
+            # A cheat's blocks may look like those of a third-party miner; see `missed_blocks.py`.
+            if not (orphans and self.cheats):
                 yield f"{name} does not search"
+        for name in group.names:
             for other in group.names:
                 moved = world.network.has_moved(name) and world.network.has_moved(other)
                 is_behind = self._chainwork_of(name) < self._chainwork_of(other)
                 if is_behind and not moved and world.in_touch(name, other):
                     tree = group.miner(other).tree
                     chain = filter(tree.on_best, tree)
-                    count = sum(entry.block.id in miner.tree for entry in chain)
+                    count = sum(entry.block.id in group.miner(name).tree for entry in chain)
                     yield f"{name} lacks the blocks of {other} after the first {count}"
 
     def _chainwork_of(self, name: str) -> int:

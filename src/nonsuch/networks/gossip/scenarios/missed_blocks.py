@@ -9,17 +9,18 @@ The seed says what happens after how many blocks, from 0 to 19:
 
 So each 80 seeds have all cases. The seed also draws the miners, and ours may be ten times as slow
 or as fast as the third-party ones. `mixed.py` judges every moment. In the end all must have
-the same chain, and ours must have new blocks in it.
+the same chain, and ours must have new blocks in it. In some seeds, the faults of `faults.py`
+follow. They come last, because most of them suspend the judge.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from functools import partial
 
 from nonsuch.networks.gossip.scenarios import mixed
 from nonsuch.networks.gossip.scenarios.mixed import FOUND_SECONDS, STILL_SECONDS, TARGET
 from nonsuch.scenarios.base import BaseStory
+from nonsuch.scenarios.faults import DURING_WRITE
 from nonsuch.sim.conditions import LAN
 
 GAPS = ("lost", "store", "empty", "one")
@@ -52,6 +53,8 @@ class GapScenario(mixed.MixedNetwork[GapStory]):
 
     network = "gossip-gaps"
     conditions = {"lan": LAN}  # noqa: RUF012
+    trouble_seconds = 30.0
+    required = (DURING_WRITE,)
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed, miners_max=2)
@@ -74,9 +77,11 @@ class GapScenario(mixed.MixedNetwork[GapStory]):
         if self._gap != "lost":
             world.run(world.seconds + self.rng.uniform(0, BLOCK_SECONDS))
             self.wait_until(self._is_our_tip_sent, FOUND_SECONDS, "blocks are always on their way")
-            self.draw_fault()()
+            self._crash_our_miners(self.rng.choice(AWAY_SECONDS))
         self._await_blocks(self._theirs, WATCHED_BLOCKS)
         self._await_blocks(self._ours, 1)
+        if self.feature("further faults", 0.25):
+            self._agree_after_faults(SLOWEST_SECONDS)
         self.note_held("miners of both kinds find new blocks, and reach the same tip")
         return GapStory(*self.story_fields(), self._gap, self._speed)
 
@@ -100,17 +105,14 @@ class GapScenario(mixed.MixedNetwork[GapStory]):
     def _on_mined(self, block: bytes, made: mixed.MinedBlock) -> None:
         is_ours = made.miner in self._ours
         is_due = self._gap == "lost" and len(self._blocks) >= self._before and not self._lost
-        self.world.heal()
+        if not self.victims:
+            self.world.heal()
         if is_due and (self._is_our_tip_sent() or not is_ours):
             self._lost.add(block)
             self.note_incident(f"a block of {made.miner} is lost", "lost blocks")
             others = self._theirs if is_ours else self._ours
             self.world.partition({made.miner}, {*others}, seconds=STILL_SECONDS, one_way=True)
         super()._on_mined(block, made)
-
-    def draw_fault(self) -> Callable[[], object]:
-        """See `Scenario`."""
-        return partial(self._crash_our_miners, self.rng.choice(AWAY_SECONDS))
 
     def _crash_our_miners(self, seconds: float) -> None:
         for name in self._ours[: 1 if self._gap == "one" else None]:

@@ -1,7 +1,7 @@
 """Our miners in a network of third-party ones, with random faults for a minute.
 
 A seed draws the miners of both kinds and their speeds, which of them makes the genesis, and the
-faults. The others start late. Datagrams are lost, and both kinds crash, freeze and are cut off; a
+faults. The others start late. Datagrams are lost, and both kinds get the faults of `faults.py`; a
 third-party miner that crashes has lost its chain. Then all faults end, and these must hold:
 
 * all miners end on one chain, and each searches for its next block;
@@ -15,7 +15,7 @@ must start it again, and so does this scenario.
 
 **At every moment** after all have joined, `MixedNetwork` judges what ours do to third-party miners.
 It pauses from the first fault that ours cannot notice until all agree again: lost datagrams, a cut
-line, a fault of a third-party miner.
+line, a slow disk, a late timer, a fault of a third-party miner.
 
 A third-party miner that is alone never stands still. So ours break a rule if
 
@@ -38,7 +38,7 @@ The pauses of our own miners have bounds too, also during faults (`_our_idle_min
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import NamedTuple
 
@@ -47,12 +47,14 @@ from nonsuch.networks.gossip.messages import Payload
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.missed_blocks import PAUSE_SECONDS_MAX
 from nonsuch.networks.gossip.plan import PLAN
+from nonsuch.networks.gossip.scenarios import judge
 from nonsuch.networks.gossip.scenarios.third_party_models import FIELDS, BlockModel, MinerModel
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.node import LOCAL, Core, Received
-from nonsuch.scenarios.base import WATCH_SECONDS, BaseStory, Broken, S, Scenario, random_clock
+from nonsuch.scenarios.base import WATCH_SECONDS, BaseStory, Broken, S, random_clock
 from nonsuch.scenarios.block_shares import Share, is_share_likely
 from nonsuch.scenarios.cores import RawBytesWire
+from nonsuch.scenarios.faults import FaultScenario
 from nonsuch.sim.conditions import LAN, Conditions
 from nonsuch.sim.datagrams import Datagrams
 from nonsuch.sim.world import Ranks, Told
@@ -98,6 +100,10 @@ REPLACED_MAX = 5
 """Users of Bitcoin trust a block if it and its successors are six."""
 
 
+UNNOTICED = ("partitions", "one-way partitions", "slow disks", "late timers")
+"""Faults that lose or delay a block of ours after the decision to send it."""
+
+
 class MinedBlock(NamedTuple):
     """A block, the miner that has made it, and when."""
 
@@ -119,14 +125,15 @@ class MixedGossipStory(BaseStory, frozen=True):
     chance: float
 
 
-class MixedNetwork(Scenario[S]):
+class MixedNetwork(FaultScenario[S]):
     """A network with up to `miners_max` miners of each kind, which judges ours.
 
-    A scenario puts the ids of the blocks that it drops into `_lost`. It clears `_judges` during
-    faults that ours cannot notice.
+    A scenario puts the ids of the blocks that it drops into `_lost`. `_judges` is false during
+    faults that ours cannot notice. The `_steady` miner keeps its disk.
     """
 
     plan = PLAN
+    faults_max = 6
 
     def __init__(self, seed: int, miners_max: int) -> None:
         super().__init__(seed, Ranks(CHUNK_NONCES))
@@ -139,6 +146,7 @@ class MixedNetwork(Scenario[S]):
         self._first = rng.choice(self._all)
         self._blocks: dict[bytes, MinedBlock] = {}
         self._lost: set[bytes] = set()
+        self._steady, self.forgetful = self._ours[0], self._ours[1:]
         self._judges = True
         self._stopped_at: dict[str, float] = {}
         # A wait may begin just after one check, and end just before another.
@@ -160,7 +168,7 @@ class MixedNetwork(Scenario[S]):
 
     def _create_our_miner(self, name: str) -> Core:
         genesis = f"genesis of seed {self.seed}".encode()
-        begins = name == self._first
+        begins = name == self._first and not self._blocks
         return Miner(GossipSettings(name, TARGET, genesis=begins, genesis_data=genesis, calls=True))
 
     def _create_their_miner(self, name: str) -> Core:
@@ -184,6 +192,8 @@ class MixedNetwork(Scenario[S]):
             block, parent = bytes.fromhex(fact.block), bytes.fromhex(fact.parent)
             mined = MinedBlock(parent, fact.data.encode(), report.node, report.seconds)
             self._on_mined(block, mined)
+            if fact.data.startswith("payload"):
+                self.promises[report.node][block] = fact.data
 
     def _on_mined(self, block: bytes, made: MinedBlock) -> None:
         self._blocks[block] = made
@@ -202,6 +212,52 @@ class MixedNetwork(Scenario[S]):
     def progress(self) -> dict[str, str]:
         """See `Scenario`."""
         return {name: self._tip_of(name).hex()[:12] for name in self._all}
+
+    # Random faults.
+
+    def _agree_after_faults(self, seconds: float) -> None:
+        """Let faults happen, and wait for consensus. Restart third-party miners that are stuck."""
+        world, self.victims = self.world, self._all
+        self.run_faults()
+        self.end_faults()
+        world.network.conditions = LAN
+        if world.run_until(self._have_same_tip, STUCK_SECONDS):
+            return
+        best = self._tip_of(self._steady)
+        for name in self._theirs:
+            if not world.core_of(name, MinerModel).knows(best):
+                world.restart(name)
+        self.wait_until(self._have_same_tip, seconds, "the miners have different tips")
+
+    def note_incident(self, text: str, fault: str = "") -> None:
+        """See `Scenario`."""
+        self._judges &= fault not in UNNOTICED
+        super().note_incident(text, fault)
+
+    def freeze(self, name: str, seconds: float) -> None:
+        """See `Scenario`."""
+        self._note_absence(name)
+        super().freeze(name, seconds)
+
+    def _note_end(self, name: str, how: str, seconds: float, fault: str) -> None:
+        self._note_absence(name)
+        super()._note_end(name, how, seconds, fault)
+
+    def _note_absence(self, name: str) -> None:
+        if name in self.victims:
+            is_sending = name in self._our_recent_senders(self.world.seconds)
+            self._judges &= name in self._ours and not is_sending
+
+    def open_work(self, name: str) -> str:
+        """See `FaultScenario`."""
+        if name in self._theirs:
+            return ""
+        statistics = self.world.core_of(name, Miner).statistics()
+        return "a gap" if statistics.orphans else "waiting payloads" * bool(statistics.payloads)
+
+    def check_restart(self, name: str) -> None:
+        """See `FaultScenario`."""
+        judge.check_promises(self.world, name, self.promises[name])
 
     # Checks at every moment.
 
@@ -268,11 +324,9 @@ class MixedGossipScenario(MixedNetwork[MixedGossipStory]):
 
     network = "gossip-published"
     conditions = CONDITIONS
-    faults_max = 6
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed, miners_max=3)
-        self._steady = self._ours[0]
         self._payloads: list[bytes] = []
 
     def play(self) -> MixedGossipStory:
@@ -294,10 +348,7 @@ class MixedGossipScenario(MixedNetwork[MixedGossipStory]):
         )
         self._judges = self._have_same_tip() and not world.network.conditions.loss
         self._submit_payloads()
-        self.run_faults()
-        self.end_faults(self._all)
-        world.network.conditions = LAN
-        self._await_consensus()
+        self._agree_after_faults(FOUND_SECONDS)
         world.run(world.seconds + STILL_SECONDS)  # Answers to an old tip may still be on their way.
         self._judges = True
         shares = self._check_block_shares()
@@ -308,33 +359,6 @@ class MixedGossipScenario(MixedNetwork[MixedGossipStory]):
         adopted = self.count_facts(facts.BeginningMissing)
         chance = sum(self._rates[name] for name in self._theirs) / sum(self._rates.values())
         return MixedGossipStory(*self.story_fields(), adopted, shares, chance)
-
-    def draw_fault(self) -> Callable[[], object]:
-        """See `Scenario`."""
-        rng = self.rng
-        victim, seconds = rng.choice(self._all), rng.uniform(0.1, 20)
-        cut = partial(self.partition, {victim}, self._all, seconds)
-        faults: list[Callable[[], object]] = [partial(self.freeze, victim, seconds), cut]
-        if victim != self._steady:
-            faults += [partial(self.crash, victim, seconds)] * 2
-        fault = rng.choice(faults)
-        judged = fault is not cut and victim in self._ours
-        return partial(self._inject_fault, fault, victim, judged=judged)
-
-    def _inject_fault(self, fault: Callable[[], object], victim: str, *, judged: bool) -> None:
-        self._judges &= judged and victim not in self._our_recent_senders(self.world.seconds)
-        fault()
-
-    def _await_consensus(self) -> None:
-        """Wait for consensus. Restart third-party miners that are stuck."""
-        world = self.world
-        if world.run_until(self._have_same_tip, STUCK_SECONDS):
-            return
-        best = self._tip_of(self._steady)
-        for name in self._theirs:
-            if not world.core_of(name, MinerModel).knows(best):
-                world.restart(name)
-        self.wait_until(self._have_same_tip, FOUND_SECONDS, "the miners have different tips")
 
     def _check_block_shares(self) -> dict[str, int]:
         since = len(self._chain_ids(self._tip_of(self._steady)))
@@ -352,10 +376,22 @@ class MixedGossipScenario(MixedNetwork[MixedGossipStory]):
         return dict(counts)
 
     def _submit_payloads(self) -> None:
-        for _ in range(PAYLOADS):
-            data = f"payload {len(self._payloads)} of seed {self.seed}".encode()
-            self._payloads.append(data)
-            self.world.deliver(self._steady, Received(LOCAL, Payload(data)))
+        first = len(self._payloads)
+        self._payloads += [
+            b"payload %d of seed %d" % (first + n, self.seed) for n in range(PAYLOADS)
+        ]
+        self._give_lines(first)
+
+    def _give_lines(self, first: int = 0) -> None:
+        for data in self._payloads[first:]:
+            self.world.deliver(self._steady, Received(LOCAL, Payload(data, from_file=True)))
+
+    def on_start(self, name: str) -> None:
+        """The payloads are lines of a file, which the miner reads again."""
+        super().on_start(name)
+        if name == self._steady and self._payloads:
+            world = self.world
+            world.at_process(name, world.core(name), world.seconds, self._give_lines)
 
     def _are_payloads_mined(self) -> bool:
         miner = self.world.core_of(self._steady, Miner)

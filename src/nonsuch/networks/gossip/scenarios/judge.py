@@ -1,0 +1,110 @@
+"""What must hold for honest gossip miners, judged without their own trees and rules.
+
+The judge has the miners' reports, their disks, the answers of a `NodeCopy`, and `hashlib`.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping
+
+import msgspec
+
+from nonsuch.networks.gossip.messages import ROOT, Announcement, AskBlocks, Hello
+from nonsuch.networks.gossip.wire import GossipLines
+from nonsuch.node import Connected
+from nonsuch.scenarios.base import Broken
+from nonsuch.scenarios.cores import ASKER, NodeCopy
+from nonsuch.sim.world import World
+from nonsuch.work.target import Target
+
+CALLER = ASKER + 1
+"""The number of the judge's connection. A miner takes `ASKER` for a peer with datagrams."""
+
+STARTED_SECONDS = 5.25
+"""A miner listens for 5 s after its start, by a clock that may be 2 % slow."""
+
+DOWNLOAD_BLOCKS, DOWNLOAD_SECONDS = 32, 2.25
+"""After this many blocks in a row, a miner may wait this long for the rest of a download."""
+
+Blocks = dict[bytes, Announcement]
+"""Blocks by their hashes."""
+
+
+class Run(msgspec.Struct):
+    """A miner since its latest start. It has `accepted` some blocks since its own last one.
+
+    It must not lose the `payloads`. If it `has_gap`, it has reported a pause for a missed block.
+    """
+
+    started_at: float = 0.0
+    height: int = -1
+    payloads: list[bytes] = []
+    accepted: int = 0
+    accepted_at: float = 0.0
+    has_gap: bool = False
+    searches: bool = False
+
+    def may_wait(self, now: float) -> bool:
+        """Whether it has just started, or is in a long download."""
+        downloads = self.accepted > DOWNLOAD_BLOCKS and now < self.accepted_at + DOWNLOAD_SECONDS
+        return downloads or now < self.started_at + STARTED_SECONDS
+
+
+def hashed(messages: Iterable[object]) -> Blocks:
+    """The blocks among these messages or records, in their order."""
+    blocks = (block for block in messages if isinstance(block, Announcement))
+    return {hashlib.sha256(b.data + b.previous + b.p_o_w).digest(): b for b in blocks}
+
+
+def longest_chain(blocks: Blocks) -> list[bytes]:
+    """The longest chain from a genesis on. Of equal ones, it is the one that was complete first."""
+    chains: dict[bytes, list[bytes]] = {ROOT: []}
+    for block_id, block in blocks.items():
+        if block.previous in chains:
+            chains[block_id] = [*chains[block.previous], block_id]
+    return max(chains.values(), key=len)
+
+
+def served_chain(world: World, name: str) -> Blocks:
+    """The chain that a miner would send to a newcomer, after a restart at this moment."""
+    copy, chain = NodeCopy(world, name), Blocks()
+    copy.handle(Connected(CALLER, "judge", GossipLines.name))
+    copy.ask(Hello(), CALLER)
+    while batch := hashed(copy.ask(AskBlocks((*chain,)[-1:]), CALLER)):
+        if batch.keys() <= chain.keys():
+            raise Broken(f"{name} answers a request with blocks before the requested ones")
+        chain |= batch
+    return chain
+
+
+def check_store(world: World, name: str, target: Target, *, has_adopted: bool) -> Blocks:
+    """Each stored block has work, and the miner serves their longest chain. Returns that chain.
+
+    A miner that `has_adopted` a branch without its beginning may serve that instead.
+    """
+    stored = hashed(world.records(name))
+    if unworked := [key.hex() for key in stored if int.from_bytes(key, "big") > target.value]:
+        raise Broken(f"{name} has stored blocks without work: {unworked[:3]}")
+    chain, longest = served_chain(world, name), longest_chain(stored)
+    if [*chain] != longest and not has_adopted:
+        raise Broken(f"{name} serves {len(chain)} blocks, not the best {len(longest)} of its store")
+    return chain
+
+
+def check_promises(world: World, name: str, mined: Mapping[bytes, str]) -> None:
+    """The blocks of the payloads that a miner has reported or sent as `mined` are on its disk."""
+    stored = hashed(world.records(name))
+    if lost := [data for block, data in mined.items() if block not in stored]:
+        raise Broken(f"{name} has announced payloads, but has not stored them: {lost}")
+
+
+def check_payloads(name: str, due: Collection[bytes], chain: Blocks, waiting: int) -> None:
+    """Each payload that is `due` is in the chain once, or is one of those that are `waiting`."""
+    counts = Counter(block.data for block in chain.values())
+    if twice := sorted(data[:40] for data in due if counts[data] > 1):
+        raise Broken(f"payloads of {name} are in the chain twice: {twice}")
+    missing = sorted(data[:40] for data in due if not counts[data])
+    if len(missing) != waiting:
+        raise Broken(f"{waiting} payloads wait at {name}, but the chain lacks these: {missing}")
