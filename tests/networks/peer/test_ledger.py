@@ -256,12 +256,12 @@ def test_a_template_is_out_of_date_with_another_tip_or_other_first_transactions(
     assert not ledger.is_next(template)
 
 
-def test_a_template_is_just_after_the_median_of_eleven_and_at_most_an_hour_ahead(ledger):
+def test_a_template_is_just_after_the_median_of_eleven_and_at_most_two_hours_ahead(ledger):
     ledger.restore(map(said, range(5)))
     for seconds in (10, 20, 30, 40, 50, 60, 70, 500, 80, 90, 100, 110, 120):
         put(ledger, *make_blocks(ledger.tip.block, 1, timestamp=int(UNIX) + seconds))
-    assert ledger.template(UNIX + 81 - 3600).timestamp == UNIX + 81
-    assert ledger.template(UNIX + 80 - 3600) is None
+    assert ledger.template(UNIX + 81 - 7200).timestamp == UNIX + 81
+    assert ledger.template(UNIX + 80 - 7200) is None
 
 
 def test_a_short_key_is_not_found_across_two_others(ledger):
@@ -286,13 +286,13 @@ def test_the_digest_and_the_short_keys_follow_each_change_of_the_mempool(ledger,
         assert ledger.unknown_to(ledger.short_keys, 3) == tuple(map(said, numbers[2:5]))
 
 
-def test_no_template_is_from_the_future(ledger: PeerLedger) -> None:
+def test_blocks_that_are_dated_ahead_do_not_stop_a_miner(ledger: PeerLedger) -> None:
     for number in range(5):
         ledger.submit(said(number), UNIX)
     put(ledger, *(make_blocks(ledger.genesis, 1, timestamp=int(UNIX) + 7000)))
     assert ledger.could_mine
-    assert ledger.template(UNIX) is None
-    template = ledger.template(UNIX + 7000)
+    assert ledger.template(UNIX - 200) is None
+    template = ledger.template(UNIX)
     assert template is not None
     assert template.timestamp == int(UNIX) + 7001
 

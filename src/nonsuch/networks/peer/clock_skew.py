@@ -31,9 +31,8 @@ from nonsuch.text.addresses import host_of, is_loopback
 from nonsuch.text.formatting import plural
 
 FAR_SECONDS = AHEAD_SECONDS_MAX / 4
-"""Clocks that differ by more are reported. At twice this time, peers can stop mining on the blocks
-of another; at four times this time, they refuse them. A rule with a shorter limit reports clocks
-that differ by half of its limit."""
+"""Clocks that differ by more are reported. At four times this time, peers refuse each other's
+blocks. A rule with a shorter limit reports clocks that differ by half of its limit."""
 
 COMPARE_SECONDS = 1.0
 """Delay from noticing a wrong clock to comparing all clocks: more peers may connect soon."""

@@ -93,12 +93,13 @@ class PeerLedger(Ledger):
         """The block to search for on the tip; None while fewer than five transactions wait.
 
         It is also None if blocks came so fast that the next one would be too far in the future: a
-        timestamp must be above the median of the previous ones.
+        timestamp must be above the median of the previous ones. With a lower limit than that for
+        other peers' blocks, a liar could date six blocks ahead, and then mine alone.
         """
         transactions = self.waiting.first(BLOCK_TRANSACTIONS)
         times = sorted(recent_timestamps(self.tip))
         timestamp = max(int(unix), times[len(times) // 2] + 1)
-        if len(transactions) < BLOCK_TRANSACTIONS or timestamp > unix + AHEAD_SECONDS_MAX / 2:
+        if len(transactions) < BLOCK_TRANSACTIONS or timestamp > unix + AHEAD_SECONDS_MAX:
             return None
         return Template(self.tip.block.id, transactions, timestamp, self.bits)
 
