@@ -14,7 +14,6 @@ from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.relay import Relay, RelayJob
 from nonsuch.networks.pool.scenarios import relay as scenario
 from nonsuch.networks.pool.scenarios.cheats import CHEATS, PoolCheat
-from nonsuch.networks.pool.scenarios.hash_functions import HashesScenario
 from nonsuch.networks.pool.scenarios.pool import Broken
 from nonsuch.networks.pool.scenarios.relay import RelayScenario
 from nonsuch.networks.pool.server.job import Job
@@ -128,21 +127,6 @@ class Levels:
         return sum(
             told.node == name and isinstance(told.fact, facts.Worked) for told in self.world.facts
         )
-
-
-@pytest.mark.slow
-def test_the_audits_of_one_job_do_not_use_the_turns_of_its_users_other_jobs() -> None:
-    """LiteMiner's miners search one job, and a relay audits that and mines for a node."""
-    run = RelayScenario(1169)
-    run.run()
-    assert any("endless job advances" in text for text in run.run_report.held)
-
-
-@pytest.mark.slow
-def test_the_only_miner_for_a_small_job_does_not_audit_for_ever() -> None:
-    run = HashesScenario(2109)
-    run.run()
-    assert "each client gets an answer" in run.run_report.held
 
 
 def test_every_level_works() -> None:

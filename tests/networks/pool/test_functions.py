@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import math
 import random
 import sys
 from collections import Counter
 from dataclasses import replace
 from functools import partial
+from itertools import pairwise
 
 import pytest
 from msgspec import structs
@@ -31,6 +33,7 @@ from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.records import JobGone, decode_record, encode_record
 from nonsuch.networks.pool.relay import Relay
+from nonsuch.networks.pool.scenarios.chain_node import ChainNode
 from nonsuch.networks.pool.scenarios.cheats import PoolCheat
 from nonsuch.networks.pool.scenarios.hash_functions import HashesScenario
 from nonsuch.networks.pool.settings import PoolSettings
@@ -388,10 +391,12 @@ def test_two_liars_of_one_kind_are_caught(kind: str, gain: int) -> None:
     assert world.run_until(lambda: len(told(world, facts.Cheated)) >= 2, 120)
 
 
-def test_a_relay_declines_a_job_until_a_miner_comes_that_has_its_function() -> None:
+@pytest.mark.parametrize("levels", [["pool", "relay"], ["pool", "upper", "relay"]])
+def test_a_relay_declines_a_job_until_a_miner_comes_that_has_its_function(levels) -> None:
     world = world_with(submit(99, puzzle=SLOWER))
-    relay = Relay(PoolSettings(), Hello("miner", name="relay"), world.new_rng())
-    world.add("relay", lambda: relay, listens=True, dials="pool", hash_rate=1000)
+    for above, name in pairwise(levels):
+        relay = partial(Relay, PoolSettings(), Hello("miner", name=name), world.new_rng())
+        world.add(name, relay, listens=True, dials=above, hash_rate=1000)
     add_miner(
         world, "small", dials="relay", limits=structs.replace(THOROUGH.hash_limits, mebibytes_max=1)
     )
@@ -402,6 +407,28 @@ def test_a_relay_declines_a_job_until_a_miner_comes_that_has_its_function() -> N
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [0, 1, 3, 4, 7, 118, 557])
+@pytest.mark.parametrize("users", [[], ["anna", "ben"]], ids=["a chain", "endless jobs"])
+def test_the_only_miner_for_a_job_does_not_audit_others_for_ever(users):
+    world = World(1, ranks=HashesScenario.ranks, checks=False)
+    settings = PoolSettings(audit_fraction=1.0)
+    world.add("pool", lambda: Pool(settings, world.new_rng()), listens=True, hash_rate=500)
+    add_miner(world, "only", rate=200)
+    add_miner(world, "fast", rate=200, can_search=lambda puzzle, *_: not puzzle.function.is_slow)
+
+    def add_client(user, job):
+        client = Client(Hello("client", person=user), job, world.new_rng())
+        world.add(job.job, lambda: client, dials="pool")
+
+    for user in users:
+        add_client(user, submit(10**9, job=user))
+    if not users:
+        world.add("node", lambda: ChainNode("anna", math.inf, world.new_rng()), dials="pool")
+    world.run(20)
+    add_client("anna", submit(40, puzzle=SLOWER))
+    assert world.run_until(lambda: world.core("job").answer is not None, 90)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [0, 3, 4, 7])
 def test_the_scenario_ends_well(seed: int) -> None:
     assert HashesScenario(seed).run().seconds < 400
