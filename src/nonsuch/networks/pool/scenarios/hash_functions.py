@@ -3,7 +3,7 @@
 This is the scenario of the pool or that of relays, with other jobs. Some miners lack the slow
 functions, and some are of an earlier release. The same must hold, but two liars may agree here:
 with one or two shares in a shard, they often leave out the same. In some runs, jobs also have other
-nonces than decimal ones, or rank a hash by its end.
+nonces than decimal ones, rank a hash by its end, or ask for the highest.
 
 A fast function stands in for the slow ones, and only the virtual time passes. If a core computed a
 slow hash itself, it would get another digest, and accuse an honest miner.
@@ -26,7 +26,7 @@ from nonsuch.node import Core, Effect, Event, Received, Send
 from nonsuch.scenarios.base import Broken
 from nonsuch.scenarios.cores import TamperingCore
 from nonsuch.sim.world import Ranks
-from nonsuch.work.nonce import Alphabet, Decimal, Hex
+from nonsuch.work.nonce import Alphabet, Decimal, Hex, Mask, Raw
 from nonsuch.work.presets import plain
 from nonsuch.work.puzzle import Puzzle
 
@@ -41,7 +41,10 @@ LAST_OF = {
 }
 """The functions, and the last nonce of their longest jobs: at most 15 seconds at the usual rate."""
 
-ENCODINGS = (Decimal(), Decimal(3), Hex(), Hex(16, upper=True), Alphabet("zb7", 1, 40))
+ENCODINGS = (
+    *(Decimal(), Decimal(3), Hex(), Hex(16, upper=True)),
+    *(Alphabet("zb7", 1, 40), Mask([b"abcd", b"0123"] * 16), Raw(8)),
+)
 """Each has enough nonces for an endless job."""
 
 ENCODINGS_SEEDS = 4
@@ -105,7 +108,9 @@ class HashesScenario(relay.RelayScenario):
         name, most = rng.choice(list(LAST_OF.items()))
         puzzle = replace(plain(b"message %d " % rng.randrange(pool.MESSAGES)), hash=name)
         if (self.seed + 1) % ENCODINGS_SEEDS == 0:
-            puzzle = replace(puzzle, nonce=rng.choice(ENCODINGS), backwards=rng.random() < 0.5)
+            nonce, order = rng.choice(ENCODINGS), rng.choice(["lowest", "backwards", "highest"])
+            backwards, highest = order == "backwards", order == "highest"
+            puzzle = replace(puzzle, nonce=nonce, backwards=backwards, highest=highest)
         last = most if is_long else rng.choice([0, 1, rng.randint(2, most), most])
         return puzzle, _ranks_of_nonces(puzzle, max(RANKS_MIN, most + 1)), last
 

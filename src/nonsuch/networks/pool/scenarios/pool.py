@@ -48,12 +48,14 @@ from nonsuch.networks.pool.liteminer import (
 )
 from nonsuch.networks.pool.messages import (
     Answer,
+    Ask,
     Hello,
     Lease,
     PuzzleForm,
     Schedule,
     Status,
     Submit,
+    Watch,
     target_bytes,
 )
 from nonsuch.networks.pool.miner import Miner
@@ -266,6 +268,7 @@ class PoolScenario(FaultScenario[PoolStory]):
             self._draw_cheats_and_jobs()
         self._liars = {f"{kind}-{index}": kind for index, kind in enumerate(self.cheats)}
         self._judge.jobs |= {job.submit.job for job in self._jobs if job.client != LITEMINER_CLIENT}
+        self._has_onlookers = self.feature("onlookers")
         self._add_nodes()
 
     def _draw_cheats_and_jobs(self) -> None:
@@ -435,6 +438,16 @@ class PoolScenario(FaultScenario[PoolStory]):
         if self.feature("pauses"):
             world.add("person", lambda: JobTracker(Hello("client"), world.new_rng()), dials="pool")
             self.after(0.05, partial(self._pause_or_resume, is_first=True))
+        if self._has_onlookers:
+            self._add_onlookers()
+
+    def _add_onlookers(self) -> None:
+        """People watch the jobs, and run `nonsuch status`. The pool also feeds a dashboard."""
+        watches = [Watch(job, describe=True) for job in sorted(self._judge.jobs)]
+        for number, request in enumerate([*watches, Ask(answers=True)]):
+            core = partial(Client, Hello("client"), request, self.world.new_rng(), patient=True)
+            add = partial(self._add_node, f"onlooker-{number}", core, CLIENT_RATE)
+            self.after(self.rng.uniform(0, self.trouble_seconds), add)
 
     def _add_tiny_miners(self, above: str = "pool") -> None:
         """The first miner gets the first shard, and may be a cheat."""
@@ -506,7 +519,7 @@ class PoolScenario(FaultScenario[PoolStory]):
             self.world.set_workers(name, self._clusters[name])
 
     def _create_pool(self) -> Core:
-        return Pool(self._settings, self.world.new_rng())
+        return Pool(replace(self._settings, watched=self._has_onlookers), self.world.new_rng())
 
     def _miner_factory(self, name: str, rate: float) -> Callable[[], Core]:
         hint = self.rng.choice([0.0, rate, 10 * rate])
@@ -582,7 +595,8 @@ class PoolScenario(FaultScenario[PoolStory]):
         """See `Watcher`."""
         self._judge.on_send(name, message)
         if name == "pool" and isinstance(message, Answer):
-            self._answers[receiver].add(message.nonces)
+            is_known = message.job in self._judge.jobs  # The pool names the jobs of LiteMiner.
+            self._answers[message.job if is_known else receiver].add(message.nonces)
         elif name == "pool" and isinstance(message, Status) and message.proofs:
             self._check_first_proofs(message)
         elif name == "pool" and isinstance(message, Lease) and self._has_snapshots:
@@ -654,9 +668,10 @@ class PoolScenario(FaultScenario[PoolStory]):
                 raise Broken(f"{cheated.address} is honest, and was accused: {cheated}")
         exact = self._thorough or not self.cheats
         for job in self._jobs:
+            answers = self._answers[job.submit.job] | self._answers[job.client]
             if answer := self._client_of(job).answer:  # A client that restarts asks again.
-                self._answers[job.client].add(answer.nonces)
-            for nonces in sorted(self._answers[job.client]):
+                answers.add(answer.nonces)
+            for nonces in sorted(answers):
                 self._check_answer(job, nonces, is_exact=exact)
         self.note_held("each answer is valid", "no honest miner is accused")
         self.note_held("nothing refers to a job that has ended")
