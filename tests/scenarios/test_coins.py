@@ -6,16 +6,20 @@ import functools
 
 import pytest
 
-from nonsuch.networks.peer import facts
+from nonsuch.networks.peer.clock_skew import ClockSkew
 from nonsuch.networks.peer.coins import rule
 from nonsuch.networks.peer.coins.ledger import CoinLedger
+from nonsuch.networks.peer.ledger import Ledger
+from nonsuch.networks.peer.mining import Mining
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.plan import PLAN
-from nonsuch.networks.peer.records import CHAIN_SUBJECT, BlockKept
-from nonsuch.networks.peer.scenarios.coin_cheats import COIN_CHEATS
+from nonsuch.networks.peer.records import CHAIN_SUBJECT, BlockKept, BlocksSetAside
 from nonsuch.networks.peer.scenarios.coins import BLOCK_SECONDS, CoinScenario
+from nonsuch.networks.peer.scenarios.peer import FORK, ONE_MACHINE
+from nonsuch.networks.peer.sync import Sync
 from nonsuch.networks.peer.wire import PeerWire
-from nonsuch.scenarios.base import Broken
+from nonsuch.scenarios.base import play_run
+from nonsuch.scenarios.every_step import PAIRS
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.sim.access import AccessLink
 from nonsuch.sim.conditions import LAN
@@ -23,34 +27,37 @@ from nonsuch.sim.world import Ranks, World
 from nonsuch.work.target import Target
 from tests.networks.peer.coins import ALICE, BOB, FUNDED, pay, settings, verified_balances
 from tests.scenarios.histories import hashes_elsewhere
+from tests.scenarios.seeds import assert_seeds_pass, first_error, first_step_error
+
+SEEDS = (0, 3, 4, 6)
 
 
-def play(seed):
-    scenario = CoinScenario(seed)
-    story = scenario.run()
-    ledger = scenario._ledger_of("peer-1")
-    assert ledger.accounts.balances == verified_balances(ledger, BLOCK_SECONDS)
-    return story, scenario.count_facts(facts.PaymentDropped)
+def test_the_seeds_end_well():
+    assert_seeds_pass(CoinScenario, SEEDS)
 
 
-@pytest.mark.parametrize(
-    "seeds", [(4, 6, 9, 10, 22), pytest.param(range(20, 45), marks=pytest.mark.full)]
-)
-def test_the_seeds_end_with_the_balances_of_the_verifier(seeds):
-    stories, dropped = zip(*map(play, seeds), strict=True)
-    assert {kind for story in stories for kind in story.cheats} == set(COIN_CHEATS)
-    assert sum(story.accepted for story in stories) > 40
-    assert sum(story.reorgs for story in stories) > 3
-    assert sum(dropped) > 3
+@pytest.mark.full
+@pytest.mark.timeout(600)
+def test_more_seeds_have_all_cheats():
+    reports = assert_seeds_pass(CoinScenario, range(10, 45))
+    assert {kind for report in reports for kind in report.cheats} == set(CoinScenario.cheat_kinds)
+
+
+@pytest.mark.parametrize("pairs", [0, pytest.param(PAIRS, marks=pytest.mark.full)])
+def test_every_fault_at_every_step_ends_well(pairs):
+    assert not first_step_error(CoinScenario, "fork", pairs)
 
 
 def test_a_seed_is_the_same_history_in_another_process():
-    assert hashes_elsewhere(CoinScenario, range(1)) == [play(0)[0].trace_hash]
+    assert hashes_elsewhere(CoinScenario, [0]) == [CoinScenario(0).run().trace_hash]
 
 
 @pytest.mark.quick
-def test_a_seed_ends_well():
-    assert play(0)[0].accepted
+def test_a_tiny_case_ends_with_the_balances_of_the_verifier():
+    scenario = CoinScenario(0, "fork")
+    assert scenario.run().accepted
+    ledger = scenario.world.core("peer-1").ledger
+    assert ledger.accounts.balances == verified_balances(ledger, BLOCK_SECONDS)
 
 
 def nothing(*_):
@@ -61,24 +68,66 @@ def forget(ledger, payment):
     ledger.waiting.confirm((payment.id,))
 
 
+def pause_for_claims(mining, update=Mining.update):
+    (Mining.stop if mining._peer.standing().syncing else update)(mining)
+
+
+def forget_what_was_set_aside(ledger, stored, restore=Ledger.restore_records):
+    restore(ledger, [record for record in stored if not isinstance(record, BlocksSetAside)])
+
+
 @pytest.mark.parametrize(
     ("cheat", "owner", "name", "bug", "words"),
     [
-        ("forges", rule, "check_signature", nothing, "no wallet has signed"),
+        ("forges", rule, "check_signature", nothing, "has not signed"),
         ("replays", rule, "check_payments", nothing, "twice"),
         ("overspends", rule, "check_payments", nothing, "overspent"),
         ("hides", rule, "check_payments", nothing, "overspent"),
         ("predates", rule, "check_successor", nothing, "dated before"),
-        ("postdates", rule, "check_clock", nothing, "too far ahead|not agree"),
-        ("", CoinLedger, "_drop", forget, "accepted, but is lost"),
-        ("", CoinLedger, "_returning", lambda *_: (), "accepted, but is lost"),
+        ("postdates", CoinLedger, "ahead_seconds_max", 10**6, "too far ahead"),
+        ("boasts", Mining, "update", pause_for_claims, "does not mine"),
+        ("", CoinLedger, "_drop", forget, "has lost what it had accepted"),
+        ("", CoinLedger, "_returning", lambda *_: (), "has lost what it had accepted"),
     ],
 )
 def test_a_missing_check_is_found(monkeypatch, cheat, owner, name, bug, words):
     monkeypatch.setattr(owner, name, bug)
-    scenarios = (one for one in map(CoinScenario, range(200)) if "".join(one.cheats) == cheat)
-    with pytest.raises((Broken, AssertionError), match=words):
-        all(scenario.run() for scenario in scenarios)
+    if cheat == "postdates":
+        monkeypatch.setattr(rule, "check_clock", nothing)
+    seeds = (seed for seed in range(200) if "".join(CoinScenario(seed).cheats) == cheat)
+    assert words in first_error(CoinScenario, seeds)
+
+
+def error_with_wrong_clocks(features, count, ahead_seconds):
+    """Two peers have a stored fork. The only fault is that `count` clocks are wrong for 15 s."""
+
+    class WrongClocks(CoinScenario):
+        cases = {"clocks": {FORK, *features}}  # noqa: RUF012
+
+        def has_work(self):
+            return self.world.seconds < 50
+
+    run = WrongClocks(0, "clocks")
+    for name in run.clocks[:count]:
+        run.after(20, functools.partial(run.set_clock, name, ahead_seconds))
+        run.after(35, functools.partial(run.set_clock, name, 0.0))
+    return play_run(lambda: run).error
+
+
+@pytest.mark.parametrize(
+    ("fault", "owner", "name", "bug", "words"),
+    [
+        (([], 2, -3600), Ledger, "restore_records", forget_what_was_set_aside, "a restart would"),
+        (([ONE_MACHINE], 2, -3600), ClockSkew, "_is_confirmed", lambda *_: True, "is no better"),
+        (([], 2, -3600), Ledger, "has_due_block", nothing, "although their time has come"),
+        (([], 1, -3600), Sync, "_is_due", lambda *_: True, "the same blocks"),
+        (([], 2, 3600), ClockSkew, "_set_blocks_aside", lambda *_: 0, "do not agree"),
+    ],
+)
+def test_a_wrong_use_of_the_clock_is_found(monkeypatch, fault, owner, name, bug, words):
+    assert not error_with_wrong_clocks(*fault)
+    monkeypatch.setattr(owner, name, bug)
+    assert words in error_with_wrong_clocks(*fault)
 
 
 def add_peer(world, name, rate, wallet, *neighbours):

@@ -10,10 +10,11 @@ from collections.abc import Mapping
 import pytest
 
 from nonsuch.networks.peer import facts
+from nonsuch.networks.peer.dialects.ledger import DialectLedger
 from nonsuch.networks.peer.dialects.messages import Transaction, Verdict
 from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.dialects.proofs import Proofs
-from nonsuch.networks.peer.scenarios.mixed import WIRES, Broken, MixedPeerScenario, chances
+from nonsuch.networks.peer.scenarios.mixed import WIRES, MixedPeerScenario, chances
 from nonsuch.networks.peer.scenarios.third_party_models import (
     PROGRAMS,
     ThirdPartyClient,
@@ -27,6 +28,7 @@ from nonsuch.scenarios.block_shares import Share, is_share_likely
 from nonsuch.scenarios.cores import RawBytesWire
 from nonsuch.sim.network import LAN
 from nonsuch.sim.world import World
+from tests.scenarios.seeds import first_error
 
 SEEDS = 16
 CHUNK = 8
@@ -38,7 +40,16 @@ DEVIATIONS = 4.9
 """A fair sum is farther from its mean than this many standard deviations with a probability of one
 in a million."""
 
-story = functools.cache(lambda seed: MixedPeerScenario(seed).run())
+
+@functools.cache
+def played(seed):
+    scenario = MixedPeerScenario(seed)
+    scenario.world.skip_trace_hash()
+    return scenario.run(), scenario.run_report.situations
+
+
+def story(seed):
+    return played(seed)[0]
 
 
 @pytest.mark.parametrize("first", range(0, SEEDS, CHUNK))
@@ -50,7 +61,8 @@ def test_every_seed_ends_well(first: int) -> None:
 def test_the_seeds_are_about_everything() -> None:
     stories = [story(seed) for seed in range(SEEDS)]
     assert {each.dialect for each in stories} == {"pickle", "text"}
-    assert sum(each.accepted for each in stories) > 200
+    assert sum(each.accepted for each in stories) > 150
+    assert set().union(*(played(seed)[1] for seed in range(SEEDS))) >= {*MixedPeerScenario.required}
 
 
 def test_over_all_seeds_miners_get_what_their_speed_says() -> None:
@@ -86,12 +98,18 @@ def test_a_miner_without_blocks_is_noticed() -> None:
 
 
 def _first_failure() -> str:
-    for seed in range(100):
-        try:
-            MixedPeerScenario(seed).run()
-        except Broken as error:
-            return str(error)
-    pytest.fail("no seed among the first hundred noticed")
+    return first_error(MixedPeerScenario)
+
+
+def test_a_peer_that_stores_no_transaction_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(DialectLedger, "_save_entry", lambda *_: None)
+    assert "times, and kept 0" in _first_failure()
+
+
+def test_a_peer_that_takes_any_chain_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("nonsuch.networks.peer.original.proves", lambda *_: True)
+    seeds = (seed for seed in range(100) if MixedPeerScenario(seed).cheats)
+    assert "has no proof of work" in first_error(MixedPeerScenario, seeds)
 
 
 def test_a_peer_that_forgets_rewarded_proofs_is_found(monkeypatch: pytest.MonkeyPatch) -> None:

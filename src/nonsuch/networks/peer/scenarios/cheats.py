@@ -4,9 +4,10 @@
     forges         its blocks have other transactions than their headers say
     withholds      it shows nothing of its own branch until that is long
     equivocates    half of the peers get another block with the same work
-    boasts         it claims the most work, but sends no headers
+    boasts         it claims the greatest height and the most work, but sends no headers
     starves        it sends headers, but never a block
     floods         it sends many transactions, and is honest otherwise
+    tampers        it mines blocks again, each with one rule broken, and announces or offers them
 
 Each meets a different defence. Blocks without work are not read. A body that does not belong to its
 header is dropped. Claims without headers, and headers without bodies, expire. A flood of
@@ -17,19 +18,20 @@ transaction.
 
 from __future__ import annotations
 
-import functools
 import math
 import random
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 
-from nonsuch.networks.peer import block, messages
-from nonsuch.networks.peer.block import BlockForm, Header, Transaction
+from msgspec.structs import replace
+
+from nonsuch.networks.peer import block, messages, original
+from nonsuch.networks.peer.block import AnyTransaction, BlockForm, Header, Transaction
+from nonsuch.networks.peer.dialects import messages as dialect
 from nonsuch.node import Core, Effect, Event, Send, Started
 from nonsuch.scenarios.cores import TamperingCore
-from nonsuch.work.puzzle import Puzzle
-from nonsuch.work.target import Target
 
-CHEATS = ("pretends", "forges", "withholds", "equivocates", "boasts", "starves", "floods")
+CHEATS = "pretends", "forges", "withholds", "equivocates", "boasts", "starves", "floods", "tampers"
 
 FLOOD_TRANSACTIONS = 150
 """Transactions that a flooding peer sends with each heartbeat."""
@@ -37,8 +39,7 @@ FLOOD_TRANSACTIONS = 150
 VARIANTS_MAX = 100_000
 """Nonces to try for a second block of the same height."""
 
-HASHED_TOGETHER = 256
-"""A second block takes some thousands of nonces."""
+DAY_SECONDS = 86_400
 
 
 class PeerCheat(TamperingCore):
@@ -53,6 +54,8 @@ class PeerCheat(TamperingCore):
         self._release_seconds = release_seconds
         self._release_at = math.inf
         self._now = 0.0
+        self._offered: dict[int, BlockForm] = {}
+        self._earlier: tuple[AnyTransaction, ...] = ()
 
     def handle(self, event: Event, now: float) -> list[Effect]:
         """Handle an event like the honest core, but change the messages."""
@@ -73,18 +76,52 @@ class PeerCheat(TamperingCore):
                 return []
             case "boasts", messages.Heartbeat() as beat:
                 tip = self._rng.randbytes(block.ID_BYTES)
-                more = messages.Heartbeat(beat.height, b"\xff" * 16, tip, beat.waiting, beat.digest)
+                more = messages.Heartbeat(2**40, b"\xff" * 16, tip, beat.waiting, beat.digest)
                 return [Send(send.peer, more)]
             case "floods", messages.Heartbeat():
                 return [send, Send(send.peer, messages.Transactions(self._flood_transactions()))]
             case "equivocates", messages.AnnounceBlock(block=form) if not send.peer % 2:
-                return [Send(send.peer, messages.AnnounceBlock(_rival_block(form)))]
+                return [Send(send.peer, messages.AnnounceBlock(_mined_again(form, seconds=1)))]
             case "pretends" | "forges", messages.AnnounceBlock(block=form):
                 return [Send(send.peer, messages.AnnounceBlock(self._forge_block(form)))]
             case "pretends" | "forges", messages.Blocks(blocks=forms):
                 return [Send(send.peer, messages.Blocks(tuple(map(self._forge_block, forms))))]
+            case "tampers", _:
+                return [Send(send.peer, self._tamper(send.peer, send.message))]
             case _:
                 return [send]
+
+    def _tamper(self, peer: int, message: object) -> object:
+        """A block that is offered takes the way of a download, which has checks of its own."""
+        match message:
+            case messages.AnnounceBlock(block=form) if self._rng.random() < 0.5:
+                return messages.AnnounceBlock(self._break_rule(form))
+            case messages.AnnounceBlock(block=form):
+                self._offered[peer] = form = self._break_rule(form)
+                tip = Header(form.header).id
+                return messages.Heartbeat(0, b"\xff" * 16, tip, 0, tip)
+            case messages.Headers() if peer in self._offered:
+                return messages.Headers((self._offered[peer].header,))
+            case messages.Blocks() if peer in self._offered:
+                return messages.Blocks((self._offered.pop(peer),))
+            case _:
+                return message
+
+    def _break_rule(self, form: BlockForm) -> BlockForm:
+        header, (first, *others) = Header(form.header), form.transactions
+        wrong = first[:-1] + b"\xff" if isinstance(first, bytes) else Transaction("evil", "", 1)
+        earlier, self._earlier = self._earlier[-1:], form.transactions
+        bodies = [others, [wrong, *others], [first, *others[1:], *(earlier or others[-1:])]]
+        again = partial(_mined_again, form)
+        lies: list[Callable[[], BlockForm]] = [
+            *(partial(again, transactions=body) for body in bodies),
+            *(partial(again, seconds=seconds) for seconds in (-DAY_SECONDS, DAY_SECONDS)),
+            partial(again, bits=header.bits + self._rng.choice([-1, 1])),
+            partial(again, version=header.version + 1),
+            partial(BlockForm, form.header, (first, *others[:-1])),
+            partial(self._forge_block, form),
+        ]
+        return self._rng.choice(lies)()
 
     def _flood_transactions(self) -> tuple[Transaction, ...]:
         contents = (f"flood {self._rng.getrandbits(64)}" for _ in range(FLOOD_TRANSACTIONS))
@@ -97,20 +134,38 @@ class PeerCheat(TamperingCore):
         return BlockForm(form.header[: block.HEADER_BYTES - 8] + nonce, form.transactions)
 
 
-@functools.lru_cache
-def _rival_block(form: BlockForm) -> BlockForm:
-    """The same block, one second later; or the block itself if none is found."""
-    header = Header(form.header)
-    template = block.Template(header.parent, form.transactions, header.timestamp + 1, header.bits)
-    nonce = next(_valid_nonces(template.puzzle, block.target_of_bits(header.bits)), None)
-    variant = header if nonce is None else template.header(nonce)
-    return BlockForm(variant.data, form.transactions)
+def _mined_again(
+    form: BlockForm,
+    *,
+    transactions: Sequence[AnyTransaction] | None = None,
+    seconds: int = 0,
+    bits: int = 0,
+    version: int = 0,
+) -> BlockForm:
+    """The block with these changes, and `seconds` later; or the block itself if none is found."""
+    old = Header(form.header)
+    body = form.transactions if transactions is None else transactions
+    fields = old.timestamp + seconds, bits or old.bits, version or old.version
+    template = block.Template(old.parent, body, *fields)
+    target, headers = block.target_of_bits(template.bits), map(template.header, range(VARIANTS_MAX))
+    mined = (BlockForm(one.data, tuple(body)) for one in headers if target.admits(one.rank))
+    return next(mined, form)
 
 
-def _valid_nonces(puzzle: Puzzle, target: Target) -> Iterator[int]:
-    """The nonces below `VARIANTS_MAX` that the target admits. Many at once are hashed faster."""
-    for start in range(0, VARIANTS_MAX, HASHED_TOGETHER):
-        nonces = range(start, min(start + HASHED_TOGETHER, VARIANTS_MAX))
-        for nonce, digest in zip(nonces, puzzle.digests(nonces), strict=True):
-            if target.admits(puzzle.rank(digest)):
-                yield nonce
+class ChainForger(TamperingCore):
+    """A peer of a dialect that shows its chain with one more block, which breaks one rule."""
+
+    def __init__(self, honest: Core, rng: random.Random) -> None:
+        super().__init__(honest)
+        self._rng = rng
+
+    def edit(self, send: Send) -> Sequence[Effect]:
+        """Extend the chain in a heartbeat's answer."""
+        if not (isinstance(answer := send.message, dialect.HeartbeatAnswer) and answer.chain):
+            return [send]
+        tip, texts = answer.chain[-1], tuple(f"tx|evil0000|{at}" for at in range(5))
+        proof, parent = original.next_proof(tip.proof), original.whole_hash(tip)
+        valid = dialect.Block(tip.index + 1, tip.timestamp, texts, proof, parent, "forged")
+        lies = {"proof": proof - 1, "index": tip.index + 2, "previous_hash": "", "transactions": ()}
+        forged = replace(valid, **dict([self._rng.choice([*lies.items()])]))
+        return [Send(send.peer, replace(answer, chain=(*answer.chain, forged)))]

@@ -1,10 +1,11 @@
 """Our peers in a network of third-party programs, with random faults for a minute.
 
-The third-party programs begin, and ours join late. Connections break, and both sides crash; what a
-third-party program knew is lost then. Clocks may be hours wrong. Then all faults end, transactions
-keep coming for a while, and these must hold:
+The third-party programs begin, and ours join late. The shared faults hit both sides; a third-party
+program that crashes loses all that it knew. Clocks may be hours wrong. Some seeds have a pool, or a
+cheat that shows longer chains. After each restart, a peer of ours has all that it has accepted.
+Then all faults end, transactions keep coming for a while, and these must hold:
 
-* all peers end on one chain;
+* all peers end on one chain, and each chain that one of ours stores is valid;
 * no peer of ours has accepted a transaction and dropped it, also if a payment was sent again;
 * each transaction that one of our peers has accepted is in the chain, once;
 * no block of ours repeats a transaction;
@@ -34,10 +35,13 @@ from itertools import zip_longest
 
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
+from nonsuch.networks.peer.dialects.messages import Heartbeat, HeartbeatAnswer
 from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.dialects.pickle import PICKLE, PickleClientWire, PickleServerWire
 from nonsuch.networks.peer.dialects.text import TEXT, TextClientWire, TextServerWire
 from nonsuch.networks.peer.plan import PLAN
+from nonsuch.networks.peer.scenarios.cheats import ChainForger
+from nonsuch.networks.peer.scenarios.judge import check_original_chain
 from nonsuch.networks.peer.scenarios.third_party_models import (
     PROGRAMS,
     ThirdPartyClient,
@@ -47,16 +51,20 @@ from nonsuch.networks.peer.scenarios.third_party_models import (
     next_proof,
 )
 from nonsuch.networks.peer.settings import PeerSettings
-from nonsuch.node import LOCAL, Core, Received, Wire
-from nonsuch.scenarios.base import BaseStory, Broken, Scenario
+from nonsuch.node import LOCAL, Core, Effect, Received, Wire
+from nonsuch.scenarios.base import BaseStory, Broken
 from nonsuch.scenarios.block_shares import Share, is_share_likely
-from nonsuch.scenarios.cores import RawBytesWire
+from nonsuch.scenarios.cores import NodeCopy, RawBytesWire
+from nonsuch.scenarios.faults import FaultScenario
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.sim.connection import Wires
+from nonsuch.sim.machine import Write
 from nonsuch.sim.network import LAN
 
 WRONG_SECONDS = (0.0, 0.0, -3 * 3600.0, 3 * 3600.0)
 """How far a clock may be ahead."""
+
+FORGER = "forges"
 
 HASH_RATE = 400.0
 JOINED_SECONDS = 30.0
@@ -106,7 +114,7 @@ class MixedPeerStory(BaseStory, frozen=True):
     shares: tuple[Share, ...]
 
 
-class MixedPeerScenario(Scenario[MixedPeerStory]):
+class MixedPeerScenario(FaultScenario[MixedPeerStory]):
     """One run of the scenario."""
 
     network = "peer-published"
@@ -119,16 +127,23 @@ class MixedPeerScenario(Scenario[MixedPeerStory]):
         self._theirs = [f"published-{number + 1}" for number in range(rng.randint(1, 3))]
         self._ours = self.member_names(rng.randint(1, 3))
         self._program = rng.choice(PROGRAMS)
+        self.cheats = (FORGER,) * self.feature("a cheat", 0.3)
         self._clients: dict[str, str] = {}
         self._sent: Counter[str] = Counter()
+        self._lost_disks: set[str] = set()
         self._add_nodes()
+        self.victims = [*self._theirs, *self._ours]
+        self.clocks, self.forgetful = self._ours, self._ours
+        self._has_pool = self.feature("a pool", 0.2)
+        if self._has_pool:
+            self.add_pool(self._ours)
 
     def play(self) -> MixedPeerStory:
         """See `Scenario`."""
         world = self.world
         self.bound_waits(self._stalled_peers, WAIT_SECONDS_MAX)
         self.run_faults()
-        self.end_faults((*self._theirs, *self._ours, *self._clients, *self._miners))
+        self.end_faults(leaving=self.cheats)
         world.run(world.seconds + RESTORED_SECONDS)
         self._check_nothing_lost()
         self._due = self._accepted_payments(*self._ours)
@@ -169,7 +184,10 @@ class MixedPeerScenario(Scenario[MixedPeerStory]):
         for name in self._theirs:
             self._add_third_party_peer(name, sorted(links[name]))
         for name in self._ours:
-            self._add_our_peer(name, sorted(links[name]))
+            self._add_our_peer(name, [*sorted(links[name]), *self.cheats])
+        for name in self.cheats:
+            settings = PeerSettings(name, tuple(self._ours), mines=False)
+            self._add_node(name, partial(self._create_peer, settings), self._ours)
         for name in names:
             for says_gp in (True, False):
                 self._add_client(name, says_gp=says_gp)
@@ -200,14 +218,18 @@ class MixedPeerScenario(Scenario[MixedPeerStory]):
         miners = rng.choice([0, 0, 1, 2])
         self._mines[name] = not miners or rng.random() < 0.5
         settings = PeerSettings(name=name, neighbours=tuple(neighbours), mines=self._mines[name])
-        origin = ORIGIN_SECONDS + rng.choice(WRONG_SECONDS)
-        make = partial(DialectPeer, self._dialect, settings, origin_seconds=origin)
-        self._add_node(name, lambda: make(self.world.new_rng()), neighbours)
+        self.ahead_seconds[name] = rng.choice(WRONG_SECONDS)
+        self._add_node(name, partial(self._create_peer, settings), neighbours)
         self.world.at(0, partial(self.world.crash, name))
         joins = rng.uniform(0, JOINED_SECONDS)
         self.world.at(joins, partial(self.restart, name))
         for number in range(miners):
             self._add_miner(f"miner-{name}-{number + 1}", name)
+
+    def _create_peer(self, settings: PeerSettings) -> Core:
+        origin = self.origin_seconds(settings.name)
+        peer = DialectPeer(self._dialect, settings, self.world.new_rng(), origin)
+        return ChainForger(peer, self.world.new_rng()) if settings.name in self.cheats else peer
 
     def _add_miner(self, name: str, peer: str) -> None:
         rng = self.rng
@@ -227,7 +249,7 @@ class MixedPeerScenario(Scenario[MixedPeerStory]):
             name,
             factory,
             hash_rate=HASH_RATE,
-            listens=name in (*self._ours, *self._theirs),
+            listens=name in (*self._ours, *self._theirs, *self.cheats),
             dials={peer: peer for peer in calls},
             wires={peer: self._wires_between(name, peer) for peer in calls},
             storage=name in self._ours,
@@ -235,7 +257,8 @@ class MixedPeerScenario(Scenario[MixedPeerStory]):
 
     def _wires_between(self, dialler: str, listener: str) -> Wires:
         def end(name: str, number: int) -> Callable[[], Wire]:
-            return WIRES[self._dialect][number] if name in self._ours else RawBytesWire
+            is_ours = name in (*self._ours, *self.cheats)
+            return WIRES[self._dialect][number] if is_ours else RawBytesWire
 
         return end(dialler, 0), end(listener, 1)
 
@@ -251,25 +274,31 @@ class MixedPeerScenario(Scenario[MixedPeerStory]):
 
     # Faults.
 
-    def draw_fault(self) -> Callable[[], object]:
-        """See `Scenario`."""
-        rng, world = self.rng, self.world
-        peers = [*self._theirs, *self._ours]
-        victim, other = rng.choice(peers), rng.choice(peers)
-        seconds = rng.uniform(0.1, 20)
-        side = {name for name in peers if rng.random() < 0.5} | {victim}
-        faults: list[Callable[[], object]] = [
-            partial(self.crash, victim, seconds, silent=seconds > 15),
-            partial(self.freeze, victim, seconds),
-            partial(self.partition, side, peers, seconds, silent=seconds > 5),
-            partial(world.cut, victim, other),
-            partial(self._crash_all, seconds),
-        ]
-        return rng.choice(faults)
+    def open_work(self, name: str) -> str:
+        """See `FaultScenario`."""
+        core = self.world.core(name)
+        return "waiting transactions" if isinstance(core, DialectPeer) and core.waiting else ""
 
-    def _crash_all(self, seconds: float) -> None:
-        for name in (*self._theirs, *self._ours):
-            self.crash(name, seconds)
+    def restart(self, name: str, *, keep_disk: bool = True) -> None:
+        """See `FaultScenario`. The clients know what their peer has promised."""
+        if not (keep_disk or self.world.is_up(name)):
+            self._lost_disks.add(name)
+        if name in self._ours:
+            self.promises[name] = self._accepted_payments(name)
+        super().restart(name, keep_disk=keep_disk)
+
+    def check_restart(self, name: str) -> None:
+        """See `FaultScenario`."""
+        [answer] = NodeCopy(self.world, name).ask(Heartbeat(), LOCAL)
+        assert isinstance(answer, HeartbeatAnswer)
+        held = Counter(text for block in answer.chain or () for text in block.transactions)
+        self._check_held(name, held + Counter(text for text, _ in answer.pool or ()))
+
+    def before_step(self, name: str, step: Effect | Write) -> None:
+        """Validate each chain that a peer of ours stores."""
+        if isinstance(step, Write) and name in self._ours:
+            check_original_chain(self.world.core_of(name, DialectPeer).chain.blocks)
+        super().before_step(name, step)
 
     # The shares of miners.
 
@@ -281,7 +310,7 @@ class MixedPeerScenario(Scenario[MixedPeerStory]):
             for peer in (*self._ours, *self._theirs)
         }
         raced = [peer for peer, programs in racers.items() if len(programs) > 1]
-        if not raced:
+        if not raced or self._has_pool:  # The time of a pool's search is not known.
             return ()
         peer = rng.choice(raced)
         programs = racers[peer]
@@ -354,7 +383,7 @@ class MixedPeerScenario(Scenario[MixedPeerStory]):
             stays = f"{name} stays at height {peer.chain.height}"
             if self.world.in_touch(name) and len(peer.waiting) >= BLOCK_TRANSACTIONS:
                 yield f"{stays}, although transactions wait"
-            for other in peer.links:
+            for other in sorted(peer.links.keys() - self.cheats):
                 is_longer = len(self._payments_by_block(other)) > len(peer.chain.blocks)
                 if is_longer and self.world.in_touch(name, other):
                     yield f"{stays}, behind {other}"
@@ -374,17 +403,19 @@ class MixedPeerScenario(Scenario[MixedPeerStory]):
         return Counter(
             text
             for name, peer in self._clients.items()
-            if peer in peers
+            if peer in peers and peer not in self._lost_disks
             for text in self.world.core_of(name, ThirdPartyClient).accepted
         )
 
     def _check_nothing_lost(self) -> None:
         for name in self._ours:
             waiting = self.world.core_of(name, DialectPeer).waiting
-            held = self._payments_in_chain(name) + Counter(text for text, _ in waiting)
-            for text, count in self._accepted_payments(name).items():
-                if held[text] < count:
-                    raise Broken(f"{name} has accepted {text} {count} times, and kept {held[text]}")
+            self._check_held(name, self._payments_in_chain(name) + Counter(t for t, _ in waiting))
+
+    def _check_held(self, name: str, held: Counter[str]) -> None:
+        for text, count in self._accepted_payments(name).items():
+            if held[text] < count:
+                raise Broken(f"{name} has accepted {text} {count} times, and kept {held[text]}")
 
     def _have_same_chain(self) -> bool:
         first, *others = (self._payments_by_block(name) for name in (*self._ours, *self._theirs))
