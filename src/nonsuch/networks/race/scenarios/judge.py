@@ -133,7 +133,9 @@ class RaceJudge:
         entries = [entry for entry in self._file.entries if entry["node"] != OLD]
         for entry in entries:
             self._check_entry(entry)
-        claims = Counter(map(itemgetter("node", "start_time", "end_time"), entries))
+        claims = Counter(
+            map(itemgetter("node", "transaction_data", "start_time", "end_time"), entries)
+        )
         if max(claims.values(), default=0) > 1:
             raise Broken("one claim is in the ledger twice")
         for text in sorted({submission.text for submission in self.submissions.values()} - {""}):
