@@ -10,44 +10,64 @@ import pytest
 from nonsuch.networks.coordinator.coordinator import Coordinator
 from nonsuch.networks.coordinator.header import ROOT, VERSION, Header, HeaderBlock
 from nonsuch.networks.coordinator.scenarios.cheats import CHEATS, solve_header
-from nonsuch.networks.coordinator.scenarios.coordinator import (
-    Broken,
-    CoordinatorScenario,
-    CoordinatorStory,
-    check_chain,
-)
+from nonsuch.networks.coordinator.scenarios.coordinator import CoordinatorScenario
+from nonsuch.networks.coordinator.scenarios.judge import check_chain
+from nonsuch.networks.coordinator.template import HeaderTemplate
+from nonsuch.scenarios.base import Broken
+from nonsuch.scenarios.every_step import PAIRS
 from nonsuch.work.target import Target
 from tests.scenarios.histories import hashes_elsewhere
+from tests.scenarios.seeds import assert_seeds_pass, first_error, first_step_error
 
-SEEDS = 60
+SEEDS = range(24)
 EASY = Target.from_work(8)
 
 
-@functools.cache
-def story(seed: int) -> CoordinatorStory:
-    return CoordinatorScenario(seed).run()
+def test_after_all_trouble_there_is_one_chain_and_it_grows() -> None:
+    reports = assert_seeds_pass(CoordinatorScenario, SEEDS)
+    assert {cheat for report in reports for cheat in report.caught} == set(CHEATS)
+    assert {feature for report in reports for feature in report.features} >= {"--pool", "--rounds"}
 
 
-@pytest.mark.parametrize("first", range(0, SEEDS, 20))
-def test_after_all_trouble_there_is_one_chain_and_it_grows(first: int) -> None:
-    stories = [story(seed) for seed in range(first, first + 20)]
-    assert all(story.height >= 2 for story in stories)
+@pytest.mark.parametrize("pairs", [0, pytest.param(PAIRS, marks=pytest.mark.full)])
+def test_every_fault_at_every_step_ends_well(pairs: int) -> None:
+    assert not first_step_error(CoordinatorScenario, "two agents", pairs)
 
 
 def test_a_cheat_that_faults_kept_away_is_caught_afterwards() -> None:
-    assert story(32661).dropped >= 3
-
-
-def test_the_seeds_have_something_to_get_over() -> None:
-    stories = [story(seed) for seed in range(SEEDS)]
-    assert {cheat for story in stories for cheat in story.cheats} == set(CHEATS)
-    assert sum(story.stale for story in stories) > 30
-    assert all(story.dropped > 0 for story in stories if story.cheats)
+    run = next(run for run in map(CoordinatorScenario, SEEDS) if run.cheats)
+    run.partition(run.cheats, run.world.names, 2 * run.trouble_seconds)
+    run.run()
+    stories = [incident.text for incident in run.run_report.incidents]
+    assert sum("catches" in text for text in stories[stories.index("the faults end") :]) == len(
+        run.cheats
+    )
 
 
 @pytest.mark.quick
 def test_a_seed_is_one_history_on_every_machine() -> None:
-    assert hashes_elsewhere(CoordinatorScenario, [3]) == [story(3).trace_hash]
+    assert hashes_elsewhere(CoordinatorScenario, [3]) == [CoordinatorScenario(3).run().trace_hash]
+
+
+def test_headers_that_stand_still_with_the_clock_are_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Coordinator, "_advance_time", lambda core: core.unix)
+    assert "the same header comes again" in first_error(CoordinatorScenario)
+
+
+def test_a_header_before_the_disk_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    hasty = functools.partialmethod(Coordinator.send, at_once=True)
+    monkeypatch.setattr(Coordinator, "send", hasty)
+    assert "agents have mined on" in first_step_error(CoordinatorScenario, "two agents")
+
+
+def test_a_coordinator_that_takes_any_root_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    def gullible(template: HeaderTemplate, header: Header, unix: float) -> None:
+        template._roots.add(header.root)
+        check(template, header, unix)
+
+    check = HeaderTemplate.check
+    monkeypatch.setattr(HeaderTemplate, "check", gullible)
+    assert "a block of root was accepted" in first_error(CoordinatorScenario)
 
 
 @pytest.mark.parametrize("method", ["_process_answer", "_broadcast_headers"])
@@ -55,9 +75,10 @@ def test_a_coordinator_that_stalls_for_a_while_is_found(
     monkeypatch: pytest.MonkeyPatch, method: str
 ) -> None:
     works = getattr(Coordinator, method)
-    monkeypatch.setattr(Coordinator, method, lambda core, *rest: core.now < 8 or works(core, *rest))
-    with pytest.raises(Broken, match=r"no progress .* waits for header"):
-        [CoordinatorScenario(seed).run() for seed in range(SEEDS)]
+    monkeypatch.setattr(
+        Coordinator, method, lambda core, *rest: core.now < core._began + 8 or works(core, *rest)
+    )
+    assert "waits for header" in first_error(CoordinatorScenario)
 
 
 # The judge is code too: it must see what it is there to see.

@@ -40,6 +40,8 @@ CHEATS = (
 HONEST_WORK = frozenset({"replay", "stale"})
 """Kinds whose first answer may be accepted as the next block."""
 
+WRONG_TIME = frozenset({"future", "past"})
+
 TICK_SECONDS = 0.5
 REDIAL_SECONDS = 2.0
 FLOOD_ANSWERS = 10

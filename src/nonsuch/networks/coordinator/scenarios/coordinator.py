@@ -1,16 +1,9 @@
-"""A coordinator, its agents and some cheats, with random faults.
+"""A coordinator, its agents and some cheats, with the shared faults.
 
-A seed draws the network, the agents, their machines and clocks, some cheats and the faults. The
-coordinator crashes, often just after an answer was sent, and restarts from its disk. Agents crash
-or freeze, machines are slow, and links are cut. Then all faults end, and these must hold:
-
-* all agents connect again, and the chain grows;
-* the chain on disk is valid, checked with `hashlib` and the bytes alone, from the first block to
-  the last;
-* every block that was ever reported to people is still at its height;
-* no honest agent was charged with an error;
-* every cheat was charged and disconnected, and only cheats that also do honest work have blocks;
-* every core's own `check_invariants` held after every event.
+A seed draws the network, the agents, their machines, the features and some cheats. The coordinator
+does not lose its disk: the guarantee needs the journal. `judge.py` checks that disk at each restart
+and at the end. After the faults, each cheat must be disconnected, all agents must connect again,
+and the chain must grow.
 
 During the whole run, a connected agent must get new headers, and soon after each of its answers.
 The time between blocks has no bound of its own, because it is luck.
@@ -18,19 +11,28 @@ The time between blocks has no bound of its own, because it is luck.
 
 from __future__ import annotations
 
-import hashlib
-from collections.abc import Callable, Iterator
+from collections import Counter
+from collections.abc import Iterator, Mapping
 from functools import partial
 
+from nonsuch.core import BaseCore
 from nonsuch.networks.coordinator import facts
 from nonsuch.networks.coordinator.agent import Agent
 from nonsuch.networks.coordinator.coordinator import Coordinator
-from nonsuch.networks.coordinator.header import HEADER_BYTES, ROOT, VERSION, Header
+from nonsuch.networks.coordinator.header import HEADER_BYTES, NONCE_COUNT, Half, Header
 from nonsuch.networks.coordinator.plan import PLAN
-from nonsuch.networks.coordinator.scenarios.cheats import CHEATS, HONEST_WORK, CoordinatorCheat
-from nonsuch.networks.coordinator.settings import AgentSettings, CoordinatorSettings, RetargetName
-from nonsuch.scenarios.base import SYNC_SECONDS, BaseStory, Broken, Scenario, random_clock
-from nonsuch.scenarios.plans import ORIGIN_SECONDS
+from nonsuch.networks.coordinator.scenarios.cheats import CHEATS, CoordinatorCheat
+from nonsuch.networks.coordinator.scenarios.judge import COORDINATOR, CoordinatorJudge
+from nonsuch.networks.coordinator.scenarios.judge import check_chain as check_chain
+from nonsuch.networks.coordinator.settings import (
+    ROLL_SECONDS_MAX,
+    AgentSettings,
+    CoordinatorSettings,
+    RetargetName,
+)
+from nonsuch.node import Connected
+from nonsuch.scenarios.base import SYNC_SECONDS, BaseStory, random_clock
+from nonsuch.scenarios.faults import FaultScenario
 from nonsuch.sim.world import Told
 from nonsuch.work.target import Target
 
@@ -57,15 +59,17 @@ SPACING_SECONDS = 2
 HALF_LIFE_SECONDS = 60
 PERIOD_BLOCKS = 10
 
-COORDINATOR = "coordinator"
-
 AGENTS = (2, 2, 3, 3, 4, 5, 6)
 """Numbers of agents to draw from: mostly few, since each takes time to simulate."""
 
 RETARGETS: tuple[RetargetName, ...] = ("none", "none", "bitcoin", "aserti")
 
-MEDIAN_BLOCKS = 11
-"""Defined here again, since this check must not depend on the code that it checks."""
+LAST_NONCES = 10
+"""The nonces that are left for an agent that runs out of them: those of half a second."""
+
+EXHAUSTED, SURPLUS = "exhausted-agent", "surplus-agent"
+
+STALE, BEHIND = "a stale answer", "a clock that is behind the chain"
 
 
 class CoordinatorStory(BaseStory, frozen=True):
@@ -76,47 +80,43 @@ class CoordinatorStory(BaseStory, frozen=True):
     dropped: int
 
 
-def check_chain(headers: list[bytes], limit: Target) -> list[str]:
-    """The ids of a chain's blocks, in hexadecimal. Raises `Broken` if the chain is invalid.
+class _ExhaustedAgent(Agent):
+    """It soon runs out of nonces, as a GPU does, and then raises the timestamp."""
 
-    This reads the 108 bytes of each header, and uses none of the coordinator's code. No target may
-    be easier than `limit`.
-    """
-    parent, ids, past = ROOT, list[str](), list[int]()
-    for height, data in enumerate(headers):
-        digest = hashlib.sha256(hashlib.sha256(data).digest()).digest()
-        timestamp = int.from_bytes(data[68:72], "little")
-        middle = sorted(past[-MEDIAN_BLOCKS:])
-        holds = {
-            "size": len(data) == HEADER_BYTES,
-            "version": int.from_bytes(data[:4], "little", signed=True) == VERSION,
-            "parent": data[4:36] == parent,
-            "work": digest <= data[72:104],
-            "target": data[72:104] <= limit.value.to_bytes(32, "big"),
-            "time": not middle or timestamp >= middle[len(middle) // 2],
-        }
-        for rule, is_met in holds.items():
-            if not is_met:
-                raise Broken(f"the block at height {height} breaks a rule: {rule}")
-        parent = digest
-        ids.append(digest.hex())
-        past.append(timestamp)
-    return ids
+    def take(self, message: object) -> None:
+        assert isinstance(message, Header)
+        super().take(message.with_nonce(NONCE_COUNT - LAST_NONCES))
 
 
-class CoordinatorScenario(Scenario[CoordinatorStory]):
-    """One run of the scenario."""
+class _OtherServer(BaseCore):
+    """No coordinator: it sends zeros."""
+
+    def on_connected(self, event: Connected) -> None:
+        for message in (Half(), *[Header(bytes(HEADER_BYTES))] * 2):
+            self.send(event.peer, message)
+
+
+class CoordinatorScenario(FaultScenario[CoordinatorStory]):
+    """One run of the scenario. In the tiny case, two agents find a few blocks."""
 
     network = "coordinator"
     plan = PLAN
     trouble_seconds = 30.0
+    required = (*FaultScenario.required, STALE, BEHIND)
+    cases: Mapping[str, tuple[str, ...]] = {"two agents": ()}
 
-    def __init__(self, seed: int) -> None:
-        super().__init__(seed)
-        rng = self.rng
-        self.world.sync_seconds_mean = rng.choice(SYNC_SECONDS)
-        self.cheats = tuple(rng.sample(CHEATS, rng.choice([0, 0, 1, 1, 2, 3])))
-        self._agents = self.member_names(rng.choice(AGENTS))
+    def __init__(self, seed: int, case: str = "") -> None:
+        super().__init__(seed, case=case)
+        rng, feature = self.rng, self.feature
+        if case:
+            self.trouble_seconds = 15.0
+        self.world.sync_seconds_mean = SYNC_SECONDS[feature("a slow disk")]
+        if feature("cheats", 0.7):
+            self.cheats = tuple(rng.sample(CHEATS, rng.randint(1, 3)))
+        self._agents = self.member_names(2 if case else rng.choice(AGENTS))
+        self._agents += [EXHAUSTED] * feature("an agent that runs out of nonces", 0.3)
+        self._surplus = [SURPLUS] * feature("one agent too many", 0.2)
+        agents_max = len(self._agents) + len(self.cheats) if self._surplus else 100
         self._settings = CoordinatorSettings(
             target=TARGET,
             block_seconds=BLOCK_SECONDS,
@@ -125,108 +125,118 @@ class CoordinatorScenario(Scenario[CoordinatorStory]):
             spacing_seconds=SPACING_SECONDS,
             period_blocks=PERIOD_BLOCKS,
             half_life_seconds=HALF_LIFE_SECONDS,
+            agents_max=agents_max,
+            rounds=feature("--rounds", 0.2),
         )
+        self._hash_rate = HASH_RATE / 10 if feature("slow agents", 0.3) else HASH_RATE
+        self._judge = CoordinatorJudge(self, self._settings)
+        self._header_counts: Counter[str] = Counter()
         self._add_nodes()
 
     def _add_nodes(self) -> None:
         world = self.world
-        clock_rate = world.rng.uniform(0.98, 1.02)
-        world.add(COORDINATOR, self._new_coordinator, listens=True, clock_rate=clock_rate)
-        for name in self._agents:
-            rate = HASH_RATE * world.rng.uniform(0.5, 1.5)
-            links, clock = self.plan.links((COORDINATOR,)), random_clock(world.rng)
-            world.add(name, self._new_agent, hash_rate=rate, **links, **clock)
+        world.add(COORDINATOR, self._new_coordinator, listens=True, **random_clock(world.rng))
+        for name in self._agents + self._surplus:
+            self._add_agent(name, COORDINATOR)
         for kind in self.cheats:
-            world.add(kind, partial(self._new_cheat, kind), dials=COORDINATOR)
+            world.add(kind, partial(CoordinatorCheat, kind, world.new_rng()), dials=COORDINATOR)
+        self.clocks.append(COORDINATOR)
+        self.victims += [COORDINATOR] * len(self._agents) + self._agents
+        if self.feature("an agent with a wrong port", 0.1):
+            world.add("other-server", _OtherServer, listens=True)
+            self._add_agent("stray-agent", "other-server")
+        if self.feature("--pool", 0.15):
+            self.add_pool(self._agents[:2])
 
     def _new_coordinator(self) -> Coordinator:
-        return Coordinator(self._settings, self.world.new_rng(), ORIGIN_SECONDS)
+        return Coordinator(self._settings, self.world.new_rng(), self.origin_seconds(COORDINATOR))
 
-    def _new_agent(self) -> Agent:
-        return Agent(AgentSettings(), self.world.new_rng())
-
-    def _new_cheat(self, kind: str) -> CoordinatorCheat:
-        return CoordinatorCheat(kind, self.world.new_rng())
+    def _add_agent(self, name: str, server: str) -> None:
+        world = self.world
+        rate, clock = self._hash_rate * world.rng.uniform(0.5, 1.5), random_clock(world.rng)
+        settings = AgentSettings(roll_seconds_max=world.rng.choice([0, ROLL_SECONDS_MAX]))
+        create = partial(_ExhaustedAgent if name == EXHAUSTED else Agent, settings)
+        world.add(name, lambda: create(world.new_rng()), hash_rate=rate, dials=server, **clock)
 
     def play(self) -> CoordinatorStory:
         """See `Scenario`."""
-        world = self.world
-        is_slow = self._conditions_name == "hostile" or world.sync_seconds_mean == max(SYNC_SECONDS)
-        seconds = SLOW_WAIT_SECONDS_MAX if is_slow else WAIT_SECONDS_MAX
-        self.bound_waits(partial(self._pending_waits, searching=False), seconds)
-        self.bound_waits(partial(self._pending_waits, searching=True), BLOCK_SECONDS + seconds)
+        self._bound_waits_for_headers()
         self.run_faults()
-        self.end_faults((COORDINATOR, *self._agents))
-        # During the faults, a cheat may not have been connected long enough.
-        self.wait_until(self._are_cheats_dropped, MENDED_SECONDS, "a cheat is never disconnected")
-        for kind in self.cheats:
-            world.crash(kind)
-        self._set_hash_rate(HASH_RATE)
-        enough = self._coordinator.ledger.height + MENDED_BLOCKS
-        self.wait_until(
-            lambda: self._has_recovered(enough),
-            MENDED_SECONDS,
-            "the chain does not grow, or agents are missing",
-        )
-        self._set_hash_rate(0)  # No new blocks, so that the last ones reach the disk.
-        world.run(world.seconds + BLOCK_SECONDS)
-        self._check_chain_on_disk()
-        self._check_honest_unpunished()
-        self.note_incident(f"the chain has grown to height {self._coordinator.ledger.height}")
+        self.end_faults(leaving=self._surplus)
+        self._wait_for_recovery()
+        self._judge.check_disk()
+        self._judge.check_unpunished(self._agents)
+        height = self._coordinator.ledger.height
+        self.note_incident(f"the chain has grown to height {height}")
         self.note_held("the chain on disk is valid, and has each reported block")
         self.note_held("each cheat is disconnected, and no honest agent is accused")
-        return CoordinatorStory(
-            *self.story_fields(),
-            self._coordinator.ledger.height,
-            self.count_facts(facts.AnswerStale),
-            self.count_facts(facts.AgentDropped),
-        )
+        counts = self.count_facts(facts.AnswerStale), self.count_facts(facts.AgentDropped)
+        return CoordinatorStory(*self.story_fields(), height, *counts)
 
-    def _set_hash_rate(self, rate: float) -> None:
-        for name in self._agents:
-            self.world.set_hash_rate(name, rate)
-
-    # Faults.
-
-    def draw_fault(self) -> Callable[[], object]:
-        """See `Scenario`."""
-        rng = self.rng
-        nodes = [COORDINATOR, *self._agents]
-        victim = rng.choice(nodes)
-        seconds = rng.uniform(0.1, 10)
-        silent = rng.random() < 0.5
-        acts: list[Callable[[], object]] = [
-            partial(self.crash, victim, seconds, silent=silent),
-            partial(self.freeze, victim, seconds),
-            partial(self.partition, {victim}, nodes, seconds, silent=silent),
-            partial(self.world.set_hash_rate, victim, HASH_RATE / 20),
-            partial(self.plan_crash, seconds),
-        ]
-        return rng.choice(acts)
-
-    def hear(self, emitted: Told) -> None:
-        """Perhaps crash the coordinator soon after an answer. Report the cheats that it catches."""
-        if isinstance(emitted.fact, facts.Solved):
-            self.decided(COORDINATOR)
-        elif isinstance(emitted.fact, facts.AnswerRefused) and emitted.fact.agent in self.cheats:
-            self.note_caught(COORDINATOR, emitted.fact.agent, emitted.fact.reason)
+    def open_work(self, name: str) -> str:
+        """See `FaultScenario`."""
+        core = self.world.core(name)
+        if isinstance(core, Coordinator) and self.world.is_writing(name):
+            return "a block that is not on disk"
+        return "a search" if isinstance(core, Agent) and core.statistics().searching else ""
 
     # Checks.
 
-    def _pending_waits(self, *, searching: bool) -> Iterator[str]:
+    def on_send(self, name: str, receiver: str, message: object) -> None:
+        """See `Watcher`."""
+        self._judge.on_send(name, message)
+
+    def check_restart(self, name: str) -> None:
+        """See `FaultScenario`."""
+        self._judge.check_disk()
+
+    def hear(self, emitted: Told) -> None:
+        """Count the headers through all restarts, and report situations and caught cheats."""
+        _, name, fact = emitted
+        if isinstance(fact, facts.HeaderReceived):
+            self._header_counts[name] += 1
+        elif isinstance(fact, facts.AnswerStale) and fact.agent in self._agents:
+            self.note_situation(STALE)
+        elif isinstance(fact, facts.ClockBehind):
+            self.note_situation(BEHIND)
+        elif isinstance(fact, facts.AnswerRefused) and fact.agent in self.cheats:
+            self.note_caught(COORDINATOR, fact.agent, fact.reason)
+
+    def _bound_waits_for_headers(self) -> None:
+        is_slow = self.world.sync_seconds_mean == max(SYNC_SECONDS)
+        is_slow |= self._conditions_name == "hostile"
+        seconds = SLOW_WAIT_SECONDS_MAX if is_slow else WAIT_SECONDS_MAX
+        self.bound_waits(partial(self._pending_waits, is_due=True), seconds)
+        self.bound_waits(partial(self._pending_waits, is_due=False), BLOCK_SECONDS + seconds)
+
+    def _pending_waits(self, *, is_due: bool) -> Iterator[str]:
+        """A header is due for an idle agent, unless it waits for a round or has no nonces left."""
         world, joined = self.world, {s.address for s in self._coordinator.sessions.values()}
         for name in sorted(joined.intersection(self._agents)):
             agent = world.core_of(name, Agent).statistics()
             is_linked = agent.coordinator and world.in_touch(name, COORDINATOR)
-            if is_linked and agent.searching == searching:
-                yield f"{name} waits for header {agent.headers + 1}"
+            may_wait = agent.searching or self._settings.rounds or name == EXHAUSTED
+            if is_linked and may_wait != is_due:
+                yield f"{name} waits for header {self._header_counts[name] + 1}"
 
     @property
     def _coordinator(self) -> Coordinator:
         return self.world.core_of(COORDINATOR, Coordinator)
 
-    def _has_recovered(self, height: int) -> bool:
-        return self._coordinator.ledger.height >= height and not self._disconnected_agents()
+    def _wait_for_recovery(self) -> None:
+        # During the faults, a cheat may not have been connected long enough.
+        self.wait_until(self._are_cheats_dropped, MENDED_SECONDS, "a cheat is never disconnected")
+        for kind in self.cheats:
+            self.world.crash(kind)
+        for name in self._agents:
+            self.world.set_hash_rate(name, HASH_RATE)
+        parents = self._judge.parents
+        enough = len(parents) + MENDED_BLOCKS
+        self.wait_until(
+            lambda: len(parents) >= enough and not self._disconnected_agents(),
+            MENDED_SECONDS,
+            "the chain does not grow, or agents are missing",
+        )
 
     def _disconnected_agents(self) -> list[str]:
         agents = {name: self.world.core_of(name, Agent) for name in self._agents}
@@ -236,26 +246,6 @@ class CoordinatorScenario(Scenario[CoordinatorStory]):
         """See `Scenario`."""
         return f"height {self._coordinator.ledger.height}, away: {self._disconnected_agents()}"
 
-    def _check_chain_on_disk(self) -> None:
-        """Check that the chain on disk is valid, is the core's, and lost no reported block."""
-        records = self.world.records(COORDINATOR)
-        headers = [record.data for record in records if isinstance(record, Header)]
-        ids = check_chain(headers, TARGET)
-        ledger = self._coordinator.ledger  # Its tip commits to all blocks.
-        if len(ids) != len(records) or ids[ledger.height :] != [ledger.tip.hex()]:
-            raise Broken("the chain on the disk is not the one in memory")
-        for _, fact in self.facts_of(facts.BlockAccepted):
-            if fact.height >= len(ids) or ids[fact.height] != fact.block:
-                raise Broken(f"the block at height {fact.height} was accepted, and is lost")
-            if fact.agent in self.cheats and fact.agent not in HONEST_WORK:
-                raise Broken(f"a block of {fact.agent} was accepted")
-
     def _are_cheats_dropped(self) -> bool:
-        return {fact.agent for _, fact in self.facts_of(facts.AgentDropped)} >= set(self.cheats)
-
-    def _check_honest_unpunished(self) -> None:
-        refused = ((fact.agent, fact.reason) for _, fact in self.facts_of(facts.AnswerRefused))
-        dropped = ((fact.agent, fact.reason) for _, fact in self.facts_of(facts.AgentDropped))
-        for agent, reason in (*refused, *dropped):
-            if agent in self._agents:
-                raise Broken(f"{agent} is honest, and was charged: {reason}")
+        dropped = {fact.agent for _, fact in self.facts_of(facts.AgentDropped)}
+        return dropped & self.run_report.caught == set(self.cheats)
