@@ -68,13 +68,13 @@ def test_a_node_that_forgets_its_claims_is_found(monkeypatch: pytest.MonkeyPatch
 
     restore = RaceHistory.restore
     monkeypatch.setattr(RaceHistory, "restore", forgetful)
-    assert "repeats race" in first_step_error(RaceScenario, "shared file")
+    assert "repeats race" in _first_failure(4)
 
 
 def test_a_ledger_that_ignores_posted_claims_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     decide = Ledger.decide
     monkeypatch.setattr(Ledger, "decide", lambda *arguments: decide(*arguments[:-1]))
-    assert "has finished earlier" in _first_failure(25)
+    assert "has finished earlier" in _first_failure(27)
 
 
 def test_a_transaction_that_is_taken_before_it_is_on_disk_is_found(
@@ -109,7 +109,7 @@ def test_a_node_that_does_not_recognise_its_own_entry_is_found(
         decided(races, replace(result, end_time="") if isinstance(result, Lost) else result)
 
     monkeypatch.setattr(Races, "on_result", blind)
-    assert "has lost to itself" in _first_failure(43)
+    assert "has lost to itself" in first_step_error(RaceScenario, "shared file")
 
 
 def test_a_node_that_counts_from_the_wrong_place_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -124,7 +124,7 @@ def test_a_node_that_counts_races_which_the_ledger_has_lost_is_found(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(RaceHistory, "_marks_before", lambda *_: b"")
-    assert " winners of " in _first_failure(20)
+    assert " winners of " in _first_failure(26)
 
 
 def test_a_claim_that_is_not_sent_again_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -150,7 +150,7 @@ def test_a_ledger_that_forgets_watches_before_the_file_is_written_is_found(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(Watches, "copy", lambda watches: watches)
-    assert "is never told that it has lost" in _first_failure(5)
+    assert "is never told that it has lost" in _first_failure(7)
 
 
 def test_a_race_without_a_watch_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
