@@ -51,7 +51,7 @@ def test_a_seed_is_one_history_on_every_machine() -> None:
 
 def test_headers_that_stand_still_with_the_clock_are_found(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Coordinator, "_advance_time", lambda core: core.unix)
-    assert "the same header comes again" in first_error(CoordinatorScenario)
+    assert "the same header comes again" in first_error(CoordinatorScenario, range(22, 122))
 
 
 def test_a_header_before_the_disk_is_found(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -228,7 +228,7 @@ class CoordinatorScenario(FaultScenario[CoordinatorStory]):
         self.wait_until(self._are_cheats_dropped, MENDED_SECONDS, "a cheat is never disconnected")
         for kind in self.cheats:
             self.world.crash(kind)
-        for name in self._agents:
+        for name in filter(self.world.hash_rate, self.world.names):
             self.world.set_hash_rate(name, HASH_RATE)
         parents = self._judge.parents
         enough = len(parents) + MENDED_BLOCKS
