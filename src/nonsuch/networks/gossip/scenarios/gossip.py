@@ -190,8 +190,10 @@ class GossipScenario(FaultScenario[GossipStory]):
         self._group = self._add_miners()
         for kind in self.cheats:
             self._add_cheat(kind)
-        # A pool may find any valid nonce, so its genesis cannot be pinned beforehand.
-        if "founder" not in self.cheats and self.feature("--pool", 0.25):
+        # A pool may find any valid nonce, so its genesis cannot be pinned beforehand. Its simulated
+        # connections would lose half of their messages, which TCP never does.
+        may_use_pool = "founder" not in self.cheats and self.run_report.links != "half"
+        if may_use_pool and self.feature("--pool", 0.3):
             self.add_pool(names[:2])
         self._runs = defaultdict[str, judge.Run](judge.Run)
         self._adopters: set[str] = set()
@@ -321,7 +323,7 @@ class GossipScenario(FaultScenario[GossipStory]):
             run = self._runs[name]
             if run.searches and isinstance(step, Search):
                 raise Broken(f"{name} begins a search, but has not stopped the last one")
-            run.searches = isinstance(step, Search)
+            run.searches, run.task = isinstance(step, Search), step.task
         super().before_step(name, step)
 
     def _stored(self, name: str) -> judge.Blocks:
@@ -408,8 +410,9 @@ class GossipScenario(FaultScenario[GossipStory]):
 
     def _miners_idle_without_reason(self) -> Iterator[str]:
         for name, orphans in self._idle_miners():
-            if not orphans and not self._runs[name].may_wait(self.world.seconds):
-                yield f"{name} does not search, although it was shown no work to wait for"
+            run = self._runs[name]
+            if not orphans and not run.may_wait(self.world.seconds):
+                yield f"{name} does not search after task {run.task}, but was shown no work"
 
     def _miners_in_gaps(self) -> Iterator[str]:
         for name, orphans in self._idle_miners():

@@ -36,6 +36,7 @@ class Run(msgspec.Struct):
     """A miner since its latest start. It has `accepted` some blocks since its own last one.
 
     It must not lose the `payloads`. If it `has_gap`, it has reported a pause for a missed block.
+    `task` is the number of its latest search.
     """
 
     started_at: float = 0.0
@@ -45,6 +46,7 @@ class Run(msgspec.Struct):
     accepted_at: float = 0.0
     has_gap: bool = False
     searches: bool = False
+    task: int = 0
 
     def may_wait(self, now: float) -> bool:
         """Whether it has just started, or is in a long download."""
