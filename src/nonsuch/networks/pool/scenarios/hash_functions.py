@@ -43,7 +43,7 @@ LAST_OF = {
 
 ENCODINGS = (
     *(Decimal(), Decimal(3), Hex(), Hex(16, upper=True)),
-    *(Alphabet("zb7", 1, 40), Mask([b"abcd", b"0123"] * 16), Raw(8)),
+    *(Alphabet("zb7", 1, 40), Mask([b"abcd", b"0123"] * 16), Raw(8, "little")),
 )
 """Each has enough nonces for an endless job."""
 
