@@ -816,3 +816,21 @@ def test_an_agent_cannot_push_the_time_further_and_further_ahead():
     for _ in range(12):
         bench.answer(1, bench.forge(timestamp=int(UNIX) + 120))
     assert told(bench.answer(1, bench.forge(timestamp=int(UNIX) + 121)), facts.AnswerRefused)
+
+
+@pytest.mark.parametrize("rounds", [False, True])
+def test_headers_stay_new_after_an_agent_has_dated_the_chain_ahead(rounds):
+    bench = CoordinatorBench(1, settings=CoordinatorSettings(target=EASY, rounds=rounds))
+    assert told(bench.answer(1, bench.forge(timestamp=int(UNIX) + 120)), facts.BlockAccepted)
+    assert len({sent(bench.waits(15))[1] for _ in range(10)}) == 10
+
+
+def test_with_rounds_a_block_from_a_wrong_clock_leaves_agents_room_to_raise_the_time():
+    bench = CoordinatorBench(1, settings=CoordinatorSettings(target=EASY, rounds=True))
+    set_clock(bench, 3600)
+    assert told(bench.answer(1, bench.forge(timestamp=int(UNIX) + 3600)), facts.BlockAccepted)
+    bench.waits(5)
+    set_clock(bench, 0)
+    bench.join(2)
+    timestamp = sent(bench.waits(10))[1].timestamp
+    assert told(bench.answer(1, bench.forge(timestamp=timestamp + 60)), facts.BlockAccepted)
