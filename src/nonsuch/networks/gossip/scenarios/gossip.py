@@ -343,7 +343,8 @@ class GossipScenario(FaultScenario[GossipStory]):
         return self._group.have_same_tip() and not any(map(self.world.is_writing, self._names))
 
     def _check_final_chain(self, name: str, most: int) -> None:
-        has_adopted, statistics = name in self._adopters, self._group.miner(name).statistics()
+        miner = self._group.miner(name)
+        has_adopted, statistics = name in self._adopters, miner.statistics()
         chain = judge.check_store(self.world, name, TARGET, has_adopted=has_adopted)
         if statistics.tip not in [block.hex() for block in chain][-1:]:
             raise Broken(f"a restart would change the tip of {name}: {self.progress()}")
@@ -354,6 +355,7 @@ class GossipScenario(FaultScenario[GossipStory]):
         if len(chain) < most:
             raise Broken(f"a branch with more work, {most} blocks, was lost: {self.progress()}")
         judge.check_payloads(name, self._runs[name].payloads, chain, statistics.payloads)
+        judge.check_neighbours(name, miner.neighbours(self.world.now(name)), chain)
         if self.promises[name].keys() - chain.keys():
             self.note_situation(STALE_PAYLOAD)
 

@@ -12,6 +12,7 @@ from collections.abc import Collection, Iterable, Mapping
 import msgspec
 
 from nonsuch.networks.gossip.messages import ROOT, Announcement, AskBlocks, Hello
+from nonsuch.networks.gossip.statistics import NeighbourStatistics
 from nonsuch.networks.gossip.wire import GossipLines
 from nonsuch.node import Connected
 from nonsuch.scenarios.base import Broken
@@ -100,6 +101,13 @@ def check_promises(world: World, name: str, mined: Mapping[bytes, str]) -> None:
     stored = hashed(world.records(name))
     if lost := [data for block, data in mined.items() if block not in stored]:
         raise Broken(f"{name} has announced payloads, but has not stored them: {lost}")
+
+
+def check_neighbours(name: str, rows: Iterable[NeighbourStatistics], chain: Blocks) -> None:
+    """A miner shows the true height of each neighbour's tip, whatever that one has claimed."""
+    heights = {block.hex(): height for height, block in enumerate(chain)}
+    if wrong := [row for row in rows if heights.get(row.tip, row.height) != row.height]:
+        raise Broken(f"{name} shows wrong heights of its neighbours: {wrong}")
 
 
 def check_payloads(name: str, due: Collection[bytes], chain: Blocks, waiting: int) -> None:
