@@ -12,7 +12,7 @@ from nonsuch.networks.peer.scenarios.cheats import CHEATS
 from nonsuch.networks.peer.scenarios.peer import PeerScenario
 from nonsuch.networks.peer.shared_state import SharedState
 from nonsuch.networks.peer.sync import Sync
-from nonsuch.scenarios.every_step import PAIRS
+from nonsuch.scenarios.every_step import PAIRS, play_case
 from tests.scenarios.histories import hashes_elsewhere
 from tests.scenarios.seeds import assert_seeds_pass, first_error, first_step_error
 
@@ -59,7 +59,7 @@ def forget(ledger, change):
 )
 def test_a_peer_that_forgets_is_found(monkeypatch, owner, name, bug, words) -> None:
     monkeypatch.setattr(owner, name, bug)
-    assert words in first_step_error(PeerScenario, "fork")
+    assert words in play_case(PeerScenario, "fork", {}).error
 
 
 def test_a_transaction_that_is_accepted_before_it_is_on_disk_is_found(monkeypatch) -> None:

@@ -2,7 +2,7 @@
 
     forges         it pays itself from another account, with its own signature
     replays        it puts a payment of the chain into a block again
-    overspends     it pays more than it has
+    overspends     it pays all its rewards twice
     predates       its blocks are dated before their parents
     postdates      its blocks are dated ahead: some within the limit, and some by an hour
     hides          it mines a branch in secret, whose third block overspends
@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Sequence
+from functools import partial
 
 from nonsuch.networks.peer import messages
 from nonsuch.networks.peer.block import Block, Template
@@ -39,6 +40,9 @@ class _CheatingLedger(CoinLedger):
         super().__init__(settings)
         self._kind, self._rng = kind, rng
         self._wallet = Wallet(rng.randbytes(KEY_BYTES))
+        self._payee = self._miner
+        if kind == "overspends":
+            self._miner = self._wallet.key
 
     def false_payments(self) -> tuple[bytes, ...]:
         own = self._wallet.key
@@ -48,15 +52,15 @@ class _CheatingLedger(CoinLedger):
         if self._kind == "forges":
             balances = self.accounts.balances
             transfer = Transfer(max(balances, key=balances.__getitem__, default=own), own, 1)
-        elif self._kind == "overspends" or (self._kind, self.tip.height + 1) == (
-            "hides",
-            HIDDEN_HEIGHT,
-        ):
+        elif (self._kind, self.tip.height + 1) == ("hides", HIDDEN_HEIGHT):
             transfer = Transfer(own, self._miner, COINS_MAX)
+        elif self._kind == "overspends" and (coins := self.queues.account_of(own)[0]) > 0:
+            transfer = Transfer(own, self._payee, coins)
         else:
             return ()
-        _, sequence = self.queues.account_of(transfer.payer)
-        return (transfer.sign(self._wallet, self.genesis.id, sequence, self._rng).data,)
+        _, first = self.queues.account_of(transfer.payer)
+        sign = partial(transfer.sign, self._wallet, self.genesis.id, rng=self._rng)
+        return tuple(sign(first + at).data for at in range(1 + (self._kind == "overspends")))
 
     def template(self, unix: float) -> Template | None:
         parent_time = self.tip.block.timestamp

@@ -370,11 +370,10 @@ class PeerScenario(FaultScenario[PeerStory]):
     def _on_tip_moved(self, history: TipHistory, fact: facts.TipMoved) -> None:
         if history.move_to(bytes.fromhex(fact.tip), self._true_unix()):
             self.note_situation(SET_ASIDE)
-        if not self.settings.coins:  # A payment may be dropped.
-            history.check_waiting(fact.waiting)
+        history.check_waiting(fact.waiting)
 
     def _on_reorganised(self, name: str, left_count: int) -> None:
-        self.after(0, partial(self._check_tip_survives, name))
+        self.after(0, partial(self._check_as_if_restarted, name))
         if left_count > 1:
             self.note_situation(LONG_REORG)
         if left_count > WINDOW_BLOCKS:
@@ -403,17 +402,22 @@ class PeerScenario(FaultScenario[PeerStory]):
         kept = {key for key, state in states.items() if state in ("waiting", "confirmed")}
         kept |= {hash_of(one.payment) for one in records if isinstance(one, PaymentDropped)}
         kept |= {block.read_header(one.data).id for one in records if isinstance(one, BlockKept)}
-        for key, client in self.promises[name].items():
+        for key, client in self.promises.get(name, {}).items():
             is_known = key in kept and states.get(key) != "unknown"
             require(is_known, f"{name} has lost what it had accepted from {client}")
 
-    def _check_tip_survives(self, name: str) -> None:
-        """Once all is on disk, a restart must give the tip that the peer has reported."""
+    def _check_as_if_restarted(self, name: str) -> None:
+        """Once all is on disk, a restart must give the tip and the transactions that it has."""
         if self.world.is_writing(name) or not self.world.in_touch(name):
-            self.after(WATCH_SECONDS, partial(self._check_tip_survives, name))
-        else:
-            tip, restored = self._tips[name].tip, self._judge.read_chain(self._copy_of(name))[-1]
-            require(restored is tip, f"a restart would take {name} from its tip {tip.height}")
+            self.after(WATCH_SECONDS, partial(self._check_as_if_restarted, name))
+            return
+        history, ask = self._tips[name], self._copy_of(name)
+        failure = f"a restart would take {name} from its tip {history.tip.height}"
+        require(self._judge.read_chain(ask)[-1] is history.tip, failure)
+        status = ask(messages.AskStatus())
+        assert isinstance(status, messages.Status)
+        history.check_waiting(msgspec.json.decode(status.statistics)["waiting"])
+        self._check_promises(name, ask)
 
     # Progress.
 
@@ -489,7 +493,7 @@ class PeerScenario(FaultScenario[PeerStory]):
             ask = partial(self._ask, name)
             require(judge.read_chain(ask)[-1] is tip, f"{name} shows another chain than the others")
             self._check_promises(name, ask)
-            self._check_tip_survives(name)
+            self._check_as_if_restarted(name)
         self.note_held(
             "all honest peers reach the same tip and mempool",
             "each stored block is valid, and only more work changes a tip",

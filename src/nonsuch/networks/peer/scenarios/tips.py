@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from nonsuch.networks.peer.scenarios.judge import Branch, Judge, require
+from nonsuch.networks.peer.scenarios.judge import Branch, CoinJudge, Judge, require
 
 
 class TipHistory:
@@ -36,6 +36,8 @@ class TipHistory:
 
     def check_waiting(self, count: int) -> None:
         """The mempool must have all transactions that have left the peer's chain."""
+        if isinstance(self._judge, CoinJudge):
+            return  # A payment may be dropped.
         self._confirmed_once.update(self.tip.heights)
         left = len(self._confirmed_once) - len(self.tip.heights)
         require(count >= left, f"{left} transactions have left {self._name}'s chain; {count} wait")
