@@ -139,7 +139,7 @@ class PeerScenario(FaultScenario[PeerStory]):
         self._clients: dict[str, tuple[str, AnyTransaction]] = {}
         self._answers: list[object] = []
         self._tips = {name: TipHistory(name, self._judge) for name in self._honest}
-        self._ahead_seconds_max = 0.0
+        self._ahead_seconds_max = self._headers_seconds = 0.0
         self._fetches = Counter[tuple[str, str, bytes]]()
         self._add_nodes()
         self._add_users()
@@ -149,7 +149,7 @@ class PeerScenario(FaultScenario[PeerStory]):
 
     def play(self) -> PeerStory:
         """See `Scenario`."""
-        self.bound_waits(self._stalled_nodes, WAIT_SECONDS_MAX)
+        self.bound_waits(self._stalled_nodes, WAIT_SECONDS_MAX + self._headers_seconds)
         self.bound_waits(self._idle_peers, IDLE_SECONDS_MAX)
         self.bound_waits(self._overdue_branches, HEARTBEATS_SECONDS)
         self.run_faults()
@@ -258,6 +258,9 @@ class PeerScenario(FaultScenario[PeerStory]):
     def _store_fork(self, depth: int) -> None:
         """Write one of two branches to most disks. Each third peer is a newcomer."""
         self.world.checks = depth <= CHECKED_DEPTH_MAX
+        if self._is_slow:  # Before the first block, all nodes may share one line for the headers.
+            shared_bytes = len(self._addresses) * depth * block.HEADER_BYTES
+            self._headers_seconds = shared_bytes / min(BANDWIDTHS)
         apart_seconds = 1.5 if self.case else self.rng.uniform(0, 10)  # Clients use both branches.
         sides = {*self._honest[::3]}, {*self._honest[1::3]}
         self.world.partition(*sides, seconds=apart_seconds)
