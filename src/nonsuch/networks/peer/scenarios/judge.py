@@ -210,7 +210,7 @@ class CoinJudge(Judge):
             is_used = PAYMENT.unpack_from(data)[4] < tip.sequences[data[:32]]
             wrong = ("waiting", "dropped") if is_used else ("replaced",)
             require(states[key] not in wrong, f"a payment is wrongly called {states[key]}")
-        for key in {data[at : at + 32] for data in payments.values() for at in (0, 32)}:
+        for key in sorted({data[at : at + 32] for data in payments.values() for at in (0, 32)}):
             _check_account(ask, key, tip, waiting)
         return states
 
