@@ -125,6 +125,9 @@ class FaultScenario(Scenario[S], Watcher):
         del victim, seconds
         return {}
 
+    def before_end(self, name: str) -> None:
+        """A node is about to crash, or to be stopped."""
+
     def check_restart(self, name: str) -> None:
         """Raise `Broken` unless a `NodeCopy` of this node keeps its `promises`."""
 
@@ -242,6 +245,7 @@ class FaultScenario(Scenario[S], Watcher):
         self.after(seconds, lambda: self._mends.pop(key, lambda: None)())
 
     def _note_end(self, name: str, how: str, seconds: float, fault: str) -> None:
+        self.before_end(name)
         is_crash, work = fault == "crashes", self.open_work(name)
         if is_crash and self.world.is_writing(name):
             how += " during a write"

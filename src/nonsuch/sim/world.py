@@ -29,7 +29,7 @@ from typing import NamedTuple, TypeVar
 
 from nonsuch.basics.plain_numbers import plain_number, takes_numbers
 from nonsuch.errors import LocalError, NonsuchError
-from nonsuch.node import Core, Event, Persist
+from nonsuch.node import Core, Emit, Event, Persist
 from nonsuch.sim.access import AccessLink
 from nonsuch.sim.conditions import LAN, SECOND, Conditions
 from nonsuch.sim.connection import Wires
@@ -193,6 +193,11 @@ class World:
     def is_writing(self, name: str) -> bool:
         """Whether records of the node are on their way to its disk."""
         return self._machine_named(name).commit is not None
+
+    def unreported_facts(self, name: str) -> list[object]:
+        """The node's facts that wait for its disk. They are lost if it ends now."""
+        waiting = self._machine_named(name).effects.waiting
+        return [effect.fact for effect in waiting if isinstance(effect, Emit)]
 
     def now(self, name: str) -> float:
         """The time that the node's core gets with each event."""

@@ -177,9 +177,9 @@ TINY_TEXT, TINY_LAST, TINY_SHARD = b"tiny 21094 ", 300, 100
 """The job of the tiny cases. Its lowest hashes are those of 0, 69 and 129. So a miner that leaves
 out its first share hides the best one, and the second shard shows its proof before the first."""
 
-HALF_DONE = "a crash of the pool with a half-done job"
-OPEN_AUDIT = "a crash of the pool with an open audit"
-PAUSED = "a crash of the pool with a paused job"
+HALF_DONE = "a restart of the pool with a half-done job"
+OPEN_AUDIT = "a restart of the pool with an open audit"
+PAUSED = "a restart of the pool with a paused job"
 EXACT_BESIDE_CHEAT = "an exact answer beside a cheat"
 
 _RANKS = Ranks()
@@ -258,6 +258,7 @@ class PoolScenario(FaultScenario[PoolStory]):
         self._nodes = [NODE] * ((seed + 1) % NODE_SEEDS == 0)
         self._endless: list[str] = []
         self._answers = defaultdict[str, set[tuple[int, ...]]](set)
+        self._unlogged: list[object] = []
         self._progress: Counter[str] = Counter()
         self._seen_jobs = WeakKeyDictionary[Pool, WeakSet[Job]]()
         self._has_snapshots = self.feature("snapshots")
@@ -548,16 +549,12 @@ class PoolScenario(FaultScenario[PoolStory]):
         parts = (job.done / job.total for job in jobs if job.done > 1)
         return next((f"a job at {part:.0%}" for part in parts), "")
 
-    def crash(
-        self, name: str, seconds: float, *, silent: bool = False, keep_disk: bool = True
-    ) -> None:
-        """See `Scenario`."""
-        if name == "pool" and self.world.is_up(name):
-            jobs = self.world.core_of(name, Pool).jobs.values()
-            for job in jobs:
-                found = {HALF_DONE: job.done > 1, OPEN_AUDIT: job.audits, PAUSED: job.paused}
-                self.run_report.situations.update(filter(found.get, found))
-        super().crash(name, seconds, silent=silent, keep_disk=keep_disk)
+    def before_end(self, name: str) -> None:
+        """An audit whose shard reaches the disk may still be missing in the log."""
+        self._unlogged += self.world.unreported_facts(name)
+        for job in self.world.core_of(name, Pool).jobs.values() if name == "pool" else ():
+            found = {HALF_DONE: job.done > 1, OPEN_AUDIT: job.audits, PAUSED: job.paused}
+            self.run_report.situations.update(filter(found.get, found))
 
     def own_faults(self, victim: str, seconds: float) -> Mapping[str, Fault]:
         """Freeze a worker for a while, or change the number of workers, perhaps to none."""
@@ -695,8 +692,9 @@ class PoolScenario(FaultScenario[PoolStory]):
 
     def _check_audits(self, job: Submit, nonces: Sequence[int]) -> None:
         """The pool itself hashes a job's last nonce, and all those of a job with few nonces."""
-        audits = (*self.facts_of(facts.AuditPassed), *self.facts_of(facts.AuditFailed))
-        audited = RangeSet(range(a.start, a.stop) for _, a in audits if a.job == job.job)
+        emitted = (*(fact for _, _, fact in self.world.facts), *self._unlogged)
+        audits = [one for one in emitted if isinstance(one, facts.AuditPassed | facts.AuditFailed)]
+        audited = RangeSet(range(a.start, a.stop) for a in audits if a.job == job.job)
         stop = nonces[-1] if job.target and len(nonces) == job.count else job.last
         if job.last - job.first >= SHARES_EXPECTED and not audited.covers(job.first, stop):
             raise Broken(
