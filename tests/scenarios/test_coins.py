@@ -87,7 +87,7 @@ def forget_what_was_set_aside(ledger, stored, restore=Ledger.restore_records):
         ("postdates", CoinLedger, "ahead_seconds_max", 10**6, "too far ahead"),
         ("boasts", Mining, "update", pause_for_claims, "does not mine"),
         ("", CoinLedger, "_drop", forget, "has lost what it had accepted"),
-        ("", CoinLedger, "_returning", lambda *_: (), "has lost what it had accepted"),
+        ("overspends", CoinLedger, "_returning", lambda *_: (), "has lost what it had accepted"),
     ],
 )
 def test_a_missing_check_is_found(monkeypatch, cheat, owner, name, bug, words):
