@@ -5,7 +5,8 @@ since targets in simulations are easy, but no more than an honest miner would fi
 
     lazy          blocks without work, as fast as it can
     withholder    mines a branch in secret, and publishes it late, all at once
-    equivocator   two blocks on every tip, each for one half of its peers
+    equivocator   two blocks on every tip, each for one half of its peers; also forks that
+                  remove a block from the chain, and then bring it back
     flooder       blocks with work, but without a known parent
     storm         bursts of everything that it has heard
     spoofer       old blocks and garbage with the addresses of other miners
@@ -161,7 +162,19 @@ class GossipCheat(Follower):
 
     def _on_block(self, block: GossipBlock) -> None:
         self.heard.append(block.announcement)
+        is_new = block.id not in self._heights
         super()._on_block(block)
+        is_tip = is_new and block.id == self._tip and block.parent != ROOT
+        if self._name == "equivocator" and is_tip and self._finds_block_now():
+            self._publish_two_blocks(block.parent)
+            self._publish_two_blocks(block.id)
+
+    def _publish_two_blocks(self, parent: bytes) -> None:
+        first = self._mine_block(parent)
+        blocks = first, self._mine_block(first.id)
+        self._broadcast_blocks(*blocks)
+        for block in blocks:
+            super()._on_block(block)
 
     def _act_on_tick(self) -> None:
         match self._name:
