@@ -102,7 +102,7 @@ def test_a_restarted_miner_also_fetches_a_shorter_branch_and_ends_its_pause() ->
 
 
 def test_a_seed_is_one_history_on_every_machine() -> None:
-    assert hashes_elsewhere(GossipScenario, [3]) == [GossipScenario(3).run().trace_hash]
+    assert hashes_elsewhere(GossipScenario, [23]) == [GossipScenario(23).run().trace_hash]
 
 
 def test_no_two_seeds_have_a_block_in_common() -> None:
