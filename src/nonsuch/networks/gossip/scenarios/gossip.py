@@ -391,14 +391,21 @@ class GossipScenario(FaultScenario[GossipStory]):
 
     def own_faults(self, victim: str, seconds: float) -> Mapping[str, Fault]:
         """See `FaultScenario`."""
-        world, names = self.world, self._names
-        faults: dict[str, Fault] = {}
+        names, faults = self._names, dict[str, Fault]()
         if victim in names:
             faults["only cheats"] = partial(self.partition, {victim}, names, seconds)
-            faults["fast processor"] = partial(world.set_hash_rate, victim, 5 * HASH_RATE)
+            faults["fast processor"] = partial(self._speed_up, victim)
         if victim in names[1:]:  # If all had moved, none could find another.
-            faults["move"] = partial(world.move, victim)
+            faults["move"] = partial(self._move, victim)
         return faults
+
+    def _speed_up(self, name: str) -> None:
+        self.note_incident(f"{name} hashes five times as fast from now on", "fast processors")
+        self.world.set_hash_rate(name, 5 * HASH_RATE)
+
+    def _move(self, name: str) -> None:
+        self.note_incident(f"{name} gets an address that no other node knows", "new addresses")
+        self.world.move(name)
 
     # Waits.
 
