@@ -52,6 +52,7 @@ from nonsuch.networks.pool.messages import (
     Hello,
     Lease,
     PuzzleForm,
+    Request,
     Schedule,
     Status,
     Submit,
@@ -444,8 +445,9 @@ class PoolScenario(FaultScenario[PoolStory]):
 
     def _add_onlookers(self) -> None:
         """People watch the jobs, and run `nonsuch status`. The pool also feeds a dashboard."""
-        watches = [Watch(job, describe=True) for job in sorted(self._judge.jobs)]
-        for number, request in enumerate([*watches, Ask(answers=True)]):
+        requests: list[Request] = [Watch(job, describe=True) for job in sorted(self._judge.jobs)]
+        requests.append(Ask(answers=True))
+        for number, request in enumerate(requests):
             core = partial(Client, Hello("client"), request, self.world.new_rng(), patient=True)
             add = partial(self._add_node, f"onlooker-{number}", core, CLIENT_RATE)
             self.after(self.rng.uniform(0, self.trouble_seconds), add)
