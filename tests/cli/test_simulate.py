@@ -67,8 +67,7 @@ def test_failing_seeds_are_named(run: Run, monkeypatch: pytest.MonkeyPatch) -> N
         "checked": "one winner (2 seeds)",
         "failed": "4, 6",
     }
-    assert answer.errors.startswith("nonsuch: seed 4: Broken: two winners\n")
-    assert answer.errors.endswith("nonsuch: seed 6: Broken: two winners\n")
+    assert re.findall(r"nonsuch: seed (\d): Broken: two winners\n", answer.errors) == [*"464"]
     report = json.loads(run(*words, "--seeds", "4", "--json").output)
     assert report == {
         "seeds": 4,
@@ -93,7 +92,7 @@ def test_a_failed_seed_is_shrunk_and_fits_one_screen(run: Run, monkeypatch) -> N
     assert run("simulate", "--seed", "0").facts["seed"].startswith("0 passed after 30 min")
     code, output, errors = run("simulate", "--seed", "4")
     assert (code, output.splitlines()[-1]) == (1, "seed     4 failed")
-    assert f"it needs only 1 of its {play_seed(Play, 4).drawn} faults:" in errors
+    assert f"it fails even with only 1 of its {play_seed(Play, 4).drawn} faults:" in errors
     assert re.findall(r"Node\d+ crashes", errors) == ["Node7 crashes"]
     assert errors.endswith("repeat it with: nonsuch simulate --network race --seed 4\n")
     lines = (errors + output).splitlines()
@@ -125,7 +124,7 @@ def test_options_that_do_not_fit_together_are_refused(run: Run, words, advice) -
 
 def test_a_required_situation_that_no_seed_has_is_named(run: Run, monkeypatch) -> None:
     monkeypatch.setattr(PoolScenario, "required", ("a flood",))
-    assert run("simulate", "--seeds", "1").facts["missing"] == "a flood"
+    assert run("simulate", "--seeds", "1").facts["missing"].startswith("a flood (")
 
 
 @pytest.mark.slow

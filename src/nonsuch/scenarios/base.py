@@ -299,5 +299,5 @@ def play_run(create: Callable[[], Scenario[BaseStory]]) -> Report:
         origin = "" if isinstance(error, Broken) else f" (in {frame.name}, line {frame.lineno})"
         report.error = f"{type(error).__name__}: {error}{origin}\n{notes}"
         if world is not None:
-            report.seconds, report.trace = world.seconds, world.trace()
+            report.events, report.seconds = world.events, world.seconds
     return report

@@ -103,6 +103,13 @@ class FaultScenario(Scenario[S], Watcher):
         self._mends: dict[object, Fault] = {}
         self.world.watcher = self
 
+    def run(self) -> S:
+        """See `Scenario`."""
+        story = super().run()
+        if RESTART_CHECKED in self.run_report.situations:
+            self.note_held("what a node has acknowledged is there after each of its restarts")
+        return story
+
     def _repeating_command(self) -> str:
         if not self.case:
             return super()._repeating_command()
@@ -252,7 +259,7 @@ class FaultScenario(Scenario[S], Watcher):
             self.note_situation(DURING_WRITE)
         if is_crash and work:
             self.note_situation(WITH_OPEN_WORK)
-        super()._note_end(name, f"{how} with {work}" if work else how, seconds, fault)
+        super()._note_end(name, f"{how} while it has {work}" if work else how, seconds, fault)
 
     def _stop(self, name: str, seconds: float) -> None:
         if self.world.in_touch(name):
@@ -341,7 +348,6 @@ class FaultScenario(Scenario[S], Watcher):
         if self.promises.get(name):
             self.check_restart(name)
             self.note_situation(RESTART_CHECKED)
-            self.note_held("what a node has acknowledged is there after each of its restarts")
 
     def before_step(self, name: str, step: Effect | Write) -> None:
         """See `Watcher`."""

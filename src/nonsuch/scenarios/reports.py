@@ -20,7 +20,7 @@ class Report(msgspec.Struct):
 
     `held` has the properties that this run has checked. Of its `cheats`, honest nodes have `caught`
     some. The seed has switched the `features` on. `situations` are those that have occurred, such
-    as "a crash during a write". It has `drawn` this many faults. `trace` ends at the error.
+    as "a crash during a write". It has `drawn` this many faults.
     """
 
     links: str = ""
@@ -34,4 +34,3 @@ class Report(msgspec.Struct):
     features: list[str] = msgspec.field(default_factory=list)
     situations: set[str] = msgspec.field(default_factory=set)
     drawn: int = 0
-    trace: list[str] = msgspec.field(default_factory=list)

@@ -36,14 +36,11 @@ SEEDS_HERE_MAX = 20
 SEEDS_AHEAD = 100
 """Seeds for each process that are given out before the oldest one is waited for."""
 
-DETAILED_MAX = 1
-"""Failures that are shrunk and told in detail. Each further one gets a line."""
-
 LISTED_MAX = 5
-"""Failures that get at least a line. One mistake may fail hundreds of runs."""
+"""Failures that get a line each while the runs go on. One mistake may fail hundreds of runs."""
 
-STORY_LINES, STEP_LINES, LINE_CHARACTERS = 10, 3, 100
-"""What a failure shows of its story and its last steps, so that it fits one screen."""
+STORY_LINES, LINE_CHARACTERS = 12, 100
+"""What the first failure shows of its story, so that it fits one screen."""
 
 ScenarioClass = type[Scenario[BaseStory]]
 
@@ -56,6 +53,10 @@ class _Run(NamedTuple):
     number: int
     play: Callable[[], Report]
     case: str = ""
+
+    @property
+    def name(self) -> str:
+        return f"case {self.case}, run {self.number}" if self.case else f"seed {self.number}"
 
 
 class _Totals(msgspec.Struct):
@@ -131,15 +132,15 @@ def simulate(
     full: Annotated[
         bool, options.flag("With --every-step, also a sample of pairs of faults")
     ] = False,
-    trace: Annotated[bool, options.flag("The last 60 steps of each failure")] = False,
+    trace: Annotated[bool, options.flag("The last 60 events and effects of each failure")] = False,
 ) -> int:
-    """Each seed is a network that runs for about a minute of virtual time.
+    """Each seed runs a network for about a minute of virtual time.
 
     Machines crash, connections break, and some nodes cheat. The nodes run the same code as the
     other commands. The report lists the faults, and each property with the number of seeds that
     have checked it, such as an exact answer or consensus on one blockchain. The exit code is 1 if a
-    seed fails. The failing seeds are printed, and fail again in the same way. The first is told
-    without the faults that it does not need.
+    seed fails. The failing seeds are printed, and fail again in the same way. The first one runs
+    again with fewer faults, to show which of them matter.
 
     Example: nonsuch simulate --network pool --seeds 1000
     """
@@ -155,13 +156,15 @@ def simulate(
     steps = _step_runs(kind, PAIRS if full else 0) if every_step else []
     runs = steps or (_Run(number, partial(play_seed, kind, number)) for number in numbers)
     count, workers = len(steps or numbers), processes or default_threads()
-    totals, report = _play_all(kind, runs, count, workers, has_trace=trace)
+    totals, run, report = _play_all(kind, runs, count, workers, has_trace=trace)
     if json:
         print_json(msgspec.json.encode(totals).decode())
     elif seed is None:
         _print_totals(totals)
     else:
         _print_story(network, seed, report, is_brief=bool(report.error) and not trace)
+    if report.error and not trace:
+        _print_failure(run, report, report if run.case else shrink(kind, run.number, report))
     return EXIT_BROKEN if totals.broken else 0
 
 
@@ -178,8 +181,9 @@ def _step_runs(kind: ScenarioClass, pairs: int) -> list[_Run]:
 
 def _play_all(
     kind: ScenarioClass, runs: Iterable[_Run], count: int, workers: int, *, has_trace: bool
-) -> tuple[_Totals, Report]:
-    """Print each failure at once. Returns the sum, and the last report."""
+) -> tuple[_Totals, _Run, Report]:
+    """Name failures at once. Returns the sum, and the first run that has failed, or the last."""
+    shown: tuple[_Run, Report] | None = None
     required = kind.required if issubclass(kind, FaultScenario) else ()
     totals = _Totals(kind.network, situations=Counter(dict.fromkeys(required, 0)))
     with Progress(
@@ -189,15 +193,13 @@ def _play_all(
         for run, report in _reports(kind, runs, min(workers, count), count):
             progress.advance(bar)
             totals.add(run, report)
-            name = f"case {run.case}, run {run.number}" if run.case else f"seed {run.number}"
+            shown = shown if shown and shown[1].error else (run, report)
             if report.error and has_trace:
-                errors.print(as_typed(f"nonsuch: {name}: {report.error}"))
-            elif report.error and len(totals.broken) <= DETAILED_MAX:
-                shrunk = report if run.case else shrink(kind, run.number, report)
-                _print_failure(name, report, shrunk)
-            elif report.error and len(totals.broken) <= LISTED_MAX:
-                errors.print(_brief(f"nonsuch: {name}: {report.error}"))
-    return totals, report
+                errors.print(as_typed(f"nonsuch: {run.name}: {report.error}"))
+            elif report.error and len(totals.broken) <= LISTED_MAX and count > 1:
+                errors.print(_brief(f"nonsuch: {run.name}: {report.error}"))
+    assert shown is not None, "there is at least one run"
+    return totals, *shown
 
 
 def _brief(text: str, lines: int = 1) -> str:
@@ -205,17 +207,17 @@ def _brief(text: str, lines: int = 1) -> str:
     return line if len(line) <= most else line[: most - 1] + "…"
 
 
-def _print_failure(name: str, failed: Report, shrunk: Report) -> None:
-    before, after = (sum(bool(one.fault) for one in run.incidents) for run in (failed, shrunk))
-    errors.print(_brief(f"nonsuch: {name}: {shrunk.error}", 3))
-    if after < before:
-        errors.print(f"it needs only {after} of its {plural(before, 'fault')}:")
+def _print_failure(run: _Run, failed: Report, shrunk: Report) -> None:
+    before, after = (sum(bool(one.fault) for one in both.incidents) for both in (failed, shrunk))
+    errors.print(_brief(f"nonsuch: {run.name}: {failed.error}", 2))
+    if not after:
+        errors.print("it fails even without a fault:")
+    elif after < before:
+        errors.print(f"it fails even with only {after} of its {before} faults:")
     # If the story is too long, its faults and its last lines stay.
     shown = sorted(enumerate(shrunk.incidents), key=lambda line: bool(line[1].fault))
     for _, (seconds, text, _) in sorted(shown[-STORY_LINES:]):
         errors.print(_brief(f"{seconds:5.1f} s  {text}"))
-    for line in shrunk.trace[-STEP_LINES:]:
-        errors.print(_brief(f"step     {line}"))
     errors.print(as_typed(failed.error.rpartition("\n")[2]))
 
 
@@ -238,7 +240,7 @@ def _print_totals(totals: _Totals) -> None:
             output.print(f"{label:8} {text} ({plural(count, unit)})")
     for text, count in totals.situations.items():
         if not (count or totals.cases):
-            output.print(f"missing  {text}")
+            output.print(f"missing  {text} (more seeds may have it)")
     output.print(
         f"{unit + 's':8} {format_count(totals.seeds)} simulated, {len(totals.broken)} failed"
     )

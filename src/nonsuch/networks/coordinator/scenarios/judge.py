@@ -106,9 +106,9 @@ class CoordinatorJudge:
             self._check_block(header, chain[:height])
         for _, fact in self._run.facts_of(facts.BlockAccepted):
             if ids[fact.height : fact.height + 1] != [fact.block]:
-                raise Broken(f"the block at height {fact.height} was accepted, and is lost")
+                raise Broken(f"the block at height {fact.height} was reported, but is not on disk")
         if lost := sorted(self.parents.keys() - ids):
-            raise Broken(f"agents have mined on the block {lost[0]}, which is lost")
+            raise Broken(f"agents have mined on the block {lost[0]}, which is not on disk")
         self._check_rounds(len(ids))
         self._check_copy(ids[-1] if ids else ROOT.hex())
 
@@ -134,7 +134,7 @@ class CoordinatorJudge:
         sent = {effect.message for effect in copy.effects if isinstance(effect, Send)}
         parents = [header.parent.hex() for header in sent if isinstance(header, Header)]
         if parents != [tip, tip]:
-            raise Broken(f"after a restart, two agents get no two headers for {tip}: {parents}")
+            raise Broken(f"a restart must give two different headers on {tip}, not on {parents}")
 
     def check_unpunished(self, agents: Container[str]) -> None:
         """These honest agents are only disconnected if there is no room for them."""

@@ -97,7 +97,7 @@ REPEATS = 3
 BLAMELESS = ("silent for", "no hello", "it says", "stopped")
 """Reasons for which an honest peer may be disconnected, after it or a link was frozen."""
 
-DISCOVERY, SLOW_LINKS, FORK, POOL = "discovery", "slow links", "a fork", "a pool"
+DISCOVERY, SLOW_LINKS, FORK, POOL = "discovery", "slow links", "a fork", "--pool"
 MINING_CLIENT, ONE_MACHINE = "a client that mines", "one machine"
 
 LONG_REORG = "a reorganisation of several blocks"

@@ -270,7 +270,7 @@ class PoolScenario(FaultScenario[PoolStory]):
             self._draw_cheats_and_jobs()
         self._liars = {f"{kind}-{index}": kind for index, kind in enumerate(self.cheats)}
         self._judge.jobs |= {job.submit.job for job in self._jobs if job.client != LITEMINER_CLIENT}
-        self._has_onlookers = self.feature("onlookers")
+        self._has_onlookers = self.feature("clients that watch")
         self._add_nodes()
 
     def _draw_cheats_and_jobs(self) -> None:
@@ -305,7 +305,7 @@ class PoolScenario(FaultScenario[PoolStory]):
 
     def play(self) -> PoolStory:
         """See `Scenario`."""
-        self.note_incident(f"a pool starts, with {len(self._honest)} honest nodes below it")
+        self.note_incident(f"a pool starts, with {len(self._honest)} honest miners or relays")
         self.bound_waits(self._stalled_jobs, STILL_SECONDS)
         self.run_faults()
         self._end_all_faults()
@@ -567,8 +567,8 @@ class PoolScenario(FaultScenario[PoolStory]):
         changed = self.fault_rng.choice([stuck, stuck, rates[: len(rates) // 2], rates * 2, []])
 
         def change() -> None:
-            count = f"{sum(map(bool, changed))} workers instead of {len(rates)}"
-            self.note_incident(f"{name} has {count} for {2 * seconds:.1f} s", "changes of workers")
+            text = f"the workers of {name} go from {len(rates)} to {sum(map(bool, changed))}"
+            self.note_incident(f"{text} for {2 * seconds:.1f} s", "changes of workers")
             self.world.set_workers(name, changed)
             self.after(2 * seconds, partial(self.world.set_workers, name, rates))
 
