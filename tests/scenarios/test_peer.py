@@ -8,6 +8,7 @@ from nonsuch.chain import validation
 from nonsuch.networks.peer.client_requests import ClientRequests
 from nonsuch.networks.peer.committed_ledger import PeerLedger
 from nonsuch.networks.peer.messages import SubmitTransaction
+from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.scenarios.cheats import CHEATS
 from nonsuch.networks.peer.scenarios.peer import PeerScenario
 from nonsuch.networks.peer.shared_state import SharedState
@@ -20,6 +21,7 @@ from tests.scenarios.seeds import assert_seeds_pass, first_error, first_step_err
 def test_every_seed_ends_well() -> None:
     reports = assert_seeds_pass(PeerScenario, range(10))
     assert {report.links for report in reports} == {"perfect", "lan", "hostile"}
+    assert any("visitors" in report.features for report in reports)
     assert len({kind for report in reports for kind in report.cheats}) > len(CHEATS) / 2
 
 
@@ -87,3 +89,8 @@ def test_a_peer_that_waits_for_a_liar_for_ever_is_found(monkeypatch) -> None:
     monkeypatch.setattr(Sync, "_on_timeout", nothing)
     monkeypatch.setattr("nonsuch.networks.peer.sync.RIVAL_WAITS", (10**6,))
     assert "lacks the blocks" in first_error(PeerScenario, seeds_with("boasts"))
+
+
+def test_a_peer_that_welcomes_any_visitor_is_found(monkeypatch) -> None:
+    monkeypatch.setattr(Peer, "_refusal_reason", nothing)
+    assert "was not told 'another network'" in first_error(PeerScenario)

@@ -12,7 +12,7 @@ Then all faults end, transactions keep coming for a while, and these must hold:
 * the miners of one of the peers share its next blocks as their speeds say.
 
 During the whole run, the chains of ours must grow if they can (`_stalled_peers`). All connections
-carry the bytes of the dialect.
+carry the bytes of the dialect. Some seeds end with visitors (`visitors.py`).
 
 Proofs do not depend on blocks, and repeat in a cycle. All miners search for the same number n, from
 0 or 1 up, and n is below 400. So a faster processor saves less than a second, and no miner is ahead
@@ -35,7 +35,7 @@ from itertools import zip_longest
 
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
-from nonsuch.networks.peer.dialects.messages import Heartbeat, HeartbeatAnswer
+from nonsuch.networks.peer.dialects.messages import CloseConnection, Heartbeat, HeartbeatAnswer
 from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.dialects.pickle import PICKLE, PickleClientWire, PickleServerWire
 from nonsuch.networks.peer.dialects.text import TEXT, TextClientWire, TextServerWire
@@ -50,6 +50,7 @@ from nonsuch.networks.peer.scenarios.third_party_models import (
     ThirdPartyTextPeer,
     next_proof,
 )
+from nonsuch.networks.peer.scenarios.visitors import DIALECT_VISITORS, GARBAGE, Visits
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import LOCAL, Core, Effect, Received, Wire
 from nonsuch.scenarios.base import BaseStory, Broken
@@ -162,8 +163,16 @@ class MixedPeerScenario(FaultScenario[MixedPeerStory]):
         self.note_held("all peers reach the same chain", "no transaction is lost or mined twice")
         height = len(self._payments_by_block(self._ours[0])) - 1
         accepted = self._accepted_payments(*self._ours).total()
+        if not world.network.conditions.cut and self.feature("visitors", 0.4):
+            self._receive_visitors(self._ours[0])
         shares = self._race_miners()
         return MixedPeerStory(*self.story_fields(), self._dialect, height, accepted, shares)
+
+    def _receive_visitors(self, host: str) -> None:
+        visits = Visits(self.world, host, WIRES[self._dialect])
+        for data in GARBAGE[self._dialect]:
+            visits.add_garbage(data)
+        visits.receive(DIALECT_VISITORS, CloseConnection())
 
     # Nodes.
 

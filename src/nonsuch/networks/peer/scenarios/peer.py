@@ -1,9 +1,10 @@
 """Peers, their clients and some liars, with the shared faults for a minute.
 
 A seed draws the connections, the machines and the transactions, and these features: discovery, slow
-links, a fork on the disks, a pool, a client that mines, and one machine for all peers. Always:
+links, a fork on the disks, a pool, a client that mines, one machine for all peers, and visitors
+(`visitors.py`). Always:
 
-* each block that an honest peer stores is valid (`judge.py`);
+* each block that an honest peer stores is valid (`judge.py`), and records survive their encoding;
 * a peer changes its tip only for a better one, or to set blocks from the future aside;
 * after a restart it has each transaction and proof that it has accepted, and the same tip;
 * transactions that leave its chain wait again;
@@ -27,7 +28,7 @@ from itertools import permutations
 
 import msgspec
 
-from nonsuch.networks.peer import block, facts, messages
+from nonsuch.networks.peer import block, facts, messages, records
 from nonsuch.networks.peer.block import MICROSECONDS, AnyTransaction, BlockForm, Transaction
 from nonsuch.networks.peer.client import PeerClient
 from nonsuch.networks.peer.ledger import Ledger
@@ -38,6 +39,7 @@ from nonsuch.networks.peer.scenarios.cheats import CHEATS, PeerCheat
 from nonsuch.networks.peer.scenarios.judge import Ask, Judge, hash_of, require
 from nonsuch.networks.peer.scenarios.mining_client import MiningClient, mined_header
 from nonsuch.networks.peer.scenarios.tips import TipHistory
+from nonsuch.networks.peer.scenarios.visitors import HASTY_PEER, TWIN, VISITORS, Visits
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.sync import WINDOW_BLOCKS
 from nonsuch.networks.peer.wire import PeerWire
@@ -98,7 +100,7 @@ BLAMELESS = ("silent for", "no hello", "it says", "stopped")
 """Reasons for which an honest peer may be disconnected, after it or a link was frozen."""
 
 DISCOVERY, SLOW_LINKS, FORK, POOL = "discovery", "slow links", "a fork", "--pool"
-MINING_CLIENT, ONE_MACHINE = "a client that mines", "one machine"
+MINING_CLIENT, ONE_MACHINE, VISITS = "a client that mines", "one machine", "visitors"
 
 LONG_REORG = "a reorganisation of several blocks"
 DEEP_REORG = "a reorganisation deeper than a download window"
@@ -157,6 +159,8 @@ class PeerScenario(FaultScenario[PeerStory]):
         self.world.run(self.world.seconds + (WATCH_SECONDS if self.case else HEARTBEATS_SECONDS))
         self.wait_until(self._have_same_ledger, MENDED_SECONDS, "the peers do not agree")
         if not self.case:
+            if not (self._is_slow or self.world.network.conditions.cut) and self.feature(VISITS):
+                self._receive_visitors(self._honest[0])
             self._repeat_payment()
         self._check_outcome()
         reorgs = max(self._ledger_of(name).reorgs for name in self._honest)
@@ -164,6 +168,18 @@ class PeerScenario(FaultScenario[PeerStory]):
         self.note_incident(f"{len(self._honest)} honest peers agree on block {height}")
         accepted = sum(getattr(self._verdict_of(name), "accepted", 0) for name in self._clients)
         return PeerStory(*self.story_fields(), accepted, height, reorgs)
+
+    def _receive_visitors(self, host: str) -> None:
+        visits, change = Visits(self.world, host, WIRES), msgspec.structs.replace
+        twin = change(self.settings, name=TWIN, neighbours=("host", TWIN), mines=False)
+        make = partial(Peer, rng=self.world.new_rng(), origin_seconds=ORIGIN_SECONDS)
+        visits.add("NeighbourIsSelf", make(twin), TWIN)
+        visits.add("SameId", make(change(twin, neighbour_names=("another", TWIN))))
+        visits.add("another network", make(change(twin, network="another")))
+        visits.add("with --coins, or none", make(change(twin, coins=not twin.coins)))
+        hello = messages.Hello("peer", self._judge.genesis.id, rule=self._ledger_of(host).rule_name)
+        visits.add("from a peer", (hello, *HASTY_PEER))
+        visits.receive(VISITORS[hello.rule], messages.Stop())
 
     def _repeat_payment(self) -> None:
         for number in range(REPEATS):
@@ -324,11 +340,12 @@ class PeerScenario(FaultScenario[PeerStory]):
             self._check_stored(name, (persist.record for persist in step.records))
         super().before_step(name, step)
 
-    def _check_stored(self, name: str, records: Iterable[object]) -> None:
+    def _check_stored(self, name: str, stored: Iterable[object]) -> None:
         latest = self._true_unix() + self._ahead_seconds_max + DRIFT_SECONDS
-        for record in records:
-            if isinstance(record, BlockKept):
-                branch = self._judge.add(msgspec.msgpack.decode(record.data, type=BlockForm))
+        for one in filter(None, stored):
+            require(records.decode_record(records.encode_record(one)) == one, f"{one} is misread")
+            if isinstance(one, BlockKept):
+                branch = self._judge.add(msgspec.msgpack.decode(one.data, type=BlockForm))
                 require(self._judge.is_due(branch, latest), f"{name} takes a block too far ahead")
 
     def _true_unix(self) -> float:
@@ -365,7 +382,7 @@ class PeerScenario(FaultScenario[PeerStory]):
                 require(other not in self._tips, f"{other} is honest, but was disconnected: {why}")
                 if other:
                     self.note_caught(name, other, why)
-            case facts.NeighbourMisnamed() | facts.SameId():
+            case facts.NeighbourMisnamed() | facts.SameId() if fact.name != TWIN:
                 raise Broken(f"{name} calls a correct ID wrong: {fact}")
             case _:
                 pass
@@ -401,10 +418,10 @@ class PeerScenario(FaultScenario[PeerStory]):
     def _check_promises(self, name: str, ask: Ask) -> None:
         """A payment may be dropped, but only with a record."""
         states = self._judge.check_answers(ask, (sent for _, sent in self._clients.values()))
-        records = self.world.records(name)
+        stored = self.world.records(name)
         kept = {key for key, state in states.items() if state in ("waiting", "confirmed")}
-        kept |= {hash_of(one.payment) for one in records if isinstance(one, PaymentDropped)}
-        kept |= {block.read_header(one.data).id for one in records if isinstance(one, BlockKept)}
+        kept |= {hash_of(one.payment) for one in stored if isinstance(one, PaymentDropped)}
+        kept |= {block.read_header(one.data).id for one in stored if isinstance(one, BlockKept)}
         for key, client in self.promises.get(name, {}).items():
             is_known = key in kept and states.get(key) != "unknown"
             require(is_known, f"{name} has lost what it had accepted from {client}")
