@@ -27,9 +27,9 @@ STOP_SECONDS, VISIT_SECONDS = 20.0, 30.0
 _KEY, _ONE, _CLIENT = bytes(range(32)), (1).to_bytes(8), messages.Hello("client")
 _TOO_MANY = int(shared_state.QUESTIONS_BURST + 1)
 _HASTY = _CLIENT, *[messages.AskChain(0, 1)] * _TOO_MANY
-_ADDRESSES = (messages.Addresses((f"192.0.2.{at}:6000",)) for at in range(_TOO_MANY))
+_QUESTIONS = [messages.Addresses(("nowhere",)), messages.AskHeaders(())] * _TOO_MANY
 _BLOCKS = [messages.AskBlocks((_KEY,) * messages.BLOCKS_MAX)] * 4 * _TOO_MANY
-HASTY_PEER = *_ADDRESSES, *_BLOCKS, messages.AskTransactions(b""), messages.Headers(()), _CLIENT
+HASTY_PEER = *_BLOCKS, *_QUESTIONS, messages.AskTransactions(b""), messages.Headers(()), _CLIENT
 
 _OF_BOTH_RULES: dict[str, object] = {
     "speaks nonsuch-peer version": (messages.Hello("client", version=messages.VERSION + 1),),
