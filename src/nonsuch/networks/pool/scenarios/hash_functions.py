@@ -73,7 +73,7 @@ class StandIns(Ranks):
 
 
 class EarlierMiner(TamperingCore):
-    """A miner of a release that knows only SHA-256, and of these jobs only decimal ones."""
+    """A miner of a release that knows only SHA-256, and only decimal and raw nonces."""
 
     def edit(self, send: Send) -> Sequence[Effect]:
         """Say so in the hello."""
@@ -86,7 +86,7 @@ class EarlierMiner(TamperingCore):
         """Raises `Broken` if it gets a puzzle that it could not read."""
         lease = event.message if isinstance(event, Received) else None
         form = lease.puzzle if isinstance(lease, Lease) else None
-        if form is not None and form.nonce != "decimal":
+        if form is not None and form.nonce not in ("decimal", "little8"):
             raise Broken(f"a miner of an earlier release got a job with {form.nonce}")
         return super().handle(event, now)
 
