@@ -86,7 +86,7 @@ class _Download(msgspec.Struct, eq=False):
 
     `plan` has the ids of blocks that must still be requested, `requested` of those that were. If
     `requested` is empty, headers were requested; with a `plan`, they must follow its `end`. `last`
-    is the id of the last header.
+    is the id of the last header, and `locator` that of the latest request for headers.
     """
 
     session: PeerSession
@@ -96,6 +96,7 @@ class _Download(msgspec.Struct, eq=False):
     requested: dict[bytes, bool] = msgspec.field(default_factory=dict)
     last: bytes | None = None
     end: BranchEnd | None = None
+    locator: tuple[bytes, ...] = ()
 
 
 class Sync:
@@ -224,7 +225,8 @@ class Sync:
             session.future = None
         if download.plan or session.future:
             locator.insert(0, session.future.last if session.future else download.plan[-1])
-        self._send_request(download, messages.AskHeaders(tuple(locator)))
+        download.locator = tuple(locator)
+        self._send_request(download, messages.AskHeaders(download.locator))
 
     def answer_headers(self, session: PeerSession, message: messages.AskHeaders) -> None:
         """Send a peer the headers that it lacks."""
@@ -245,8 +247,14 @@ class Sync:
             self._follow_future_branch(download, session.future, headers)
         elif download.plan and not (headers and headers[0].parent == download.plan[-1]):
             self._abort_download(download, Lapse("it does not continue its branch"))
+        elif headers and not download.plan and self._has_left_tree(headers[0].parent, download):
+            self._abort_download(download, None)
         else:
             self._plan_blocks(download, headers)
+
+    def _has_left_tree(self, block_id: bytes, download: _Download) -> bool:
+        """Whether our request has named this block, which we have set aside since then."""
+        return block_id in download.locator and block_id not in self._peer.ledger.tree
 
     def _is_due(self, timestamp: int) -> bool:
         return not self._peer.ledger.is_too_new(timestamp, self._peer.unix)
