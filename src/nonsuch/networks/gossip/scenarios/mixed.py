@@ -236,16 +236,15 @@ class MixedNetwork(FaultScenario[S]):
 
     def freeze(self, name: str, seconds: float) -> None:
         """See `Scenario`."""
-        self._note_absence(name)
+        self.before_end(name)
         super().freeze(name, seconds)
 
-    def _note_end(self, name: str, how: str, seconds: float, fault: str) -> None:
-        self._note_absence(name)
-        super()._note_end(name, how, seconds, fault)
-
-    def _note_absence(self, name: str) -> None:
+    def before_end(self, name: str) -> None:
+        """Old blocks may have left while the new one, and its report, wait for the disk."""
         if name in self.victims:
-            is_sending = name in self._our_recent_senders(self.world.seconds)
+            unreported = self.world.unreported_facts(name)
+            is_sending = any(isinstance(fact, facts.BlockMined) for fact in unreported)
+            is_sending |= name in self._our_recent_senders(self.world.seconds)
             self._judges &= name in self._ours and not is_sending
 
     def open_work(self, name: str) -> str:
