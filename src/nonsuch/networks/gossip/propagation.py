@@ -372,7 +372,9 @@ class Propagation:
         if not self.tree.on_best(entry):
             # An answer may begin with blocks that we have.
             agrees = self._shown_above(peer, entry) is self.tree.tip
-            if not agrees and self._is_long_known(entry.block):
+            # An echo is no progress. If it went back each time, the peer would think that we agree.
+            is_echo = entry.block.id == peer.fetched
+            if not (agrees or is_echo) and self._is_long_known(entry.block):
                 self.note_sync_progress(peer, entry.block)
         elif peer is self.strangers:
             receivers = [other for other in receivers if not self._shown_above(other, entry)]
