@@ -9,6 +9,7 @@ import pytest
 from nonsuch.networks.gossip.scenarios.mixed import MixedGossipScenario, MixedGossipStory
 from nonsuch.scenarios.block_shares import Share, is_share_likely
 from tests.scenarios.gossip_attacks import ATTACKER_SHARE, ATTACKS, share
+from tests.scenarios.seeds import first_error
 
 SEEDS = range(6)
 
@@ -48,3 +49,7 @@ def test_a_branch_without_a_beginning_gives_an_attacker_no_more_than_without_the
 
 def test_an_attacker_at_the_start_cannot_part_miners_that_do_not_know_each_other_yet() -> None:
     assert share("forged", 3, [6], 300, adopts=True) == 0
+
+
+def test_after_withholding_a_miner_does_not_repeat_the_tip_of_another():
+    assert not first_error(MixedGossipScenario, [7000086])

@@ -141,6 +141,10 @@ class ThirdPartyMiners:
         now, peers = self._core.now, self.propagation.repeating_peers()
         return any(not peer.connected and is_heard_lately(peer, now) for peer in peers)
 
+    def _has_finder_sent_tip(self) -> bool:
+        """Whether a node of our kind sends them the tip. A second copy would end their search."""
+        return self._is_tip_from_our_kind and self._hears_our_kind()
+
     def answer(self, peer: Peer, entry: Entry[GossipBlock]) -> None:
         """Like `Propagation.answer` for a branch with less work, but also to third-party miners."""
         if blocks := self.propagation.next_batch(peer, entry):
@@ -154,16 +158,16 @@ class ThirdPartyMiners:
     def _send_tip_to_silent(self) -> None:
         """Send our tip to peers that have never sent a block, if no third-party miner is heard."""
         self.propagation.schedule(GREETED_SECONDS, self._send_tip_to_silent)
-        if self._is_tip_from_our_kind and self._hears_our_kind():
-            return  # Its finder has sent it, and a second copy would end their search.
+        if self._has_finder_sent_tip():
+            return
         if self._core.now >= self._heard_at + ABSENT_SECONDS:
             silent = [peer for peer in self.miners() if not peer.last_sent]
             ready = [peer for peer in silent if not self.withholds(peer)]
             self.propagation.send_blocks(ready, self.propagation.tip_blocks())
 
     def send_withheld(self) -> None:
-        """Send the blocks that were withheld."""
-        if self._withheld_from and self._tree.tip is not None:
+        """Send the blocks that were withheld, unless they must wait for our next one."""
+        if self._withheld_from and self._tree.tip is not None and not self._has_finder_sent_tip():
             self._send_own_block(self._tree.tip)
 
     def _send_own_block(self, entry: Entry[GossipBlock]) -> None:

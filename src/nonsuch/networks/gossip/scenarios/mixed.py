@@ -14,8 +14,8 @@ A third-party miner stands still for good if it has missed a block that none of 
 must start it again, and so does this scenario.
 
 **At every moment** after all have joined, `MixedNetwork` judges what ours do to third-party miners.
-It pauses from the first fault that ours cannot notice until all agree again: lost datagrams, a cut
-line, a slow disk, a late timer, a fault of a third-party miner.
+It pauses from the first fault that ours cannot notice until all agree again: lost or overtaken
+datagrams, a cut line, a slow disk, a late timer, a fault of a third-party miner.
 
 A third-party miner that is alone never stands still. So ours break a rule if
 
@@ -37,6 +37,7 @@ The pauses of our own miners have bounds too, also during faults (`_our_idle_min
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from functools import partial
@@ -50,6 +51,7 @@ from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.scenarios import judge
 from nonsuch.networks.gossip.scenarios.third_party_models import FIELDS, BlockModel, MinerModel
 from nonsuch.networks.gossip.settings import GossipSettings
+from nonsuch.networks.gossip.third_party import PACE_SECONDS
 from nonsuch.node import LOCAL, Core, Received
 from nonsuch.scenarios.base import WATCH_SECONDS, BaseStory, Broken, S, random_clock
 from nonsuch.scenarios.block_shares import Share, is_share_likely
@@ -149,6 +151,7 @@ class MixedNetwork(FaultScenario[S]):
         self._steady, self.forgetful = self._ours[0], self._ours[1:]
         self._judges = True
         self._stopped_at: dict[str, float] = {}
+        self._orphaned_at: dict[tuple[str, bytes], float] = {}
         # A wait may begin just after one check, and end just before another.
         self.bound_waits(self._miners_we_stopped, STILL_SECONDS - 2 * WATCH_SECONDS)
         self.bound_waits(
@@ -276,6 +279,10 @@ class MixedNetwork(FaultScenario[S]):
         block = read.hash()
         # Our miner's report of its block may still wait for the disk.
         self._blocks.setdefault(block, MinedBlock(read.previous, read.data, sender, now))
+        if now < self._orphaned_at.get((name, block), -math.inf) + PACE_SECONDS / 2:
+            self._judges = False  # Its child has overtaken it, and is lost like a datagram.
+        if not miner.knows(read.previous):
+            self._orphaned_at[name, read.previous] = now
         if miner.searches:
             self._stopped_at.pop(name, None)
         if not self._judges or sender not in self._ours:
