@@ -9,6 +9,7 @@ from nonsuch.networks.gossip import facts, missed_blocks
 from nonsuch.networks.gossip.cli.blocktree import draw_tree
 from nonsuch.networks.gossip.messages import GossipBlock, Payload
 from nonsuch.networks.gossip.missed_blocks import ADOPTED_SECONDS
+from nonsuch.networks.gossip.scenarios.splits import GossipSplitScenario
 from nonsuch.node import LOCAL, STRANGER, Received
 from tests.networks.bench import told
 from tests.networks.gossip.hand import Hand, chain, converse, kept, mined, stored
@@ -48,6 +49,20 @@ def test_one_lost_block_does_not_part_it_from_the_others_for_ever() -> None:
     assert hand.stands_on(WHOLE[19])
     assert hand.search is not None
     assert b"a payload" in hand.search.puzzle.prefix, "its block has left the chain"
+
+
+def test_the_split_scenario_counts_a_whole_chain_that_has_beaten_an_adopted_branch(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    hand, run = miner(), GossipSplitScenario(0)
+    monkeypatch.setattr(type(run.world), "core_of", lambda *_: hand.core)
+    lost = chain(12, name=b"lost")
+    hear_slowly(hand, lost[4:])
+    assert hand.stands_on(lost[-1])
+    assert not [*run.best_chain("ours")], "its beginning is missing"
+    hand.hear_all(WHOLE)
+    assert hand.core.tree.adopted, "nobody sends the beginning of a branch that has lost"
+    assert [*dict(run.best_chain("ours"))] == [block.id for block in reversed(WHOLE)]
 
 
 def test_a_payload_that_others_have_built_on_is_not_mined_again() -> None:

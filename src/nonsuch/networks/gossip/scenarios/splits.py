@@ -79,7 +79,10 @@ class GossipSplitScenario(SplitScenario):
     def best_chain(self, name: str) -> Iterator[tuple[bytes, int]]:
         """See `SplitScenario`."""
         tree = self.world.core_of(name, Miner).tree
-        entry = None if tree.adopted else tree.tip  # A chain without its beginning does not count.
+        entry = tree.tip
+        # Not `tree.adopted`: that also has branches that have lost, whose beginning nobody sends.
+        if entry is not None and tree.best(tree.lowest).block.parent != ROOT:
+            return  # A chain without its beginning does not count.
         while entry is not None:
             yield entry.block.id, entry.block.datagram_bytes
             entry = entry.parent
