@@ -26,7 +26,7 @@ from nonsuch.sim.world import Ranks, World
 from nonsuch.work.presets import plain
 from tests.scenarios.seeds import assert_seeds_pass, first_step_error
 
-SEEDS = 18
+SEEDS = 20
 
 RANKS = Ranks()
 """The worlds share what they hash."""

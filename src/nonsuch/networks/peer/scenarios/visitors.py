@@ -114,8 +114,8 @@ class Visits:
         world.run(began + VISIT_SECONDS)
         for name, words in self._due.items():
             facts = [fact for _, to, fact in world.facts if to == name]
-            told = repr((facts, getattr(world.core(name), "answer", None)))
-            require(words in told, f"{name} was not told {words!r}, but {told[-300:]}")
+            replies = repr((facts, getattr(world.core(name), "answer", None)))
+            require(words in replies, f"{name} was not told {words!r}, but {replies[-300:]}")
             world.crash(name)
         require(not world.is_up(self._host), "a peer runs on after its user has stopped it")
         world.restart(self._host)
