@@ -21,3 +21,7 @@ def test_two_of_ours_that_return_do_not_take_each_other_for_published_miners(see
 
 def test_one_of_ours_does_not_repeat_the_late_genesis_that_another_has_sent() -> None:
     assert GapScenario(9000013).run().gap == "lost"
+
+
+def test_ours_keep_their_stores_while_a_tie_has_stopped_all_published_miners():
+    assert GapScenario(7000298).run().gap == "empty"

@@ -53,3 +53,7 @@ def test_an_attacker_at_the_start_cannot_part_miners_that_do_not_know_each_other
 
 def test_after_withholding_a_miner_does_not_repeat_the_tip_of_another():
     assert not first_error(MixedGossipScenario, [7000086])
+
+
+def test_a_long_run_of_withheld_blocks_is_no_standstill():
+    assert not first_error(MixedGossipScenario, [7000053])

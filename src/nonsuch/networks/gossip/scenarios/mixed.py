@@ -20,7 +20,8 @@ datagrams, a cut line, a slow disk, a late timer, a fault of a third-party miner
 A third-party miner that is alone never stands still. So ours break a rule if
 
 * a block that they send leaves a third-party miner without a search at two checks in a row,
-  which is certain after `STILL_SECONDS`;
+  which is certain after `STILL_SECONDS`. A run of old blocks, each the child of the one before,
+  may take longer: after a long pause, it has all that were withheld;
 * a branch that they send replaces more than `REPLACED_MAX` blocks of third-party miners.
 
 These cases are excepted, since this wire has no way to ask a miner where it is:
@@ -51,7 +52,7 @@ from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.scenarios import judge
 from nonsuch.networks.gossip.scenarios.third_party_models import FIELDS, BlockModel, MinerModel
 from nonsuch.networks.gossip.settings import GossipSettings
-from nonsuch.networks.gossip.third_party import PACE_SECONDS
+from nonsuch.networks.gossip.third_party import LAST_PACE_SECONDS, PACE_SECONDS
 from nonsuch.node import LOCAL, Core, Received
 from nonsuch.scenarios.base import WATCH_SECONDS, BaseStory, Broken, S, random_clock
 from nonsuch.scenarios.block_shares import Share, is_share_likely
@@ -152,6 +153,8 @@ class MixedNetwork(FaultScenario[S]):
         self._judges = True
         self._stopped_at: dict[str, float] = {}
         self._orphaned_at: dict[tuple[str, bytes], float] = {}
+        self._last_read: dict[str, bytes] = {}
+        self._run_ends_at: dict[str, float] = {}
         # A wait may begin just after one check, and end just before another.
         self.bound_waits(self._miners_we_stopped, STILL_SECONDS - 2 * WATCH_SECONDS)
         self.bound_waits(
@@ -283,6 +286,9 @@ class MixedNetwork(FaultScenario[S]):
             self._judges = False  # Its child has overtaken it, and is lost like a datagram.
         if not miner.knows(read.previous):
             self._orphaned_at[name, read.previous] = now
+        if read.previous == self._last_read.get(name):
+            self._run_ends_at[name] = now + 2 * LAST_PACE_SECONDS
+        self._last_read[name] = block
         if miner.searches:
             self._stopped_at.pop(name, None)
         if not self._judges or sender not in self._ours:
@@ -309,7 +315,8 @@ class MixedNetwork(FaultScenario[S]):
 
     def _miners_we_stopped(self) -> Iterator[str]:
         for name, since in self._stopped_at.items():
-            if self._judges and len(self._our_recent_senders(since)) < 2:
+            is_in_run = self.world.seconds < self._run_ends_at.get(name, 0.0)
+            if self._judges and not is_in_run and len(self._our_recent_senders(since)) < 2:
                 yield f"{name} stands still since {since:.3f} s, stopped by a block from ours"
 
     def _our_idle_miners(self, when: str = "") -> Iterator[str]:
