@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+
 import pytest
 
 from nonsuch.chain import validation
@@ -23,6 +25,13 @@ def test_every_seed_ends_well() -> None:
     assert {report.links for report in reports} == {"perfect", "lan", "hostile"}
     assert any("visitors" in report.features for report in reports)
     assert len({kind for report in reports for kind in report.cheats}) > len(CHEATS) / 2
+
+
+def test_a_seed_with_visitors_needs_no_package_for_coins(monkeypatch):
+    monkeypatch.setitem(sys.modules, "cryptography.exceptions", None)
+    scenario = PeerScenario(3)
+    scenario.run()
+    assert "visitors" in scenario.run_report.features
 
 
 @pytest.mark.parametrize("pairs", [0, pytest.param(PAIRS, marks=pytest.mark.full)])
