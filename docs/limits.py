@@ -60,7 +60,7 @@ from nonsuch.networks.gossip.tcp_fallback import (
     SYNC_CALLS_MAX,
 )
 from nonsuch.networks.gossip.wire import DATAGRAM_BYTES_MAX
-from nonsuch.networks.peer.coins.ledger import DROPPED_MAX
+from nonsuch.networks.peer.coins.held_payments import HELD_MAX
 from nonsuch.networks.peer.dialects.messages import BLOCKS_MAX as DIALECT_BLOCKS_MAX
 from nonsuch.networks.peer.dialects.messages import REQUEST_BYTES_MAX as DIALECT_BYTES_MAX
 from nonsuch.networks.peer.discovery import ADDRESSES_KNOWN_MAX, PEERS_WANTED, RENEW_SECONDS
@@ -210,7 +210,7 @@ ROWS = {
         "Branch with less work": (PLAN_BLOCKS_MAX, "headers"),
         "Blocks set aside": (ASIDE_BLOCKS_MAX, "blocks"),
         "Block interval with `--coins`": PeerSettings.block_seconds,
-        "Dropped payments": (DROPPED_MAX, "payments"),
+        "Held payments": (HELD_MAX, "payments"),
         "Block templates": (TEMPLATES_MAX, "templates"),
         "Headers in a message": (HEADERS_MAX, "headers"),
         "Blocks in a message": (BLOCKS_MAX, "blocks"),

@@ -32,6 +32,8 @@ def test_one_of_two_payments_vanishes_and_a_forged_one_is_refused(chromium):
         own, names = page.locator(".own > li"), ("Bob", "Carol")
         bob, carol = (page.locator(".wallets tr", has_text=name).locator("td") for name in names)
         expect(page.locator(".wallets")).to_contain_text("peer-4, cut off")
+        warning = page.locator(".mempools li", has_text="peer-4").locator(".health")
+        expect(warning).to_contain_text("Warning: this peer is alone")
         for payee, peer in zip(names, ("peer-4", "peer-1"), strict=True):
             page.locator("select[name=payee]").select_option(payee)
             page.locator("select[name=node]").select_option(peer)
@@ -44,6 +46,7 @@ def test_one_of_two_payments_vanishes_and_a_forged_one_is_refused(chromium):
         expect(own.last).to_contain_text("It is not paid: a rival payment of Alice")
         expect(own.first).to_contain_text(re.compile("Alice pays Carol 5.*of the best chain"))
         expect(bob).to_have_text(["0"])
+        expect(warning).to_be_hidden()
 
         page.get_by_role("button", name="Forge").click()
         expect(own.first).to_contain_text("refused by peer-1: the signature is not the payer's")

@@ -14,7 +14,7 @@ from nonsuch.networks.peer.coins.ledger import CoinLedger
 from nonsuch.networks.peer.coins.payment import COINBASE, Transfer
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.settings import PeerSettings
-from nonsuch.node import LOCAL, Received, Send, Started, Tick
+from nonsuch.node import LOCAL, Cancel, Received, Send, Started, Tick
 from nonsuch.work.target import Target
 from tests.networks.bench import Bench
 from tests.networks.peer import coin_verifier
@@ -98,6 +98,11 @@ class Desk(Bench):
         stored = map(records.encode_record, self.disk.read())
         self.happens(Started(tuple(map(records.decode_record, stored))))
 
+    def carry_out(self, effect):
+        """A renewed search is cancelled a second time."""
+        if not isinstance(effect, Cancel) or effect.task in self.searches:
+            super().carry_out(effect)
+
     def takes(self, chain):
         """Validate and add its blocks. Raises the error of an invalid one."""
         for block in chain.blocks:
@@ -110,7 +115,7 @@ class Desk(Bench):
 
     def ask(self, request):
         effects = self.happens(Received(LOCAL, request))
-        return next(effect.message for effect in effects if isinstance(effect, Send))
+        return next(one.message for one in effects if isinstance(one, Send) and one.peer == LOCAL)
 
     def accepts(self, *payments):
         for data in payments:

@@ -134,10 +134,10 @@ def test_a_rival_replaces_a_payment_and_those_that_needed_its_coins(was_mined):
         assert "rival payment of Alice with the same sequence number (0)" in first.reason
         assert "can spend 10 coins" in second.reason
         assert desk.status(TO_BOB) == messages.PaymentStatus(
-            "replaced", TO_BOB, reason=first.reason
+            "replaced", TO_BOB, reason=first.reason, rival_confirmations=2, is_held=True
         )
         assert desk.status(payments[1]) == messages.PaymentStatus(
-            "dropped", payments[1], reason=second.reason
+            "dropped", payments[1], reason=second.reason, is_held=True
         )
         assert desk.told(facts.Balances)[-1].coins == {"Alice": 10, "Bob": 0}
         desk.restart()
@@ -146,31 +146,18 @@ def test_a_rival_replaces_a_payment_and_those_that_needed_its_coins(was_mined):
     assert desk.told(BlockContent)[0].data == "Alice gets the reward"
 
 
-@pytest.mark.parametrize("is_sent_again", [False, True])
-def test_a_lost_reward_drops_a_payment_which_may_return_later(is_sent_again):
-    other = Chain().grow(3).mine(miner=ALICE)
+@pytest.mark.parametrize("coins_come_first", [False, True])
+def test_a_lost_reward_drops_a_payment_which_returns_later(coins_come_first):
+    other = Chain().grow(3)
     desk = Desk(FUNDED.mine(TO_BOB), other)
     desk.restart()
     assert desk.states(TO_BOB) == ["dropped"]
-    if is_sent_again:
-        desk.accepts(TO_BOB)
-    else:
-        desk.takes(other.mine(TO_BOB))
-    assert not desk.ledger.dropped
+    other = other.mine(miner=ALICE)
+    desk.takes(other if coins_come_first else other.mine(TO_BOB))
+    assert not desk.ledger.held.by_id
     desk.takes(other.grow(2))
     desk.restart()
     assert desk.states(TO_BOB) == ["waiting"]
-
-
-def test_only_the_latest_dropped_payments_stay_on_disk(monkeypatch):
-    monkeypatch.setattr("nonsuch.networks.peer.coins.ledger.DROPPED_MAX", 2)
-    desk, payments = Desk(FUNDED), [pay(ALICE, BOB, 1, sequence) for sequence in range(3)]
-    desk.accepts(*payments)
-    desk.takes(Chain().grow(2))
-    assert len(desk.told(facts.PaymentDropped)) == 2
-    for _ in range(2):
-        assert desk.states(*payments) == ["unknown", "dropped", "dropped"]
-        desk.restart()
 
 
 def test_an_account_lists_its_latest_twenty_payments_of_the_best_chain():
@@ -280,6 +267,7 @@ def test_a_client_mines_a_lone_payment_with_gp_and_up():
         (lambda ledger: ledger.accounts.balances.clear(), "made or lost"),
         (lambda ledger: ledger.accounts.balances.update({b"a": 1, b"b": -1}), "overspent"),
         (lambda ledger: ledger.queues.take(ALICE.key), "mempool differ"),
+        (lambda ledger: ledger.held.add(rule.read_payment(TO_BOB)), "held payment waits"),
         (lambda ledger: ledger._entries.pop(), "entries and tree"),
     ],
 )

@@ -228,7 +228,7 @@ def test_a_status_lists_the_neighbours_that_fit_into_it() -> None:
     desk = Desk(neighbours=tuple(f"{'h' * 250}:{6000 + number}" for number in range(30)))
     (status,) = sent(desk.hears(LOCAL, messages.AskStatus()), LOCAL)
     assert len(status.statistics) <= messages.STATUS_BYTES_MAX
-    _, *listed, last = format_answer(status).splitlines()
+    _, *listed, last, _warning = format_answer(status).splitlines()
     assert listed[0] == f"  a peer at {'h' * 250}:6000: not connected"
     assert last == f"  and {30 - len(listed)} more"
 

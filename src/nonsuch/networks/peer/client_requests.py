@@ -10,6 +10,8 @@ gets an answer too, in its turn: a refusal.
 
 from __future__ import annotations
 
+from typing import TypeVar
+
 import msgspec
 
 from nonsuch.chain.mempool import TransactionKnown, TransactionRefused
@@ -17,8 +19,10 @@ from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import MICROSECONDS, AnyTransaction, Block, Transaction
 from nonsuch.networks.peer.clock_skew import ClockSkew
 from nonsuch.networks.peer.coins import lookups
-from nonsuch.networks.peer.coins.ledger import CoinLedger
+from nonsuch.networks.peer.coins.ledger import CancellationHeld, CoinLedger
+from nonsuch.networks.peer.coins.rule import PaymentRefused, read_payment
 from nonsuch.networks.peer.consensus_rules import WITHOUT_COINS, WrongTransaction
+from nonsuch.networks.peer.health import Health
 from nonsuch.networks.peer.ledger import TransactionConfirmed
 from nonsuch.networks.peer.mining import Mining
 from nonsuch.networks.peer.propagation import Propagation
@@ -30,6 +34,8 @@ from nonsuch.networks.peer.shared_state import (
 )
 from nonsuch.text.addresses import is_loopback
 
+A = TypeVar("A", messages.Account, messages.PaymentStatus)
+
 TOO_FAST = (
     "too many requests: wait a second, and send this request again"
     f" (limit: {TRANSACTIONS_RATE:g} transactions a second; of other requests {QUESTIONS_RATE:g} a"
@@ -38,15 +44,25 @@ TOO_FAST = (
 
 
 class ClientRequests:
-    """Answers requests. `answer` returns the answer, after it has carried the request out."""
+    """Answers requests. `answer` returns the answer, after it has carried the request out.
+
+    `refusal` is the reason for which the latest transaction was refused; empty if it was accepted.
+    """
 
     def __init__(
-        self, peer: SharedState, propagation: Propagation, mining: Mining, clock_skew: ClockSkew
+        self,
+        peer: SharedState,
+        propagation: Propagation,
+        mining: Mining,
+        clock_skew: ClockSkew,
+        health: Health,
     ) -> None:
         self._peer = peer
         self._propagation = propagation
         self._mining = mining
         self._clock_skew = clock_skew
+        self._health = health
+        self.refusal = ""
         self._last_timestamp = 0
         self._cached_chain: tuple[object, messages.Chain] | None = None
 
@@ -74,7 +90,7 @@ class ClientRequests:
             case messages.AskAccount() | messages.AskPayment():
                 return self._lookup_answer(request)
             case messages.AskTransaction():
-                return lookups.transaction_status(self._peer.ledger, request.id)
+                return self._with_health(lookups.transaction_status(self._peer.ledger, request.id))
 
     def _lookup_answer(
         self, request: messages.AskAccount | messages.AskPayment
@@ -83,8 +99,12 @@ class ClientRequests:
         if not isinstance(ledger, CoinLedger):
             return messages.Refused(WITHOUT_COINS)
         if isinstance(request, messages.AskAccount):
-            return lookups.account(ledger, request.key)
-        return lookups.payment_status(ledger, request.id)
+            return self._with_health(lookups.account(ledger, request.key))
+        return self._with_health(lookups.payment_status(ledger, request.id, request.payment))
+
+    def _with_health(self, answer: A) -> A:
+        health = self._health
+        return msgspec.structs.replace(answer, health=health.sentence(), is_behind=health.is_behind)
 
     def _submit_transaction(
         self, request: messages.SubmitTransaction, address: str
@@ -93,17 +113,39 @@ class ClientRequests:
         return self._verdict_on(Transaction(request.sender, request.content, timestamp), address)
 
     def _verdict_on(self, transaction: AnyTransaction, address: str) -> messages.Verdict:
+        self.refusal = ""
         try:
+            self._check_new_payment(transaction)
             self._propagation.take_transaction(transaction, address)
+        except CancellationHeld:
+            return messages.Verdict(True)
         except (TransactionKnown, TransactionConfirmed):
             return messages.Verdict(True, "it was accepted before")
         except (TransactionRefused, WrongTransaction) as error:
             self._peer.counts["refused"] += 1
+            self.refusal = str(error)
             sender, content = self._peer.ledger.describe(transaction)
             texts = sender[: messages.TEXT_MAX], content[: messages.TEXT_MAX]
             self._peer.emit(facts.TransactionRefused(*texts, str(error), address))
             return messages.Verdict(False, str(error))
+        finally:
+            self._propagation.save_mempool_changes()
         return messages.Verdict(True, self._clock_skew.warning)
+
+    def _check_new_payment(self, transaction: AnyTransaction) -> None:
+        """Refuse a payment that a client may have signed by mistake. Other peers may relay it."""
+        ledger = self._peer.ledger
+        if not isinstance(ledger, CoinLedger):
+            return
+        payment = read_payment(transaction)
+        _, sequence = ledger.queues.account_of(payment.payer)
+        if payment.sequence < sequence or payment.id in ledger.held.by_id:
+            return  # It may be a repeated one.
+        if self._health.is_behind:
+            raise PaymentRefused(self._health.sentence())
+        held = ledger.held_next(payment.payer)
+        if held and (held[0].is_cancellation or not payment.is_cancellation):
+            raise PaymentRefused(lookups.obstacle_of(ledger, payment.payer))
 
     def _status_answer(self) -> messages.Status:
         """The statistics, with the neighbours that fit into the message."""

@@ -51,6 +51,9 @@ REVIEW_SECONDS = 1.0
 RENEW_SECONDS = 30.0
 """Time until a peer replaces one connection, and the longest wait to call an address again."""
 
+UNCALLED_SECONDS = 40.0
+"""Time in which other peers call a peer that they can reach: more than their longest wait."""
+
 
 class _Known(msgspec.Struct, eq=False):
     """An address, and the `source` that has named it.
@@ -94,6 +97,19 @@ class Discovery:
         self._known: dict[str, _Known] = {}
         self._calls: dict[str, _Call] = {}
         self._renew_at = 0.0
+        self._was_called = False
+        self._call_due_at = math.inf
+
+    @property
+    def is_unreachable(self) -> bool:
+        """Whether this peer discovers, and no peer has ever called it, although one should have."""
+        return not self._was_called and self._peer.now >= self._call_due_at
+
+    def _expect_call(self, peers: list[PeerSession]) -> None:
+        """A peer that discovers calls back. If we reach no named address, all may be like ours."""
+        has_failed = any(one.backoff.failures and not one.is_kept for one in self._known.values())
+        if any(session.discovers for session in peers) or (peers and has_failed):
+            self._call_due_at = min(self._call_due_at, self._peer.now + UNCALLED_SECONDS)
 
     def start(self, stored: Iterable[object]) -> None:
         """Restore the addresses, and begin to call them."""
@@ -105,6 +121,10 @@ class Discovery:
             self._review()
 
     # What other peers say.
+
+    def on_called(self) -> None:
+        """Another peer has called, and said hello."""
+        self._was_called = True
 
     def on_welcome(self, session: PeerSession) -> bool:
         """A peer has answered our call. Returns whether the connection is needed."""
@@ -227,6 +247,7 @@ class Discovery:
         peer.at(peer.now + REVIEW_SECONDS * (1 + peer.rng.random() / 2), self._review)
         self._release_second_connections()
         peers = peer.peers()
+        self._expect_call(peers)
         called = sum(session.link is not None for session in peers)
         missing = max(PEERS_WANTED - len({session.node for session in peers}), CALLED_MIN - called)
         if missing < 0 and not peer.standing().syncing:

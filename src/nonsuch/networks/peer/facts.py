@@ -92,6 +92,16 @@ class ClocksAgree(reporting.Fact, frozen=True):
     sentence = reporting.Sentence(" finds no wrong clock any more.", "good")
 
 
+class HealthWarning(reporting.Fact, frozen=True):
+    """The peer's answers may mislead, or it cannot do its work; see `health.py`."""
+
+    advice: str
+
+
+class HealthRestored(reporting.Fact, frozen=True):
+    """After a `HealthWarning`, all is well again."""
+
+
 class PeerJoined(reporting.Fact, frozen=True):
     """Another peer has connected to this one."""
 
@@ -155,11 +165,19 @@ class TipMoved(reporting.Fact, frozen=True):
 
 
 class PaymentDropped(reporting.Fact, frozen=True):
-    """A waiting payment, or one of a block that has left the chain, does not fit the new chain."""
+    """A payment no longer fits the chain or the mempool. The peer holds it until it fits again."""
 
     key: str
     content: str
     reason: str
+
+
+class PaymentReturned(reporting.Fact, frozen=True):
+    """A held payment is in the mempool again; `waiting` is the number of payments there."""
+
+    key: str
+    content: str
+    waiting: int
 
 
 class Balances(reporting.Fact, frozen=True):

@@ -111,7 +111,7 @@ class Ledger(ABC):
         )
         self.waiting = Mempool[bytes, AnyTransaction](settings.waiting_max, WAITING_BYTES_MAX)
         self.reorgs = 0
-        self._records: dict[bytes, PaymentDropped | None] = {}
+        self._records: dict[bytes, PaymentDropped | TransactionPooled | None] = {}
         # Entries by the numbers that the index uses; None if the tree has forgotten the entry.
         self._entries: list[Entry[Block] | None] = []
         self._index = CandidateIndex()
@@ -245,8 +245,8 @@ class Ledger(ABC):
         self._records |= {key: None for key in keys if key in self.waiting}
         self.waiting.confirm(keys)
 
-    def take_records(self) -> dict[bytes, PaymentDropped | None]:
-        """The new record of each transaction that has left the mempool; None if it needs none."""
+    def take_records(self) -> dict[bytes, PaymentDropped | TransactionPooled | None]:
+        """The new record of each transaction that has left or rejoined the mempool, or None."""
         records, self._records = self._records, {}
         return records
 
@@ -411,7 +411,7 @@ class Ledger(ABC):
         """Raise `WrongTransaction` if a transaction has an invalid form."""
 
     def _review_mempool(self) -> None:  # noqa: B027
-        """Drop the waiting transactions that the best chain has made invalid."""
+        """Make the mempool fit the best chain."""
 
     def restore_blocks(self, records: Iterable[ChainRecord]) -> None:
         """Add the blocks from our own disk; `records.py` says what is checked again.

@@ -252,9 +252,10 @@ class AskAccount(_Message, frozen=True, tag="account?"):
 
 
 class AskPayment(_Message, frozen=True, tag="payment?"):
-    """Send me the state of the payment with this id."""
+    """Send me the state of the payment with this id. With its bytes, any rival can be found."""
 
     id: Id
+    payment: PaymentBytes = b""
 
 
 class AskTransaction(_Message, frozen=True, tag="tx?"):
@@ -319,7 +320,8 @@ class Stopped(_Message, frozen=True, tag="stopped"):
 class PaymentStatus(_Message, frozen=True, tag="payment"):
     """A confirmed payment is in this `block`. A dropped or replaced one has a `reason`.
 
-    It is "replaced" if the best chain has a rival: another payment with its sequence number.
+    It is "replaced" if the best chain has a rival: another payment with its sequence number. If it
+    `is_held`, the peer tries it again by itself. `health` and `is_behind` are as in `Account`.
     """
 
     state: TransactionState
@@ -328,17 +330,29 @@ class PaymentStatus(_Message, frozen=True, tag="payment"):
     height: Number = 0
     confirmations: Number = 0
     reason: Reason = ""
+    rival_confirmations: Number = 0
+    is_held: bool = False
+    health: Reason = ""
+    is_behind: bool = False
 
     @property
     def is_alive(self) -> bool:
         """Whether the payment is in the best chain or in the mempool."""
         return self.state in ("waiting", "confirmed")
 
+    def is_decided(self, confirmations: int) -> bool:
+        """Whether the payment or its rival has these confirmations."""
+        if self.state == "replaced":
+            return self.rival_confirmations >= confirmations
+        return self.is_alive and self.confirmations >= confirmations
+
 
 class Account(_Message, frozen=True, tag="account"):
     """A key's `balance` at this `height`, in the `network` with this genesis id.
 
-    After its waiting payments, it has `spendable` coins and this next `sequence` number.
+    After its waiting payments, it has `spendable` coins and this next `sequence` number. If a
+    held payment has that number, `obstacle` says so. `health` says why the answer may mislead, and
+    while the peer `is_behind`, it takes no payments.
     """
 
     network: Id
@@ -347,6 +361,9 @@ class Account(_Message, frozen=True, tag="account"):
     spendable: Number
     sequence: Number
     payments: Annotated[tuple[PaymentStatus, ...], Meta(max_length=LATEST_PAYMENTS_MAX)]
+    obstacle: Reason = ""
+    health: Reason = ""
+    is_behind: bool = False
 
 
 def fitting_blocks(blocks: Iterable[Block]) -> Iterator[Block]:

@@ -5,6 +5,9 @@ no longer the next block, for example because the tip has changed. Under the coi
 *renewed* each second, so that the block has the present time and the new payments. A pool may find
 a proof for the older template later, and that is a block too. Two peers may search for the same
 block, so each begins at a random nonce and they do not repeat each other's work.
+
+With coins, mining pauses while the peer downloads a chain that is far ahead. A short lead must not
+pause it: any miner could get that by luck, show the headers, and withhold the blocks.
 """
 
 from __future__ import annotations
@@ -15,8 +18,10 @@ from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import LocalError, shown
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import NONCE_COUNT, Template, target_of_bits
+from nonsuch.networks.peer.coins.ledger import NEAR_BLOCKS
 from nonsuch.networks.peer.propagation import Propagation
 from nonsuch.networks.peer.shared_state import SharedState
+from nonsuch.networks.peer.sync import Sync
 from nonsuch.node import Cancel, Search, Searched
 from nonsuch.work.goals import First
 
@@ -27,14 +32,15 @@ RENEWED_MAX = 16
 """Renewed searches whose proofs still count: as many seconds for the way to a miner and back."""
 
 RETRY_SECONDS = 1.0
-"""Wait before the next search if blocks came so fast that their times are ahead of the clock."""
+"""Wait before the next search during a download, or if the tip's time is ahead of the clock."""
 
 
 class Mining:
     """Makes blocks."""
 
-    def __init__(self, peer: SharedState, propagation: Propagation) -> None:
+    def __init__(self, peer: SharedState, propagation: Propagation, sync: Sync) -> None:
         self._peer = peer
+        self._sync = sync
         self._propagation = propagation
         self._task = 0
         self._searches: dict[int, Template] = {}
@@ -48,16 +54,23 @@ class Mining:
         """Whether a search is running."""
         return self._is_running
 
+    def _is_far_behind(self) -> bool:
+        lag = self._sync.lag
+        return self._peer.settings.coins and lag.awaited and lag.blocks > NEAR_BLOCKS
+
+    def _next_template(self) -> Template | None:
+        return None if self._is_far_behind() else self._peer.ledger.template(self._peer.unix)
+
     def update(self) -> None:
         """After each event: search for the next block, and stop any other search."""
         if not self._peer.settings.mines:
             return
         ledger, oldest = self._peer.ledger, next(iter(self._searches.values()), None)
-        if oldest is not None and not ledger.is_next(oldest):
+        if oldest is not None and (not ledger.is_next(oldest) or self._is_far_behind()):
             self.stop()
         if self._is_running:
             return
-        template = ledger.template(self._peer.unix)
+        template = self._next_template()
         self._peer.cancel(self.update)
         if template is not None:
             self._start_search(template)
@@ -118,9 +131,10 @@ class Mining:
         """The block that a client can search for."""
         ledger = self._peer.ledger
         height, proof = ledger.tip.height + 1, ledger.tip.block.header.nonce
-        template = ledger.template(self._peer.unix)
+        template = self._next_template()
         if template is None:
-            return messages.Template(0, height, b"", ledger.bits, proof, ledger.idle_reason)
+            reason = "it is downloading blocks" if self._is_far_behind() else ledger.idle_reason
+            return messages.Template(0, height, b"", ledger.bits, proof, reason)
         self._template_number += 1
         self._templates[self._template_number] = template
         return messages.Template(

@@ -10,9 +10,10 @@
 This file receives the events of the core, and hands them to the parts: `propagation.py` passes on
 what is new, `sync.py` fetches what is missing, `mining.py` makes blocks, and `ledger.py` is the
 chain itself, without any messages. `client_requests.py` answers clients; `clock_skew.py` and
-`id_conflicts.py` find mistakes that people must correct, and `discovery.py` finds other peers. This
-peer follows the committed rule (`consensus_rules.py`), as drawn above, or the coin rule
-(`coins/rule.py`). `dialects/peer.py` follows the assignment's original rule (`original.py`).
+`id_conflicts.py` find mistakes that people must correct, `health.py` says when answers may mislead,
+and `discovery.py` finds other peers. This peer follows the committed rule (`consensus_rules.py`),
+as drawn above, or the coin rule (`coins/rule.py`). `dialects/peer.py` follows the assignment's
+original rule (`original.py`).
 
 **What is on disk when.** A transaction is `Accepted` when it is on disk, and a proof is rewarded
 when its block is on disk. What comes from other peers is stored too, but no answer waits for it.
@@ -22,18 +23,21 @@ from __future__ import annotations
 
 import random
 
+import msgspec
+
 from nonsuch.core import Unexpected
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.client_requests import TOO_FAST, ClientRequests, is_local, refusal_of
 from nonsuch.networks.peer.clock_skew import ClockSkew
 from nonsuch.networks.peer.consensus_rules import WITHOUT_COINS
 from nonsuch.networks.peer.discovery import Discovery
+from nonsuch.networks.peer.health import Health
 from nonsuch.networks.peer.id_conflicts import IdConflicts
 from nonsuch.networks.peer.mining import Mining
 from nonsuch.networks.peer.propagation import Propagation
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.shared_state import REFUSAL_COST, PeerSession, SharedState
-from nonsuch.networks.peer.statistics import Standing
+from nonsuch.networks.peer.statistics import PeerStatistics, Standing
 from nonsuch.networks.peer.sync import Sync
 from nonsuch.node import LOCAL, Finish, Searched, Started, Stopping
 from nonsuch.text.addresses import HostPort
@@ -55,8 +59,11 @@ class Peer(SharedState):
         self._clock_skew = ClockSkew(self)
         self._propagation = Propagation(self, self._clock_skew)
         self._sync = Sync(self, self._propagation, self._clock_skew)
-        self._mining = Mining(self, self._propagation)
-        self._requests = ClientRequests(self, self._propagation, self._mining, self._clock_skew)
+        self._mining = Mining(self, self._propagation, self._sync)
+        self._health = Health(self, self._sync, self._clock_skew, self._discovery)
+        self.requests = ClientRequests(
+            self, self._propagation, self._mining, self._clock_skew, self._health
+        )
 
     def on_started(self, event: Started) -> None:
         """Restore the tree and the mempool; `records.py` says what is checked."""
@@ -88,6 +95,7 @@ class Peer(SharedState):
         self._propagation.report_tip()
         self._sync.settle()
         self._mining.update()
+        self._health.settle()
 
     # Connections.
 
@@ -140,6 +148,7 @@ class Peer(SharedState):
         if hello.role == "peer" and hello.node == self.node:
             self.release(session, "this peer has connected to itself")  # The other end reports it.
         elif hello.role == "peer":
+            self._discovery.on_called()
             self._on_peer_joined(session)
         else:
             self.greeted(session, "client")
@@ -211,7 +220,7 @@ class Peer(SharedState):
         if not isinstance(message, messages.Request):
             raise Unexpected(message, "from a client")
         is_transaction = isinstance(message, messages.SubmitTransaction | messages.SubmitPayment)
-        shown_bytes = self._requests.shown_bytes(message)
+        shown_bytes = self.requests.shown_bytes(message)
         if session.may_ask(self.now, shown_bytes, is_transaction=is_transaction):
             self._answer_request(session.number, message, session.address)
         else:
@@ -229,7 +238,7 @@ class Peer(SharedState):
 
     def _answer_request(self, number: int, request: messages.Request, address: str) -> None:
         may_stop = isinstance(request, messages.Stop) and (number == LOCAL or is_local(address))
-        answer = self._requests.answer(request, address, may_stop=may_stop)
+        answer = self.requests.answer(request, address, may_stop=may_stop)
         self.send(number, answer)
         if isinstance(answer, messages.Stopped) and not answer.reason:
             self.do(Finish())
@@ -249,6 +258,10 @@ class Peer(SharedState):
             syncing=self._sync.busy,
             mining=self._mining.busy,
         )
+
+    def statistics(self, now: float) -> PeerStatistics:
+        """See `BasePeer`."""
+        return msgspec.structs.replace(super().statistics(now), health=self._health.sentence())
 
     def height_of(self, block: bytes) -> int | None:
         """The height of a block, if it is known."""

@@ -28,6 +28,7 @@ from nonsuch.networks.peer.block import AnyTransaction, Block
 from nonsuch.networks.peer.clock_skew import ClockSkew
 from nonsuch.networks.peer.coins import lookups
 from nonsuch.networks.peer.coins.ledger import CoinLedger
+from nonsuch.networks.peer.coins.payment import Payment
 from nonsuch.networks.peer.consensus_rules import WrongTransaction
 from nonsuch.networks.peer.shared_state import HEARTBEAT_SECONDS_MIN, PeerSession, SharedState
 from nonsuch.node import LOCAL
@@ -122,12 +123,23 @@ class Propagation:
         return changes
 
     def save_mempool_changes(self) -> None:
-        """Write to disk which transactions have left the mempool, and report the dropped ones."""
-        peer, ledger = self._peer, self._peer.ledger
+        """Store which transactions have left or rejoined the mempool, and pass the latter on.
+
+        A held cancellation is passed on too: other peers may hold the payment that it ends.
+        """
+        peer, ledger, news = self._peer, self._peer.ledger, []
         for key, record in ledger.take_records().items():
             peer.replace(records.transaction_subject(key), record)
-            if record is not None and isinstance(ledger, CoinLedger):
+            if isinstance(record, records.TransactionPooled):
+                news.append(record.transaction)
+                content = ledger.line_of(record.transaction)
+                peer.emit(facts.PaymentReturned(key.hex(), content, len(ledger.waiting)))
+            elif record is not None and isinstance(ledger, CoinLedger):
                 peer.emit(lookups.dropped_fact(ledger, record.payment))
+                if Payment.of(record.payment).is_cancellation:
+                    news.append(record.payment)
+        if first := tuple(news[: messages.TRANSACTIONS_MAX]):  # Peers ask for the others.
+            self.send_to(peer.peers(), messages.Transactions(first))
 
     def _on_tree_change(self, change: Change[Block]) -> None:
         match change:
@@ -201,6 +213,7 @@ class Propagation:
             self.send_to(self._peers_except(session), messages.Transactions(tuple(new.values())))
         for key, transaction in new.items():
             self._save_transaction(key, transaction, session.address, from_client=False)
+        self.save_mempool_changes()
         if new and len(message.transactions) == messages.TRANSACTIONS_MAX:
             self.ask_transactions(session)  # The message was full, so there may be more.
 

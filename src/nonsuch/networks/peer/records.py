@@ -81,7 +81,7 @@ class TransactionPooled(msgspec.Struct, frozen=True, array_like=True, tag=1):
 
 
 class PaymentDropped(msgspec.Struct, frozen=True, array_like=True, tag=4):
-    """A payment that has waited, but no longer fits its payer's account."""
+    """A held payment: it has waited, but no longer fits its payer's account or the mempool."""
 
     payment: PaymentBytes
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import msgspec
 
 from nonsuch.errors import LocalError
@@ -73,6 +75,9 @@ class PeerStatistics(Standing, frozen=True):
     discovered: int = 0
     """Those of the neighbours that are not configured. All of them are connected."""
 
+    health: str = ""
+    """Why its answers may mislead, with a remedy; empty if all is well."""
+
 
 class NeighbourStatistics(msgspec.Struct, frozen=True):
     """Another peer, as this one knows it."""
@@ -87,6 +92,11 @@ class NeighbourStatistics(msgspec.Struct, frozen=True):
 
     height: int | None
     """The height of that tip, if this peer has the block."""
+
+
+def topic_of(health: str) -> str:
+    """A warning without its numbers and units, so that it is not repeated when they change."""
+    return re.sub(r"[\d,]*\d \w+ ?", "", health)
 
 
 def read_status(statistics: bytes) -> PeerStatistics:

@@ -19,6 +19,10 @@ cheap headers prove little. Then a round takes headers until they show nearly th
 
 A block that is too new for our clock is not requested. Until its time comes, that peer is asked
 only for the headers after those that it has shown. Its answer says if it has left that branch.
+
+**Lag.** Mining and payments wait for blocks whose headers have shown more work (`Lag`), and never
+for a claim. New work earns one wait of `sync_seconds`, and each block that comes half a block
+interval more. So a peer that withholds its blocks, or sends them one by one, gains little.
 """
 
 from __future__ import annotations
@@ -27,6 +31,7 @@ import math
 from collections import deque
 from functools import partial
 from itertools import takewhile
+from typing import NamedTuple
 
 import msgspec
 
@@ -81,12 +86,20 @@ class Lapse(RemoteError):
     cost = LAPSE_COST
 
 
+class Lag(NamedTuple):
+    """About this many `blocks` are missing. They are `awaited` while they come in time."""
+
+    blocks: int = 0
+    awaited: bool = False
+
+
 class _Download(msgspec.Struct, eq=False):
     """What is being fetched from one peer.
 
     `plan` has the ids of blocks that must still be requested, `requested` of those that were. If
     `requested` is empty, headers were requested; with a `plan`, they must follow its `end`. `last`
-    is the id of the last header, and `locator` that of the latest request for headers.
+    is the id of the last header, and `locator` that of the latest request for headers. The
+    headers have `shown` this work, and the other peer `has_more` if many new ones filled a message.
     """
 
     session: PeerSession
@@ -97,6 +110,8 @@ class _Download(msgspec.Struct, eq=False):
     last: bytes | None = None
     end: BranchEnd | None = None
     locator: tuple[bytes, ...] = ()
+    shown: int = 0
+    has_more: bool = False
 
 
 class Sync:
@@ -108,6 +123,28 @@ class Sync:
         self._clock_skew = clock_skew
         self._downloads: dict[int, _Download] = {}
         self._rival_count = 0
+        self._awaited_work, self._awaited_until = 0, -math.inf
+
+    @property
+    def lag(self) -> Lag:
+        """How far validated headers have shown this peer to be behind."""
+        blocks = max(map(self._blocks_shown, self._downloads.values()), default=0)
+        return Lag(blocks, blocks > 0 and self._peer.now < self._awaited_until)
+
+    def _blocks_shown(self, download: _Download) -> int:
+        """The blocks that are still to come, if they have more work than our chain."""
+        tip = self._peer.ledger.tip
+        if download.shown < tip.chainwork or not self._has_better_chain(download.session):
+            return 0
+        if download.has_more:  # The next headers are not asked for yet, or are on their way.
+            return max(len(download.plan), messages.BLOCKS_MAX)
+        # The blocks of a fork replace as many of ours, so only their lead counts.
+        lead = math.ceil((download.shown - tip.chainwork) / tip.block.work)
+        return min(lead, len(download.plan) + len(download.requested))
+
+    def _await_blocks(self, seconds: float) -> None:
+        now, most = self._peer.now, self._peer.settings.silent_seconds
+        self._awaited_until = min(max(now, self._awaited_until) + seconds, now + most)
 
     @property
     def busy(self) -> bool:
@@ -280,7 +317,12 @@ class Sync:
         if end is None or end.header.id in ledger.tree:
             download.plan.clear()
         if end and download.plan and ledger.is_worth_keeping(end.work):
-            download.last = end.header.id
+            download.last, download.shown = end.header.id, end.work
+            is_long = len(download.plan) > messages.BLOCKS_MAX  # Known headers cost no work.
+            download.has_more = is_long and len(due) == messages.HEADERS_MAX
+            if self._awaited_work <= ledger.tip.chainwork < end.work:
+                self._awaited_work, self._awaited_until = end.work, -math.inf
+                self._await_blocks(self._peer.settings.sync_seconds)
             self._request_blocks(download)
         elif len(due) < len(headers):
             session.future = FutureBranch(headers[len(due)].timestamp, headers[-1].id)
@@ -355,6 +397,8 @@ class Sync:
                 self._abort_download(download, None)
                 return
             download.blocks += 1
+            if not isinstance(change, Duplicate):
+                self._await_blocks(self._peer.settings.block_seconds / 2)
             asked, is_news = True, is_news or not isinstance(change, Duplicate)
         if unasked:
             self._peer.charge(session, UNASKED_COST, "blocks that were not requested")

@@ -245,6 +245,8 @@ def _status_text(status: PeerStatistics) -> str:
     lines = [summary, *map(_neighbour_text, status.neighbours_described)]
     if status.neighbours_described and (more := neighbours - len(status.neighbours_described)):
         lines.append(f"  and {more} more")
+    if status.health:
+        lines.append(f"warning: {status.health}")
     return "\n".join(lines)
 
 

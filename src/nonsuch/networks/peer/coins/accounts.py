@@ -13,8 +13,12 @@ from nonsuch.networks.peer.block import Block
 from nonsuch.networks.peer.coins.payment import Payment, miner_and_payments
 from nonsuch.networks.peer.coins.rule import balance_changes
 
-_History: TypeAlias = "tuple[Entry[Block], _History | None]"
-"""A linked list of blocks, the latest first. Copies of the accounts share it."""
+_History: TypeAlias = "tuple[Entry[Block], int, _History | None]"
+"""A linked list of a key's blocks, the latest first, each with the key's next sequence number.
+Copies of the accounts share it."""
+
+SEARCHED_MAX = 2**14
+"""Blocks of a payer that are searched for a sequence number: a millisecond for each question."""
 
 
 class Accounts:
@@ -34,8 +38,17 @@ class Accounts:
         """The blocks with a payment from or to this key, the latest first."""
         history = self._histories.get(key)
         while history is not None:
-            entry, history = history
+            entry, _, history = history
             yield entry
+
+    def height_of(self, payer: bytes, sequence: int) -> int:
+        """The height of the block that has used this sequence number; if it is old, a later one."""
+        entry, _, earlier = self._histories[payer]
+        for _ in range(SEARCHED_MAX):
+            if earlier is None or earlier[1] <= sequence:
+                break
+            entry, _, earlier = earlier
+        return entry.height
 
     def copy(self) -> Accounts:
         """The same accounts, which can move to another branch."""
@@ -65,11 +78,12 @@ class Accounts:
             _add(self.balances, key, sign * coins)
         for payment in payments:
             _add(self._sequences, payment.payer, sign)
-        histories, first = self._histories, (entry, None)  # New keys share it, to save memory.
+        histories, first = self._histories, (entry, 0, None)  # New keys share it, to save memory.
         for key in {key for payment in payments for key in (payment.payer, payment.payee)}:
             if sign == 1:
-                histories[key] = (entry, histories[key]) if key in histories else first
-            elif earlier := histories.pop(key)[1]:
+                sequence, earlier = self._sequences.get(key, 0), histories.get(key)
+                histories[key] = (entry, sequence, earlier) if sequence or earlier else first
+            elif earlier := histories.pop(key)[2]:
                 histories[key] = earlier
 
 

@@ -10,8 +10,10 @@ chain in its headers, before its blocks cost memory or a walk of the accounts.
 **A signature is verified once**: not again if the payment waits or is in any block of the tree, and
 not at a restart.
 
-**Dropped payments.** After a new tip, a waiting payment may no longer fit its payer's account. It
-then leaves the mempool, but stays on disk, so that a wallet can ask what has become of it.
+**Held payments.** After a new tip, a waiting payment may no longer fit its payer's account, and a
+full mempool takes room from the longest queue. The peer then holds the payment, also on disk, and
+lets it wait again as soon as it fits. Events and answers call such a payment "dropped". A payer
+without any coins can still cancel: the peer holds one cancellation in front of the payment.
 """
 
 from __future__ import annotations
@@ -20,6 +22,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.chain import validation
+from nonsuch.chain.mempool import MempoolFull, TransactionKnown, TransactionRefused
 from nonsuch.chain.tree import Entry, Reorged
 from nonsuch.networks.peer import messages
 from nonsuch.networks.peer.block import (
@@ -29,15 +32,17 @@ from nonsuch.networks.peer.block import (
     Header,
     Template,
     genesis_block,
-    key_of,
     read_body,
     target_of_bits,
     work_of_bits,
 )
 from nonsuch.networks.peer.coins import rule
 from nonsuch.networks.peer.coins.accounts import Accounts
+from nonsuch.networks.peer.coins.held_payments import HeldPayments
 from nonsuch.networks.peer.coins.keys import (
     KEY_BYTES,
+    SIGNATURE_BYTES,
+    SMALL_ORDER_KEYS,
     load_cryptography,
     read_address,
     short_address,
@@ -50,7 +55,7 @@ from nonsuch.networks.peer.coins.payment import (
     payment_text,
 )
 from nonsuch.networks.peer.ledger import Ledger, TransactionConfirmed
-from nonsuch.networks.peer.records import BlockKept, PaymentDropped
+from nonsuch.networks.peer.records import BlockKept, PaymentDropped, TransactionPooled
 from nonsuch.networks.peer.settings import PeerSettings
 
 NEAR_BLOCKS = 6
@@ -59,12 +64,13 @@ NEAR_BLOCKS = 6
 INVALID_MAX = 4096
 """Ids of invalid blocks that are remembered. Each took about the work of a valid block."""
 
-DROPPED_MAX = 10_000
-"""The latest dropped payments, which a peer keeps: twice a full mempool."""
+
+class CancellationHeld(TransactionRefused):
+    """The peer keeps the cancellation, but it joins the mempool only when its payer has a coin."""
 
 
 class CoinLedger(Ledger):
-    """A ledger with `accounts` at its tip. `dropped` has payments by their ids, the oldest first.
+    """A ledger with `accounts` at its tip, the `queues` of the mempool, and `held` payments.
 
     Raises `LocalError` for an invalid address in the settings, and without `cryptography`.
     """
@@ -85,7 +91,8 @@ class CoinLedger(Ledger):
         self.names = {read_address(address): name for name, address in settings.watched}
         self.accounts = Accounts(self.tip)
         self.queues = PayerQueues(self.accounts)
-        self.dropped: dict[bytes, bytes] = {}
+        self.held = HeldPayments(self.accounts)
+        self._without_room: dict[bytes, None] = {}  # Payers whose next payment lacks only that.
         self._side_accounts = self.accounts.copy()
         self._invalid = BoundedDict[bytes, str](INVALID_MAX)
 
@@ -158,9 +165,13 @@ class CoinLedger(Ledger):
     def _on_extended(self, block: Block) -> None:
         super()._on_extended(block)
         self.accounts.move_to(self.tip)
-        if self.queues.by_payer:  # Only these payers have fewer coins, or a new sequence number.
-            payers = dict.fromkeys(Payment.of(data).payer for data in miner_and_payments(block)[1])
+        if self.queues.by_payer or self.held.by_id:
+            miner, encoded = miner_and_payments(block)
+            payments = [Payment.of(data) for data in encoded]
+            # Only these payers have fewer coins, or a new sequence number.
+            payers = dict.fromkeys(payment.payer for payment in payments)
             self._queue_again([payment for key in payers for payment in self.queues.take(key)])
+            self._try_held([*payers, *(payment.payee for payment in payments), miner])
 
     def _on_reorg(self, change: Reorged[Block]) -> None:
         super()._on_reorg(change)
@@ -170,26 +181,64 @@ class CoinLedger(Ledger):
 
     def _admit(self, transaction: AnyTransaction, unix: float) -> bytes:
         payment = rule.read_payment(transaction)
-        self.check_payment(payment)
-        self.queues.append(payment)
-        self.dropped.pop(key := payment.id, None)
-        return key
-
-    def check_payment(self, payment: Payment) -> None:
-        """Raise what `submit` would raise for a well-formed payment."""
         key = payment.id
         # Any peer can repeat old payments, so no block is decoded for them.
         blocks = [one for one in self._possible_holders((key,)) if payment.data in one.block.data]
         if any(map(self.tree.on_best, blocks)):
             raise TransactionConfirmed("the payment is already in the chain")
-        self.waiting.check_room(key, len(payment.data))
-        rule.check_account(payment, *self.queues.account_of(payment.payer))
+        if key in self.waiting:
+            raise TransactionKnown("the payment is already in the mempool")
+        if not (must_hold := self._cancels_without_coins(payment)):
+            self.check_fit(payment)
         if not any(payment.data in entry.block.form.transactions for entry in blocks):
             rule.check_signature(payment, self.genesis.id)
+        if must_hold:
+            self._hold(payment)
+            raise CancellationHeld("the cancellation is held until the payer has 1 coin")
+        self._enqueue(payment)
+        self._records.pop(key, None)  # The caller stores it.
+        return key
+
+    def _cancels_without_coins(self, payment: Payment) -> bool:
+        if not payment.is_cancellation or not (rivals := self.held_next(payment.payer)):
+            return False
+        is_first = not rivals[0].is_cancellation
+        return is_first and self.queues.account_of(payment.payer) == (0, payment.sequence)
+
+    def check_fit(self, payment: Payment) -> None:
+        """Raise `PaymentRefused` or `MempoolFull` unless a signed payment can join the mempool."""
+        self._check_next(payment)
+        self._room_giver(payment)
+
+    def _check_next(self, payment: Payment) -> None:
+        rule.check_account(payment, *self.queues.account_of(payment.payer))
+        if payment.data[-SIGNATURE_BYTES:][:KEY_BYTES] in SMALL_ORDER_KEYS:
+            # It is valid in a block, but a verifier with libsodium would refuse that block.
+            raise rule.PaymentRefused("the signature's R has small order: sign with RFC 8032")
+
+    def _room_giver(self, payment: Payment) -> bytes | None:
+        """The payer that must give up its last payment; None if there is room."""
+        try:
+            self.waiting.check_room(payment.id, len(payment.data))
+        except MempoolFull:
+            is_overfull = len(self.waiting) > self._settings.waiting_max  # By a reorganisation.
+            if is_overfull or (giver := self.queues.much_longer_than(payment.payer)) is None:
+                raise
+            return giver
+        return None
+
+    def _enqueue(self, payment: Payment) -> None:
+        """Make room for a payment that fits its account, and queue it. Raises `MempoolFull`."""
+        while giver := self._room_giver(payment):
+            self._without_room[giver] = None
+            self._hold(self.queues.pop(giver))
+        self.queues.append(payment)
+        self.held.discard(payment.id)
 
     def _confirm_transactions(self, keys: Collection[bytes]) -> None:
         super()._confirm_transactions(keys)
-        self._records |= {key: None for key in keys if self.dropped.pop(key, None)}
+        if self.held.by_id:
+            self._records |= {key: None for key in keys if self.held.discard(key)}
 
     def _returning(self, blocks: Iterable[Block]) -> Iterator[AnyTransaction]:
         return (data for block in blocks for data in miner_and_payments(block)[1])
@@ -203,24 +252,51 @@ class CoinLedger(Ledger):
         self._put_in_front(payment.data for payment in payments)
         self.queues = PayerQueues(self.accounts)
         self._queue_again(payments)
+        self._try_held([*self.held.by_payer])
 
     def _queue_again(self, payments: Iterable[Payment]) -> None:
         for payment in (payment for payment in payments if payment.id in self.waiting):
+            self.held.discard(payment.id)
             try:
-                rule.check_account(payment, *self.queues.account_of(payment.payer))
+                self._check_next(payment)
             except rule.PaymentRefused:
-                self._drop(payment)
+                self._hold(payment)
             else:
                 self.queues.append(payment)
 
-    def _drop(self, payment: Payment) -> None:
+    def _hold(self, payment: Payment) -> None:
         self.waiting.confirm((payment.id,))
-        self.dropped[payment.id] = payment.data
+        self._clear_caches()
+        self.held.add(payment)
         self._records[payment.id] = PaymentDropped(payment.data)
-        if len(self.dropped) > DROPPED_MAX:
-            oldest = next(iter(self.dropped))
-            del self.dropped[oldest]
-            self._records[oldest] = None
+        for forgotten in self.held.excess():
+            self.held.discard(forgotten.id)
+            self._records[forgotten.id] = None
+
+    def _try_held(self, payers: Iterable[bytes]) -> None:
+        """Let held payments wait again: those of these payers, and those that have lacked room."""
+        due, self._without_room = self._without_room | dict.fromkeys(payers), {}
+        for payer in due:
+            while any(map(self._try_again, self.held_next(payer))):
+                pass
+
+    def held_next(self, payer: bytes) -> list[Payment]:
+        """The held payments that have the payer's next sequence number."""
+        return [*self.held.with_sequence(payer, self.queues.account_of(payer)[1])]
+
+    def _try_again(self, payment: Payment) -> bool:
+        try:
+            self._check_next(payment)
+            self._enqueue(payment)
+        except MempoolFull:
+            self._without_room[payment.payer] = None
+        except rule.PaymentRefused:
+            pass
+        else:
+            self.waiting.add(payment.id, payment.data, len(payment.data))
+            self._records.pop(payment.id, None)  # Others get the payments in this order.
+            self._records[payment.id] = TransactionPooled(payment.data)
+        return payment.id in self.waiting
 
     def describe(self, transaction: AnyTransaction) -> tuple[str, str]:
         """See `Ledger`."""
@@ -263,8 +339,9 @@ class CoinLedger(Ledger):
 
     def restore_records(self, stored: Sequence[object]) -> None:
         """See `Ledger`."""
-        dropped = (record.payment for record in stored if isinstance(record, PaymentDropped))
-        self.dropped = {key_of(data): data for data in dropped}
+        for record in stored:
+            if isinstance(record, PaymentDropped):
+                self.held.add(Payment.of(record.payment))
         super().restore_records(stored)
 
     def _other_genesis_text(self) -> str:
@@ -284,7 +361,7 @@ class CoinLedger(Ledger):
     def _is_settled(self, transaction: AnyTransaction) -> bool:
         self.accounts.move_to(self.tip)
         payment = rule.read_payment(transaction)
-        return payment.id in self.dropped or payment.sequence < self.accounts.of(payment.payer)[1]
+        return payment.id in self.held.by_id or self.held.is_replaced(payment)
 
     def _check_state(self) -> None:
         super()._check_state()
@@ -294,3 +371,4 @@ class CoinLedger(Ledger):
         assert all(balance > 0 for balance in balances), "a payer has overspent"
         queued = [payment.data for queue in self.queues.by_payer.values() for payment in queue]
         assert set(queued) == set(self.waiting), "the queues and the mempool differ"
+        assert not any(key in self.waiting for key in self.held.by_id), "a held payment waits"

@@ -32,6 +32,17 @@ class PayerQueues:
         self.by_payer.setdefault(payment.payer, []).append(payment)
         self._spent[payment.payer] += payment.cost
 
+    def pop(self, payer: bytes) -> Payment:
+        """Remove and return the last payment of a queue that has several."""
+        payment = self.by_payer[payer].pop()
+        self._spent[payer] -= payment.cost
+        return payment
+
+    def much_longer_than(self, payer: bytes) -> bytes | None:
+        """The payer with the longest queue, if that has at least two payments more."""
+        longest = max(self.by_payer.values(), key=len, default=[])
+        return longest[0].payer if len(longest) > len(self.by_payer.get(payer, ())) + 1 else None
+
     def take(self, payer: bytes) -> list[Payment]:
         """Remove and return the payments of a payer."""
         del self._spent[payer]

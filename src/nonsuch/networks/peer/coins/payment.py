@@ -56,6 +56,11 @@ class Payment(msgspec.Struct, frozen=True, gc=False):
         return self.amount + self.fee
 
     @property
+    def is_cancellation(self) -> bool:
+        """Whether it pays one coin to its payer: a rival that is signed on purpose."""
+        return self.payee == self.payer and self.amount == 1
+
+    @property
     def note(self) -> str:
         """Its text; a control character, which no valid note has, if the bytes are not UTF-8."""
         try:

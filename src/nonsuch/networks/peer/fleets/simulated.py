@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from nonsuch.errors import LocalError, RemoteError
+from nonsuch.errors import LocalError
 from nonsuch.fleets.random_payments import Payment
 from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.networks.peer.block import MICROSECONDS
@@ -84,14 +84,15 @@ class PeerSimulation(SimulatedFleet):
     def _submit_payment(self, name: str, payment: Payment) -> str:
         now = int((ORIGIN_SECONDS + self.world.seconds) * MICROSECONDS)
         self._timestamp = max(now, self._timestamp + 1)  # Two equal payments are both meant.
-        # The peer's answer may wait for its disk, and no time passes here.
-        counts = self._peers[name].counts
-        refused = counts["refused"]
-        self.world.deliver(name, Received(LOCAL, SubmitTransaction(*payment, self._timestamp)))
-        if counts["refused"] > refused:
+        if self._refusal_of(name, SubmitTransaction(*payment, self._timestamp)):
             why = transaction_fault(*payment) or "its mempool is full, so wait for more blocks"
             raise LocalError(f"{name} refused the transaction: {why}")
         return f"{name} was given the transaction."
+
+    def _refusal_of(self, name: str, request: SubmitTransaction | SubmitPayment) -> str:
+        """Send a request. The peer's answer may wait for its disk, and no time passes here."""
+        self.world.deliver(name, Received(LOCAL, request))
+        return self._peers[name].requests.refusal
 
 
 class CoinSimulation(CoinFleet, PeerSimulation):
@@ -129,10 +130,6 @@ class CoinSimulation(CoinFleet, PeerSimulation):
         ledger = self._peers[name].ledger
         assert isinstance(ledger, CoinLedger)
         payment = self._sign(order, lookups.account(ledger, self._key_of(order.payer)))
-        self.world.deliver(name, Received(LOCAL, SubmitPayment(payment.data)))
-        try:  # The peer's answer may wait for its disk, and no time passes here.
-            if payment.id not in ledger.waiting:
-                ledger.check_payment(payment)
-        except RemoteError as error:
-            raise LocalError(f"{name} did not accept the payment: {error}") from None
+        if refusal := self._refusal_of(name, SubmitPayment(payment.data)):
+            raise LocalError(f"{name} did not accept the payment: {refusal}")
         return f"{name} accepted the payment."

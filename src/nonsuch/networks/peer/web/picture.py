@@ -95,6 +95,13 @@ class PeerPart(ChainPart):
             if trail.drop(now.node, reason := fact.reason[:REASON_MAX]):
                 self._announce_payment(now, trail, f"was dropped by {now.node}: {reason}.", "bad")
 
+    def _on_payment_returned(self, now: Observation, fact: facts.PaymentReturned) -> None:
+        self._set_mempool_size(now.node, fact.waiting)
+        if trail := self._trails.get(fact.key):
+            self._have_trails_changed = True
+            if trail.take_back(now.node):
+                self._announce_payment(now, trail, f"is back in the mempool of {now.node}.")
+
     def _on_balances(self, now: Observation, fact: facts.Balances) -> None:
         coins = {name[:TEXT_MAX]: fact.coins[name] for name in islice(fact.coins, WATCHED_MAX)}
         self.balances.put(now.node, Balances(now.node, coins))
@@ -146,8 +153,10 @@ class PeerPart(ChainPart):
         self._board.notify(now.at, now.node, text, kind, Weight.NOTABLE)
 
     def state_changed(self, name: str, state: NodeState, at: float) -> None:
-        """See `ChainPart`. The mempool of a dead peer does not count either."""
+        """See `ChainPart`. The mempool and the warning of a dead peer do not count either."""
         super().state_changed(name, state, at)
+        if state in GONE:
+            self._set_health(name, "")
         self._have_trails_changed = True
 
     def settle(self) -> None:
@@ -170,6 +179,19 @@ class PeerPart(ChainPart):
             if row.own != tuple(waiting[node]):
                 row.own = tuple(waiting[node])
                 self.mempools.touch(node)
+
+    # Health.
+
+    def _on_health_warning(self, now: Observation, fact: facts.HealthWarning) -> None:
+        self._set_health(now.node, fact.advice[:REASON_MAX])
+
+    def _on_health_restored(self, now: Observation, fact: facts.HealthRestored) -> None:
+        self._set_health(now.node, "")
+
+    def _set_health(self, node: str, health: str) -> None:
+        if row := self.mempools.get(node):
+            row.health = health
+            self.mempools.touch(node)
 
     # Neighbours.
 

@@ -17,12 +17,14 @@ class Mempool(msgspec.Struct):
     """A peer has `waiting` transactions, and mines as soon as it has the `needed` number.
 
     `own` has the numbers of the user's transactions among them. With coins, `needed` is 0.
+    `health` is the peer's present warning.
     """
 
     node: str
     waiting: int
     needed: int = BLOCK_TRANSACTIONS
     own: tuple[int, ...] = ()
+    health: str = ""
 
 
 class Balances(msgspec.Struct):

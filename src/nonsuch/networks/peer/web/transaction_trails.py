@@ -60,6 +60,14 @@ class Trail:
             self._steps.append("dropped")
         return is_news
 
+    def take_back(self, node: str) -> bool:
+        """Note that a held payment waits again at a peer. Returns whether that is news."""
+        self.locations[node], self._drop_reason = MEMPOOL, ""
+        if is_news := self._steps[-1] == "dropped":
+            self._state = "back in the mempool"
+            self._steps.append(self._state)
+        return is_news
+
     def include(self, block: Block) -> bool:
         """Note that a block contains the transaction. Returns whether that is new."""
         is_new = block.id not in self._blocks

@@ -49,11 +49,12 @@ export function mempools(page) {
       html("span", { class: "slots", "aria-hidden": "true" }, ...Array.from({ length: needed }, () => html("i"))),
       html("span", { class: "waits" }, html("span"), " ", html("b")),
       html("button", { type: "button", class: "plain", "aria-label": `Fill the next block of ${name}`, click: () => fill(name) }, "Fill"),
+      html("span", { class: "health" }),
     );
 
   /** @param {HTMLLIElement} item @param {Row} row */
   function update(item, row) {
-    const [name, slots, waits, button] = item.children;
+    const [name, slots, waits, button, health] = item.children;
     const peer = store.table("nodes").get(row.node) ?? {};
     const { waiting, needed, own } = isGone(peer) ? { waiting: 0, needed: row.needed, own: [] } : row;
     const rest = waiting > needed ? `, and ${count(waiting - needed)} more` : " for the next block";
@@ -62,6 +63,8 @@ export function mempools(page) {
     [...slots.children].forEach((slot, index) => put(slot, { class: index < waiting ? "full" : null }));
     say(waits.children[0], isGone(peer) ? troubleOf(peer) : filled);
     say(waits.children[1], marksOf(own));
+    say(health, row.health ? `Warning: ${row.health}.` : "");
+    put(health, { hidden: !row.health || isGone(peer) });
     put(button, { hidden: !maySteer(store.about) || !needed, disabled: isGone(peer) || waiting >= needed });
   }
 
