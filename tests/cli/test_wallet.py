@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from nonsuch.errors import LocalError
+from nonsuch.networks.peer.cli.wallet import read_key
 from nonsuch.networks.peer.wallet_files import create_wallet, read_wallet
 from tests.cli.conftest import run_here
 from tests.networks.peer.coins import BOB, GENESIS, pay
@@ -36,6 +37,13 @@ def test_a_new_wallet_is_private_and_is_never_overwritten():
 def test_a_wallet_opens_after_an_editor_has_saved_it(wallet, encoding):
     FILE.write_bytes(FILE.read_bytes().decode().replace("\n", " \r\n\r\n  ").encode(encoding))
     assert read_wallet(FILE).key == wallet.key
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("form", ["{}", " {} \r\n\r\n", "Address: {}\n"])
+def test_a_file_with_only_an_address_stands_for_it(form, encoding, capsys):
+    Path("bob").write_bytes(form.format(BOB.address).encode(encoding))
+    assert (read_key("bob"), capsys.readouterr().err) == (BOB.key, "")
 
 
 def test_no_changed_character_gives_another_key(wallet):
@@ -79,6 +87,10 @@ def test_openssl_reads_a_wallet_verifies_its_payment_and_makes_one(wallet):
         (f"wallet pay a.wallet {BOB.address[:-1]} 5", "missing or wrong character"),
         ("wallet pay a.wallet bob 5", "'bob' is not an address"),
         ("wallet pay cut a.wallet 5", "cut is damaged"),
+        ("wallet pay address a.wallet 5", "address has only an address"),
+        ("wallet pay ssh a.wallet 5", "ssh is an SSH key"),
+        ("wallet balance ssh.pub", "ssh.pub is an SSH key"),
+        ("wallet cancel a.wallet 12ab", "64 hex digits"),
         ("wallet pay a.wallet a.wallet 0", "AMOUNT must"),
         ("wallet pay a.wallet a.wallet 5 --note a|b", "--note is invalid"),
         ("wallet balance missing.wallet", "cannot read missing.wallet"),
@@ -93,6 +105,9 @@ def test_openssl_reads_a_wallet_verifies_its_payment_and_makes_one(wallet):
 )
 def test_a_mistake_gets_one_sentence(line, words):
     Path("cut").write_bytes(FILE.read_bytes()[:130])
+    Path("address").write_text(BOB.address)
+    Path("ssh").write_text("-----BEGIN OPENSSH PRIVATE KEY-----\n")
+    Path("ssh.pub").write_text("ssh-ed25519 AAAA me@here\n")
     answer = run_here(*line.split())
     assert (answer.code, answer.output, answer.errors.count("\n")) == (2, "", 1)
     assert words in answer.errors

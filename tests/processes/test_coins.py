@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -71,16 +72,17 @@ def wait_until(condition):
         time.sleep(0.05)
 
 
-def test_a_lone_payment_is_confirmed_and_two_equal_commands_do_not_share_one(network):
+def test_a_lone_payment_is_confirmed_and_four_equal_commands_each_pay_once(network):
     file, rules = network.folder / "a.wallet", ("--block-seconds", "1")
     address = run_here("wallet", "new", str(file)).output.strip()
     miner = CoinPeer(network, "A", Chain(), *rules, "--pay-to", address)
     other = CoinPeer(network, "B", Chain(), *rules, neighbour=miner)
     other.process.wait_for("block accepted")
     line = other.wallet("pay", file, BOB.address, 5, "--wait", 3, "--json")
-    commands = [network.start(*line) for _ in range(3)]
-    paid = [json.loads(command.output) for command in commands if command.wait() == 0]
-    assert sum("nothing was paid" in command.errors for command in commands) == 3 - len(paid)
+    commands = [network.start(*line) for _ in range(4)]
+    assert [command.wait() for command in commands] == [0] * 4
+    paid = [json.loads(command.output) for command in commands]
+    assert [command.errors.split()[0] for command in commands] == [one["id"] for one in paid]
     assert min(payment["confirmations"] for payment in paid) >= 3
     account = json.loads(run_here(*miner.wallet("balance", BOB.address, "--json")).output)
     assert (account["address"], account["balance"]) == (BOB.address, 5 * len(paid))
@@ -106,30 +108,70 @@ def test_a_wallet_that_waits_sees_a_restart_a_reorganisation_and_a_rival(network
     command.wait_for_complaint("asking again")
     peer.start()
     [waiting] = peer.ask(messages.AskAccount(BOB.key)).payments
+    rivalled = funded.grow(2).mine(pay(owner, CAROL, 50))
     steps = {
         "1 confirmation, in block 2": funded.mine(waiting.payment),
         "a reorganisation took it out of block 2\nwaits": funded.grow(2),
-        "not paid: a rival payment": funded.grow(2).mine(pay(owner, CAROL, 50)),
+        "most work, and has 8 confirmations": rivalled.grow(7),
+        "the payer can pay again": rivalled.grow(8),
     }
-    for name, (words, chain) in zip("BCD", steps.items(), strict=True):
+    for name, (words, chain) in zip("BCDE", steps.items(), strict=True):
         CoinPeer(network, name, chain, neighbour=peer)
         command.wait_for_complaint(words)
     assert (command.wait(), json.loads(command.output)["state"]) == (1, "replaced")
 
 
-def test_a_wallet_sends_a_dropped_payment_again_until_it_fits(network, monkeypatch):
-    monkeypatch.setattr("nonsuch.networks.peer.cli.wallet.REMIND_POLLS", 1)
+def test_a_held_payment_is_paid_when_its_coins_come(network):
     data, poor = pay(ALICE, BOB, 5), Chain().grow(3)
     peer = CoinPeer(network, "A", FUNDED.mine(data))
     CoinPeer(network, "B", poor, neighbour=peer)
     line = peer.wallet("payment", peer.process.wait_for("payment dropped")["key"], "--wait", 1)
-    answer = run_here(*line)
-    assert answer.code == 1
+    answer = run_here(*line[:3], *line[5:])
+    assert (answer.code, "do not pay again" in answer.errors) == (1, True)
     assert "dropped, and not paid so far: the payer can spend 0 coins" in answer.output
     command = network.start(*line)
     CoinPeer(network, "C", poor, "--pay-to", ALICE.address, neighbour=peer)
     assert command.wait() == 0
     assert peer.verified_balances()[BOB.key] == 5
+
+
+def test_a_wallet_cancels_a_held_payment_and_is_warned_of_a_peer_that_is_alone(network):
+    owner = create_wallet(file := network.folder / "a.wallet")
+    data, poor = pay(owner, BOB, 5), Chain().grow(3)
+    other = CoinPeer(network, "B", poor)
+    peer = CoinPeer(network, "A", Chain().mine(miner=owner).mine(data), neighbour=other)
+    key = peer.process.wait_for("payment dropped")["key"]
+    other.process.kill()
+    assert "is alone" in peer.process.wait_for("health warning")["advice"]
+    lines = (
+        ("pay", file, BOB.address, 1),
+        ("balance", file),
+        ("cancel", file, key),
+        ("payment", key),
+    )
+    answers = refused, listed, cancelled, _ = [run_here(*peer.wallet(*line)) for line in lines]
+    assert [(one.code, one.errors.count("is alone")) for one in answers] == [
+        (code, 1) for code in (1, 0, 0, 1)
+    ]
+    assert (key in refused.errors, key in listed.output) == (True, True)
+    peer.command += "--pay-to", owner.address
+    peer.kill_and_start()
+    assert run_here(*peer.wallet("payment", cancelled.output.split()[0], "--wait", 1)).code == 0
+    assert run_here(*peer.wallet("payment", key, "--wait", 1)).code == 1
+    assert BOB.key not in peer.verified_balances()
+
+
+@pytest.mark.posix
+def test_ctrl_c_says_that_the_payment_goes_on(network):
+    owner = create_wallet(file := network.folder / "a.wallet")
+    peer = CoinPeer(network, "A", Chain().mine(miner=owner))
+    command = network.start(*peer.wallet("pay", file, BOB.address, 5, "--wait", 2, "--json"))
+    command.wait_for_complaint("waits in the mempool")
+    command.signal(signal.SIGINT)
+    assert command.wait() == 130
+    key = command.errors.split()[0]
+    assert "the payment goes on" in command.errors
+    assert f"nonsuch wallet payment {key} --peer 127.0.0.1:{peer.port} --wait 2" in command.errors
 
 
 def test_kills_during_payments_lose_none_and_pay_none_twice(network):

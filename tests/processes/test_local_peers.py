@@ -5,11 +5,14 @@ from __future__ import annotations
 import asyncio
 import gc
 import json
+import multiprocessing
+import pickle
 import subprocess
 import sys
 import urllib.request
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from itertools import islice
+from types import SimpleNamespace
 
 import pytest
 
@@ -22,7 +25,7 @@ from nonsuch import (
     TransactionFailed,
     Wallet,
 )
-from nonsuch.networks.peer.submitting import client
+from nonsuch.networks.peer import client_session
 from tests import controls
 from tests.cli.conftest import run_here
 from tests.networks.peer.coins import ALICE, BOB, CAROL, FUNDED, Chain
@@ -63,7 +66,7 @@ def test_of_a_double_spend_one_payment_stays_and_the_journal_is_valid(tmp_path):
 
 
 def test_a_pool_mines_plain_transactions_and_a_wait_says_what_is_missing(monkeypatch, caplog):
-    monkeypatch.setattr(client, "REMIND_POLLS", 1)
+    monkeypatch.setattr(client_session, "REMIND_POLLS", 1)
     with LocalPool(0, token="secret") as pool, LocalPeers(2, pool=pool, dashboard=0) as peers:
         *five, sixth = [peers[0].transact("the same text") for _ in range(6)]
         wait_until(lambda: "the pool has no miners" in caplog.text)
@@ -102,7 +105,7 @@ def test_a_thousand_payments_of_two_threads_survive_a_kill(network):
         peer.transact("hello")
 
 
-def test_a_wait_sends_a_dropped_payment_again(network):
+def test_a_wait_outlasts_the_time_in_which_a_payment_is_held(network):
     node, poor = CoinPeer(network, "A", FUNDED), Chain().grow(3)
     payment = PeerClient(node.port).pay(ALICE, BOB, 5)
     CoinPeer(network, "B", poor, neighbour=node)
@@ -110,6 +113,40 @@ def test_a_wait_sends_a_dropped_payment_again(network):
     CoinPeer(network, "C", poor, "--pay-to", ALICE.address, neighbour=node)
     payment.wait(timeout=120)
     assert node.verified_balances()[BOB.key] == 5
+
+
+def test_a_held_payment_is_cancelled_and_a_peer_that_is_alone_says_so(network, caplog):
+    node = CoinPeer(network, "A", FUNDED, neighbour=SimpleNamespace(port=free_port()))
+    peer, poor = PeerClient(node.port), Chain().grow(3)
+    payment = peer.pay(ALICE, BOB, 5)
+    assert peer.balance(BOB) == 0
+    assert caplog.text.count(peer.health) == 1
+    with pytest.raises(TransactionFailed, match="nothing was cancelled: only a held"):
+        payment.cancel()
+    CoinPeer(network, "B", poor, neighbour=node)
+    wait_until(lambda: payment.state == "dropped")
+    with pytest.raises(TransactionFailed, match=payment.id):
+        peer.pay(ALICE, BOB, 5)
+    with pytest.raises(LocalError, match="must be a Wallet"):
+        pickle.loads(pickle.dumps(payment)).cancel()
+    rival = payment.cancel()
+    node.command += "--pay-to", ALICE.address
+    node.kill_and_start()
+    rival.wait(2, timeout=120)
+    with pytest.raises(TransactionFailed, match="a rival payment"):
+        payment.wait(2, timeout=120)
+
+
+def pay_many(port, wallet):
+    return [PeerClient(port).pay(wallet, BOB.address, 1) for _ in range(25)]
+
+
+def test_four_processes_with_one_wallet_each_pay_once(network):
+    node = CoinPeer(network, "A", FUNDED.mine(miner=ALICE), "--pay-to", CAROL.address)
+    with ProcessPoolExecutor(4, multiprocessing.get_context("spawn")) as processes:
+        for payments in [*processes.map(pay_many, [node.port] * 4, [ALICE] * 4)]:
+            payments[-1].wait(timeout=120)
+    assert node.verified_balances()[BOB.key] == 100
 
 
 def test_an_iteration_has_all_blocks_and_never_mixes_two_branches(network):

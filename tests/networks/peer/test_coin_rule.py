@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import itertools
 import re
 import sys
@@ -165,6 +166,29 @@ def test_the_example_of_the_manual_has_the_right_bytes():
     assert payment_text(payment.data[:159]) == "an incomplete payment"
     names = ALICE.address[:11], BOB.address[:11]
     assert payment_text(payment.data) == "{}… pays {}… 5, fee 1 (tea)".format(*names)
+
+
+def test_the_manuals_signature_with_a_small_r_is_valid_only_in_a_block():
+    page = (Path(__file__).parents[3] / "docs/networks/peer.md").read_text(encoding="utf-8")
+    signature = bytes.fromhex("".join(re.findall(r"^[RS]  +(\w{64})$", page, re.MULTILINE)))
+    signed = FIELDS.pack(ALICE.key, BOB.key, 5, 1, 0, 7) + b"tea"
+    usual = CoinLedger(PeerSettings(coins=True)).genesis.id
+    assert signature == small_r_signature(usual + signed)
+    assert keys.is_signed(ALICE.key, usual + signed, signature)
+    desk, data = Desk(FUNDED), signed + small_r_signature(GENESIS.id + signed)
+    assert "R has small order" in desk.refusal(data)
+    desk.takes(FUNDED.mine(data))
+    assert desk.states(data) == ["confirmed"]
+    desk.takes(FUNDED.grow(3))
+    assert (desk.states(data), len(desk.ledger.waiting)) == (["dropped"], 0)
+
+
+def small_r_signature(text):
+    """Alice signs as in RFC 8032, section 5.1.6, but with r = 0."""
+    order = 2**252 + 27742317777372353535851937790883648493
+    secret = int.from_bytes(hashlib.sha512(bytes([1]) * 32).digest()[:32], "little")
+    factor = int.from_bytes(hashlib.sha512(IDENTITY.key + ALICE.key + text).digest(), "little")
+    return IDENTITY.key + (factor * (secret & 2**254 - 8 | 2**254) % order).to_bytes(32, "little")
 
 
 def test_keys_need_cryptography_and_are_those_of_rfc_8032(monkeypatch):

@@ -16,6 +16,7 @@ _WALLET = {
     "balance": Command(".cli.wallet:balance", "Show the coins and payments of an address"),
     "pay": Command(".cli.wallet:pay", "Pay coins to an address"),
     "payment": Command(".cli.wallet:payment", "Look up a payment by its id"),
+    "cancel": Command(".cli.wallet:cancel", "End a payment that is held"),
 }
 
 NETWORK = Network(

@@ -21,6 +21,8 @@ WALLET_BYTES_MAX = 2**16
 """A wallet has about 200 bytes."""
 
 _ADDRESS = re.compile(r"^\s*Address:\s*(\S+)", re.MULTILINE)
+_ONLY_ADDRESS = re.compile(rf"\s*(?:Address:\s*)?({keys.ADDRESS_PREFIX}1\w+)\s*", re.IGNORECASE)
+_SSH_KEY = re.compile(r"BEGIN (?:OPENSSH PRIVATE|SSH2 PUBLIC) KEY|^\s*(?:ssh-|ecdsa-sha2-|PuTTY-)")
 
 
 class Wallet(keys.Wallet):
@@ -67,11 +69,22 @@ def create_wallet(path: Path) -> Wallet:
 
 def read_wallet(path: Path) -> Wallet:
     """The wallet in a file. Raises `LocalError`, which shows nothing of the file's content."""
+    if isinstance(wallet := read_wallet_or_key(path), Wallet):
+        return wallet
+    raise LocalError(f"{path} has only an address, and no private key: use the wallet's own file")
+
+
+def read_wallet_or_key(path: Path) -> Wallet | bytes:
+    """The same, or the public key in a file that has only an address."""
     private_class, _, _ = load_cryptography()
     from cryptography.exceptions import InternalError, UnsupportedAlgorithm
     from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
     text = read_text(path, WALLET_BYTES_MAX)
+    if address := _ONLY_ADDRESS.fullmatch(text):
+        return keys.read_address(address[1])
+    if _SSH_KEY.search(text):
+        raise LocalError(f"{path} is an SSH key, not a wallet: make one with `nonsuch wallet new`")
     lines = filter(None, map(str.strip, text.splitlines()))
     try:
         key = load_pem_private_key("\n".join(lines).encode(), password=None)

@@ -1,12 +1,13 @@
-"""`nonsuch wallet`: make a wallet, pay, and ask a peer about balances and payments.
+"""`nonsuch wallet`: make a wallet, pay, cancel, and ask a peer about balances and payments.
 
-Only signed payments and public keys reach the peer. A command signs one payment, and after a lost
-answer sends the same bytes again, so it never pays twice.
+Only signed payments and public keys reach the peer. `client_session.py` decides what to send, and
+when a payment has failed.
 """
 
 from __future__ import annotations
 
 import os
+import shlex
 from collections.abc import Awaitable, Callable
 from functools import partial
 from pathlib import Path
@@ -21,23 +22,26 @@ from nonsuch.cli.options import Declared, argument, option
 from nonsuch.cli.terminal import errors, output, print_result, printable, warn
 from nonsuch.errors import LocalError, TransactionFailed
 from nonsuch.live.run import run_until_signal
-from nonsuch.networks.peer import messages
 from nonsuch.networks.peer.cli.requests import print_wait_reason
 from nonsuch.networks.peer.coins.keys import ADDRESS_PREFIX, Wallet, address_of, read_address
-from nonsuch.networks.peer.coins.payment import COINS_MAX, Payment, Transfer, payment_text
+from nonsuch.networks.peer.coins.payment import (
+    COINS_MAX,
+    PAYMENT_BYTES_MIN,
+    Payment,
+    Transfer,
+    payment_text,
+)
 from nonsuch.networks.peer.coins.payment_output import payment_fields, state_text
 from nonsuch.networks.peer.consensus_rules import text_fault
-from nonsuch.networks.peer.messages import PaymentStatus
+from nonsuch.networks.peer.facts import PeerAwaited
+from nonsuch.networks.peer.messages import PaymentStatus, SubmitPayment
 from nonsuch.networks.peer.settings import PEER_PORT
-from nonsuch.networks.peer.submitting import RemotePeer, poll_for_change, read_id
-from nonsuch.networks.peer.wallet_files import create_wallet, read_wallet
+from nonsuch.networks.peer.submitting import RemotePeer, read_id
+from nonsuch.networks.peer.wallet_files import create_wallet, read_wallet, read_wallet_or_key
 from nonsuch.text.formatting import plural
 
-REMIND_POLLS = 240
-"""After this many questions without news, a minute, the command says that it still waits, or gives
-a dropped payment up."""
-
 PeerAddress = Annotated[str, option("[HOST:]PORT", "Address of a peer that runs with --coins")]
+PaymentId = Annotated[str, argument("ID", "Id that `wallet pay` has printed")]
 Wait = Annotated[int, option("N", "Number of confirmations to wait for", least=0)]
 
 
@@ -64,7 +68,7 @@ def new(
 
 
 def balance(
-    owner: Annotated[str, argument("ADDRESS", "Address, or file of a wallet")],
+    owner: Annotated[str, argument("ADDRESS", "Address, or file of a wallet or an address")],
     peer: PeerAddress = str(PEER_PORT),
     json: options.Json = False,
 ) -> int:
@@ -73,7 +77,7 @@ def balance(
     Example: nonsuch wallet balance alice.wallet --peer 6000
     """
     key, session = read_key(owner), _Session(peer, json=json)
-    return _run(partial(session.show_account, key))
+    return session.run(partial(session.show_account, key))
 
 
 def pay(
@@ -88,42 +92,65 @@ def pay(
     wait: Wait = 0,
     json: options.Json = False,
 ) -> int:
-    """The command prints the id of the payment, and sends it until the peer answers.
+    """The command sends the payment until the peer answers, and prints its id.
 
-    The exit code is 1 if the peer refuses the payment, or if a rival wins during --wait.
+    The exit code is 1 if it is not paid. Pay again only if the command says that you can.
 
     Example: nonsuch wallet pay alice.wallet ADDRESS 5 --peer 6000 --wait 3
     """
     if fault := text_fault("note", note):
         raise LocalError(f"--note is invalid: {fault}")
-    payer, session = _open_wallet(file), _Session(peer, json=json)
+    payer, session = _open_wallet(file), _Session(peer, wait, "paid", json=json)
     transfer = Transfer(payer.key, read_key(payee), amount, fee, note)
-    return _run(partial(session.pay, payer, transfer, wait))
+    return session.run(partial(session.send, partial(session.peer.pay, payer, transfer)))
+
+
+def cancel(
+    file: Annotated[Path, argument("WALLET", "File of the wallet that has paid")],
+    payment_id: PaymentId,
+    peer: PeerAddress = str(PEER_PORT),
+    wait: Wait = 0,
+    json: options.Json = False,
+) -> int:
+    """The wallet signs a rival of the held payment: it pays one coin to itself.
+
+    The command prints the rival's id. The payment has ended only when that rival is confirmed.
+
+    Example: nonsuch wallet cancel alice.wallet ID --peer 6000 --wait 3
+    """
+    payer, key = _open_wallet(file), read_id(payment_id)
+    session = _Session(peer, wait, "cancelled", json=json)
+    return session.run(partial(session.send, partial(session.peer.cancel, payer, key)))
 
 
 def payment(
-    payment_id: Annotated[str, argument("ID", "Id that `wallet pay` has printed")],
+    payment_id: PaymentId,
     peer: PeerAddress = str(PEER_PORT),
     wait: Wait = 0,
     json: options.Json = False,
 ) -> int:
     """The exit code is 1 if the payment is neither in the peer's chain nor in its mempool.
 
-    With --wait, the command sends a dropped payment again for a minute.
+    With --wait, the command waits until the payment or a rival has these confirmations.
 
     Example: nonsuch wallet payment ID --peer 6000
     """
-    key = read_id(payment_id)
-    return _run(partial(_Session(peer, json=json).look_up, key, wait))
+    key, session = read_id(payment_id), _Session(peer, wait, json=json)
+    return session.run(partial(session.look_up, key))
 
 
 def read_key(text: str) -> bytes:
-    """The public key of an address, or of the wallet in a file. Raises `LocalError`."""
+    """The public key of an address, or of the wallet or address in a file. Raises `LocalError`."""
     word = text.strip().lower()
     # A file that is named like an address must not redirect a payment.
     is_address = word.startswith(f"{ADDRESS_PREFIX}1") and word.isalnum()
     is_file = os.path.exists(text) or word.endswith(".wallet")  # noqa: PTH110 (it never raises)
-    return _open_wallet(Path(text)).key if is_file and not is_address else read_address(text)
+    if is_address or not is_file:
+        return read_address(text)
+    if isinstance(owner := read_wallet_or_key(Path(text)), bytes):
+        return owner
+    warn_if_others_can_read(Path(text))
+    return owner.key
 
 
 def _open_wallet(file: Path) -> Wallet:
@@ -132,35 +159,60 @@ def _open_wallet(file: Path) -> Wallet:
     return opened
 
 
-def _run(work: Callable[[], Awaitable[bool]]) -> int:
-    """The exit code of work that returns whether it has succeeded."""
-    outcomes = []
-
-    async def run() -> None:
-        outcomes.append(await work())
-
-    if signal := run_until_signal(run):
-        return EXIT_SIGNAL + signal
-    return 0 if outcomes[0] else EXIT_NO
-
-
 def _print_answer(fields: dict[str, object], text: str, *, json: bool) -> None:
     print_result(fields, partial(output.print, printable(text, keep="\n")), json=json)
 
 
 class _Session:
-    """The requests of one command. With `json`, its lines for people go to standard error."""
+    """The requests of one command. With `json`, its lines for people go to standard error.
 
-    def __init__(self, peer: str, *, json: bool) -> None:
-        address = parse_address(peer, "--peer", PEER_PORT)
-        self._peer = RemotePeer(address, partial(print_wait_reason, address=address))
-        self._json = json
+    It waits for `confirmations`. If it signs something, the `verb` says what that does.
+    """
+
+    def __init__(self, peer: str, confirmations: int = 0, verb: str = "", *, json: bool) -> None:
+        self._address = parse_address(peer, "--peer", PEER_PORT)
+        self.peer = RemotePeer(self._address, self._observe, warn)
+        self.peer.needs_coins = True
+        self._confirmations, self._verb, self._json = confirmations, verb, json
+        self._id = ""
+        self._shown, self._shown_text = PaymentStatus("unknown"), ""
+
+    def run(self, work: Callable[[], Awaitable[bool]]) -> int:
+        """The exit code of work that returns whether it has succeeded."""
+        outcomes = []
+
+        async def run() -> None:
+            outcomes.append(await work())
+
+        if signal := run_until_signal(run):
+            self._print_id()
+            if self._id:
+                warn(f"the payment goes on, so do not repeat it; {self._how_to_follow(self._id)}")
+            elif self._verb:
+                errors.print(f"nonsuch: nothing was {self._verb}")
+            return EXIT_SIGNAL + signal
+        return 0 if outcomes[0] else EXIT_NO
+
+    def _how_to_follow(self, key: str) -> str:
+        options = f"--peer {shlex.quote(str(self._address))} --wait {self._confirmations or 3}"
+        return f"follow it with: nonsuch wallet payment {key} {options}"
+
+    def _observe(self, fact: object) -> None:
+        if isinstance(fact, PeerAwaited):
+            self._print_id()
+        print_wait_reason(fact, self._address)
+
+    def _print_id(self) -> None:
+        """Print it once, when the payment is accepted or an answer is late: then it stays."""
+        if self.peer.signed and self.peer.is_sent and not self._id:
+            self._id = self.peer.signed.id.hex()
+            self._say(self._id)
 
     def _say(self, text: str) -> None:
         (errors if self._json else output).print(printable(text))
 
     async def show_account(self, key: bytes) -> bool:
-        account = await self._peer.ask(messages.AskAccount(key), messages.Account)
+        account = await self.peer.account(key)
         text = (
             f"{address_of(key)} has {plural(account.balance, 'coin')} at height {account.height:,}"
         )
@@ -168,59 +220,74 @@ class _Session:
             text += f"; its waiting payments leave {account.spendable:,}"
         listed = [_status_fields(status) for status in account.payments]
         for status, fields in zip(account.payments, listed, strict=True):
+            del fields["health"], fields["is_behind"]
             text += f"\n{fields['id']}\n  {payment_text(status.payment)}: {state_text(status)}"
         fields = {"address": address_of(key), **msgspec.structs.asdict(account)}
         fields |= {"network": account.network.hex(), "payments": listed}
         _print_answer(fields, text, json=self._json)
         return True
 
-    async def pay(self, payer: Wallet, transfer: Transfer, confirmations: int) -> bool:
-        signed, fault = await self._peer.sign(payer, transfer)
-        if fault:
-            return self._refused(signed, fault)
-        self._say(signed.id.hex())
+    async def send(self, send: Callable[[], Awaitable[PaymentStatus]]) -> bool:
         try:
-            status = await self._peer.send(messages.SubmitPayment(signed.data))
+            status = await send()
         except TransactionFailed as error:
-            return self._refused(signed, f"{error}; run the command again")
-        if status.is_alive and status.reason:
-            warn(status.reason)
-            status = PaymentStatus("waiting", signed.data)
-        return await self._follow(signed.id, status, confirmations)
+            return self._refused(str(error))
+        self._print_id()
+        self._show(status)
+        key, request = bytes.fromhex(self._id), SubmitPayment(status.payment)
+        if self._confirmations:
+            status = await self.peer.follow(key, request, self._confirmations, self._show)
+        elif self._verb == "cancelled" and (status.is_alive or status.is_held):
+            warn(f"it counts only when it is confirmed; {self._how_to_follow(self._id)}")
+            self._print_json(key, status)
+            return True
+        return self._conclude(key, status)
 
-    def _refused(self, signed: Payment, reason: str) -> bool:
-        errors.print(printable(f"nonsuch: nothing was paid: {reason}"))
+    def _refused(self, reason: str) -> bool:
+        errors.print(printable(f"nonsuch: nothing was {self._verb}: {reason}"))
         if self._json:
-            fields = payment_fields(signed.data) | {"state": "refused", "reason": reason}
-            _print_answer(fields, "", json=True)
+            fields = payment_fields(self.peer.signed.data) if self.peer.signed else {}
+            _print_answer(fields | {"state": "refused", "reason": reason}, "", json=True)
         return False
 
-    async def look_up(self, key: bytes, confirmations: int) -> bool:
-        status = await self._peer.ask(messages.AskPayment(key), PaymentStatus)
-        if status.payment:
-            self._say(payment_text(status.payment))
-        return await self._follow(key, status, confirmations)
+    async def look_up(self, key: bytes) -> bool:
+        if self._confirmations:
+            status = await self.peer.follow(key, None, self._confirmations, self._show)
+        else:
+            self._show(status := await self.peer.look_up(key))
+        return self._conclude(key, status)
 
-    async def _follow(self, key: bytes, status: PaymentStatus, confirmations: int) -> bool:
-        """Show each change of a payment, until it has its confirmations or has failed."""
-        self._say(state_text(status))
-        data = status.payment
-        read = partial(self._peer.follow, key, messages.SubmitPayment(data))
-        while data and status.state != "replaced" and status.confirmations < confirmations:
-            before, status = status, await poll_for_change(read, status, REMIND_POLLS)
-            if before.block not in (b"", status.block):
-                self._say(f"a reorganisation took it out of block {before.height:,}")
-            if status != before:
-                self._say(state_text(status))
-            elif status.is_alive:
-                warn("still waiting for a block; check that a peer mines, with --pay-to")
-            else:
-                break
-        if data and not status.is_alive:
-            warn("another branch may still confirm it: look its id up before you pay again")
+    def _show(self, status: PaymentStatus) -> None:
+        """Say what has changed."""
+        before, self._shown = self._shown, status
+        if status.payment and not before.payment and not self._id:
+            self._say(payment_text(status.payment))
+        if before.block not in (b"", status.block):
+            self._say(f"a reorganisation took it out of block {before.height:,}")
+        if (text := state_text(status)) != self._shown_text:
+            self._say(text)
+            self._shown_text = text
+
+    def _advice_after(self, key: bytes, status: PaymentStatus) -> str:
+        """What to do about a payment that is neither confirmed nor in the mempool."""
+        follow = self._how_to_follow(key.hex())
+        if status.state != "replaced":
+            return f"it may still be paid, so do not pay again; {follow}"
+        if not self._confirmations:
+            return f"it has failed only if the rival has enough confirmations; {follow}"
+        if len(status.payment) >= PAYMENT_BYTES_MIN and Payment.of(status.payment).is_cancellation:
+            return "the cancellation has failed: look the payment itself up"
+        return "the rival has won, so the payer can pay again"
+
+    def _conclude(self, key: bytes, status: PaymentStatus) -> bool:
+        if not status.is_alive:
+            warn(self._advice_after(key, status))
+        self._print_json(key, status)
+        return status.is_alive
+
+    def _print_json(self, key: bytes, status: PaymentStatus) -> None:
         if self._json:
             _print_answer(_status_fields(status) | {"id": key.hex()}, "", json=True)
-        return status.is_alive
 
 
 def _status_fields(status: PaymentStatus) -> dict[str, object]:

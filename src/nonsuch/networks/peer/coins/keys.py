@@ -58,6 +58,10 @@ class Wallet:
         self.key = self.private_key.public_key().public_bytes_raw()
         self.address = address_of(self.key)
 
+    def __reduce__(self) -> tuple[type[Wallet], tuple[bytes]]:
+        """A process pool can take it. Its pickle has the private key."""
+        return type(self), (self.private_key.private_bytes_raw(),)
+
 
 def is_signed(key: bytes, data: bytes, signature: bytes) -> bool:
     """Whether the owner of this public key has signed the data."""

@@ -24,10 +24,11 @@ def payment_fields(data: bytes) -> dict[str, object]:
 
 def state_text(status: PaymentStatus) -> str:
     """What has become of a payment."""
+    rival = plural(status.rival_confirmations, "confirmation")
     return {
-        "unknown": "unknown to this peer; check the id, or ask another peer",
+        "unknown": "unknown to this peer, though it may be on its way; check the id",
         "waiting": "waits in the mempool",
         "confirmed": f"{plural(status.confirmations, 'confirmation')}, in block {status.height:,}",
         "dropped": f"dropped, and not paid so far: {status.reason}",
-        "replaced": f"not paid: {status.reason}",
+        "replaced": f"not paid: {status.reason}, and has {rival}",
     }[status.state]

@@ -20,13 +20,13 @@ from nonsuch.errors import LocalError, PeerUnavailable, validate_text
 from nonsuch.fleets.local_network import LocalNetwork, LocalNode
 from nonsuch.fleets.processes import NODES_MAX, Arguments, at
 from nonsuch.fleets.program_fleet import START_SECONDS, ProgramFleet, ProgramSetup
+from nonsuch.networks.peer.client_session import NO_BLOCKS
 from nonsuch.networks.peer.coins.keys import Wallet, address_of
 from nonsuch.networks.peer.fleets.processes import PeerProcesses
 from nonsuch.networks.peer.plan import PLAN
 from nonsuch.networks.peer.settings import BLOCK_SECONDS_MAX
 from nonsuch.networks.peer.submitting import RemotePeer
 from nonsuch.networks.peer.submitting.client import (
-    NO_BLOCKS,
     PeerClient,
     public_key_of,
     wait_while,

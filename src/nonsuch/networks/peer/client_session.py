@@ -1,0 +1,215 @@
+"""What a wallet does, so that a payment is made once or surely not: pay, follow and cancel.
+
+A signed payment stays valid until its sequence number is used. So a wallet signs again only after a
+definite refusal, and a payment has failed only when a rival has the confirmations that the user
+wants. Commands, Python programs and the simulation each add their way to ask and to pause.
+"""
+
+from __future__ import annotations
+
+import random
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from typing import TypeVar
+
+import msgspec
+
+from nonsuch.errors import TransactionFailed
+from nonsuch.networks.peer import messages
+from nonsuch.networks.peer.coins.keys import Wallet
+from nonsuch.networks.peer.coins.payment import PAYMENT_BYTES_MIN, Payment, Transfer
+from nonsuch.networks.peer.coins.payment_output import state_text
+from nonsuch.networks.peer.coins.rule import PaymentRefused, check_account
+from nonsuch.networks.peer.messages import Account, PaymentStatus, SubmitPayment, Verdict
+from nonsuch.networks.peer.statistics import topic_of
+
+A = TypeVar("A", bound=messages.Answer)
+Submission = messages.SubmitTransaction | SubmitPayment
+
+POLL_SECONDS = 0.25
+"""Time between two questions about a payment: a quarter of the shortest block interval."""
+
+REMIND_POLLS = 120
+"""After this many questions without news, half a minute, a wait says what it waits for."""
+
+ATTEMPTS_MAX = 1000
+"""Attempts to pay. Each fails only because the payer's account has changed meanwhile."""
+
+NO_BLOCKS = "check that a peer or its pool mines; without coins, a block needs five transactions"
+
+
+class ClientSession(ABC):
+    """The requests of one command or call to one peer.
+
+    `signed` is the latest payment, and `is_sent` says whether any peer may have accepted it.
+    `is_repeated` says whether the latest request may have reached the peer more than once. If
+    the session `needs_coins`, a peer without them refuses all its questions.
+    """
+
+    def __init__(self, rng: random.Random) -> None:
+        self._rng = rng
+        self._health = ""
+        self.signed: Payment | None = None
+        self.is_sent = self.is_repeated = self.needs_coins = False
+
+    @abstractmethod
+    async def ask(self, request: messages.Request, kind: type[A]) -> A:
+        """The peer's answer of this `kind`."""
+
+    @abstractmethod
+    async def pause(self) -> None:
+        """Wait between two questions."""
+
+    @abstractmethod
+    def warn(self, text: str) -> None:
+        """Show the user a warning."""
+
+    def _note_health(self, health: str) -> None:
+        before, self._health = self._health, health
+        if topic_of(health) not in (topic_of(before), ""):
+            self.warn(health)
+
+    async def account(self, key: bytes) -> Account:
+        """The coins and the latest payments of a key."""
+        account = await self.ask(messages.AskAccount(key), Account)
+        self._note_health(account.health)
+        return account
+
+    async def _present_account(self, key: bytes) -> Account:
+        """The same, when the peer has caught up."""
+        polls = 0
+        while (account := await self.account(key)).is_behind:
+            if (polls := polls + 1) % REMIND_POLLS == 0:
+                self.warn(f"still waiting: {account.health}")
+            await self.pause()
+        return account
+
+    # Sending.
+
+    async def pay(self, payer: Wallet, transfer: Transfer) -> PaymentStatus:
+        """Sign and send a payment. Raises `TransactionFailed` only if no peer can have it.
+
+        If an answer was lost and the peer then refuses the payment, its state is "dropped".
+        """
+        account, attempts = await self._present_account(payer.key), 0
+        while True:
+            if self.signed is None or not self.is_sent:
+                self.signed = transfer.sign(payer, account.network, account.sequence, self._rng)
+                _check_covered(self.signed, account)
+            if (status := await self._submit(self.signed)).is_alive:
+                return status
+            before, account = account, await self._present_account(payer.key)
+            is_same = (account.sequence, account.height) == (before.sequence, before.height)
+            is_taken = self.is_sent and account.sequence > self.signed.sequence
+            if is_same or is_taken or (attempts := attempts + 1) == ATTEMPTS_MAX:
+                if not self.is_sent:
+                    raise TransactionFailed(status.reason)
+                return status
+
+    async def cancel(self, payer: Wallet, key: bytes) -> PaymentStatus:
+        """Send a rival of the held payment with this id: one coin to its payer. Like `pay`."""
+        account = await self._present_account(payer.key)
+        held = await self.look_up(key)
+        if fault := _cancel_fault(held, payer.key, account):
+            raise TransactionFailed(fault)
+        rival = Transfer(payer.key, payer.key, 1)
+        self.signed = rival.sign(payer, account.network, account.sequence, self._rng)
+        status = await self._submit(self.signed)
+        if not self.is_sent:
+            raise TransactionFailed(status.reason)
+        status = await self.look_up(self.signed.id, self.signed.data)
+        return msgspec.structs.replace(status, payment=self.signed.data)
+
+    async def _submit(self, payment: Payment) -> PaymentStatus:
+        was_sent, self.is_sent = self.is_sent, True
+        verdict = await self.ask(SubmitPayment(payment.data), Verdict)
+        self.is_sent = verdict.accepted or was_sent or self.is_repeated
+        if not verdict.accepted:
+            return PaymentStatus("dropped", payment.data, reason=verdict.reason)
+        if verdict.reason:  # An earlier release has no other way to warn of its clock.
+            self._note_health(verdict.reason)
+        return PaymentStatus("waiting", payment.data, health=self._health)
+
+    # Following.
+
+    async def look_up(self, key: bytes, payment: bytes = b"") -> PaymentStatus:
+        """The state of the transaction with this id. The bytes of a `payment` find its rival."""
+        is_payment = payment or self.needs_coins
+        question = messages.AskPayment(key, payment) if is_payment else messages.AskTransaction(key)
+        status = await self.ask(question, PaymentStatus)
+        self._note_health(status.health)
+        is_replaced = status.state == "replaced" and len(status.payment) >= PAYMENT_BYTES_MIN
+        if is_replaced and not status.rival_confirmations:  # An earlier release does not count.
+            replaced = Payment.of(status.payment)
+            count = _rival_confirmations(replaced, await self.account(replaced.payer))
+            return msgspec.structs.replace(status, rival_confirmations=count)
+        return status
+
+    async def follow(
+        self,
+        key: bytes,
+        request: Submission | None,
+        confirmations: int,
+        show: Callable[[PaymentStatus], None],
+    ) -> PaymentStatus:
+        """Wait until a transaction or its rival has these confirmations, and `show` each state.
+
+        If the peer does not have it, its `request` is sent again.
+        """
+        polls, before = 0, ""
+        while True:
+            payment = request.payment if isinstance(request, SubmitPayment) else b""
+            status = await self.look_up(key, payment)
+            if len(status.payment) >= PAYMENT_BYTES_MIN:
+                request = request or SubmitPayment(status.payment)
+            polls = polls + 1 if state_text(status) == before else 1
+            before = state_text(status)
+            show(status)
+            if status.is_decided(confirmations) and not status.is_behind:
+                return status
+            if request and status.state in ("unknown", "dropped") and not status.is_held:
+                await self.ask(request, Verdict)
+            if polls % REMIND_POLLS == 0:
+                self.warn(f"still waiting: {wait_text(status)}")
+            await self.pause()
+
+
+def wait_text(status: PaymentStatus) -> str:
+    """Why a transaction is not decided yet."""
+    advice = status.health or NO_BLOCKS * (status.state not in ("dropped", "unknown"))
+    return f"{state_text(status)}; {advice}" if advice else state_text(status)
+
+
+def _rival_confirmations(payment: Payment, account: Account) -> int:
+    """Those of the listed rival. If it is not listed, it is older than all that are."""
+    count = 1
+    for status in account.payments:
+        if status.confirmations and len(status.payment) >= PAYMENT_BYTES_MIN:
+            count, listed = status.confirmations, Payment.of(status.payment)
+            if (listed.payer, listed.sequence) == (payment.payer, payment.sequence):
+                break
+    return count
+
+
+def _check_covered(payment: Payment, account: Account) -> None:
+    """A refused payment could become valid later, so no peer should get it."""
+    if account.obstacle:
+        raise TransactionFailed(account.obstacle)
+    try:
+        check_account(payment, account.spendable, account.sequence)
+    except PaymentRefused as error:
+        raise TransactionFailed(f"{error}; pay less, or wait for more coins") from None
+
+
+def _cancel_fault(status: PaymentStatus, payer: bytes, account: Account) -> str:
+    """Why a payment cannot be cancelled now; empty if it can."""
+    if status.state != "dropped" or len(status.payment) < PAYMENT_BYTES_MIN:
+        return f"only a held payment can be cancelled, and this one is not: {state_text(status)}"
+    payment = Payment.of(status.payment)
+    if payment.payer != payer:
+        return "another wallet has signed the payment: use the payer's wallet"
+    if payment.sequence < account.sequence:
+        return "a rival of the payment is in the mempool already: wait for a block"
+    if payment.sequence > account.sequence:
+        return f"an earlier payment is not settled: {account.obstacle or status.reason}"
+    return ""
