@@ -10,6 +10,7 @@ from nonsuch.networks.peer.clock_skew import ClockSkew
 from nonsuch.networks.peer.coins import rule
 from nonsuch.networks.peer.coins.ledger import CoinLedger
 from nonsuch.networks.peer.ledger import Ledger
+from nonsuch.networks.peer.messages import PaymentStatus
 from nonsuch.networks.peer.mining import Mining
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.plan import PLAN
@@ -86,7 +87,7 @@ def forget_what_was_set_aside(ledger, stored, restore=Ledger.restore_records):
         ("predates", rule, "check_successor", nothing, "dated before"),
         ("postdates", CoinLedger, "ahead_seconds_max", 10**6, "too far ahead"),
         ("boasts", Mining, "update", pause_for_claims, "does not mine"),
-        ("", CoinLedger, "_drop", forget, "has lost what it had accepted"),
+        ("", CoinLedger, "_hold", forget, "has lost what it had accepted"),
         ("overspends", CoinLedger, "_returning", lambda *_: (), "has lost what it had accepted"),
     ],
 )
@@ -96,6 +97,22 @@ def test_a_missing_check_is_found(monkeypatch, cheat, owner, name, bug, words):
         monkeypatch.setattr(rule, "check_clock", nothing)
     seeds = (seed for seed in range(200) if "".join(CoinScenario(seed).cheats) == cheat)
     assert words in first_error(CoinScenario, seeds)
+
+
+def fails_if_dropped(status, confirmations, is_decided=PaymentStatus.is_decided):
+    return status.state == "dropped" or is_decided(status, confirmations)
+
+
+@pytest.mark.parametrize(
+    ("owner", "name", "bug", "words"),
+    [
+        (CoinLedger, "_try_held", nothing, "never confirmed"),
+        (PaymentStatus, "is_decided", fails_if_dropped, "a payee has got"),
+    ],
+)
+def test_a_lost_or_repeated_payment_is_found(monkeypatch, owner, name, bug, words):
+    monkeypatch.setattr(owner, name, bug)
+    assert words in first_error(CoinScenario, range(9, 100))
 
 
 def error_with_wrong_clocks(features, count, ahead_seconds):

@@ -3,13 +3,18 @@
 Few wallets pay at random peers, so each partition brings double spends. In addition:
 
 * the judge replays all balances, sequence numbers and signatures, and each peer's answers agree;
-* each accepted payment is in the chain, waits, or is reported as dropped by its peer;
-* each honest peer begins a new search every second, whatever height and work a cheat claims.
+* in the end, no accepted payment is left that a block could take;
+* each user (`users.py`) has paid exactly what the wallet has said, unless a reorganisation was at
+  least as deep as the confirmations that the user has waited for;
+* each honest peer begins a new search every second, whatever a cheat claims. It may pause only for
+  a chain that is far ahead, and only while blocks come.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import math
+from collections.abc import Iterable, Iterator
+from functools import partial
 
 import msgspec
 
@@ -18,10 +23,10 @@ from nonsuch.networks.peer.block import AnyTransaction
 from nonsuch.networks.peer.coins import lookups, rule
 from nonsuch.networks.peer.coins.keys import KEY_BYTES, Wallet
 from nonsuch.networks.peer.coins.ledger import CoinLedger
-from nonsuch.networks.peer.coins.payment import COINBASE, Transfer
+from nonsuch.networks.peer.coins.payment import COINBASE, Payment, Transfer, payment_text
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.scenarios.coin_cheats import COIN_CHEATS, CoinCheat
-from nonsuch.networks.peer.scenarios.judge import CoinJudge
+from nonsuch.networks.peer.scenarios.judge import CoinJudge, hash_of, require
 from nonsuch.networks.peer.scenarios.peer import (
     BLOCK_SECONDS,
     DRIFT_SECONDS,
@@ -29,7 +34,9 @@ from nonsuch.networks.peer.scenarios.peer import (
     SET_ASIDE,
     TARGET,
     PeerScenario,
+    PeerStory,
 )
+from nonsuch.networks.peer.scenarios.users import Order, User
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import Core, Effect, Search
 from nonsuch.sim.machine import Write
@@ -37,7 +44,15 @@ from nonsuch.sim.world import Told
 
 WALLETS = 4
 
-DROPPED = "a payment is dropped"
+FAR_BLOCKS = 3
+"""Blocks of the easiest target by which a chain must lead to excuse a pause."""
+
+PAUSE_SECONDS_MAX = 32.0
+"""Longest such pause without a new block."""
+
+DROPPED, RETURNED = "a payment is dropped", "a held payment returns to the mempool"
+PAID_AGAIN, CANCELLED = "a user pays again", "a user cancels a payment"
+BEHIND = "a user meets a peer that is behind"
 
 
 def _wallet(number: int) -> Wallet:
@@ -50,7 +65,7 @@ class CoinScenario(PeerScenario):
 
     network = "peer-coins"
     cases = {"fork": {FORK}}  # noqa: RUF012
-    required = (*PeerScenario.required, SET_ASIDE, DROPPED)
+    required = (*PeerScenario.required, SET_ASIDE, DROPPED, RETURNED, PAID_AGAIN, CANCELLED, BEHIND)
     cheat_kinds = (*COIN_CHEATS, "boasts", "starves", "tampers")
     settings = msgspec.structs.replace(
         PeerScenario.settings, coins=True, block_seconds=BLOCK_SECONDS
@@ -58,18 +73,52 @@ class CoinScenario(PeerScenario):
     version = rule.VERSION
     fork_depths = (*PeerScenario.fork_depths * 4, messages.HEADERS_MAX + 10)
     case_clients = 3
+    has_users = True
 
     def _add_nodes(self) -> None:
         self._wallets = [*map(_wallet, range(WALLETS))]
         self._searched_at: dict[str, float] = {}
+        self._users: dict[str, User] = {}
+        self._cheat_peers: dict[str, Peer] = {}
+        self._work_max = 0
         super()._add_nodes()
+
+    def _add_users(self) -> None:
+        """Also add a user for each peer, who pays the next one."""
+        super()._add_users()
+        for number, peer in enumerate(self._honest if self.has_users and not self.case else ()):
+            wallets, rng = (_wallet(number), _wallet(number + 1)), self.world.new_rng()
+            self._users[peer] = user = User(*wallets, self.trouble_seconds, rng)
+            self.world.add(f"user-{number + 1}", partial(lambda one: one, user), dials=peer)
+
+    def play(self) -> PeerStory:
+        """See `Scenario`."""
+        self.bound_waits(self._paused_peers, PAUSE_SECONDS_MAX)
+        return super().play()
+
+    def restart(self, name: str, *, keep_disk: bool = True) -> None:
+        """See `FaultScenario`."""
+        if not (keep_disk or self.world.is_up(name)):
+            for order in self._orders_at(name):
+                order.undone = math.inf
+        super().restart(name, keep_disk=keep_disk)
+
+    def _orders_at(self, peer: str) -> list[Order]:
+        return self._users[peer].orders if peer in self._users else []
+
+    def _sent_transactions(self) -> list[AnyTransaction]:
+        of_users = (data for user in self._users.values() for data in user.sent)
+        return [*super()._sent_transactions(), *of_users]
 
     def _create_judge(self) -> CoinJudge:
         return CoinJudge(TARGET.bits, self.settings.network.encode(), BLOCK_SECONDS)
 
     def _create_peer(self, settings: PeerSettings) -> Peer:
         pay_to = self.world.rng.choice(self._wallets).address
-        return super()._create_peer(msgspec.structs.replace(settings, pay_to=pay_to))
+        peer = super()._create_peer(msgspec.structs.replace(settings, pay_to=pay_to))
+        if settings.name in self.cheats:
+            self._cheat_peers[settings.name] = peer
+        return peer
 
     def _create_cheat(self, settings: PeerSettings) -> Core:
         if settings.name not in COIN_CHEATS:
@@ -104,18 +153,75 @@ class CoinScenario(PeerScenario):
 
     def hear(self, emitted: Told) -> None:
         """See `PeerScenario`."""
+        _, name, fact = emitted
+        if isinstance(fact, facts.Reorganised):
+            for order in self._orders_at(name):
+                order.peak = max(order.peak, fact.fork_height + fact.left)
+                order.undone = max(order.undone, order.peak - fact.fork_height)
         super().hear(emitted)
-        if isinstance(emitted.fact, facts.PaymentDropped):
-            self.note_situation(DROPPED)
+        if isinstance(fact, facts.PaymentDropped | facts.PaymentReturned):
+            self.note_situation(DROPPED if isinstance(fact, facts.PaymentDropped) else RETURNED)
+
+    def _paused_peers(self) -> Iterator[str]:
+        for name in self._able_peers():
+            known = len(self._ledger_of(name).tree)
+            yield f"{self._without_search(name)}, and has no more than {known} blocks"
 
     def _idle_peers(self) -> Iterator[str]:
+        honest = map(self._ledger_of, filter(self.world.is_up, self._honest))
+        for ledger in *honest, *(peer.ledger for peer in self._cheat_peers.values()):
+            self._work_max = max(self._work_max, ledger.tip.chainwork)
+        for name in self._able_peers():
+            if self._work_max < self._ledger_of(name).tip.chainwork + FAR_BLOCKS * TARGET.work:
+                yield self._without_search(name)
+
+    def _able_peers(self) -> Iterator[str]:
         for name in filter(self.world.in_touch, self._honest):
             if self._judge.is_due(self._tips[name].tip, self.unix(name) - DRIFT_SECONDS):
-                yield f"{name} does not mine after {self._searched_at.get(name, 0):g} s"
+                yield name
+
+    def _without_search(self, name: str) -> str:
+        return f"{name} does not mine after {self._searched_at.get(name, 0):g} s"
 
     def _has_mined_all(self) -> bool:
-        return not self._ledger_of(self._honest[0]).waiting
+        have_ended = all(user.has_ended for user in self._users.values())
+        return have_ended and not self._ledger_of(self._honest[0]).waiting
 
     def _check_outcome(self) -> None:
         super()._check_outcome()
-        self.note_held("all balances follow from the chain", "each payment is signed")
+        promised = {key for keys in self.promises.values() for key in keys}
+        self._check_none_payable(
+            one for one in self._sent_transactions() if hash_of(one) in promised
+        )
+        for user in self._users.values():
+            for order in user.orders:
+                self._check_order(order)
+            if any(Payment.of(data).is_cancellation for data in user.sent):
+                self.note_situation(CANCELLED)
+            if "this peer is behind" in user.warnings:
+                self.note_situation(BEHIND)
+        self.note_held(
+            "all balances follow from the chain",
+            "each payment is signed",
+            "each covered payment without a rival is confirmed",
+            "each payee has exactly the intended amount",
+        )
+
+    def _check_none_payable(self, payments: Iterable[AnyTransaction]) -> None:
+        tip = self._tips[self._honest[0]].tip
+        for data in payments:
+            assert isinstance(data, bytes)
+            fault = f"a covered payment without a rival is never confirmed: {payment_text(data)}"
+            require(not CoinJudge.is_payable(tip, data), fault)
+
+    def _check_order(self, order: Order) -> None:
+        if len(order.attempts) > 1:
+            self.note_situation(PAID_AGAIN)
+        tip = self._tips[self._honest[0]].tip
+        paid = [hash_of(data) in tip.heights for data in order.attempts]
+        if order.undone < order.confirmations:
+            due = paid[-1] if order.outcome == "open" else order.outcome == "paid"
+            coins, intended = (count * order.transfer.amount for count in (sum(paid), due))
+            require(coins == intended, f"a payee has got {coins} coins, and not {intended}")
+        elif order.undone < math.inf and order.outcome == "paid":
+            self._check_none_payable(order.attempts[-1:])

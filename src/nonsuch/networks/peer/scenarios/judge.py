@@ -189,6 +189,12 @@ class CoinJudge(Judge):
         branch.balances[payee] += amount
         return int(fee)
 
+    @staticmethod
+    def is_payable(branch: Branch, data: bytes) -> bool:
+        """Whether the next block of this branch could have this signed payment."""
+        payer, _, amount, fee, sequence, _ = PAYMENT.unpack_from(data)
+        return bool(sequence == branch.sequences[payer] and amount + fee <= branch.balances[payer])
+
     def _check_signature(self, payer: bytes, data: bytes) -> None:
         _, public_key, invalid = load_cryptography()
         signed, signature = data[:-SIGNATURE_BYTES], data[-SIGNATURE_BYTES:]

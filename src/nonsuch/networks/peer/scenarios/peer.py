@@ -416,9 +416,12 @@ class PeerScenario(FaultScenario[PeerStory]):
         """See `FaultScenario`."""
         self._check_promises(name, self._copy_of(name))
 
+    def _sent_transactions(self) -> list[AnyTransaction]:
+        return [sent for _, sent in self._clients.values()]
+
     def _check_promises(self, name: str, ask: Ask) -> None:
-        """A payment may be dropped, but only with a record."""
-        states = self._judge.check_answers(ask, (sent for _, sent in self._clients.values()))
+        """A payment may be held, but only with a record."""
+        states = self._judge.check_answers(ask, self._sent_transactions())
         stored = self.world.records(name)
         kept = {key for key, state in states.items() if state in ("waiting", "confirmed")}
         kept |= {hash_of(one.payment) for one in stored if isinstance(one, PaymentDropped)}

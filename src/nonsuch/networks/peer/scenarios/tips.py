@@ -37,7 +37,7 @@ class TipHistory:
     def check_waiting(self, count: int) -> None:
         """The mempool must have all transactions that have left the peer's chain."""
         if isinstance(self._judge, CoinJudge):
-            return  # A payment may be dropped.
+            return  # A payment may be held.
         self._confirmed_once.update(self.tip.heights)
         left = len(self._confirmed_once) - len(self.tip.heights)
         require(count >= left, f"{left} transactions have left {self._name}'s chain; {count} wait")
