@@ -183,6 +183,7 @@ def test_the_program_s_options_are_really_found() -> None:
     bitcoin = {"bitcoin", "bitcoin pool", "bitcoin miner", "bitcoin node", "bitcoin doctor"}
     bitcoin |= {"bitcoin audit"}
     wallet = {"wallet", "wallet new", "wallet balance", "wallet pay", "wallet payment"}
+    wallet |= {"wallet cancel"}
     assert set(OPTIONS) == alone | pool | race | chains | wallet | bitcoin
     assert {"--upto", "-n", "--json", "--help", "-h"} <= OPTIONS["solve"]
 

@@ -33,7 +33,7 @@ def test_one_of_two_payments_vanishes_and_a_forged_one_is_refused(chromium):
         bob, carol = (page.locator(".wallets tr", has_text=name).locator("td") for name in names)
         expect(page.locator(".wallets")).to_contain_text("peer-4, cut off")
         warning = page.locator(".mempools li", has_text="peer-4").locator(".health")
-        expect(warning).to_contain_text("Warning: this peer is alone")
+        expect(warning).to_contain_text("peer-4 warns: this peer is alone")
         for payee, peer in zip(names, ("peer-4", "peer-1"), strict=True):
             page.locator("select[name=payee]").select_option(payee)
             page.locator("select[name=node]").select_option(peer)

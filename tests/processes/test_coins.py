@@ -127,7 +127,7 @@ def test_a_held_payment_is_paid_when_its_coins_come(network):
     CoinPeer(network, "B", poor, neighbour=peer)
     line = peer.wallet("payment", peer.process.wait_for("payment dropped")["key"], "--wait", 1)
     answer = run_here(*line[:3], *line[5:])
-    assert (answer.code, "do not pay again" in answer.errors) == (1, True)
+    assert (answer.code, "must not repeat it" in answer.errors) == (1, True)
     assert "dropped, and not paid so far: the payer can spend 0 coins" in answer.output
     command = network.start(*line)
     CoinPeer(network, "C", poor, "--pay-to", ALICE.address, neighbour=peer)

@@ -28,7 +28,7 @@ from nonsuch import (
 from nonsuch.networks.peer import client_session
 from tests import controls
 from tests.cli.conftest import run_here
-from tests.networks.peer.coins import ALICE, BOB, CAROL, FUNDED, Chain
+from tests.networks.peer.coins import ALICE, BOB, CAROL, FUNDED, Chain, pay
 from tests.ports import free_port
 from tests.processes.test_coins import CoinPeer, wait_until
 
@@ -121,8 +121,9 @@ def test_a_held_payment_is_cancelled_and_a_peer_that_is_alone_says_so(network, c
     payment = peer.pay(ALICE, BOB, 5)
     assert peer.balance(BOB) == 0
     assert caplog.text.count(peer.health) == 1
-    with pytest.raises(TransactionFailed, match="nothing was cancelled: only a held"):
+    with pytest.raises(LocalError, match="nothing was cancelled: only a held") as refused:
         payment.cancel()
+    assert refused.type is not TransactionFailed
     CoinPeer(network, "B", poor, neighbour=node)
     wait_until(lambda: payment.state == "dropped")
     with pytest.raises(TransactionFailed, match=payment.id):
@@ -135,6 +136,21 @@ def test_a_held_payment_is_cancelled_and_a_peer_that_is_alone_says_so(network, c
     rival.wait(2, timeout=120)
     with pytest.raises(TransactionFailed, match="a rival payment"):
         payment.wait(2, timeout=120)
+
+
+def test_a_cancellation_that_loses_does_not_say_that_the_payment_has_failed(network):
+    data, poor = pay(ALICE, BOB, 5), Chain().grow(3)
+    node = CoinPeer(network, "A", FUNDED.mine(data))
+    CoinPeer(network, "B", poor, neighbour=node)
+    rival = (
+        PeerClient(node.port)
+        .transaction(node.process.wait_for("payment dropped")["key"])
+        .cancel(ALICE)
+    )
+    CoinPeer(network, "C", poor.mine(miner=ALICE).mine(data), neighbour=node)
+    with pytest.raises(LocalError, match="look the payment itself up") as failed:
+        rival.wait(timeout=120)
+    assert failed.type is not TransactionFailed
 
 
 def pay_many(port, wallet):

@@ -8,6 +8,7 @@ import pytest
 
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.cli.requests import format_answer
+from nonsuch.networks.peer.client_session import failure_advice
 from nonsuch.networks.peer.coins.payment import Transfer
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.propagation import work_bytes
@@ -147,6 +148,26 @@ def test_a_peer_is_alone_if_it_hears_none_of_its_neighbours():
     net.waits(22)
     assert logged(net.machines["A"]) == ["this peer is alone", "", "this peer is alone"]
     assert net.machines["A"].core.peers()
+
+
+def test_a_wallet_that_waits_hears_of_a_cut_link_within_three_seconds():
+    net = Net()
+    for name, neighbours in ("A", ("B",)), ("B", ()):
+        net.add(name, settings(neighbours=neighbours))
+    net.connect("A", "B")
+
+    def warnings_of_a_wait():
+        for _ in range(12):
+            net.waits(0.25)
+            net.happens("A", Received(LOCAL, messages.AskPayment(ALICE.key)))
+            sends = (one for one in net.machines["A"].effects if getattr(one, "peer", -9) == LOCAL)
+            yield [*sends][-1].message
+
+    assert not any(status.health for _ in range(4) for status in warnings_of_a_wait())
+    net.edit = lambda *_: []
+    *_, status = warnings_of_a_wait()
+    assert "is alone" in status.health
+    assert "ask another" in failure_advice(status)
 
 
 def test_each_answer_has_the_same_sentence():

@@ -91,6 +91,7 @@ def test_a_client_cannot_take_the_number_of_a_held_payment_but_can_cancel_it():
     refusal = desk.refusal(pay(ALICE, CAROL, 2))
     assert key_of(TO_BOB).hex() in refusal
     assert "can spend 5 coins" in refusal
+    assert "30 as soon as it fits, so do not repeat it" in refusal
     assert "wallet cancel" in refusal
     desk.accepts(CANCEL)
     desk.takes(mined(desk, chain).mine(miner=ALICE))
@@ -106,7 +107,7 @@ def test_a_payer_without_coins_cancels_at_all_peers_that_hold_the_payment():
     second = pay(ALICE, ALICE, 1, note="again")
     for data in CANCEL, second:
         net.happens("A", Received(LOCAL, messages.SubmitPayment(data)))
-    assert "cancellation is held" in net.told("A", facts.TransactionRefused)[0].reason
+    assert "is held already" in net.told("A", facts.TransactionRefused)[0].reason
     net.settle()
     net.happens("B", Received(1, messages.AnnounceBlock(POOR.mine(miner=ALICE).tip.form)))
     assert [*other.ledger.waiting] == [CANCEL]
@@ -177,7 +178,7 @@ class Session(ClientSession):
     """A wallet at a desk. Each pause does the next of the `steps`, and `edit` sees each answer."""
 
     def __init__(self, desk, *steps, edit=lambda _, answer: answer):
-        super().__init__(random.Random(5))
+        super().__init__(random.Random(len(desk.effects)))
         self.desk, self.steps, self.edit, self.warnings, self.sent = desk, [*steps], edit, [], []
 
     async def ask(self, request, kind):
@@ -274,7 +275,7 @@ def test_a_wallet_never_signs_again_after_a_lost_answer():
     assert session.follows(status.payment, 1).state == "replaced"
 
 
-def test_a_wallet_cancels_only_the_first_held_payment_of_its_own():
+def test_a_wallet_cancels_only_held_payments_of_its_own():
     second, desk = pay(ALICE, CAROL, 5, 1), Desk(FUNDED)
     desk.accepts(TO_BOB, second)
 
@@ -283,16 +284,16 @@ def test_a_wallet_cancels_only_the_first_held_payment_of_its_own():
             done(Session(desk).cancel(wallet, key_of(data)))
         return str(error.value)
 
-    assert "waits in the mempool" in fault(ALICE, TO_BOB)
+    assert "this one is waiting" in fault(ALICE, TO_BOB)
     desk.takes(chain := POOR.mine(miner=BOB).mine(pay(BOB, ALICE, 1)))
     with pytest.raises(TransactionFailed, match=key_of(TO_BOB).hex()):
         done((session := Session(desk)).pay(ALICE, Transfer(ALICE.key, BOB.key, 1)))
     assert not session.sent
     assert "another wallet" in fault(BOB, TO_BOB)
-    assert key_of(TO_BOB).hex() in fault(ALICE, second)
+    assert done(Session(desk).cancel(ALICE, key_of(second))).is_held
+    assert "is held already" in fault(ALICE, second)
     assert done(Session(desk).cancel(ALICE, key_of(TO_BOB))).state == "waiting"
     assert "in the mempool already" in fault(ALICE, TO_BOB)
-    assert done(Session(desk).cancel(ALICE, key_of(second))).is_held
     desk.takes(chain := mined(desk, chain).mine(miner=ALICE))
     mined(desk, chain)
     assert desk.states(TO_BOB, second) == ["replaced"] * 2

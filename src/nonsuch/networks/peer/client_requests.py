@@ -104,6 +104,7 @@ class ClientRequests:
 
     def _with_health(self, answer: A) -> A:
         health = self._health
+        health.on_wallet_question()
         return msgspec.structs.replace(answer, health=health.sentence(), is_behind=health.is_behind)
 
     def _submit_transaction(
@@ -143,8 +144,13 @@ class ClientRequests:
             return  # It may be a repeated one.
         if self._health.is_behind:
             raise PaymentRefused(self._health.sentence())
-        held = ledger.held_next(payment.payer)
-        if held and (held[0].is_cancellation or not payment.is_cancellation):
+        if not (held := ledger.held.with_sequence(payment.payer, payment.sequence)):
+            return
+        if payment.is_cancellation and held[0].is_cancellation:
+            raise PaymentRefused(
+                f"the cancellation {held[0].id.hex()} is held already: wait for it"
+            )
+        if not payment.is_cancellation and payment.sequence == sequence:
             raise PaymentRefused(lookups.obstacle_of(ledger, payment.payer))
 
     def _status_answer(self) -> messages.Status:

@@ -48,7 +48,7 @@ class ClientSession(ABC):
 
     def __init__(self, rng: random.Random) -> None:
         self._rng = rng
-        self._health = ""
+        self._health = self._topic = ""
         self.signed: Payment | None = None
         self.is_sent = self.is_repeated = self.needs_coins = False
 
@@ -65,8 +65,9 @@ class ClientSession(ABC):
         """Show the user a warning."""
 
     def _note_health(self, health: str) -> None:
-        before, self._health = self._health, health
-        if topic_of(health) not in (topic_of(before), ""):
+        self._health = health
+        if health and topic_of(health) != self._topic:
+            self._topic = topic_of(health)
             self.warn(health)
 
     async def account(self, key: bytes) -> Account:
@@ -113,7 +114,8 @@ class ClientSession(ABC):
         if fault := _cancel_fault(held, payer.key, account):
             raise TransactionFailed(fault)
         rival = Transfer(payer.key, payer.key, 1)
-        self.signed = rival.sign(payer, account.network, account.sequence, self._rng)
+        sequence = Payment.of(held.payment).sequence
+        self.signed = rival.sign(payer, account.network, sequence, self._rng)
         status = await self._submit(self.signed)
         if not self.is_sent:
             raise TransactionFailed(status.reason)
@@ -174,6 +176,15 @@ class ClientSession(ABC):
             await self.pause()
 
 
+def failure_advice(status: PaymentStatus) -> str:
+    """What to do after a rival has got its confirmations."""
+    if len(status.payment) >= PAYMENT_BYTES_MIN and Payment.of(status.payment).is_cancellation:
+        return "if this was a cancellation, it has failed: look the payment itself up"
+    if status.health:
+        return "the rival has won here, but this peer warns: ask another before you pay again"
+    return "the rival has won, so the payer can pay again"
+
+
 def wait_text(status: PaymentStatus) -> str:
     """Why a transaction is not decided yet."""
     advice = status.health or NO_BLOCKS * (status.state not in ("dropped", "unknown"))
@@ -204,12 +215,10 @@ def _check_covered(payment: Payment, account: Account) -> None:
 def _cancel_fault(status: PaymentStatus, payer: bytes, account: Account) -> str:
     """Why a payment cannot be cancelled now; empty if it can."""
     if status.state != "dropped" or len(status.payment) < PAYMENT_BYTES_MIN:
-        return f"only a held payment can be cancelled, and this one is not: {state_text(status)}"
+        return f"only a held payment can be cancelled, and this one is {status.state}"
     payment = Payment.of(status.payment)
     if payment.payer != payer:
         return "another wallet has signed the payment: use the payer's wallet"
     if payment.sequence < account.sequence:
         return "a rival of the payment is in the mempool already: wait for a block"
-    if payment.sequence > account.sequence:
-        return f"an earlier payment is not settled: {account.obstacle or status.reason}"
     return ""

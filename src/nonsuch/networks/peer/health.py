@@ -12,6 +12,7 @@ from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.clock_skew import IF_SLOW, ClockSkew, format_span
 from nonsuch.networks.peer.coins.ledger import NEAR_BLOCKS
 from nonsuch.networks.peer.discovery import Discovery
+from nonsuch.networks.peer.propagation import Propagation
 from nonsuch.networks.peer.shared_state import QUIET_SECONDS_MAX, SharedState
 from nonsuch.networks.peer.statistics import topic_of
 from nonsuch.networks.peer.sync import Sync
@@ -19,6 +20,9 @@ from nonsuch.text.formatting import plural
 
 REVIEW_SECONDS = 2.0
 """Time between two reviews. The log gets a warning that two reviews in a row have found."""
+
+PING_SECONDS, PONG_SECONDS = 0.5, 2.0
+"""While a wallet asks, the silence after which all peers get a ping, and their time to answer."""
 
 LATE_INTERVALS = 12
 """Block intervals without a block that cause a warning. Of 160,000 blocks, one is so late."""
@@ -37,14 +41,20 @@ class Health:
     """Computes the sentence, and reports when it changes."""
 
     def __init__(
-        self, peer: SharedState, sync: Sync, clock_skew: ClockSkew, discovery: Discovery
+        self,
+        peer: SharedState,
+        propagation: Propagation,
+        sync: Sync,
+        clock_skew: ClockSkew,
+        discovery: Discovery,
     ) -> None:
         self._peer = peer
+        self._propagation = propagation
         self._sync = sync
         self._clock_skew = clock_skew
         self._discovery = discovery
         self._tip, self._tip_at = b"", math.inf
-        self._review_at = -math.inf
+        self._review_at = self._pinged_at = -math.inf
         self._found = self._reported = ""
 
     @property
@@ -73,10 +83,23 @@ class Health:
 
     def _is_alone(self) -> bool:
         """A cut link may stay open, but a peer that works is heard in each `QUIET_SECONDS_MAX`."""
+        peer, heard_at = self._peer, self._heard_at()
+        seconds = max(1.5 * QUIET_SECONDS_MAX, peer.settings.silent_seconds / 2)
+        is_unanswered = heard_at < self._pinged_at <= peer.now - PONG_SECONDS
+        return bool(peer.links) and (is_unanswered or heard_at <= peer.now - seconds)
+
+    def _heard_at(self) -> float:
         peer = self._peer
-        since = peer.now - max(1.5 * QUIET_SECONDS_MAX, peer.settings.silent_seconds / 2)
-        heard = (max(one.heard_at, peer.receiving_at(one.number)) for one in peer.peers())
-        return bool(peer.links) and not any(at > since for at in heard)
+        times = (max(one.heard_at, peer.receiving_at(one.number)) for one in peer.peers())
+        return max(times, default=-math.inf)
+
+    def on_wallet_question(self) -> None:
+        """A wallet may count confirmations, so find out soon whether all links are cut."""
+        peer = self._peer
+        if peer.links and self._pinged_at <= self._heard_at() < peer.now - PING_SECONDS:
+            self._pinged_at = peer.now
+            for session in peer.peers():
+                self._propagation.ping(session)
 
     def _idle(self) -> str:
         ledger, unix = self._peer.ledger, self._peer.unix

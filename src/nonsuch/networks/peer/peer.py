@@ -60,7 +60,9 @@ class Peer(SharedState):
         self._propagation = Propagation(self, self._clock_skew)
         self._sync = Sync(self, self._propagation, self._clock_skew)
         self._mining = Mining(self, self._propagation, self._sync)
-        self._health = Health(self, self._sync, self._clock_skew, self._discovery)
+        self._health = Health(
+            self, self._propagation, self._sync, self._clock_skew, self._discovery
+        )
         self.requests = ClientRequests(
             self, self._propagation, self._mining, self._clock_skew, self._health
         )

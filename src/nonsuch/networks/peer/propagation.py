@@ -67,8 +67,12 @@ class Propagation:
         for session in peer.peers():
             heard_at = max(session.heard_at, peer.receiving_at(session.number))
             if is_quiet or peer.now >= heard_at + peer.quiet_seconds:
-                session.pings += 1
-                peer.send(session.number, messages.AskBlocks(()))
+                self.ping(session)
+
+    def ping(self, session: PeerSession) -> None:
+        """Ask a peer for a sign of life."""
+        session.pings += 1
+        self._peer.send(session.number, messages.AskBlocks(()))
 
     def heartbeat(self) -> messages.Heartbeat:
         """The current state of this peer."""

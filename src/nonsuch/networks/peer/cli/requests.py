@@ -19,6 +19,7 @@ from nonsuch import LocalError
 from nonsuch.basics.numerals import whole_numeral
 from nonsuch.cli.terminal import errors, printable
 from nonsuch.errors import RemoteProtocolError, check_text
+from nonsuch.live import tcp
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import (
     BLOCK_TRANSACTIONS,
@@ -114,6 +115,8 @@ def _parse_number(text: str) -> int:
 def print_wait_reason(fact: object, address: HostPort) -> None:
     """Say why a client has no answer yet, if that is what this fact is about."""
     match fact:
+        case facts.PeerAwaited(why=tcp.STOPPING):
+            return
         case facts.PeerAwaited(seconds=None, why=why):
             text = f"no answer from the peer at {address} yet ({why}); asking again"
         case facts.PeerAwaited(seconds=seconds):

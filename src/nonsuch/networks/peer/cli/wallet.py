@@ -7,7 +7,6 @@ when a payment has failed.
 from __future__ import annotations
 
 import os
-import shlex
 from collections.abc import Awaitable, Callable
 from functools import partial
 from pathlib import Path
@@ -23,14 +22,9 @@ from nonsuch.cli.terminal import errors, output, print_result, printable, warn
 from nonsuch.errors import LocalError, TransactionFailed
 from nonsuch.live.run import run_until_signal
 from nonsuch.networks.peer.cli.requests import print_wait_reason
+from nonsuch.networks.peer.client_session import failure_advice
 from nonsuch.networks.peer.coins.keys import ADDRESS_PREFIX, Wallet, address_of, read_address
-from nonsuch.networks.peer.coins.payment import (
-    COINS_MAX,
-    PAYMENT_BYTES_MIN,
-    Payment,
-    Transfer,
-    payment_text,
-)
+from nonsuch.networks.peer.coins.payment import COINS_MAX, Transfer, payment_text
 from nonsuch.networks.peer.coins.payment_output import payment_fields, state_text
 from nonsuch.networks.peer.consensus_rules import text_fault
 from nonsuch.networks.peer.facts import PeerAwaited
@@ -38,6 +32,7 @@ from nonsuch.networks.peer.messages import PaymentStatus, SubmitPayment
 from nonsuch.networks.peer.settings import PEER_PORT
 from nonsuch.networks.peer.submitting import RemotePeer, read_id
 from nonsuch.networks.peer.wallet_files import create_wallet, read_wallet, read_wallet_or_key
+from nonsuch.system.quoting import quote
 from nonsuch.text.formatting import plural
 
 PeerAddress = Annotated[str, option("[HOST:]PORT", "Address of a peer that runs with --coins")]
@@ -115,6 +110,7 @@ def cancel(
     """The wallet signs a rival of the held payment: it pays one coin to itself.
 
     The command prints the rival's id. The payment has ended only when that rival is confirmed.
+    Of several held payments, cancel the latest first.
 
     Example: nonsuch wallet cancel alice.wallet ID --peer 6000 --wait 3
     """
@@ -187,14 +183,15 @@ class _Session:
         if signal := run_until_signal(run):
             self._print_id()
             if self._id:
-                warn(f"the payment goes on, so do not repeat it; {self._how_to_follow(self._id)}")
+                noun = "cancellation" if self._verb == "cancelled" else "payment"
+                warn(f"the {noun} goes on, so do not repeat it; {self._how_to_follow(self._id)}")
             elif self._verb:
                 errors.print(f"nonsuch: nothing was {self._verb}")
             return EXIT_SIGNAL + signal
         return 0 if outcomes[0] else EXIT_NO
 
     def _how_to_follow(self, key: str) -> str:
-        options = f"--peer {shlex.quote(str(self._address))} --wait {self._confirmations or 3}"
+        options = f"--peer {quote(str(self._address))} --wait {self._confirmations or 3}"
         return f"follow it with: nonsuch wallet payment {key} {options}"
 
     def _observe(self, fact: object) -> None:
@@ -233,12 +230,14 @@ class _Session:
         except TransactionFailed as error:
             return self._refused(str(error))
         self._print_id()
+        if self._verb == "cancelled":
+            self._say("this is the cancellation; the payment ends when it is confirmed")
         self._show(status)
         key, request = bytes.fromhex(self._id), SubmitPayment(status.payment)
         if self._confirmations:
             status = await self.peer.follow(key, request, self._confirmations, self._show)
         elif self._verb == "cancelled" and (status.is_alive or status.is_held):
-            warn(f"it counts only when it is confirmed; {self._how_to_follow(self._id)}")
+            self._say(self._how_to_follow(self._id))
             self._print_json(key, status)
             return True
         return self._conclude(key, status)
@@ -272,12 +271,10 @@ class _Session:
         """What to do about a payment that is neither confirmed nor in the mempool."""
         follow = self._how_to_follow(key.hex())
         if status.state != "replaced":
-            return f"it may still be paid, so do not pay again; {follow}"
+            return f"it may still be paid, so its payer must not repeat it; {follow}"
         if not self._confirmations:
             return f"it has failed only if the rival has enough confirmations; {follow}"
-        if len(status.payment) >= PAYMENT_BYTES_MIN and Payment.of(status.payment).is_cancellation:
-            return "the cancellation has failed: look the payment itself up"
-        return "the rival has won, so the payer can pay again"
+        return failure_advice(status)
 
     def _conclude(self, key: bytes, status: PaymentStatus) -> bool:
         if not status.is_alive:

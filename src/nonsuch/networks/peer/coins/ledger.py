@@ -12,8 +12,8 @@ not at a restart.
 
 **Held payments.** After a new tip, a waiting payment may no longer fit its payer's account, and a
 full mempool takes room from the longest queue. The peer then holds the payment, also on disk, and
-lets it wait again as soon as it fits. Events and answers call such a payment "dropped". A payer
-without any coins can still cancel: the peer holds one cancellation in front of the payment.
+lets it wait again as soon as it fits. Events and answers call such a payment "dropped". If its
+cancellation does not fit yet either, the peer holds that in front of it.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ INVALID_MAX = 4096
 
 
 class CancellationHeld(TransactionRefused):
-    """The peer keeps the cancellation, but it joins the mempool only when its payer has a coin."""
+    """The peer keeps the cancellation, but it cannot join the mempool yet."""
 
 
 class CoinLedger(Ledger):
@@ -188,22 +188,24 @@ class CoinLedger(Ledger):
             raise TransactionConfirmed("the payment is already in the chain")
         if key in self.waiting:
             raise TransactionKnown("the payment is already in the mempool")
-        if not (must_hold := self._cancels_without_coins(payment)):
+        if not (must_hold := self._is_early_cancellation(payment)):
             self.check_fit(payment)
         if not any(payment.data in entry.block.form.transactions for entry in blocks):
             rule.check_signature(payment, self.genesis.id)
         if must_hold:
             self._hold(payment)
-            raise CancellationHeld("the cancellation is held until the payer has 1 coin")
+            raise CancellationHeld("the cancellation is held until it fits the payer's account")
         self._enqueue(payment)
         self._records.pop(key, None)  # The caller stores it.
         return key
 
-    def _cancels_without_coins(self, payment: Payment) -> bool:
-        if not payment.is_cancellation or not (rivals := self.held_next(payment.payer)):
+    def _is_early_cancellation(self, payment: Payment) -> bool:
+        """Whether it is the first for a held payment, and lacks its coin or an earlier payment."""
+        rivals = self.held.with_sequence(payment.payer, payment.sequence)
+        if not payment.is_cancellation or not rivals or rivals[0].is_cancellation:
             return False
-        is_first = not rivals[0].is_cancellation
-        return is_first and self.queues.account_of(payment.payer) == (0, payment.sequence)
+        coins, sequence = self.queues.account_of(payment.payer)
+        return payment.sequence > sequence or (payment.sequence == sequence and not coins)
 
     def check_fit(self, payment: Payment) -> None:
         """Raise `PaymentRefused` or `MempoolFull` unless a signed payment can join the mempool."""

@@ -10,6 +10,7 @@ from nonsuch.chain.mempool import TransactionRefused
 from nonsuch.chain.tree import Entry
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import Block, key_of
+from nonsuch.networks.peer.coins.keys import short_address
 from nonsuch.networks.peer.coins.ledger import CoinLedger
 from nonsuch.networks.peer.coins.payment import (
     PAYEE,
@@ -50,9 +51,11 @@ def obstacle_of(ledger: CoinLedger, payer: bytes) -> str:
         return ""
     if held[0].is_cancellation:
         return f"the payer's cancellation is held ({_misfit(ledger, held[0])}): wait for coins"
+    first = held[0]
     return (
-        f"the payer's earlier payment {held[0].id.hex()} is held ({_misfit(ledger, held[0])}):"
-        " wait until it has coins and room, or end it with nonsuch wallet cancel"
+        f"the payer's earlier payment {first.id.hex()} is held ({_misfit(ledger, first)}), and pays"
+        f" {short_address(first.payee)} {first.amount:,} as soon as it fits, so do not repeat it:"
+        " get coins and wait, or end it with nonsuch wallet cancel"
     )
 
 

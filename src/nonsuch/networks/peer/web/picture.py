@@ -183,7 +183,8 @@ class PeerPart(ChainPart):
     # Health.
 
     def _on_health_warning(self, now: Observation, fact: facts.HealthWarning) -> None:
-        self._set_health(now.node, fact.advice[:REASON_MAX])
+        self._set_health(now.node, advice := fact.advice[:REASON_MAX])
+        self._board.notify_of(now, f" warned: {advice}.", "bad", cause=general(advice))
 
     def _on_health_restored(self, now: Observation, fact: facts.HealthRestored) -> None:
         self._set_health(now.node, "")

@@ -63,7 +63,7 @@ export function mempools(page) {
     [...slots.children].forEach((slot, index) => put(slot, { class: index < waiting ? "full" : null }));
     say(waits.children[0], isGone(peer) ? troubleOf(peer) : filled);
     say(waits.children[1], marksOf(own));
-    say(health, row.health ? `Warning: ${row.health}.` : "");
+    say(health, row.health ? `${row.node} warns: ${row.health}.` : "");
     put(health, { hidden: !row.health || isGone(peer) });
     put(button, { hidden: !maySteer(store.about) || !needed, disabled: isGone(peer) || waiting >= needed });
   }
