@@ -229,7 +229,3 @@ def test_a_miner_behind_a_slow_line_leaves_a_deep_fork_for_full_blocks():
     world.set_access("B", AccessLink(16_000, 0.3))
     assert world.run_until(lambda: world.core("B").ledger.accounts.of(ALICE.key)[1] == 3124, 200)
     assert [world.core(name).counts["dropped"] for name in "AB"] == [0, 0]
-
-
-def test_headers_after_a_block_that_was_just_set_aside_are_no_lie():
-    assert not first_error(CoinScenario, [6000084])

@@ -151,6 +151,22 @@ def test_blocks_stay_in_the_chain_if_too_many_are_ahead(monkeypatch):
     assert net.heights() == [3, 3]
 
 
+def test_headers_after_a_block_that_was_just_set_aside_are_no_lie():
+    blocks = blocks_at(True, -3, -2, -1)
+    net, withheld = Pair(True, blocks[:2], second_blocks=blocks), []
+    net.edit = lambda _, send: (
+        withheld.append(send.message) or []
+        if isinstance(send.message, messages.Headers)
+        else [send]
+    )
+    net.settle()
+    net.set_clocks(SLOW)
+    net.waits(7)
+    assert net.heights() == [0, 0]
+    net.happens("a", Received(1, *withheld))
+    assert net.machines["a"].core.counts["errors"] == 0
+
+
 def test_a_journal_with_blocks_that_were_set_aside_is_valid():
     net = Pair(False, blocks_at(False, 0, 10**6))
     net.waits(5)

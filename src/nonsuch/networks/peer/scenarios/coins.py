@@ -73,7 +73,6 @@ class CoinScenario(PeerScenario):
     version = rule.VERSION
     fork_depths = (*PeerScenario.fork_depths * 4, messages.HEADERS_MAX + 10)
     case_clients = 3
-    has_users = True
 
     def _add_nodes(self) -> None:
         self._wallets = [*map(_wallet, range(WALLETS))]
@@ -86,7 +85,7 @@ class CoinScenario(PeerScenario):
     def _add_users(self) -> None:
         """Also add a user for each peer, who pays the next one."""
         super()._add_users()
-        for number, peer in enumerate(self._honest if self.has_users and not self.case else ()):
+        for number, peer in enumerate(() if self.case else self._honest):
             wallets, rng = (_wallet(number), _wallet(number + 1)), self.world.new_rng()
             self._users[peer] = user = User(*wallets, self.trouble_seconds, rng)
             self.world.add(f"user-{number + 1}", partial(lambda one: one, user), dials=peer)
