@@ -103,6 +103,7 @@ STORIES = {
         Line("wallet pay a.wallet a.wallet 5 --peer {0} --wait 1", "confirmation"),
         Line("wallet balance a.wallet --peer {0}", "coins"),
         Line(f"wallet payment {'0' * 64} --peer {{0}}", "unknown", 1),
+        Line(f"wallet cancel a.wallet {'0' * 64} --peer {{0}}", "nothing was cancelled", 1),
     ],
     "gossip": [runs("gossip 127.0.0.1:{0} 127.0.0.1:{1} genesis", "block")],
     "coordinator": [
