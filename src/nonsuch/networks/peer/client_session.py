@@ -140,9 +140,8 @@ class ClientSession(ABC):
         question = messages.AskPayment(key, payment) if is_payment else messages.AskTransaction(key)
         status = await self.ask(question, PaymentStatus)
         self._note_health(status.health)
-        is_replaced = status.state == "replaced" and len(status.payment) >= PAYMENT_BYTES_MIN
-        if is_replaced and not status.rival_confirmations:  # An earlier release does not count.
-            replaced = Payment.of(status.payment)
+        replaced = _payment_in(status) if status.state == "replaced" else None
+        if replaced and not status.rival_confirmations:  # An earlier release does not count.
             count = _rival_confirmations(replaced, await self.account(replaced.payer))
             return msgspec.structs.replace(status, rival_confirmations=count)
         return status
@@ -162,7 +161,7 @@ class ClientSession(ABC):
         while True:
             payment = request.payment if isinstance(request, SubmitPayment) else b""
             status = await self.look_up(key, payment)
-            if len(status.payment) >= PAYMENT_BYTES_MIN:
+            if _payment_in(status):
                 request = request or SubmitPayment(status.payment)
             polls = polls + 1 if state_text(status) == before else 1
             before = state_text(status)
@@ -176,9 +175,14 @@ class ClientSession(ABC):
             await self.pause()
 
 
+def _payment_in(status: PaymentStatus) -> Payment | None:
+    """The payment in a peer's answer; None if its bytes are missing or too few."""
+    return Payment.of(status.payment) if len(status.payment) >= PAYMENT_BYTES_MIN else None
+
+
 def failure_advice(status: PaymentStatus) -> str:
     """What to do after a rival has got its confirmations."""
-    if len(status.payment) >= PAYMENT_BYTES_MIN and Payment.of(status.payment).is_cancellation:
+    if (payment := _payment_in(status)) and payment.is_cancellation:
         return "if this was a cancellation, it has failed: look the payment itself up"
     if status.health:
         return "the rival has won here, but this peer warns: ask another before you pay again"
@@ -195,8 +199,8 @@ def _rival_confirmations(payment: Payment, account: Account) -> int:
     """Those of the listed rival. If it is not listed, it is older than all that are."""
     count = 1
     for status in account.payments:
-        if status.confirmations and len(status.payment) >= PAYMENT_BYTES_MIN:
-            count, listed = status.confirmations, Payment.of(status.payment)
+        if status.confirmations and (listed := _payment_in(status)):
+            count = status.confirmations
             if (listed.payer, listed.sequence) == (payment.payer, payment.sequence):
                 break
     return count
@@ -214,9 +218,8 @@ def _check_covered(payment: Payment, account: Account) -> None:
 
 def _cancel_fault(status: PaymentStatus, payer: bytes, account: Account) -> str:
     """Why a payment cannot be cancelled now; empty if it can."""
-    if status.state != "dropped" or len(status.payment) < PAYMENT_BYTES_MIN:
+    if status.state != "dropped" or not (payment := _payment_in(status)):
         return f"only a held payment can be cancelled, and this one is {status.state}"
-    payment = Payment.of(status.payment)
     if payment.payer != payer:
         return "another wallet has signed the payment: use the payer's wallet"
     if payment.sequence < account.sequence:
