@@ -32,8 +32,9 @@
     python3 dev.py bench ARGS...   measure the search kernel on this machine
     python3 dev.py bench pool      measure the pool; likewise bitcoin, chain, check, clients, coins,
                                    coordinator, engines, flood, forms, functions, gossip, gpu,
-                                   hashes, journal, mutation, peer, play, pooled, scale, slow_paths,
-                                   small, speedup, start, stratum2, study, tabs, variants and web
+                                   hashes, journal, mutation, peer, play, pooled, propagation,
+                                   scale, slow_paths, small, speedup, start, stratum2, study, tabs,
+                                   variants and web
     python3 dev.py files [FOLDER]  list the source files, and what each is for
     python3 dev.py docs            build the website in docs/_build; warnings are errors
     python3 dev.py reference [--check]
@@ -139,6 +140,7 @@ BENCHMARKS = (
     "play",
     "pool",
     "pooled",
+    "propagation",
     "scale",
     "slow_paths",
     "small",

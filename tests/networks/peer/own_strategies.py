@@ -38,6 +38,7 @@ MESSAGES = st.one_of(
     st.builds(messages.AskBlocks, st.lists(IDS, max_size=5).map(tuple)),
     st.builds(messages.Blocks, st.lists(FORMS, max_size=3).map(tuple)),
     st.builds(messages.AnnounceBlock, FORMS),
+    st.builds(messages.CompactBlock, HEADERS, st.binary(max_size=50), st.binary(max_size=80)),
     st.builds(messages.AskTransactions, st.binary(max_size=80)),
     st.builds(messages.Transactions, st.lists(TRANSACTIONS, max_size=4).map(tuple)),
     st.builds(messages.Headers, st.lists(HEADERS, max_size=3).map(tuple)),

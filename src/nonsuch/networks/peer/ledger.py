@@ -56,7 +56,13 @@ from nonsuch.networks.peer.block import (
 from nonsuch.networks.peer.consensus_rules import (
     WrongTransaction,
 )
-from nonsuch.networks.peer.messages import KNOWN_MAX, SHORT_KEY_BYTES
+from nonsuch.networks.peer.messages import (
+    KNOWN_MAX,
+    SHORT_KEY_BYTES,
+    CompactBlock,
+    join_short_keys,
+    split_short_keys,
+)
 from nonsuch.networks.peer.records import (
     BlockKept,
     BlocksSetAside,
@@ -287,15 +293,32 @@ class Ledger(ABC):
     @property
     def short_keys(self) -> bytes:
         """The short keys of all waiting transactions, joined, as `AskTransactions` sends them."""
-        return b"".join(key[:SHORT_KEY_BYTES] for key in self._waiting_keys()[:KNOWN_MAX])
+        return join_short_keys(self._waiting_keys()[:KNOWN_MAX])
 
     def unknown_to(self, short_keys: bytes, limit: int) -> tuple[AnyTransaction, ...]:
         """Up to `limit` waiting transactions whose short keys are not in `short_keys`."""
-        size = SHORT_KEY_BYTES
-        short = {short_keys[at : at + size] for at in range(0, len(short_keys), size)}
+        short = set(split_short_keys(short_keys))
         pairs = zip(self._waiting_keys(), self.waiting, strict=True)
-        missing = (transaction for key, transaction in pairs if key[:size] not in short)
+        missing = (transaction for key, transaction in pairs if key[:SHORT_KEY_BYTES] not in short)
         return tuple(islice(missing, limit))
+
+    def rebuild(self, compact: CompactBlock) -> Block | None:
+        """The announced block; None if a transaction is missing, or if the root is another one.
+
+        Two keys may begin alike, so another root proves no lie. The transactions of the tip count
+        too: they have left the mempool, but a rival of the tip has most of them.
+        """
+        tip, header = self.tip.block, Header(compact.header)
+        pairs = zip(
+            (*tip.keys, *self._waiting_keys()), (*tip.transactions, *self.waiting), strict=True
+        )
+        known = {key[:SHORT_KEY_BYTES]: transaction for key, transaction in pairs}
+        try:
+            found = [known[short] for short in split_short_keys(compact.keys)]
+        except KeyError:
+            return None
+        block = Block.of(header, (compact.coinbase, *found))
+        return block if validation.merkle_root(block.keys) == header.root else None
 
     def _waiting_keys(self) -> list[bytes]:
         if self._keys is None:

@@ -3,7 +3,7 @@
     dialler → listener   Hello
     listener → dialler   Welcome · Refused
     peer ↔ peer          Heartbeat · AskHeaders · Headers · AskBlocks · Blocks · AnnounceBlock
-                         AskTransactions · Transactions · Addresses
+                         CompactBlock · AskTransactions · Transactions · Addresses
     client → peer        SubmitTransaction · AskTemplate · OfferProof · AskChain · AskStatus · Stop
                          SubmitPayment · AskAccount · AskPayment · AskTransaction
     peer → client        Verdict · Template · Reward · Chain · Status · Stopped
@@ -27,6 +27,7 @@ import msgspec
 from msgspec import Meta
 
 from nonsuch.networks.peer.block import (
+    FORM_TRANSACTIONS_MAX,
     HEADER_BYTES,
     ID_BYTES,
     AnyTransaction,
@@ -137,7 +138,8 @@ class Heartbeat(_Message, frozen=True, tag="beat"):
     """My best chain, a digest of the keys in my mempool, and my clock.
 
     The clock is in Unix seconds; 0 in heartbeats of earlier versions. I listen at `address`; the
-    host 0.0.0.0 or :: means the one that you see. A peer that `discovers` wants `Addresses`.
+    host 0.0.0.0 or :: means the one that you see. A peer that `discovers` wants `Addresses`,
+    and one that `takes_compact` can read `CompactBlock`.
     """
 
     height: Number
@@ -148,6 +150,7 @@ class Heartbeat(_Message, frozen=True, tag="beat"):
     clock: Number = 0
     address: Text = ""
     discovers: bool = False
+    takes_compact: bool = False
 
 
 class Addresses(_Message, frozen=True, tag="addresses"):
@@ -184,6 +187,24 @@ class AnnounceBlock(_Message, frozen=True, tag="block"):
     """A new block of my best chain."""
 
     block: BlockForm
+
+
+class CompactBlock(_Message, frozen=True, tag="compact"):
+    """A new long block: its header, its coinbase, and the short keys of its payments, joined.
+
+    The receiver takes the payments from its mempool, as in BIP 152.
+    """
+
+    header: HeaderBytes
+    coinbase: PaymentBytes
+    keys: Annotated[bytes, Meta(max_length=(FORM_TRANSACTIONS_MAX - 1) * SHORT_KEY_BYTES)]
+
+    @classmethod
+    def of(cls, block: Block) -> CompactBlock:
+        """The announcement of a block of the coin rule."""
+        coinbase = block.transactions[0]
+        assert isinstance(coinbase, bytes)
+        return cls(block.header_data, coinbase, join_short_keys(block.keys[1:]))
 
 
 class AskTransactions(_Message, frozen=True, tag="transactions?"):
@@ -366,6 +387,16 @@ class Account(_Message, frozen=True, tag="account"):
     is_behind: bool = False
 
 
+def join_short_keys(keys: Iterable[bytes]) -> bytes:
+    """The beginnings of these keys, as messages have them."""
+    return b"".join(key[:SHORT_KEY_BYTES] for key in keys)
+
+
+def split_short_keys(joined: bytes) -> list[bytes]:
+    """The short keys in a message."""
+    return [joined[at : at + SHORT_KEY_BYTES] for at in range(0, len(joined), SHORT_KEY_BYTES)]
+
+
 def fitting_blocks(blocks: Iterable[Block]) -> Iterator[Block]:
     """The first of these blocks, as many as fit into one message."""
     size = 0
@@ -386,7 +417,7 @@ Request = _OfTask | AskTransaction | WalletRequest
 Answer = Verdict | Template | Reward | Chain | Status | Stopped | Account | PaymentStatus
 """What a peer answers."""
 
-_OfBlocks = AskHeaders | Headers | AskBlocks | Blocks | AnnounceBlock
+_OfBlocks = AskHeaders | Headers | AskBlocks | Blocks | AnnounceBlock | CompactBlock
 _OfTransactions = AskTransactions | Transactions
 _OfPeers = Heartbeat | Addresses
 Message = Hello | Welcome | Refused | _OfPeers | _OfBlocks | _OfTransactions | Request | Answer

@@ -190,8 +190,8 @@ class Peer(SharedState):
                 self._id_conflicts.on_heartbeat(session)
                 self._clock_skew.on_heartbeat(session, message.clock)
                 self._sync.on_heartbeat(session, message)
-            case messages.AnnounceBlock(block=form):
-                self._sync.on_block_announced(session, form)
+            case messages.AnnounceBlock(block=announced) | (messages.CompactBlock() as announced):
+                self._sync.on_block_announced(session, announced)
             case messages.Transactions():
                 self._propagation.take_transactions(session, message)
             case messages.AskTransactions():

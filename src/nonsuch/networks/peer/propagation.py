@@ -1,7 +1,10 @@
 """Passing on what is new: blocks, transactions and the state of this peer.
 
-A block that becomes the tip is announced to all peers except the one that sent it. A transaction is
-passed on when it first arrives. Heartbeats show what was lost on the way, or what two peers missed
+A block that becomes the tip is announced once to each peer, except the one that sent it. A long
+block is announced as a compact block, because peers have its payments already: a transaction is
+passed on when it first arrives.
+
+Heartbeats show what was lost on the way, or what two peers missed
 while they were not connected: they contain the tip and the work of the chain, a digest of all
 waiting transactions, and the time. Two peers that agree exchange some two hundred bytes every five
 seconds, however long the chain is. A peer that sees another tip with more work fetches that chain
@@ -87,6 +90,7 @@ class Propagation:
             max(0, int(self._peer.unix)),
             self._peer.address,
             self._peer.settings.discover,
+            takes_compact=True,
         )
 
     def send_to(self, sessions: Iterable[PeerSession], message: messages.Message) -> None:
@@ -94,8 +98,14 @@ class Propagation:
         for session in sessions:
             self._peer.send(session.number, message)
 
-    def _peers_except(self, session: PeerSession | None) -> list[PeerSession]:
-        return [other for other in self._peer.peers() if other is not session]
+    def receivers(self, sender: PeerSession | None = None) -> list[PeerSession]:
+        """One connection to each peer but the sender: the oldest, so that news keep their order."""
+        oldest: dict[object, PeerSession] = {}
+        for session in self._peer.peers():
+            oldest.setdefault(session.identity, session)
+        if sender is not None:
+            oldest.pop(sender.identity, None)
+        return [*oldest.values()]
 
     # Blocks.
 
@@ -114,10 +124,7 @@ class Propagation:
         wanted = session is None or not announces
         changes = peer.ledger.connect(block, source, peer.unix, wanted=wanted)
         if peer.ledger.tip is not before and announces:
-            form = peer.ledger.tip.block.form
-            self.send_to(self._peers_except(session), messages.AnnounceBlock(form))
-            if not peer.ledger.has_fixed_target:  # The block does not show the work of its chain.
-                self.send_to(self._peers_except(session), self.heartbeat())
+            self._announce_tip(self.receivers(session))
         for change in changes:
             self._on_tree_change(change)
         if session is not None and announces and isinstance(changes[0], Extended):
@@ -125,6 +132,28 @@ class Propagation:
             peer.emit(facts.BlockAccepted(name, parent, height, session.address))
         self.save_mempool_changes()
         return changes
+
+    def _announce_tip(self, receivers: list[PeerSession]) -> None:
+        compact_readers = self._announce_compactly(receivers)
+        if others := [session for session in receivers if session not in compact_readers]:
+            self.send_to(others, messages.AnnounceBlock(self._peer.ledger.tip.block.form))
+        if not self._peer.ledger.has_fixed_target:  # The block does not show the work of its chain.
+            self.send_to(receivers, self.heartbeat())
+
+    def announce_download(self, sender: PeerSession) -> None:
+        """Send the new state after a download. Others may have all payments of a long tip."""
+        self._announce_compactly(self.receivers(sender))
+        self.send_to(self.receivers(), self.heartbeat())
+
+    def _announce_compactly(self, receivers: list[PeerSession]) -> list[PeerSession]:
+        """Announce a long tip to those that read compact blocks, and return them."""
+        block, settings = self._peer.ledger.tip.block, self._peer.settings
+        if not settings.coins or block.size < settings.compact_bytes_min:
+            return []
+        readers = [session for session in receivers if session.takes_compact]
+        lacking = (one for one in readers if one.claim is None or one.claim.tip != block.id)
+        self.send_to(lacking, messages.CompactBlock.of(block))
+        return readers
 
     def save_mempool_changes(self) -> None:
         """Store which transactions have left or rejoined the mempool, and pass the latter on.
@@ -143,7 +172,7 @@ class Propagation:
                 if Payment.of(record.payment).is_cancellation:
                     news.append(record.payment)
         if first := tuple(news[: messages.TRANSACTIONS_MAX]):  # Peers ask for the others.
-            self.send_to(peer.peers(), messages.Transactions(first))
+            self.send_to(self.receivers(), messages.Transactions(first))
 
     def _on_tree_change(self, change: Change[Block]) -> None:
         match change:
@@ -196,7 +225,7 @@ class Propagation:
     def take_transaction(self, transaction: AnyTransaction, address: str) -> None:
         """Accept, pass on and store a client's transaction. Raises what `Ledger.submit` raises."""
         key = self._peer.ledger.submit(transaction, self._peer.unix)
-        self.send_to(self._peer.peers(), messages.Transactions((transaction,)))
+        self.send_to(self.receivers(), messages.Transactions((transaction,)))
         self._save_transaction(key, transaction, address, from_client=True)
 
     def take_transactions(self, session: PeerSession, message: messages.Transactions) -> None:
@@ -214,7 +243,7 @@ class Propagation:
             except TransactionRefused:
                 continue
         if new:
-            self.send_to(self._peers_except(session), messages.Transactions(tuple(new.values())))
+            self.send_to(self.receivers(session), messages.Transactions(tuple(new.values())))
         for key, transaction in new.items():
             self._save_transaction(key, transaction, session.address, from_client=False)
         self.save_mempool_changes()

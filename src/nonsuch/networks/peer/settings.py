@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Annotated
 
 from nonsuch.errors import LocalError
+from nonsuch.networks.peer.block import SHORT_BLOCK_BYTES
 from nonsuch.settings import COUNT, SECONDS, Setting, Settings
 from nonsuch.work.target import Target
 
@@ -86,6 +87,9 @@ class PeerSettings(Settings, frozen=True):
 
     waiting_max: Annotated[int, COUNT] = 5000
     """Transactions in the mempool, at least those of a block; the peer refuses further ones."""
+
+    compact_bytes_min: Annotated[int, COUNT] = SHORT_BLOCK_BYTES
+    """With coins, a block of this length is announced as a compact block."""
 
     error_budget: Annotated[int, COUNT] = 1000
     """The peer closes a connection whose errors cost more. The budget refills in an hour."""

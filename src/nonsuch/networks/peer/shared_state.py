@@ -10,7 +10,8 @@ order. If a neighbour turns out to be the peer itself, the peer reports that onc
 
 **Two peers that call each other** have two connections, and keep both. To close one, a peer would
 have to believe that an unknown caller is that neighbour. `discovery.py` adds links that are not
-configured, and these do end if they are second connections.
+configured, and these do end if they are second connections. New blocks and transactions take only
+the older connection. Regular heartbeats take both, so a false claim can only delay them.
 
 **Errors** are charged to a budget that fills again within an hour. An honest peer with an
 occasional error stays; one that is wrong all the time is disconnected.
@@ -36,6 +37,7 @@ from nonsuch.networks.peer.ledger import Ledger
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.statistics import NeighbourStatistics, PeerStatistics, Standing
 from nonsuch.node import Connected
+from nonsuch.text.addresses import host_of
 
 BLOCKS_RATE, BLOCKS_BURST = 20_000.0, 40_000.0
 """Headers and blocks a second that are sent to one peer: more than any peer can check."""
@@ -90,6 +92,7 @@ class PeerSession(core.Session, eq=False, kw_only=True):
     our own monotonic clock showed 0; None if it is not known. `is_compared` is set once the peer's
     ID was compared with others. It `listens` at this address, where a caller `is_called_back` once,
     and wants other addresses if it `discovers`. `pings` counts those that it has not answered yet.
+    It `takes_compact` blocks if its heartbeats say so.
 
     The last fields are for dialects. `nonsuch` is set for one of our own peers. A neighbour
     `is_asked` until it answers; `tip` is the last block that it has shown, and `mempool_at` is when
@@ -106,6 +109,7 @@ class PeerSession(core.Session, eq=False, kw_only=True):
     is_compared: bool = False
     listens: str = ""
     discovers: bool = False
+    takes_compact: bool = False
     is_called_back: bool = False
     pings: int = 0
     claim: Claim | None = None
@@ -136,6 +140,11 @@ class PeerSession(core.Session, eq=False, kw_only=True):
     def known_address(self) -> str:
         """Where people find the peer: the configured address, or else where it called from."""
         return self.address if self.link is None else self.link.name
+
+    @property
+    def identity(self) -> tuple[bytes | int, str]:
+        """The same for all connections of one peer. Any peer can claim a `node`, but no host."""
+        return self.node or self.number, host_of(self.address)
 
     def may_ask(self, now: float, chain_bytes: int, *, is_transaction: bool = False) -> bool:
         """Whether a client's request may be answered, with `chain_bytes` of the chain.

@@ -13,6 +13,9 @@ that lies can delay us a little, but cannot change the chain.
 drips bytes looks just like a slow line. So a long download goes on, and another peer is asked too,
 as its *rival*. A download ends when it is overtaken: its answer has only blocks that we have.
 
+If a compact block cannot be rebuilt, its announcer is asked at once, whatever other downloads run.
+Further announcers become rivals after much shorter waits, so a silent one costs about a second.
+
 A branch may be of any length, and is fetched in rounds. Each round begins after the last block of
 the previous one (`chain/sync.py`). A round without a new header is the last. If targets vary,
 cheap headers prove little. Then a round takes headers until they show nearly the work of our chain.
@@ -35,6 +38,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.chain.sync import locator_after
 from nonsuch.chain.tree import Duplicate, Extended, Reorged, SideBranch
 from nonsuch.chain.validation import WrongParent, check_parent
@@ -62,6 +66,13 @@ Their ids take 20 MB."""
 RIVAL_WAITS = (2, 4, 8, 16, 32, 64, 128)
 """After how many `sync_seconds` the next rival is asked; the last number repeats. They grow because
 our own line may be the slow one: then each rival wastes one message of headers and one window."""
+
+ANNOUNCER_SECONDS = 0.5
+"""The unit of these waits for a compact block that could not be rebuilt. A full block takes 0.2 s
+at 10 Mbit/s."""
+
+MISSING_MAX = 64
+"""Such blocks that are remembered. Each took the work of a block."""
 
 DOWNLOADS_MAX = 16
 """Downloads at once. One more ends the oldest."""
@@ -123,6 +134,7 @@ class Sync:
         self._clock_skew = clock_skew
         self._downloads: dict[int, _Download] = {}
         self._rival_count = 0
+        self._missing = BoundedDict[Claim, None](MISSING_MAX)
         self._awaited_work, self._awaited_until = 0, -math.inf
 
     @property
@@ -182,6 +194,7 @@ class Sync:
         """Compare a peer's chain and waiting transactions with ours."""
         self._peer.settled(session)
         session.claim = Claim(int.from_bytes(message.work, "big"), message.tip)
+        session.takes_compact = message.takes_compact
         ledger = self._peer.ledger
         asks_at = session.asks_at + len(ledger.waiting) / KEYS_RATE
         # A peer that is far behind would answer with what our chain has confirmed. That would fill
@@ -194,9 +207,11 @@ class Sync:
             session.asks_at = self._peer.now + ASK_AGAIN_SECONDS
             self._propagation.ask_transactions(session)
 
-    def on_block_announced(self, session: PeerSession, form: BlockForm) -> None:
+    def on_block_announced(
+        self, session: PeerSession, announced: BlockForm | messages.CompactBlock
+    ) -> None:
         """Take a new block that a peer announces. Raises `InvalidBlock`."""
-        header, ledger = Header(form.header), self._peer.ledger
+        header, ledger = Header(announced.header), self._peer.ledger
         if header.id in ledger.tree:
             return
         ledger.check_header(header)
@@ -210,12 +225,31 @@ class Sync:
             return
         if ledger.is_worth_keeping(parent.chainwork + work):
             ledger.check_successor(header, BranchEnd.of(parent))
-            block = Block.of(header, form.transactions)
+            if (block := self._announced_block(session, announced)) is None:
+                self._fetch_missing(session, Claim(parent.chainwork + work, header.id))
+                return
             ledger.check_body(block)
             if not isinstance(self._propagation.take_block(block, session)[0], SideBranch):
                 return
         # The peer seems to be behind, so send it our state.
         self._propagation.send_to([session], self._propagation.heartbeat())
+
+    def _announced_block(
+        self, session: PeerSession, announced: BlockForm | messages.CompactBlock
+    ) -> Block | None:
+        if isinstance(announced, BlockForm):
+            return Block.of(Header(announced.header), announced.transactions)
+        # A short message makes us read the whole mempool.
+        may_rebuild = session.questions.spend(self._peer.now)
+        return self._peer.ledger.rebuild(announced) if may_rebuild else None
+
+    def _fetch_missing(self, session: PeerSession, claim: Claim) -> None:
+        """Download a compact block. Only a new header, which took work, ends a wait for rivals."""
+        session.claim = claim
+        if claim not in self._missing and self._has_better_chain(session):
+            self._missing[claim], self._rival_count = None, 0
+            self._peer.cancel(self._start_best_download)
+        self._start_best_download()
 
     def settle(self) -> None:
         """After each event: choose another peer if the one that we fetch from has gone."""
@@ -246,12 +280,21 @@ class Sync:
             self._end_download(next(iter(downloads.values())))
         if downloads:
             peer.rng.shuffle(ahead)  # Or the same slow peer would be the rival each time.
-        session = min(ahead, key=lambda other: (int(other.stalls), not other.is_configured))
-        self._rival_count = self._rival_count + 1 if downloads else 0
+        else:
+            self._rival_count = 0
+        session = min(ahead, key=self._download_rank)
         waits = RIVAL_WAITS[min(self._rival_count, len(RIVAL_WAITS) - 1)]
-        peer.at(peer.now + waits * peer.settings.sync_seconds, self._start_best_download)
+        self._rival_count += 1
+        is_announced = any(other.claim in self._missing for other in ahead)
+        unit = ANNOUNCER_SECONDS if is_announced else peer.settings.sync_seconds
+        peer.at(peer.now + waits * unit, self._start_best_download)
         downloads[session.number] = _Download(session, peer.now)
         self._request_headers(downloads[session.number])
+
+    def _download_rank(self, session: PeerSession) -> tuple[int, ...]:
+        """The lowest is asked first. An attacker can make many calls, but cannot get many."""
+        is_other, is_caller = session.claim not in self._missing, session.link is None
+        return int(session.stalls), is_other, not session.is_configured, is_caller
 
     # Headers.
 
@@ -430,7 +473,7 @@ class Sync:
         height, seconds = self._peer.ledger.tip.height, self._peer.now - download.began
         address = download.session.address
         self._peer.emit(facts.Synchronised(download.blocks, height, seconds, address))
-        self._propagation.send_to(self._peer.peers(), self._propagation.heartbeat())
+        self._propagation.announce_download(download.session)
         self._start_best_download()
 
     def _abort_download(self, download: _Download, lapse: Lapse | None) -> None:

@@ -5,7 +5,7 @@
     withholds      it shows nothing of its own branch until that is long
     equivocates    half of the peers get another block with the same work
     boasts         it claims the greatest height and the most work, but sends no headers
-    starves        it sends headers, but never a block
+    starves        it sends headers and false compact blocks, but no block on request
     floods         it sends many transactions, and is honest otherwise
     tampers        it mines blocks again, each with one rule broken, and announces or offers them
 
@@ -66,14 +66,15 @@ class PeerCheat(TamperingCore):
 
     def edit(self, send: Send) -> Sequence[Effect]:
         """Change a message."""
-        news = messages.AnnounceBlock | messages.Heartbeat | messages.Headers | messages.Blocks
+        announcement = messages.AnnounceBlock | messages.CompactBlock
+        news = announcement | messages.Heartbeat | messages.Headers | messages.Blocks
         match self._kind, send.message:
             case "withholds", message if isinstance(message, news):
                 return [] if self._now < self._release_at else [send]
-            case "boasts", messages.Headers():
+            case ("boasts", messages.Headers()) | ("starves", messages.Blocks()):
                 return []
-            case "starves", messages.Blocks():
-                return []
+            case "starves" | "tampers", messages.CompactBlock() as compact:
+                return [Send(send.peer, replace(compact, keys=compact.keys[::-1]))]
             case "boasts", messages.Heartbeat() as beat:
                 tip = self._rng.randbytes(block.ID_BYTES)
                 more = messages.Heartbeat(2**40, b"\xff" * 16, tip, beat.waiting, beat.digest)

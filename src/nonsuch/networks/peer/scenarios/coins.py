@@ -54,6 +54,9 @@ DROPPED, RETURNED = "a payment is dropped", "a held payment returns to the mempo
 PAID_AGAIN, CANCELLED = "a user pays again", "a user cancels a payment"
 BEHIND = "a user meets a peer that is behind"
 
+COMPACT_BYTES_MIN = 400
+"""Few blocks of a run are long, so two payments are enough for a compact block."""
+
 
 def _wallet(number: int) -> Wallet:
     """The same in all seeds, so that they can share the stored branches."""
@@ -68,7 +71,10 @@ class CoinScenario(PeerScenario):
     required = (*PeerScenario.required, SET_ASIDE, DROPPED, RETURNED, PAID_AGAIN, CANCELLED, BEHIND)
     cheat_kinds = (*COIN_CHEATS, "boasts", "starves", "tampers")
     settings = msgspec.structs.replace(
-        PeerScenario.settings, coins=True, block_seconds=BLOCK_SECONDS
+        PeerScenario.settings,
+        coins=True,
+        block_seconds=BLOCK_SECONDS,
+        compact_bytes_min=COMPACT_BYTES_MIN,
     )
     version = rule.VERSION
     fork_depths = (*PeerScenario.fork_depths * 4, messages.HEADERS_MAX + 10)
