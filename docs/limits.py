@@ -210,6 +210,8 @@ ROWS = {
         "Branch with less work": (PLAN_BLOCKS_MAX, "headers"),
         "Blocks set aside": (ASIDE_BLOCKS_MAX, "blocks"),
         "Block interval with `--coins`": PeerSettings.block_seconds,
+        "Reward with `--coins`": (PeerSettings.reward, "coins"),
+        "Shortest compact block": PeerSettings.compact_bytes_min,
         "Held payments": (HELD_MAX, "payments"),
         "Block templates": (TEMPLATES_MAX, "templates"),
         "Headers in a message": (HEADERS_MAX, "headers"),

@@ -30,7 +30,7 @@ def settings(**changed):
     return msgspec.structs.replace(usual, **changed)
 
 
-GENESIS = CoinLedger(settings()).genesis
+CHAIN, GENESIS = settings().chain, CoinLedger(settings()).genesis
 
 
 def pay(payer, payee, amount, sequence=0, *, fee=0, note="", signer=None, genesis=GENESIS.id):
@@ -57,7 +57,7 @@ class Chain:
         fields = {
             "transactions": [COINBASE.pack(miner.key, len(self.blocks) + 1), *payments],
             "timestamp": (self.end.header.timestamp or FIRST_TIMESTAMP) + seconds,
-            "bits": rule.next_bits(self.end, 10, EASIEST),
+            "bits": rule.next_bits(self.end, CHAIN),
             "version": 2,
         }
         block = _mined(Template(self.end.header.id, **fields | changed))

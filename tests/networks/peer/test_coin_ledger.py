@@ -227,7 +227,7 @@ def test_a_journal_with_changed_payments_or_other_rules_is_refused():
     for record, why in ((changed, "root"), (records.TransactionPooled(b""), "160 bytes")):
         with pytest.raises(RecordsRefused, match=why):
             CoinLedger(settings()).restore_records([*FUNDED.records, record])
-    with pytest.raises(RecordsRefused, match="'nonsuch' or other --block-seconds than 11"):
+    with pytest.raises(RecordsRefused, match=r"'nonsuch', or .* than --block-seconds 11"):
         CoinLedger(settings(block_seconds=11)).restore_records(FUNDED.records)
 
 

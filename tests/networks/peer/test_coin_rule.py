@@ -24,6 +24,7 @@ from tests.networks.peer.coins import (
     ALICE,
     BOB,
     CAROL,
+    CHAIN,
     EASIEST,
     FUNDED,
     GENESIS,
@@ -141,7 +142,7 @@ def test_a_block_that_is_too_new_is_valid_a_second_later():
 @pytest.mark.parametrize(("interval", "factor"), [(None, 1), (0, 0.95), (10, 1), (210, 2)])
 def test_the_target_follows_the_interval_of_the_parent(interval, factor):
     header = Template(GENESIS.id, [], 0, 0x1D400000, 2).header(0)
-    bits = rule.next_bits(BranchEnd(header, interval, 0), 10, EASIEST)
+    bits = rule.next_bits(BranchEnd(header, interval, 0), CHAIN)
     ratio = target_of_bits(bits).value / target_of_bits(header.bits).value
     assert ratio == pytest.approx(factor, rel=1e-4)
 

@@ -40,10 +40,11 @@ def verify_journal(
     block_seconds: Annotated[int | None, option("S", "Block interval of a peer with coins")] = None,
     dialect: Annotated[str | None, option("NAME", "Dialect of a peer: pickle or text")] = None,
     genesis_hash: Annotated[str | None, option("HEX", "Hash of a gossip miner's genesis")] = None,
-    retarget: Annotated[str | None, option("RULE", "Coordinator's difficulty adjustment")] = None,
+    retarget: Annotated[str | None, option("RULE", "Difficulty adjustment rule")] = None,
     spacing_seconds: Annotated[int | None, option("S", "Block interval of --retarget")] = None,
     period_blocks: Annotated[int | None, option("N", "Period of --retarget bitcoin")] = None,
     half_life_seconds: Annotated[int | None, option("S", "Half-life of --retarget aserti")] = None,
+    reward: Annotated[int | None, option("N", "New coins in each block of a peer")] = None,
     json: Json = False,
 ) -> int:
     """The command validates each block of a peer, a gossip miner or a coordinator.

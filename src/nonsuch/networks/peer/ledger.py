@@ -97,7 +97,7 @@ class Ledger(ABC):
     """How far a block may be dated ahead of our clock."""
 
     has_fixed_target = True
-    """Whether all blocks have the same work."""
+    """Whether all blocks have the same work, whatever the chain's parameters are."""
 
     has_short_blocks = True
     """Whether all blocks of a request fit into one answer."""
@@ -107,6 +107,7 @@ class Ledger(ABC):
 
     def __init__(self, settings: PeerSettings, genesis: Block) -> None:
         self._settings = settings
+        self.chain = settings.chain
         self.genesis = genesis
         self.bits = genesis.header.bits
         # A block is checked against the index of its branch, so its parent must be known: the tree
@@ -497,7 +498,7 @@ class Ledger(ABC):
             )
 
     def _other_genesis_text(self) -> str:
-        return f"another --network than {self._settings.network!r}"
+        return f"another --network than {self.chain.network!r}"
 
     @abstractmethod
     def _read_stored_block(

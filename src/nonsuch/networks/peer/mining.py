@@ -34,6 +34,8 @@ RENEWED_MAX = 16
 RETRY_SECONDS = 1.0
 """Wait before the next search during a download, or if the tip's time is ahead of the clock."""
 
+BLOCK_WAS_FIRST = "another block was first"
+
 
 class Mining:
     """Makes blocks."""
@@ -147,14 +149,14 @@ class Mining:
         if template is None:
             return messages.Reward(False, "unknown or expired template; ask for a new one")
         if not self._peer.ledger.is_next(template):
-            return messages.Reward(False, "another block was first")
+            return messages.Reward(False, BLOCK_WAS_FIRST)
         if message.nonce >= NONCE_COUNT:
             return messages.Reward(False, f"the nonce {shown(message.nonce)} has more than 64 bits")
         try:
             is_next = self._add_mined_block(template, message.nonce)
         except InvalidBlock as error:
             return messages.Reward(False, str(error))
-        return messages.Reward(is_next, "" if is_next else "another block was first")
+        return messages.Reward(is_next, "" if is_next else BLOCK_WAS_FIRST)
 
     def check(self) -> None:
         """Assert every invariant."""

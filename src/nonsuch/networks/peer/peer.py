@@ -42,6 +42,9 @@ from nonsuch.networks.peer.sync import Sync
 from nonsuch.node import LOCAL, Finish, Searched, Started, Stopping
 from nonsuch.text.addresses import HostPort
 
+BLOCK_QUESTIONS = 2
+"""Requests that do not count against the rate of a client if they make a block: `gp` and `up`."""
+
 
 class Peer(SharedState):
     """The core of a peer.
@@ -172,8 +175,8 @@ class Peer(SharedState):
             )
             return f"this peer speaks {our_words}, not {their_words}"
         if hello.role == "peer" and hello.network != self.ledger.genesis.id:
-            interval = ", the block interval" if self.settings.coins else ""
-            return f"this peer belongs to another network: the name{interval} or the target differs"
+            more = ", the block interval, the retargeting, the reward" * self.settings.coins
+            return f"this peer belongs to another network: the name{more} or the target differs"
         return ""
 
     def _on_peer_joined(self, session: PeerSession) -> None:
@@ -242,6 +245,8 @@ class Peer(SharedState):
         may_stop = isinstance(request, messages.Stop) and (number == LOCAL or is_local(address))
         answer = self.requests.answer(request, address, may_stop=may_stop)
         self.send(number, answer)
+        if isinstance(answer, messages.Reward) and answer.accepted and number != LOCAL:
+            self.sessions[number].questions.refund(BLOCK_QUESTIONS)
         if isinstance(answer, messages.Stopped) and not answer.reason:
             self.do(Finish())
 
@@ -263,7 +268,8 @@ class Peer(SharedState):
 
     def statistics(self, now: float) -> PeerStatistics:
         """See `BasePeer`."""
-        return msgspec.structs.replace(super().statistics(now), health=self._health.sentence())
+        health, digest = self._health.sentence(), self.ledger.digest.hex()
+        return msgspec.structs.replace(super().statistics(now), health=health, digest=digest)
 
     def height_of(self, block: bytes) -> int | None:
         """The height of a block, if it is known."""

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, get_args
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer.block import SHORT_BLOCK_BYTES
+from nonsuch.networks.peer.chain_parameters import REWARD, ChainParameters, Retarget
 from nonsuch.settings import COUNT, SECONDS, Setting, Settings
 from nonsuch.work.target import Target
 
@@ -22,6 +23,9 @@ WATCHED_MAX = 64
 """Addresses whose balances a peer reports with each tip."""
 
 BLOCK_SECONDS_MAX = 86_400
+
+REWARD_MAX = 10**9
+"""With this reward, the coins of 18 billion blocks still fit the 64 bits of a balance."""
 
 PEER_TARGET = Target.from_work(2**22)
 
@@ -108,14 +112,34 @@ class PeerSettings(Settings, frozen=True):
     ] = 10
     """With coins, the average time between blocks that the difficulty adjustment aims at."""
 
+    retarget: Annotated[
+        Retarget, Setting("Difficulty adjustment with --coins: wtema or none", "RULE")
+    ] = "wtema"
+    """With coins, the rule by which the target changes."""
+
+    reward: Annotated[
+        int, Setting("New coins in each block, with --coins", least=1, most=REWARD_MAX)
+    ] = REWARD
+    """With coins, what the miner of a block gets beside the fees."""
+
     pay_to: str = ""
     """With coins, the address that gets the rewards. Without one, the peer only validates."""
 
     watched: tuple[tuple[str, str], ...] = ()
     """With coins, names and addresses whose balances the peer reports. A name may be empty."""
 
+    @property
+    def chain(self) -> ChainParameters:
+        """The settings that all peers of a chain share."""
+        target = Target.from_bits(self.target.bits)
+        return ChainParameters(self.network, target, self.block_seconds, self.retarget, self.reward)
+
     def __post_init__(self) -> None:
         super().__post_init__()
+        if self.retarget not in (rules := get_args(Retarget)):
+            raise LocalError(
+                f"unknown retargeting {self.retarget!r}; choose from {', '.join(rules)}"
+            )
         if len(self.watched) > WATCHED_MAX:
             raise LocalError(
                 f"{len(self.watched)} addresses are watched; the limit is {WATCHED_MAX}"

@@ -78,6 +78,9 @@ class PeerStatistics(Standing, frozen=True):
     health: str = ""
     """Why its answers may mislead, with a remedy; empty if all is well."""
 
+    digest: str = ""
+    """A hash of the mempool in hex, equal for equal mempools. The dialects have none."""
+
 
 class NeighbourStatistics(msgspec.Struct, frozen=True):
     """Another peer, as this one knows it."""

@@ -69,5 +69,7 @@ def _dialect_of(stored: StoredChain) -> str:
 
 
 COMMITTED = Verifier(_verify, decode_record, ("target", "network"))
-COINS = Verifier(_verify, decode_record, ("target", "network", "coins", "block_seconds"))
+COINS = Verifier(
+    _verify, decode_record, ("target", "network", "coins", "block_seconds", "retarget", "reward")
+)
 DIALECT = Verifier(_verify_dialect, dialect_records.decode_record, ("dialect",))

@@ -8,7 +8,7 @@ from functools import partial
 from itertools import islice
 from pathlib import Path
 from types import ModuleType
-from typing import Annotated
+from typing import Annotated, cast
 
 import msgspec
 
@@ -31,6 +31,7 @@ from nonsuch.live.sockets.interfaces import own_addresses
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, BlockForm, Header
+from nonsuch.networks.peer.chain_parameters import Retarget
 from nonsuch.networks.peer.cli import requests
 from nonsuch.networks.peer.cli.neighbours import read_neighbours
 from nonsuch.networks.peer.cli.wallet import read_key
@@ -53,7 +54,6 @@ from nonsuch.text.addresses import HostPort
 from nonsuch.web.fleet import SENDER, Fleet
 from nonsuch.web.node_reports import NodeSeen, NodesSeen
 from nonsuch.web.rows import About
-from nonsuch.work.target import Target
 
 WRITE_BYTES_MAX = 2 * dialects.ANSWER_BYTES_MAX
 """In a dialect one answer is a whole chain."""
@@ -72,7 +72,9 @@ _WIRES: dict[str, tuple[Callable[[], Wire], Callable[[], Wire]]] = {
 Dialect = Annotated[str, option("NAME", "Protocol: nonsuch, or pickle or text for other programs")]
 
 USELESS_WITH_COINS = {"control": "a peer has no private key; pay with `nonsuch wallet pay`"}
-USELESS_WITHOUT_COINS = dict.fromkeys(("pay_to", "block_seconds", "watch"), "add --coins")
+USELESS_WITHOUT_COINS = dict.fromkeys(
+    ("pay_to", "block_seconds", "retarget", "reward", "watch"), "add --coins"
+)
 
 SETTINGS = options.options_of(PeerSettings())
 
@@ -88,7 +90,7 @@ def _options_for_others(typed: Mapping[str, object]) -> str:
         "peers",
         WITHOUT_TOKEN,
         "{program} peer NAME 6000 {name}@{address}",
-        same=("network", "target", "dialect", "block_seconds"),
+        same=("network", "target", "dialect", "block_seconds", "retarget", "reward"),
         more=_options_for_others,
     )
 )
@@ -130,6 +132,8 @@ def peer(
         option("NAME=ADDRESS", "Wallet for the dashboard and logs; can be repeated"),
     ] = None,
     pool: options.SearchPool = None,
+    retarget: str = SETTINGS.retarget,
+    reward: int = SETTINGS.reward,
 ) -> int:
     """The peer accepts requests from its own prompt and from `nonsuch ask`.
 
@@ -171,6 +175,8 @@ def peer(
         heartbeat_seconds=heartbeat_seconds,
         coins=coins,
         block_seconds=block_seconds,
+        retarget=cast(Retarget, retarget),  # The settings refuse other names.
+        reward=reward,
         pay_to=miner,
         watched=_watched_wallets(watch or [], miner),
     )
@@ -189,7 +195,7 @@ def peer(
     )
     jobs: list[serving.Job] = [serving.send_time, prompt.read]
     if isinstance(core, Peer):
-        change = "raise --block-seconds" if coins else "lower --target"
+        change = "raise --block-seconds" if coins and settings.chain.adjusts else "lower --target"
         advice = f"to slow it, {change} for all peers, or send fewer transactions"
         daily_cost = report_daily_cost(lambda: _chain_size(core), opened_journal, log, advice)
         jobs += _send_address, daily_cost
@@ -416,9 +422,10 @@ def _chain_rules(settings: PeerSettings) -> serving.ChainRules:
         blocks = (record for record in stored if isinstance(record, records.BlockKept))
         new_ledger(settings).restore_blocks(islice(blocks, 1))
 
-    target = Target.from_bits(settings.target.bits)
-    interval = f"--block-seconds {settings.block_seconds} " if settings.coins else ""
-    text = f"{interval}--target 0x{target} --network {settings.network}"
+    chain = settings.chain
+    of_coins = {"block-seconds": chain.block_seconds, **chain.changed} if settings.coins else {}
+    values = {**of_coins, "target": f"0x{chain.target}", "network": chain.network}
+    text = " ".join(f"--{name} {value}" for name, value in values.items())
     return serving.ChainRules(text, validate)
 
 

@@ -24,8 +24,8 @@ SEARCHED_MAX = 2**14
 class Accounts:
     """The accounts after the block `at`, at first a genesis. `balances` has no zeros."""
 
-    def __init__(self, at: Entry[Block]) -> None:
-        self.at = at
+    def __init__(self, at: Entry[Block], reward: int) -> None:
+        self.at, self._reward = at, reward
         self.balances: dict[bytes, int] = {}
         self._sequences: dict[bytes, int] = {}
         self._histories: dict[bytes, _History] = {}
@@ -52,7 +52,7 @@ class Accounts:
 
     def copy(self) -> Accounts:
         """The same accounts, which can move to another branch."""
-        other = Accounts(self.at)
+        other = Accounts(self.at, self._reward)
         other.balances, other._sequences = self.balances.copy(), self._sequences.copy()
         other._histories = self._histories.copy()
         return other
@@ -74,7 +74,7 @@ class Accounts:
     def _book(self, entry: Entry[Block], sign: int) -> None:
         miner, encoded = miner_and_payments(entry.block)
         payments = [Payment.of(data) for data in encoded]
-        for key, coins in balance_changes(miner, payments):
+        for key, coins in balance_changes(miner, payments, self._reward):
             _add(self.balances, key, sign * coins)
         for payment in payments:
             _add(self._sequences, payment.payer, sign)

@@ -33,7 +33,6 @@ from nonsuch.networks.peer.block import (
     Template,
     genesis_block,
     read_body,
-    target_of_bits,
     work_of_bits,
 )
 from nonsuch.networks.peer.coins import rule
@@ -82,14 +81,13 @@ class CoinLedger(Ledger):
 
     def __init__(self, settings: PeerSettings) -> None:
         load_cryptography()
-        interval = settings.block_seconds.to_bytes(8, "big")
+        chain = settings.chain
         super().__init__(
-            settings, genesis_block(settings.network, settings.target, rule.VERSION, interval)
+            settings, genesis_block(chain.network, chain.target, rule.VERSION, *chain.coin_leaves())
         )
-        self._easiest = target_of_bits(self.bits)
         self._miner = read_address(settings.pay_to) if settings.pay_to else b""
         self.names = {read_address(address): name for name, address in settings.watched}
-        self.accounts = Accounts(self.tip)
+        self.accounts = Accounts(self.tip, chain.reward)
         self.queues = PayerQueues(self.accounts)
         self.held = HeldPayments(self.accounts)
         self._without_room: dict[bytes, None] = {}  # Payers whose next payment lacks only that.
@@ -102,11 +100,11 @@ class CoinLedger(Ledger):
         """See `Ledger`."""
         if header.id in self._invalid:
             raise validation.InvalidBlock(self._invalid[header.id])
-        rule.check_header(header, self._easiest)
+        rule.check_header(header, self.chain.target)
 
     def check_successor(self, header: Header, parent: BranchEnd) -> None:
         """See `Ledger`."""
-        rule.check_successor(header, parent, self._settings.block_seconds, self._easiest)
+        rule.check_successor(header, parent, self.chain)
 
     def check_body(self, block: Block) -> None:
         """See `Ledger`."""
@@ -318,13 +316,13 @@ class CoinLedger(Ledger):
 
     def template(self, unix: float) -> Template | None:
         """The block to search for; None without an address, or if the tip is too far ahead."""
-        tip, seconds = self.tip, self._settings.block_seconds
+        tip = self.tip
         if not self._miner or tip.block.timestamp > unix + rule.AHEAD_SECONDS_MAX:
             return None
         coinbase = COINBASE.pack(self._miner, tip.height + 1)
         transactions = coinbase, *self.queues.best(rule.PAYMENTS_BYTES_MAX)
         timestamp = max(int(unix), tip.block.timestamp)
-        bits = rule.next_bits(BranchEnd.of(tip), seconds, self._easiest)
+        bits = rule.next_bits(BranchEnd.of(tip), self.chain)
         return Template(tip.block.id, transactions, timestamp, bits, rule.VERSION)
 
     @property
@@ -347,8 +345,11 @@ class CoinLedger(Ledger):
         super().restore_records(stored)
 
     def _other_genesis_text(self) -> str:
-        seconds = self._settings.block_seconds
-        return f"{super()._other_genesis_text()} or other --block-seconds than {seconds}"
+        chain = self.chain
+        return (
+            f"{super()._other_genesis_text()}, or with other values than --block-seconds"
+            f" {chain.block_seconds} --retarget {chain.retarget} --reward {chain.reward}"
+        )
 
     def _check_transaction(self, transaction: AnyTransaction) -> None:
         rule.read_payment(transaction)
@@ -369,7 +370,7 @@ class CoinLedger(Ledger):
         super()._check_state()
         balances = self.accounts.balances.values()
         assert self.accounts.at is self.tip, "the accounts are not at the tip"
-        assert sum(balances) == rule.REWARD * self.tip.height, "coins were made or lost"
+        assert sum(balances) == self.chain.reward * self.tip.height, "coins were made or lost"
         assert all(balance > 0 for balance in balances), "a payer has overspent"
         queued = [payment.data for queue in self.queues.by_payer.values() for payment in queue]
         assert set(queued) == set(self.waiting), "the queues and the mempool differ"

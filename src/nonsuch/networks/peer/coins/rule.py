@@ -9,7 +9,8 @@ A block is valid if it passes these functions, the cheap ones first:
 
 `balance_changes` says what a valid block does. The branch with the most work is the best chain; in
 a tie, the one that a peer has seen first stays. If the smaller hash won, a miner could hide a block
-with a small hash, and publish it later without a risk.
+with a small hash, and publish it later without a risk. The reward, the interval and the easiest
+target are in `chain_parameters.py`.
 """
 
 from __future__ import annotations
@@ -28,6 +29,7 @@ from nonsuch.networks.peer.block import (
     Header,
     target_of_bits,
 )
+from nonsuch.networks.peer.chain_parameters import ChainParameters
 from nonsuch.networks.peer.coins.keys import KEY_BYTES, SIGNATURE_BYTES, SMALL_ORDER_KEYS, is_signed
 from nonsuch.networks.peer.coins.payment import (
     COINBASE,
@@ -45,9 +47,6 @@ from nonsuch.text.formatting import plural
 from nonsuch.work.target import Target
 
 VERSION = 2
-
-REWARD = 50
-"""New coins in each block. So all balances add up to 50 times the height."""
 
 PAYMENTS_BYTES_MAX = 250_000
 """Bytes of all payments in a block, so that it fits one frame: 1,562 payments without notes."""
@@ -144,22 +143,25 @@ def check_body(block: Block) -> None:
 # A block in its branch.
 
 
-def next_bits(parent: BranchEnd, block_seconds: int, easiest: Target) -> int:
+def next_bits(parent: BranchEnd, chain: ChainParameters) -> int:
     """The target after this parent: easier if the parent came late, and harder if it came early.
 
     This is WTEMA. Unlike ASERT, it does not make up for the blocks that a pause has cost.
     """
+    if not chain.adjusts:
+        return parent.header.bits
+    block_seconds = chain.block_seconds
     interval = block_seconds if parent.interval is None else parent.interval
     weighted = (RETARGET_BLOCKS - 1) * block_seconds + interval
     value = target_of_bits(parent.header.bits).value * weighted // (RETARGET_BLOCKS * block_seconds)
-    return compact_target(value, easiest).bits
+    return compact_target(value, chain.target).bits
 
 
-def check_successor(header: Header, parent: BranchEnd, block_seconds: int, easiest: Target) -> None:
+def check_successor(header: Header, parent: BranchEnd, chain: ChainParameters) -> None:
     """Raise `InvalidBlock` if the header is dated before its parent, or has the wrong target."""
     if header.timestamp < parent.header.timestamp:
         raise validation.TimestampTooOld("the block is dated before its parent")
-    check_bits(header, next_bits(parent, block_seconds, easiest))
+    check_bits(header, next_bits(parent, chain))
 
 
 def check_clock(timestamp: int, unix: float) -> None:
@@ -199,9 +201,11 @@ def check_payments(
             check_signature(payment, genesis)
 
 
-def balance_changes(miner: bytes, payments: Sequence[Payment]) -> Iterator[tuple[bytes, int]]:
+def balance_changes(
+    miner: bytes, payments: Sequence[Payment], reward: int
+) -> Iterator[tuple[bytes, int]]:
     """What a valid block adds to each balance. The miner can spend its coins in the next block."""
     for payment in payments:
         yield payment.payer, -payment.cost
         yield payment.payee, payment.amount
-    yield miner, REWARD + sum(payment.fee for payment in payments)
+    yield miner, reward + sum(payment.fee for payment in payments)
