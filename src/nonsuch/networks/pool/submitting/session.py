@@ -16,7 +16,7 @@ import ssl
 import threading
 import weakref
 from collections import deque
-from collections.abc import Callable, Iterable, MutableMapping, Sequence
+from collections.abc import Iterable, MutableMapping, Sequence
 from concurrent.futures import Future, InvalidStateError
 from dataclasses import replace
 from functools import partial
@@ -274,13 +274,11 @@ class ClientSession:
             async with asyncio.timeout(WITHDRAW_SECONDS if core.attached else 0):
                 await Node(core, dial=self._dial).run()
 
-    async def call_when_unused(self, close: Callable[[], None]) -> None:
-        """The client is gone. Call `close` in a thread when the program has no open job either."""
+    async def wait_until_unused(self) -> None:
+        """The client is gone. Return when the program has no open job either."""
         self._jobs = weakref.WeakValueDictionary(self._jobs)
         while not all(map(Future.done, self._jobs.values())):  # noqa: ASYNC110
             await asyncio.sleep(UNUSED_POLL_SECONDS)
-        if not self.is_kept:
-            threading.Thread(target=close, name="nonsuch-close", daemon=False).start()
 
     def _on_ready(self, _node: Node) -> None:
         self._loop = asyncio.get_running_loop()
