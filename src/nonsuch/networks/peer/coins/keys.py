@@ -84,6 +84,7 @@ def short_address(key: bytes) -> str:
     return bech32.without_checksum(ADDRESS_PREFIX, bech32.to_symbols(key[:5])) + "…"
 
 
+@functools.lru_cache  # The checksum takes longer than a signature.
 def read_address(text: str) -> bytes:
     """The public key in an address. Raises `LocalError` if the address is invalid."""
     text = text.strip()
