@@ -8,9 +8,12 @@ import pytest
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer import facts, messages
-from nonsuch.networks.peer.client import Answer, PeerClient, Request
+from nonsuch.networks.peer.client import QUESTIONS_MAX, Answer, NextRequest, PeerClient, Request
+from nonsuch.networks.peer.client_requests import refusal_of
 from nonsuch.networks.peer.dialects import messages as dialect
+from nonsuch.networks.peer.shared_state import QUESTIONS_BURST
 from nonsuch.node import (
+    LOCAL,
     Close,
     Connected,
     Dial,
@@ -240,3 +243,73 @@ def test_in_a_dialect_a_transaction_is_not_sent_again() -> None:
     desk.happens(Connected(1, "peer:1"))
     assert Finish() in desk.happens(Disconnected(1, "reset"))
     assert "before you send it again" in str(desk.core.failure)
+
+
+ACCEPTED, WELCOME = Received(1, messages.Verdict(True)), Received(1, messages.Welcome(b"n"))
+PAY = messages.SubmitPayment(bytes(160))
+
+
+def keeping_client() -> Bench[PeerClient]:
+    """It has sent its first request."""
+    desk = Bench(PeerClient(SUBMIT, random.Random(0), idle_seconds=7.0))
+    for event in Started(), Connected(1, "peer:1"), WELCOME:
+        desk.happens(event)
+    return desk
+
+
+def reused_client(request: Request) -> Bench[PeerClient]:
+    desk = keeping_client()
+    assert desk.happens(ACCEPTED) == [Emit(facts.Answered("Verdict"))]
+    assert desk.happens(Received(LOCAL, NextRequest(request))) == [Send(1, request)]
+    assert desk.core.answer is None
+    return desk
+
+
+def test_a_kept_connection_serves_the_next_request_and_ends_when_it_is_idle() -> None:
+    desk = reused_client(PAY)
+    desk.now = 3.0
+    desk.happens(ACCEPTED)
+    assert (desk.ticks(), desk.now) == (DONE, 10.0)
+
+
+@pytest.mark.parametrize(
+    "event", [Disconnected(1, "reset"), Received(1, messages.Refused("silent")), ACCEPTED]
+)
+def test_an_idle_client_ends_silently_with_its_connection(event) -> None:
+    desk = keeping_client()
+    desk.happens(ACCEPTED)
+    assert desk.happens(event) == DONE
+    assert not desk.core.is_idle
+
+
+def test_a_connection_on_which_a_second_answer_may_come_is_not_kept() -> None:
+    desk = keeping_client()
+    assert Send(1, SUBMIT) in desk.ticks()
+    assert desk.happens(ACCEPTED)[-2:] == DONE
+
+
+def test_a_kept_connection_that_is_silent_is_replaced_and_the_repetition_is_reported() -> None:
+    desk = reused_client(PAY)
+    assert desk.ticks() == [Close(1, "no answer")]
+    assert desk.happens(Disconnected(1, "no answer")) == [
+        Emit(facts.PeerAwaited("no answer", None))
+    ]
+    assert desk.ticks() == [Dial()]
+    hello = messages.Hello("client", rule=messages.COIN_RULE)
+    assert desk.happens(Connected(2, "peer:1")) == [Send(2, hello)]
+    assert desk.happens(Received(2, messages.Welcome(b"n"))) == [Send(2, PAY)]
+
+
+@pytest.mark.parametrize("request_", [PAY, messages.OfferProof(1, 1), messages.AskStatus()])
+def test_the_rate_limit_of_a_kept_connection_is_no_answer(request_: Request) -> None:
+    desk = reused_client(request_)
+    assert desk.happens(Received(1, refusal_of(request_))) == DONE
+    assert (desk.core.answer, desk.core.failure) == (None, None)
+
+
+def test_a_connection_ends_before_an_early_release_would_ignore_a_request() -> None:
+    desk = keeping_client()
+    while Finish() not in desk.happens(ACCEPTED):
+        desk.happens(Received(LOCAL, NextRequest(SUBMIT)))
+        assert desk.effects.count(Send(1, SUBMIT)) <= QUESTIONS_BURST
+    assert desk.effects.count(Send(1, SUBMIT)) == QUESTIONS_MAX

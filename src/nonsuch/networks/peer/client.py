@@ -13,12 +13,17 @@ caller that begins with `hb` (`dialects/peer.py`).
 
 `cc` has no answer there, and a peer on another machine only ends the connection. So the client
 connects again: if the peer refuses that, it has stopped.
+
+A client may keep its connection for a `NextRequest`. An answer does not name its request, so it
+does that only if it has sent the request once. A peer limits the requests on each connection, so
+only the refusal on a new connection counts.
 """
 
 from __future__ import annotations
 
 import math
 import random
+from typing import NamedTuple
 
 from nonsuch.core import Caller, Link
 from nonsuch.errors import LocalError, RemoteProtocolError
@@ -41,6 +46,13 @@ STOP_SECONDS = 0.1
 
 STOP_ATTEMPTS = 50
 """A peer that takes this many connections after `cc` has not stopped."""
+
+QUESTIONS_MAX = 200
+"""Requests on one connection, apart from those of wallets. Every release answers this many at once.
+Peers from before the coin rule ignore further ones, and later peers refuse them."""
+
+TOO_MANY = "too many requests"
+"""How each release begins that refusal."""
 
 Request = messages.Request | dialect.Request
 Answer = messages.Answer | dialect.Answer
@@ -65,6 +77,14 @@ _ANSWERS: dict[type[Request], type[Answer]] = {
 }
 
 
+class NextRequest(NamedTuple):
+    """From the user of a client that `is_idle`. The fields are as in `PeerClient`."""
+
+    request: Request
+    patient: bool = False
+    contact_seconds: float = 0.0
+
+
 class _DialectLink(Link):
     """A connection whose last request is `gp`."""
 
@@ -81,6 +101,9 @@ class PeerClient(Caller):
     afterwards, it waits until the peer is back. It fails after `FRUITLESS_MAX` connections without
     a valid answer. With `patient` it gives up only a transaction of a dialect. Raises `LocalError`
     for a transaction without a timestamp.
+
+    After an answer, it may wait `idle_seconds` for a `NextRequest`. If the peer refuses that one,
+    the client ends with neither an answer nor a failure: ask a new client.
     """
 
     def __init__(
@@ -91,27 +114,44 @@ class PeerClient(Caller):
         name: str = "",
         patient: bool = False,
         contact_seconds: float = 0.0,
+        idle_seconds: float = 0.0,
     ) -> None:
-        if isinstance(request, messages.SubmitTransaction) and not request.timestamp:
-            raise LocalError("a transaction that may be sent twice needs a timestamp")
         super().__init__()
-        self._request = request
-        is_dialect = isinstance(request, dialect.Request)
-        rule = messages.COIN_RULE if isinstance(request, messages.WalletRequest) else messages.RULE
-        hello = messages.Hello("client", name=name, rule=rule)
-        self._first_message = request if is_dialect else hello
-        self._patient = patient
-        self._contact_seconds = contact_seconds
+        self._name, self._idle_seconds = name, idle_seconds
+        self._question_count, self._is_reused = 0, False
+        self._begin(request, patient, contact_seconds)
         self._give_up_at = math.inf
         # Nothing is reported when the peer is back: the answer follows.
-        make = _DialectLink if is_dialect else Link
+        make = _DialectLink if isinstance(request, dialect.Request) else Link
         self.link = make(self, rng, reached=lambda *_: None, lost=self._waiting_fact)
         self._ended_count = 0
         self._awaits_proof = False
         self.reached = False
         self.was_refused = False
-        self.answer: Answer | None = None
         self.failure: str | None = None
+
+    def _begin(self, request: Request, patient: bool, contact_seconds: float) -> None:
+        if isinstance(request, messages.SubmitTransaction) and not request.timestamp:
+            raise LocalError("a transaction that may be sent twice needs a timestamp")
+        self._request, self._patient, self._contact_seconds = request, patient, contact_seconds
+        rule = messages.COIN_RULE if isinstance(request, messages.WalletRequest) else messages.RULE
+        hello = messages.Hello("client", name=self._name, rule=rule)
+        self._first_message = request if isinstance(request, dialect.Request) else hello
+        self._question_count += not isinstance(request, messages.WalletRequest)
+        self.answer: Answer | None = None
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether it has its answer, and keeps the connection."""
+        return self.answer is not None and bool(self.link.peer)
+
+    def on_local(self, message: object) -> None:
+        """Send the next request."""
+        if isinstance(message, NextRequest) and self.is_idle:
+            self.cancel(self._disconnect)
+            self._begin(*message)
+            self._is_reused = True
+            self._send_with_timeout(self._request)
 
     # The connection.
 
@@ -144,7 +184,11 @@ class PeerClient(Caller):
         """The connection has ended, or the peer could not be reached: end, or try again."""
         if not self.link.is_of(event):
             return
+        if self.answer is not None:
+            self._disconnect()
+            return
         self.cancel(self._on_answer_timeout)
+        self._is_reused = False
         self._ended_count += event.peer != 0
         self._give_up_at = max(self._give_up_at, self.resumed_at + self._contact_seconds)
         failure = "" if self._has_sent_stop else self._reason_to_give_up(event)
@@ -193,8 +237,11 @@ class PeerClient(Caller):
         self.expect_from(self.link.peer, waits * ASK_AGAIN_SECONDS, self._on_answer_timeout)
 
     def _on_answer_timeout(self) -> None:
-        """The peer is silent: send the request again, in a dialect on a new connection."""
-        if self._first_message is self._request:
+        """The peer is silent: send the request again, in a dialect on a new connection.
+
+        A router may have forgotten a connection while it was idle, so that gets a new one too.
+        """
+        if self._first_message is self._request or self._is_reused:
             self.link.close(SILENT)
         else:
             self._send_with_timeout(self._request)
@@ -203,7 +250,9 @@ class PeerClient(Caller):
     def take(self, message: object) -> None:
         """Take the answer."""
         is_proof = self._awaits_proof and isinstance(message, dialect.Proof)
-        if is_proof or isinstance(message, messages.Welcome):
+        if self.is_idle or (self._is_reused and _is_refusal(message)):
+            self._disconnect()
+        elif is_proof or isinstance(message, messages.Welcome):
             self._awaits_proof = False
             self._send_with_timeout(self._request)
         elif isinstance(message, messages.Refused):
@@ -225,7 +274,12 @@ class PeerClient(Caller):
             answer = dialect.Verdict(False, self._request.reason)
         self.answer = answer
         self.emit(facts.Answered(type(answer).__name__))
-        self._disconnect()
+        # After any repetition, the link has reported a loss.
+        if self._idle_seconds and not self.link.told and self._question_count < QUESTIONS_MAX:
+            self.cancel(self._on_answer_timeout)
+            self.at(self.now + self._idle_seconds, self._disconnect)
+        else:
+            self._disconnect()
 
     def _fail(self, why: str) -> None:
         self.failure = why
@@ -243,5 +297,12 @@ class PeerClient(Caller):
     def check_invariants(self) -> None:
         """Assert every invariant."""
         assert self.answer is None or self.failure is None
-        is_woken = self.planned_at(self._on_answer_timeout) < math.inf
+        is_woken = min(map(self.planned_at, (self._on_answer_timeout, self._disconnect))) < math.inf
         assert self.has_ended or not self.link.peer or is_woken, "no time to wake up"
+
+
+def _is_refusal(message: object) -> bool:
+    """Whether the peer has not looked at the request."""
+    if isinstance(message, messages.Verdict | messages.Reward | messages.Stopped):
+        return message.reason.startswith(TOO_MANY)
+    return isinstance(message, messages.Refused)
