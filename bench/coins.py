@@ -2,6 +2,7 @@
 
     python3 dev.py bench coins                      about ten minutes
     python3 dev.py bench coins --payments 20000     shorter
+    python3 dev.py bench coins pay                  only `PeerClient.pay`, in some seconds
 
 The peers are real processes with journals and `--json` logs. The time and memory of an empty peer
 are subtracted. Each payment goes to a new address, which takes the most memory. The speed of a
@@ -23,8 +24,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import msgspec
+import psutil
 from peer import BEGINS, EASY, ROUNDS, PeerProcess, report
 
+import nonsuch
 from nonsuch.live.journal import Journal
 from nonsuch.networks.peer import messages, records
 from nonsuch.networks.peer.block import Template
@@ -41,6 +44,7 @@ PAYER = Wallet(bytes(32))
 GENESIS = CoinLedger(PeerSettings(coins=True, target=EASY)).genesis.id
 BLOCK_PAYMENTS = 1000
 TURN_PAYMENTS = 200
+CLIENT_PAYMENTS = 1500
 
 
 class VerifyLoop:
@@ -102,8 +106,8 @@ def height_of(peer: PeerProcess) -> int:
 
 
 @contextlib.contextmanager
-def running(journal: Path, neighbour: int | None = None) -> Iterator[PeerProcess]:
-    options = "--coins", "--pay-to", PAYER.address
+def running(journal: Path, neighbour: int | None = None, *more: str) -> Iterator[PeerProcess]:
+    options = "--coins", "--pay-to", PAYER.address, *more
     peer = PeerProcess(journal.parent, journal.name, journal, neighbour, *options)
     try:
         yield peer
@@ -155,6 +159,30 @@ def mining_peer(folder: Path, payments: list[bytes]) -> dict[str, float]:
     return {"ratio": len(payments) / seconds / loop.rate}
 
 
+def paying_client(folder: Path, payments: list[bytes]) -> dict[str, float]:
+    """A program calls `pay` in a loop. No block comes, so the mempool grows."""
+    write_chain(folder / "peer", CLIENT_PAYMENTS, [])
+    loop, payee = VerifyLoop(payments), nonsuch.Wallet().address
+    usual_heartbeat = f"--heartbeat-seconds={PeerSettings().heartbeat_seconds}"
+    with running(folder / "peer", None, usual_heartbeat) as peer:
+        client, payer = nonsuch.PeerClient(peer.port), nonsuch.Wallet(bytes(32))
+        client.pay(payer, payee, 1)
+        loop.take_turn()
+        began, peer_began = time.process_time(), peer.processor_seconds
+        for _ in range(CLIENT_PAYMENTS):
+            client.pay(payer, payee, 1)
+        seconds, peer_seconds = time.process_time() - began, peer.processor_seconds - peer_began
+        loop.take_turn()
+        ports = ports_in_time_wait(peer.port)
+    ours, theirs = seconds / CLIENT_PAYMENTS, peer_seconds / CLIENT_PAYMENTS
+    return {"client": ours, "peer": theirs, "ratio": (ours + theirs) * loop.rate, "ports": ports}
+
+
+def ports_in_time_wait(port: int) -> int:
+    ended = (one for one in psutil.net_connections("tcp") if one.status == psutil.CONN_TIME_WAIT)
+    return sum(port in (one.laddr.port, one.raddr.port) for one in ended)
+
+
 def medians(measure, payments: list[bytes]) -> dict[str, float]:
     rounds = []
     for _ in range(ROUNDS):
@@ -166,9 +194,18 @@ def medians(measure, payments: list[bytes]) -> dict[str, float]:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--payments", type=int, default=100_000)
-    count, rng = parser.parse_args().payments, random.Random(1)
+    parser.add_argument("part", nargs="?", choices=["pay"], help="only this one")
+    options, rng = parser.parse_args(), random.Random(1)
+    count = TURN_PAYMENTS if options.part else options.payments
     transfers = (Transfer(PAYER.key, rng.randbytes(32), 1) for _ in range(count))
     payments = [one.sign(PAYER, GENESIS, at, rng).data for at, one in enumerate(transfers)]
+    paid = medians(paying_client, payments)
+    times = f"{1000 * paid['client']:.2f} + {1000 * paid['peer']:.2f} ms"
+    report("PeerClient.pay, client and peer", times, "≤ 3.4 ms")
+    report("… ÷ the time of one verify", f"{paid['ratio']:.1f}", "")
+    report(f"… ports in TIME_WAIT after {CLIENT_PAYMENTS:,} calls", f"{paid['ports']:,}", "0")
+    if options.part:
+        return
     whole = medians(newcomers, payments)
     report("the library's verify", f"{whole['verify']:,.0f} /s", "")
     report(f"a newcomer validates {count:,} payments ÷ verify", f"{whole['ratio']:.2f}", "≥ 0.7")
