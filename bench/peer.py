@@ -1,7 +1,7 @@
 """Measure peers on this machine: real processes, real sockets, real journals.
 
 python3 dev.py bench peer                all of it, a minute
-python3 dev.py bench peer sync           one part: sync, store, heartbeat
+python3 dev.py bench peer sync           one part: sync, store, heartbeat, local
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from pathlib import Path
 import msgspec
 from logs import wait_for, wait_for_port
 
+from nonsuch import LocalPeers, Wallet
 from nonsuch.live.journal import Journal
 from nonsuch.networks.peer.block import Template, Transaction, genesis_block
 from nonsuch.networks.peer.records import (
@@ -91,6 +92,11 @@ def said(rng: random.Random, timestamp: int) -> Transaction:
     return Transaction(rng.choice(SENDERS), words[:length].strip(), timestamp)
 
 
+def processor_seconds(pid: int) -> float:
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
 class PeerProcess:
     """`nonsuch peer` on a free port, with at most one neighbour."""
 
@@ -118,8 +124,7 @@ class PeerProcess:
 
     @property
     def processor_seconds(self) -> float:
-        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+        return processor_seconds(self.process.pid)
 
     def stop(self) -> None:
         self.process.terminate()
@@ -233,7 +238,62 @@ async def heartbeat() -> None:
     report("heartbeat of a pair in step, both directions", f"{each:.0f} bytes", "≤ 1,024")
 
 
-PARTS = {"sync": sync, "store": store, "heartbeat": heartbeat}
+def double_spend_by_luck(peers: LocalPeers, payer: Wallet) -> None:
+    peers[2].wait_for_height(1)
+    peers.wait_for_consensus()
+    peers[2].cut()
+    peers[0].pay(payer, Wallet(), 50).wait()
+    peers[2].pay(payer, Wallet(), 50).wait()
+    peers[2].mend()
+    peers.wait_for_consensus()
+
+
+def double_spend_on_demand(peers: LocalPeers, payer: Wallet) -> None:
+    peers[0].mine(1)
+    peers.sync()
+    peers[2].cut()
+    peers[0].pay(payer, Wallet(), 50)
+    peers[2].pay(payer, Wallet(), 50)
+    peers[0].mine(1)
+    peers[2].mine(2)
+    peers[2].mend()
+    peers.sync()
+
+
+def thousand_blocks(peers: LocalPeers, _payer: Wallet) -> None:
+    peers[0].mine(1000)
+    peers.sync()
+
+
+def cost_of(test, *, mine: bool) -> tuple[float, float, float]:
+    """Processor time of all processes for the starts and for the test, and the test's real time."""
+    payer, own = Wallet(), time.process_time()
+    with LocalPeers(3, pay_to=payer, mine=mine) as peers:
+
+        def spent() -> float:
+            return time.process_time() - own + sum(processor_seconds(peer.pid) for peer in peers)
+
+        starts, began = spent(), time.perf_counter()
+        test(peers, payer)
+        return starts, spent() - starts, time.perf_counter() - began
+
+
+async def local() -> None:
+    """A test on three `LocalPeers` with coins, beyond their starts."""
+    tests = {
+        "a double spend, with peers that mine": (double_spend_by_luck, True, ""),
+        "a double spend, with blocks on demand": (double_spend_on_demand, False, "≤ 1 s"),
+        "1,000 blocks on demand": (thousand_blocks, False, ""),
+    }
+    for name, (test, mine, goal) in tests.items():
+        rounds = [cost_of(test, mine=mine) for _ in range(ROUNDS)]
+        starts, spent, real = map(statistics.median, zip(*rounds, strict=True))
+        report(f"{name}: processor time", f"{spent:.2f} s", goal)
+        report("… real time", f"{real:.2f} s", "")
+        report("… processor time of the starts", f"{starts:.2f} s", "")
+
+
+PARTS = {"sync": sync, "store": store, "heartbeat": heartbeat, "local": local}
 
 
 def main() -> None:

@@ -1,6 +1,6 @@
 """Measure what a full block costs a class of peers with coins, in virtual time.
 
-    python3 dev.py bench propagation                about three minutes
+    python3 dev.py bench propagation                about four minutes
     python3 dev.py bench propagation --seeds 1      shorter
 
 Each peer has a line of 10 Mbit/s, and all have the same 1,500 payments. The peers are the shipped

@@ -38,7 +38,7 @@ PLUGIN = ROOT / "examples/plugin/README.md"
 PICTURE_BYTES_MAX = 200_000
 
 SCRIPTS = {
-    "double_spend.py": ([], "Now Bob has"),
+    "double_spend.py": ([], "Now Bob has 0, and Carol has 50."),
     "form.py": (["--zero-bits", "8", "--seconds", "0.02"], "the same proof again        Refused"),
     "majority.py": (["1"], "Mallory has 70 %: 1 times of 1"),
     "own_node.py": ([], "customer: Stamped(nonce="),

@@ -3,13 +3,15 @@
 import nonsuch
 
 mallory, bob, carol = nonsuch.Wallet(), nonsuch.Wallet(), nonsuch.Wallet()
-with nonsuch.LocalPeers(3, pay_to=mallory.address) as peers:
-    peers[2].wait_for_height(1)
-    peers.wait_for_consensus()
+with nonsuch.LocalPeers(3, pay_to=mallory.address, mine=False) as peers:
+    peers[0].mine(1)  # Mallory has 50 coins.
+    peers.sync()
     peers[2].cut()
-    peers[0].pay(mallory, bob.address, 50).wait()
-    peers[2].pay(mallory, carol.address, 50).wait()
+    peers[0].pay(mallory, bob.address, 50)
+    peers[2].pay(mallory, carol.address, 50)
+    peers[0].mine(1)
+    peers[2].mine(2)  # This chain has more work, so it will win.
     print(f"Bob sees {peers[0].balance(bob)} coins, and Carol sees {peers[2].balance(carol)}.")
     peers[2].mend()
-    peers.wait_for_consensus()
-    print(f"Now Bob has {peers[2].balance(bob)}, and Carol has {peers[2].balance(carol)}.")
+    peers.sync()
+    print(f"Now Bob has {peers[0].balance(bob)}, and Carol has {peers[0].balance(carol)}.")

@@ -7,9 +7,10 @@ import atexit
 import contextlib
 import logging
 import os
+import random
 import threading
 import weakref
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import NamedTuple, Protocol, Self, TypeAlias, overload, runtime_checkable
@@ -18,26 +19,42 @@ from nonsuch.basics.plain_numbers import timeout_seconds, whole_number_within
 from nonsuch.chain.facts import WaitingForPool
 from nonsuch.errors import LocalError, PeerUnavailable, validate_text
 from nonsuch.fleets.local_network import LocalNetwork, LocalNode
-from nonsuch.fleets.processes import NODES_MAX, Arguments, at
+from nonsuch.fleets.processes import NODES_MAX, Arguments, Ports, at
 from nonsuch.fleets.program_fleet import START_SECONDS, ProgramFleet, ProgramSetup
+from nonsuch.networks.peer import messages
+from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, NONCE_BYTES, Header, target_of_bits
 from nonsuch.networks.peer.client_session import NO_BLOCKS
 from nonsuch.networks.peer.coins.keys import Wallet, address_of
 from nonsuch.networks.peer.fleets.processes import PeerProcesses
+from nonsuch.networks.peer.mining import BLOCK_WAS_FIRST
 from nonsuch.networks.peer.plan import PLAN
-from nonsuch.networks.peer.settings import BLOCK_SECONDS_MAX
+from nonsuch.networks.peer.settings import BLOCK_SECONDS_MAX, PeerSettings
+from nonsuch.networks.peer.statistics import PeerStatistics
 from nonsuch.networks.peer.submitting import RemotePeer
 from nonsuch.networks.peer.submitting.client import (
+    HEIGHT_MAX,
     PeerClient,
     public_key_of,
     wait_while,
 )
 from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.protocols.tokens import UPSTREAM_TOKEN_VARIABLE
-from nonsuch.scenarios.plans import Interval
+from nonsuch.scenarios.plans import Interval, Member
 from nonsuch.text.invitations import POOL_VARIABLE, read_address, source_of
 from nonsuch.web.observations import Observation, event_name
+from nonsuch.work.target import Target
 
 Slice: TypeAlias = "slice[int | None, int | None, int | None]"
+
+ON_DEMAND_TARGET = Target.from_bits(0x207FFFFF)
+"""The target of Bitcoin's regtest: a block takes two hashes."""
+
+HEARTBEATS_RATE = 10.0
+"""Heartbeats a second that each peer sends if blocks come on demand. A peer that has missed a
+transaction learns it from a heartbeat, and `sync` must wait for that."""
+
+SYNC_SECONDS = 60.0
+"""Default limit of `sync`, as in Bitcoin Core's functional tests."""
 
 _log = logging.getLogger("nonsuch")
 
@@ -54,6 +71,7 @@ class _Mining(NamedTuple):
 
     payees: Mapping[str, str] | None
     block_seconds: int
+    is_on_demand: bool
     pool: str
     pool_token: str | None
 
@@ -71,11 +89,36 @@ class _Processes(ProgramFleet, PeerProcesses):
         if mining.pool_token is not None:
             self._variables[UPSTREAM_TOKEN_VARIABLE] = mining.pool_token
 
+    def _rule_options(self) -> Arguments:
+        if not self._mining.is_on_demand:
+            return super()._rule_options()
+        return *(("--retarget", "none") * self.has_coins), "--target", str(ON_DEMAND_TARGET.value)
+
+    def arguments(self, member: Member, ports: Ports) -> Arguments:
+        """See `ProcessFleet`."""
+        arguments = super().arguments(member, ports)
+        if not self._mining.is_on_demand:
+            return arguments
+        seconds = min(self._nodes / HEARTBEATS_RATE, PeerSettings().heartbeat_seconds)
+        return *arguments, "--no-mine", f"--heartbeat-seconds={seconds}"
+
     def _mining_options(self, name: str) -> Arguments:
         search = (f"--pool=env:{POOL_VARIABLE}",) if self._mining.pool else self.threads
         if (payees := self._mining.payees) is None:
             return search
         return (f"--pay-to={payees[name]}", *search) if name in payees else ()
+
+    async def _wait_until_working(self, name: str) -> None:
+        """A peer advises an option that a program cannot give."""
+        try:
+            await super()._wait_until_working(name)
+        except LocalError as error:
+            if "use --target" not in str(error):
+                raise
+            made = f"was made with mine={self._mining.is_on_demand}"
+            raise LocalError(
+                f"the chain in {self.host.folder} {made}: use that value, or another data folder"
+            ) from None
 
     def _on_node_fact(self, name: str, observation: Observation) -> None:
         super()._on_node_fact(name, observation)
@@ -97,10 +140,14 @@ class LocalPeers(LocalNetwork[_Processes], Sequence["LocalPeer"]):
     `LocalPool`, a `Client`, an address or an invitation, that pool searches for them. For
     `dashboard` and `data` see `LocalPool`, and for `timeout` see `PeerClient`.
 
+    With `mine=False`, a block comes only when the program calls a peer's `mine`. The target is then
+    easy and fixed.
+
     >>> alice, bob = nonsuch.Wallet(), nonsuch.Wallet()
-    >>> with nonsuch.LocalPeers(1, pay_to=alice.address) as peers:
-    ...     peers[0].wait_for_height(1)
-    ...     peers[0].pay(alice, bob.address, 5).wait()
+    >>> with nonsuch.LocalPeers(1, pay_to=alice.address, mine=False) as peers:
+    ...     first = peers[0].mine(1)
+    ...     payment = peers[0].pay(alice, bob.address, 5)
+    ...     second = peers[0].mine(1)
     ...     peers[0].balance(bob.address)
     5
     """
@@ -110,6 +157,7 @@ class LocalPeers(LocalNetwork[_Processes], Sequence["LocalPeer"]):
         count: int = 3,
         *,
         pay_to: str | Wallet | Sequence[str | Wallet | None] | None = None,
+        mine: bool = True,
         block_seconds: int = 1,
         pool: str | PoolClient | None = None,
         dashboard: bool | int = False,
@@ -118,7 +166,9 @@ class LocalPeers(LocalNetwork[_Processes], Sequence["LocalPeer"]):
     ) -> None:
         count = whole_number_within(count, "count", 1, NODES_MAX)
         seconds = whole_number_within(block_seconds, "block_seconds", 1, BLOCK_SECONDS_MAX)
-        mining = _Mining(_payees(pay_to, count), seconds, *_pool_access(pool))
+        if not mine and pool is not None:
+            raise LocalError("with mine=False, the peers search nothing: leave pool out")
+        mining = _Mining(_payees(pay_to, count), seconds, not mine, *_pool_access(pool))
         self._timeout, self._pool = timeout_seconds(timeout), pool  # A pool ends if it is unused.
         with contextlib.ExitStack() as stack:
             make = partial(_Processes, count, mining)
@@ -138,16 +188,48 @@ class LocalPeers(LocalNetwork[_Processes], Sequence["LocalPeer"]):
     def wait_for_consensus(self, timeout: float | None = None) -> None:
         """Wait until all peers that run and are not cut off have the same tip.
 
-        Raises `TimeoutError` after `timeout` seconds.
+        Raises `TimeoutError` after `timeout` seconds. With `mine=False`, a tie between two chains
+        with coins raises `LocalError`: only another block can end it.
+        """
+        self._wait_for_peers(self._tip_difference, timeout)
+
+    def sync(self, timeout: float | None = SYNC_SECONDS) -> None:
+        """Like `wait_for_consensus`, until these peers also have the same mempool.
+
+        Two rival payments keep the mempools apart until a block has one of them.
         """
 
+        def difference(states: list[PeerStatistics]) -> str:
+            if (text := self._tip_difference(states)) or len({one.digest for one in states}) < 2:
+                return text
+            sizes = ", ".join(f"{state.name} has {state.waiting:,}" for state in states)
+            return f"the peers have different mempools; {sizes}; for rival payments, mine a block"
+
+        self._wait_for_peers(difference, timeout)
+
+    def _wait_for_peers(
+        self, difference: Callable[[list[PeerStatistics]], str], timeout: float | None
+    ) -> None:
         async def missing() -> str:
             peers = [peer for peer in self if peer.state == "running" and not peer.is_cut_off]
-            states = await asyncio.gather(*(peer._remote().statistics() for peer in peers))
-            tips = {state.tip for state in states}
-            return f"the peers have different tips; {NO_BLOCKS}" if len(tips) > 1 else ""
+            return difference(await asyncio.gather(*(one._remote().statistics() for one in peers)))
 
         wait_while(missing, timeout)
+
+    def _tip_difference(self, states: list[PeerStatistics]) -> str:
+        if len({state.tip for state in states}) < 2:
+            return ""
+        if not self._fleet._mining.is_on_demand:
+            return f"the peers have different tips; {NO_BLOCKS}"
+        height = max(state.height for state in states)
+        leaders = {state.tip: state.name for state in states if state.height == height}
+        if len(leaders) > 1 and self._fleet.has_coins:
+            raise LocalError(
+                f"{' and '.join(leaders.values())} have different chains of height {height:,}, and"
+                " in a tie each keeps its own: mine one more block on the chain that should win"
+            )
+        heights = ", ".join(f"{state.name} is at height {state.height:,}" for state in states)
+        return f"the peers have different tips; {heights}"
 
     def __len__(self) -> int:
         """The number of peers, including dead ones."""
@@ -186,6 +268,8 @@ class LocalPeers(LocalNetwork[_Processes], Sequence["LocalPeer"]):
 class LocalPeer(LocalNode, PeerClient):
     """A peer of `LocalPeers`, and a `PeerClient` of it."""
 
+    _network: LocalPeers
+
     def __init__(self, name: str, peers: LocalPeers) -> None:
         LocalNode.__init__(self, name, peers)
         PeerClient.__init__(self, at(peers._fleet.host.port(name)), timeout=peers._timeout)
@@ -195,6 +279,43 @@ class LocalPeer(LocalNode, PeerClient):
             advice = "make new LocalPeers" if self._network._is_closed else "call its restart()"
             raise PeerUnavailable(f"{self.name} is not running: {advice}")
         return super()._remote()
+
+    def mine(self, count: int = 1) -> list[str]:
+        """Add `count` blocks to this peer's chain, and return their ids. It needs `mine=False`.
+
+        The blocks take waiting transactions as usual. Raises `LocalError` if the peer has no
+        address in `pay_to`, or if fewer than five plain transactions wait.
+        """
+        wanted, ids = whole_number_within(count, "count", 0, HEIGHT_MAX), list[str]()
+        if not self._network._fleet._mining.is_on_demand:
+            raise LocalError("these peers mine by themselves: make LocalPeers with mine=False")
+        while len(ids) < wanted:
+            template = self._ask(messages.AskTemplate(), messages.Template)
+            if not template.number:
+                reason = self._idle_reason(template)
+                raise LocalError(f"{self.name} has mined {len(ids):,} of {wanted:,}: {reason}")
+            ids += self._offer_block(template)
+        return ids
+
+    def _idle_reason(self, template: messages.Template) -> str:
+        if (payees := self._network._fleet._mining.payees) is None:
+            waiting = self.statistics().waiting
+            return f"a block needs {BLOCK_TRANSACTIONS} transactions, and {waiting:,} wait"
+        return template.reason if self.name in payees else "give it an address in pay_to"
+
+    def _offer_block(self, template: messages.Template) -> list[str]:
+        """The id of the new block; none if another block was first."""
+        header = _solved_header(template)
+        reward = self._ask(messages.OfferProof(template.number, header.nonce), messages.Reward)
+        if reward.accepted:
+            return [header.id.hex()]
+        # If an answer was lost, the peer has refused the second offer of a block that it has.
+        blocks = self._ask(messages.AskChain(template.height, 1), messages.Chain).blocks
+        if blocks and blocks[0].header == header.data:
+            return [header.id.hex()]
+        if reward.reason != BLOCK_WAS_FIRST:
+            raise LocalError(f"{self.name} has refused a block: {reward.reason}")
+        return []
 
     @property
     def is_cut_off(self) -> bool:
@@ -208,6 +329,15 @@ class LocalPeer(LocalNode, PeerClient):
     def mend(self) -> None:
         """Restore its links after `cut`."""
         self._network._run_if_open(self._network._fleet.mend(self.name))
+
+
+def _solved_header(template: messages.Template) -> Header:
+    """The nonces are random: otherwise two peers could find the same block, and not a fork."""
+    target, rng = target_of_bits(template.bits), random.SystemRandom()
+    while True:
+        header = Header(template.prefix + rng.randbytes(NONCE_BYTES))
+        if target.admits(header.rank):
+            return header
 
 
 def _close_in_owner(resources: contextlib.ExitStack, owner: int, lock: threading.Lock) -> None:

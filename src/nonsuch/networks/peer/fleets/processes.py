@@ -35,12 +35,15 @@ class PeerProcesses(ProcessFleet):
         return "peer", *identity, *self._chain_options(name), *self._mining_options(name)
 
     def _chain_options(self, name: str) -> Arguments:
-        journal, network = ("--journal", f"{name}.journal"), ("--network", "dashboard")
+        owner, coins = ("peer with --coins", ("--coins",)) if self.has_coins else ("peer", ())
+        rules = *self._rule_options(), "--network", "dashboard"
+        return *coins, *self._kept_chain("--journal", f"{name}.journal", owner, *rules)
+
+    def _rule_options(self) -> Arguments:
         if not self.has_coins:
-            return self._kept_chain(*journal, "peer", "--target", self.target, *network)
+            return "--target", self.target
         easiest = str(self.easiest_factor * int(self.target))
-        rules = "--block-seconds", f"{self.plan.block.real:.0f}", "--target", easiest, *network
-        return "--coins", *self._kept_chain(*journal, "peer with --coins", *rules)
+        return "--block-seconds", f"{self.plan.block.real:.0f}", "--target", easiest
 
     def _mining_options(self, name: str) -> Arguments:
         return self.threads
