@@ -249,8 +249,8 @@ DAMAGES = {
 """What makes a worker like one with other versions, by a word of the reason for its refusal."""
 
 
-def client_of(cluster: DaskProcesses) -> Client:
-    return Client(f"{cluster.scheme}://127.0.0.1:{cluster.port}", set_as_default=False)
+def client_of(cluster: DaskProcesses, **options: object) -> Client:
+    return Client(f"{cluster.scheme}://127.0.0.1:{cluster.port}", set_as_default=False, **options)
 
 
 def refusals(caplog: pytest.LogCaptureFixture) -> list[str]:
@@ -429,6 +429,82 @@ def test_a_search_on_a_client_says_that_it_waits_and_uses_a_worker_that_joins(cl
     assert caplog.messages == ["the cluster has no usable worker; waiting for one to join"]
     with pytest.raises(LocalError, match="not connected"):
         solve("closed", 1000, engine=client)
+
+
+def clients_so_far(client: Client) -> set[str]:
+    """All that have connected to its scheduler, which logs the events of each by its id."""
+    return {topic for topic in client.get_events() if topic.startswith("Client-")}
+
+
+async def own_tasks() -> list[asyncio.Task[object]]:
+    return [task for task in asyncio.all_tasks() if "nonsuch/search" in repr(task)]
+
+
+def test_searches_of_several_threads_use_the_connection_of_their_client_and_leave_nothing(cluster):
+    cluster.scheduler()
+    cluster.worker()
+    texts = [f"kept {number}" for number in range(6)]
+    with client_of(cluster) as client, ThreadPoolExecutor(3) as beside:
+        proofs = beside.map(lambda text: solve(text, zeros=4, engine=client), texts)
+        assert list(proofs) == [solve(text, zeros=4) for text in texts]
+        assert clients_so_far(client) == {client.id}
+        wait_until(lambda: not (client.futures or client.sync(own_tasks)), "nothing is left")
+        assert client.submit(abs, -1).result(PATIENCE_SECONDS) == 1
+
+
+def test_a_client_searches_again_after_a_restart_and_with_a_new_scheduler(cluster):
+    scheduler = cluster.scheduler()
+    cluster.worker()
+    with client_of(cluster, timeout=PATIENCE_SECONDS) as client:
+
+        def search() -> int:
+            return solve("hello", 999, engine=client, timeout=PATIENCE_SECONDS).nonce
+
+        assert search() == 227
+        client.restart(wait_for_workers=False)  # This ends a worker that has no nanny.
+        worker = cluster.worker()
+        assert search() == 227
+        scheduler.kill()
+        worker.kill()
+        wait_until(lambda: client.status != "running", "the loss is noticed")
+        with pytest.raises(LocalError, match="not connected"):
+            search()
+        cluster.scheduler()
+        cluster.worker()
+        wait_until(lambda: client.status == "running", "it is back")
+        assert search() == 227
+
+
+def test_a_search_ends_if_its_client_is_closed(cluster):
+    cluster.scheduler()
+    cluster.worker()
+    with client_of(cluster) as client, pytest.raises(LocalError, match="not connected"):
+        solve("closed", ENDLESS, engine=client, progress=lambda _: client.close(), timeout=30)
+
+
+def test_a_client_of_a_frozen_scheduler_is_not_waited_for(cluster, monkeypatch):
+    scheduler = cluster.scheduler()
+    with client_of(cluster) as client:
+        monkeypatch.setattr(dask_clusters, "CONNECT_SECONDS", 0.2)
+        monkeypatch.setattr(dask_clusters, "OPEN_SECONDS", None)
+        freeze(scheduler.process.pid)
+        with pytest.raises(LocalError, match=r"cannot reach .* Dask client: no answer"):
+            solve("frozen", 999, engine=client)
+        thaw(scheduler.process.pid)
+        assert client.nthreads() == {}
+
+
+def test_a_search_may_block_the_loop_of_an_asynchronous_client(cluster):
+    cluster.scheduler()
+    cluster.worker()
+
+    async def program() -> list[int]:
+        async with client_of(cluster, asynchronous=True) as client:
+            with ThreadPoolExecutor() as beside:
+                in_thread = beside.submit(solve, "hello", 999, engine=client).result()
+            return [in_thread.nonce, solve("hello", 999, engine=client).nonce]
+
+    assert asyncio.run(program()) == [227, 227]
 
 
 def test_a_client_with_certificates_gets_its_worker_back(tmp_path, certificates):

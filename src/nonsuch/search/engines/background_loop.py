@@ -15,7 +15,7 @@ import threading
 import weakref
 from collections import deque
 from collections.abc import Callable, Coroutine
-from concurrent.futures import Future
+from concurrent.futures import CancelledError, Future
 from functools import partial
 from typing import ParamSpec, TypeVar
 
@@ -36,24 +36,11 @@ REPORTS_MAX = 64
 """Reports that wait for a slow observer; older ones are dropped."""
 
 
-class BackgroundLoop:
-    """An event loop in a thread with this name."""
+class LoopHandle:
+    """Gives work to an event loop that another thread runs."""
 
-    def __init__(self, name: str) -> None:
-        self._made: Future[asyncio.AbstractEventLoop] = Future()
-        self._closed = asyncio.Event()
-        self._thread = threading.Thread(target=self._run_until_closed, name=name, daemon=True)
-        with refusals_explained():
-            self._thread.start()
-        self._loop = self._made.result()
-
-    def _run_until_closed(self) -> None:
-        settle(self._made, _new_sole_loop)  # gevent binds a loop to the thread that makes it.
-        if self._made.exception() is None:
-            # Ctrl-C is for the main thread, whose mask greenlets share. Processes that start here
-            # inherit the mask, so their parent ends them. Dask uses SIGTERM, which stays allowed.
-            with blocked([] if has_green_threads() else [signal.SIGINT]):
-                run_in_loop(self._closed.wait(), self._made.result)
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop = loop
 
     def run(self, work: Coroutine[object, object, T], seconds: float) -> T:
         """Run a coroutine and wait for it. Raises `TimeoutError` if it takes longer."""
@@ -64,9 +51,9 @@ class BackgroundLoop:
                 self.call(_cancel_task_of, work)
 
     def attempt(self, work: Coroutine[object, object, object], seconds: float) -> None:
-        """Like `run`, but ignore a peer that is gone or silent."""
-        with contextlib.suppress(OSError):
-            self.run(work, seconds)
+        """Like `run`, but ignore a peer that is gone or silent, and a loop that ends."""
+        with contextlib.suppress(OSError, CancelledError):
+            self.run(work, 0 if self._loop.is_closed() else seconds)
 
     def start(self, work: Coroutine[object, object, T]) -> Future[T]:
         """Run a coroutine without waiting. It is cancelled if the loop ends first."""
@@ -79,6 +66,29 @@ class BackgroundLoop:
     def call(self, function: Callable[P, object], *args: P.args, **kwargs: P.kwargs) -> None:
         """Call a function soon, without waiting."""
         self._loop.call_soon_threadsafe(partial(function, *args, **kwargs))
+
+    def close(self) -> None:
+        """Leave the loop to its owner."""
+
+
+class BackgroundLoop(LoopHandle):
+    """An event loop in a thread with this name."""
+
+    def __init__(self, name: str) -> None:
+        self._made: Future[asyncio.AbstractEventLoop] = Future()
+        self._closed = asyncio.Event()
+        self._thread = threading.Thread(target=self._run_until_closed, name=name, daemon=True)
+        with refusals_explained():
+            self._thread.start()
+        super().__init__(self._made.result())
+
+    def _run_until_closed(self) -> None:
+        settle(self._made, _new_sole_loop)  # gevent binds a loop to the thread that makes it.
+        if self._made.exception() is None:
+            # Ctrl-C is for the main thread, whose mask greenlets share. Processes that start here
+            # inherit the mask, so their parent ends them. Dask uses SIGTERM, which stays allowed.
+            with blocked([] if has_green_threads() else [signal.SIGINT]):
+                run_in_loop(self._closed.wait(), self._made.result)
 
     def close(self) -> None:
         """End the loop and its thread. Safe to call twice."""

@@ -7,6 +7,10 @@ of the scheduler, used as a standard executor. A session ends when its scheduler
 `ResilientExecutor` makes the next one. If a worker is lost, Dask gives its pieces to another worker
 at once.
 
+If the program passes its own client, the session *borrows* it, with its connection and its event
+loop. So a search connects to nothing, and leaves nothing open. Only an asynchronous client is not
+borrowed: its loop is that of the program, which may wait for the search.
+
 Each piece checks its worker first, so opening waits for no worker. A worker that fails the check is
 *refused*. While the cluster has a refused or a silent worker, each piece names the workers that may
 take it. Otherwise it names none, because Dask queues only such pieces.
@@ -40,7 +44,7 @@ from toolz import compose
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import LocalError
 from nonsuch.search.engines import dask_clusters
-from nonsuch.search.engines.background_loop import BackgroundLoop
+from nonsuch.search.engines.background_loop import BackgroundLoop, LoopHandle
 from nonsuch.search.engines.dask_clusters import CLOSE_SECONDS, Connect, Size
 from nonsuch.search.engines.engine import HALTED_MAX, SLOTS_MAX, Piece, halt_here, job_of, perform
 from nonsuch.search.engines.resilient_executor import ResilientExecutor
@@ -111,7 +115,7 @@ class DaskEngine:
     shares_memory = False
 
     def __init__(
-        self, loop: BackgroundLoop, connect: Connect, where: str, resources: contextlib.ExitStack
+        self, loop: LoopHandle, connect: Connect, where: str, resources: contextlib.ExitStack
     ) -> None:
         self._halted = BoundedDict[str, None](HALTED_MAX)
         self._resources = resources
@@ -159,7 +163,7 @@ class DaskEngine:
 class _DaskSession(Executor):
     """A client of a scheduler. When the scheduler is lost, its calls end as `SchedulerLost`."""
 
-    def __init__(self, loop: BackgroundLoop, connect: Connect, halted: Container[str]) -> None:
+    def __init__(self, loop: LoopHandle, connect: Connect, halted: Container[str]) -> None:
         self._loop = loop
         self.roster = loop.run(connect(), dask_clusters.OPEN_SECONDS)
         self.client = self.roster.client
@@ -293,7 +297,8 @@ class _DaskSession(Executor):
     async def _disconnect(self) -> None:
         if self._fetching:  # A scheduler logs an error if a client leaves while it fetches.
             await asyncio.wait(self._fetching, timeout=WITHDRAW_SECONDS)
-        await dask_clusters.close_client(self.client)
+        if not self.roster.is_borrowed:
+            await dask_clusters.close_client(self.client)
 
 
 def _cancel_all(futures: list[Future[object]]) -> None:
@@ -329,7 +334,8 @@ def open_dask(address: object, *, workers: int | None, insecure: bool) -> DaskEn
     with contextlib.ExitStack() as resources:
         if not isinstance(address, Client):  # A program that uses Dask needs its logs.
             resources.enter_context(_silence_dask_logs())
-        loop = BackgroundLoop("nonsuch-dask")
+        borrowed = dask_clusters.loop_to_borrow(address)
+        loop = borrowed or BackgroundLoop("nonsuch-dask")
         resources.callback(loop.close)
         if address is None:
             where = "the cluster of this machine"
@@ -338,12 +344,12 @@ def open_dask(address: object, *, workers: int | None, insecure: bool) -> DaskEn
             where = f"the cluster at {address}"
             connect = dask_clusters.connector_for(address, insecure=insecure)
         else:
-            where = "the cluster of the Dask client"
-            connect = functools.partial(dask_clusters.connect_beside, cast(Client, address))
+            where, client = "the cluster of the Dask client", cast(Client, address)
+            connect = functools.partial(dask_clusters.connect_like, client, borrow=bool(borrowed))
         owned = contextlib.ExitStack()
         try:
             engine = DaskEngine(loop, connect, where, owned)
-        except OSError as error:
+        except (OSError, CancelledError) as error:  # A borrowed loop ends with its client.
             # Dask's messages begin with the `repr` of the connection: leave that out.
             reason = str(error).rpartition(": ")[2] or "no answer"
             raise LocalError(f"cannot reach {where}: {reason}") from None

@@ -28,10 +28,11 @@ from typing import NamedTuple
 import dask
 from distributed import Client, LocalCluster, Security
 from tornado.iostream import SSLIOStream
+from tornado.platform.asyncio import BaseAsyncIOLoop
 
 from nonsuch.basics.once_log import log_once
 from nonsuch.errors import LocalError, install_advice
-from nonsuch.search.engines.background_loop import BackgroundLoop
+from nonsuch.search.engines.background_loop import LoopHandle
 from nonsuch.search.engines.engine import halt_here, prepare_spawning, spawning
 from nonsuch.search.machine import default_threads
 from nonsuch.subprocesses.refused_threads import workers_possible
@@ -129,8 +130,9 @@ if hasattr(SSLIOStream, "close_fd"):
 class Roster:
     """A client, and the workers of its cluster by address. Only its event loop changes them."""
 
-    def __init__(self, client: Client) -> None:
+    def __init__(self, client: Client, *, is_borrowed: bool) -> None:
         self.client = client
+        self.is_borrowed = is_borrowed
         self.threads: dict[str, int] = {}
         self.refused: dict[str, str] = {}
         self.silent: set[str] = set()
@@ -198,20 +200,37 @@ async def _connect_client(address: str | LocalCluster, security: Security) -> Ro
     )
     try:
         await _wait_for_scheduler(client)
-        await client.run(halt_here, workers=[], on_error="ignore")  # Only to try this interface.
-        roster = Roster(client)
-        await roster.update()
-        return roster
+        return await _first_roster(client, is_borrowed=False)
     except BaseException:
         await close_client(client)
         raise
 
 
-async def connect_beside(client: Client) -> Roster:
-    """Connect to the scheduler of the program's own client, with its certificates."""
+async def _first_roster(client: Client, *, is_borrowed: bool) -> Roster:
+    async with timeout(CONNECT_SECONDS):
+        await client.run(halt_here, workers=[], on_error="ignore")  # Only to try this interface.
+    roster = Roster(client, is_borrowed=is_borrowed)
+    await roster.update()
+    return roster
+
+
+def loop_to_borrow(client: object) -> LoopHandle | None:
+    """The loop of the program's own client; None if a search could block that loop."""
+    if not isinstance(client, Client) or not isinstance(client.loop, BaseAsyncIOLoop):
+        return None
+    # The public property is true only in the loop's thread, which may also wait for another one.
+    is_asynchronous = client.asynchronous or getattr(client, "_asynchronous", True)
+    return None if is_asynchronous else LoopHandle(client.loop.asyncio_loop)
+
+
+def connect_like(client: Client, *, borrow: bool) -> Coroutine[object, object, Roster]:
+    """Use the program's own client, or else connect to its scheduler with its certificates."""
+    # Not in the coroutine: the loop of a closed client may have ended.
     if client.status != "running" or client.scheduler is None:
         raise LocalError("the Dask client is not connected: pass one that is open")
-    return await _connect_client(str(client.scheduler.address), client.security)
+    if borrow:
+        return _first_roster(client, is_borrowed=True)
+    return _connect_client(str(client.scheduler.address), client.security)
 
 
 async def _wait_for_scheduler(client: Client) -> None:
@@ -241,7 +260,7 @@ def dask_setup(_worker: object) -> None:
 
 
 def start_cluster(
-    loop: BackgroundLoop, workers: int | None, resources: contextlib.ExitStack
+    loop: LoopHandle, workers: int | None, resources: contextlib.ExitStack
 ) -> Connect:
     """Start a cluster on this machine, which other users cannot reach.
 
