@@ -31,10 +31,11 @@ import nonsuch
 from nonsuch.live.journal import Journal
 from nonsuch.networks.peer import messages, records
 from nonsuch.networks.peer.block import Template
+from nonsuch.networks.peer.chain_parameters import REWARD
 from nonsuch.networks.peer.coins.keys import SIGNATURE_BYTES, Wallet
 from nonsuch.networks.peer.coins.ledger import CoinLedger
 from nonsuch.networks.peer.coins.payment import COINBASE, Transfer
-from nonsuch.networks.peer.coins.rule import REWARD, VERSION
+from nonsuch.networks.peer.coins.rule import VERSION
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.wire import PeerWire
 from nonsuch.node import Persist
