@@ -7,8 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from nonsuch import LocalError, LocalPeers, PeerClient
-from nonsuch.networks.peer import messages
+from nonsuch import LocalError, LocalPeers
 from tests.cli.conftest import run_here
 from tests.networks.peer.coins import ALICE, BOB, CAROL
 
@@ -50,7 +49,7 @@ def test_a_thousand_blocks_are_valid_and_reach_a_peer_that_was_down(tmp_path):
         peers[0].mine()  # A long block, which travels compactly.
         peers.sync()
         assert (peers[1].balance(ALICE), peers[1].balance(BOB)) == (50 * 1001 - 30, 30)
-        with pytest.raises(LocalError, match="mined 0 of 1: give it an address in pay_to"):
+        with pytest.raises(LocalError, match="only validates: give it an address in pay_to"):
             peers[1].mine()
     done = run_here("journal", "verify", str(tmp_path / "peer-2.journal"), "--json")
     assert (done.code, json.loads(done.output)["height"]) == (0, 1001)
@@ -66,21 +65,10 @@ def test_without_coins_blocks_come_while_five_transactions_wait():
         sent = [peers[0].transact(f"number {number}") for number in range(12)]
         peers.sync()
         assert (peers[1].height, peers[1].mine(0)) == (0, [])
-        with pytest.raises(LocalError, match="mined 2 of 3: a block needs 5 transactions, and 2"):
+        with pytest.raises(LocalError, match="2 of 3 blocks: a block needs 5 transactions, and 2"):
             peers[1].mine(3)
         peers.sync()
         assert [one.confirmations for one in sent] == [2] * 5 + [1] * 5 + [0] * 2
-
-
-def test_an_offer_that_is_sent_twice_counts_once(monkeypatch):
-    def ask_twice(peer, request, kind, ask=PeerClient._ask):
-        if isinstance(request, messages.OfferProof):
-            ask(peer, request, kind)
-        return ask(peer, request, kind)
-
-    monkeypatch.setattr(PeerClient, "_ask", ask_twice)
-    with LocalPeers(1, pay_to=ALICE, mine=False) as [peer]:
-        assert peer.mine(3) == [block.id for block in peer.blocks(1)]
 
 
 def test_blocks_on_demand_exclude_other_miners():

@@ -14,8 +14,6 @@ from nonsuch.networks.peer import messages
 from nonsuch.networks.peer.block import BranchEnd, Header, target_of_bits
 from nonsuch.networks.peer.coins.ledger import CoinLedger
 from nonsuch.networks.peer.settings import PeerSettings
-from nonsuch.networks.peer.shared_state import QUESTIONS_BURST
-from nonsuch.node import Connected, Received
 from tests.networks.peer.coins import EASIEST, MINER, Chain, Desk, settings
 from tests.networks.peer.pair import Net
 from tests.networks.peer.test_coin_sync import sent
@@ -25,16 +23,13 @@ def sha256(data):
     return hashlib.sha256(data).digest()
 
 
-def proof_for(template, *, is_valid=True):
-    headers = (Header(template.prefix + nonce.to_bytes(8)) for nonce in itertools.count())
-    target = target_of_bits(template.bits)
-    nonce = next(one.nonce for one in headers if target.admits(one.rank) == is_valid)
-    return messages.OfferProof(template.number, nonce)
-
-
 def mine(desk, count):
     for _ in range(count):
-        assert desk.ask(proof_for(desk.ask(messages.AskTemplate()))).accepted
+        template = desk.ask(messages.AskTemplate())
+        headers = (Header(template.prefix + nonce.to_bytes(8)) for nonce in itertools.count())
+        target = target_of_bits(template.bits)
+        nonce = next(header.nonce for header in headers if target.admits(header.rank))
+        assert desk.ask(messages.OfferProof(template.number, nonce)).accepted
 
 
 def test_other_values_are_further_leaves_of_the_genesis_as_the_manual_says():
@@ -82,22 +77,6 @@ def test_a_chain_with_a_fixed_target_refuses_a_harder_block():
     start = Chain(end=BranchEnd.of(desk.ledger.tip))
     with pytest.raises(WrongTarget):
         desk.takes(start.mine(bits=EASIEST.bits - 1))
-
-
-@pytest.mark.parametrize("is_valid", [True, False])
-def test_only_requests_that_make_a_block_are_free_of_the_rate_limit(is_valid):
-    desk, answers = Desk(retarget="none"), []
-
-    def ask(request):
-        effects = desk.happens(Received(1, request))
-        answers.extend(one.message for one in effects if getattr(one, "peer", None) == 1)
-        return answers[-1]
-
-    desk.happens(Connected(1, "10.0.0.1:5", "nonsuch"))
-    ask(messages.Hello("client"))
-    for _ in range(int(QUESTIONS_BURST) // 2):
-        ask(proof_for(ask(messages.AskTemplate()), is_valid=is_valid))
-    assert isinstance(ask(messages.AskTemplate()), messages.Template) == is_valid
 
 
 @pytest.mark.parametrize("changed", [{"reward": 0}, {"reward": 10**9 + 1}, {"retarget": "aserti"}])

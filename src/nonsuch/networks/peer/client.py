@@ -61,6 +61,7 @@ _ANSWERS: dict[type[Request], type[Answer]] = {
     messages.SubmitTransaction: messages.Verdict,
     messages.AskTemplate: messages.Template,
     messages.OfferProof: messages.Reward,
+    messages.Generate: messages.Generated,
     messages.AskChain: messages.Chain,
     messages.AskStatus: messages.Status,
     messages.Stop: messages.Stopped,

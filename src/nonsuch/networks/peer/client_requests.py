@@ -42,6 +42,8 @@ TOO_FAST = (
     f" second, {QUESTIONS_BURST:g} at once, fewer if they ask for blocks)"
 )
 
+_NOT_LOCAL = messages.Generated((), "only a client on the same machine may ask for blocks")
+
 
 class ClientRequests:
     """Answers requests. `answer` returns the answer, after it has carried the request out.
@@ -79,6 +81,8 @@ class ClientRequests:
                 reward = self._mining.take_proof(request)
                 warning = self._clock_skew.warning
                 return messages.Reward(True, warning) if reward.accepted else reward
+            case messages.Generate():
+                return self._mining.generate(request) if is_local(address) else _NOT_LOCAL
             case messages.AskChain():
                 return self._chain_answer(request)
             case messages.AskStatus():
@@ -87,15 +91,15 @@ class ClientRequests:
                 return self._stop_answer(address, may_stop=may_stop)
             case messages.SubmitPayment():
                 return self._verdict_on(request.payment, address)
-            case messages.AskAccount() | messages.AskPayment():
+            case messages.AskAccount() | messages.AskPayment() | messages.AskTransaction():
                 return self._lookup_answer(request)
-            case messages.AskTransaction():
-                return self._with_health(lookups.transaction_status(self._peer.ledger, request.id))
 
     def _lookup_answer(
-        self, request: messages.AskAccount | messages.AskPayment
+        self, request: messages.AskAccount | messages.AskPayment | messages.AskTransaction
     ) -> messages.Message:
         ledger = self._peer.ledger
+        if isinstance(request, messages.AskTransaction):
+            return self._with_health(lookups.transaction_status(ledger, request.id))
         if not isinstance(ledger, CoinLedger):
             return messages.Refused(WITHOUT_COINS)
         if isinstance(request, messages.AskAccount):

@@ -5,9 +5,9 @@
     peer ↔ peer          Heartbeat · AskHeaders · Headers · AskBlocks · Blocks · AnnounceBlock
                          CompactBlock · AskTransactions · Transactions · Addresses
     client → peer        SubmitTransaction · AskTemplate · OfferProof · AskChain · AskStatus · Stop
-                         SubmitPayment · AskAccount · AskPayment · AskTransaction
+                         SubmitPayment · AskAccount · AskPayment · AskTransaction · Generate
     peer → client        Verdict · Template · Reward · Chain · Status · Stopped
-                         Account · PaymentStatus
+                         Account · PaymentStatus · Generated
 
 A connection begins with `Hello`; nothing is answered before it. Peers are equal: each sends its
 state in heartbeats, and a peer that lacks something asks for it. A client's requests are answered
@@ -245,6 +245,13 @@ class OfferProof(_Message, frozen=True, tag="up"):
     nonce: Number
 
 
+class Generate(_Message, frozen=True, tag="generate"):
+    """Mine up to `count` blocks now. A request that repeats a `token` only gets the same answer."""
+
+    count: Number
+    token: Id
+
+
 class AskChain(_Message, frozen=True, tag="pb"):
     """Send me blocks of the best chain from height `start` on; the genesis has height 0."""
 
@@ -315,6 +322,13 @@ class Reward(_Message, frozen=True, tag="reward"):
     """Whether an offered proof made a new block."""
 
     accepted: bool
+    reason: Reason = ""
+
+
+class Generated(_Message, frozen=True, tag="generated"):
+    """The ids of the new blocks. With a `reason`, the peer cannot mine another one."""
+
+    ids: Annotated[tuple[Id, ...], Meta(max_length=BLOCKS_MAX)]
     reason: Reason = ""
 
 
@@ -411,10 +425,12 @@ WalletRequest = SubmitPayment | AskAccount | AskPayment
 """What only a peer with coins answers."""
 
 _OfTask = SubmitTransaction | AskTemplate | OfferProof | AskChain | AskStatus | Stop
-Request = _OfTask | AskTransaction | WalletRequest
+Request = _OfTask | AskTransaction | Generate | WalletRequest
 """What clients may ask."""
 
-Answer = Verdict | Template | Reward | Chain | Status | Stopped | Account | PaymentStatus
+Answer = (
+    Verdict | Template | Reward | Chain | Status | Stopped | Account | PaymentStatus | Generated
+)
 """What a peer answers."""
 
 _OfBlocks = AskHeaders | Headers | AskBlocks | Blocks | AnnounceBlock | CompactBlock

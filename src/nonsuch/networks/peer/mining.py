@@ -8,6 +8,8 @@ block, so each begins at a random nonce and they do not repeat each other's work
 
 With coins, mining pauses while the peer downloads a chain that is far ahead. A short lead must not
 pause it: any miner could get that by luck, show the headers, and withhold the blocks.
+
+If the target is easy and fixed, a client can ask for blocks on demand, as in Bitcoin's regtest.
 """
 
 from __future__ import annotations
@@ -17,7 +19,7 @@ from nonsuch.chain.tree import Extended
 from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import LocalError, shown
 from nonsuch.networks.peer import facts, messages
-from nonsuch.networks.peer.block import NONCE_COUNT, Template, target_of_bits
+from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, NONCE_COUNT, Template, target_of_bits
 from nonsuch.networks.peer.coins.ledger import NEAR_BLOCKS
 from nonsuch.networks.peer.propagation import Propagation
 from nonsuch.networks.peer.shared_state import SharedState
@@ -34,7 +36,11 @@ RENEWED_MAX = 16
 RETRY_SECONDS = 1.0
 """Wait before the next search during a download, or if the tip's time is ahead of the clock."""
 
-BLOCK_WAS_FIRST = "another block was first"
+GENERATED_WORK_MAX = 64
+"""Most hashes for a block on demand. The core tries them itself, so other events must wait."""
+
+ORDERS_MAX = 256
+"""Answers to `Generate` that are kept, for clients that have lost theirs."""
 
 
 class Mining:
@@ -50,6 +56,7 @@ class Mining:
         self._is_running = False
         self._templates: BoundedDict[int, Template] = BoundedDict(TEMPLATES_MAX)
         self._template_number = 0
+        self._orders = BoundedDict[bytes, messages.Generated](ORDERS_MAX)
 
     @property
     def busy(self) -> bool:
@@ -82,12 +89,13 @@ class Mining:
     def _start_search(self, template: Template) -> None:
         self._task += 1
         self._searches[self._task], self._is_running = template, True
-        first = self._peer.rng.randrange(NONCE_COUNT // 2)
-        nonces = range(first, NONCE_COUNT)
-        goal = First(target_of_bits(template.bits))
+        nonces, goal = self._random_nonces(), First(target_of_bits(template.bits))
         label = f"block {self._peer.ledger.tip.height + 1} for peer {self._peer.settings.name}"
         self._peer.do(Search(self._task, template.puzzle, nonces, goal, label=label))
         self._peer.at(self._peer.now + self._peer.ledger.renew_seconds, self._renew)
+
+    def _random_nonces(self) -> range:
+        return range(self._peer.rng.randrange(NONCE_COUNT // 2), NONCE_COUNT)
 
     def _renew(self) -> None:
         """`update` begins the next search."""
@@ -135,12 +143,16 @@ class Mining:
         height, proof = ledger.tip.height + 1, ledger.tip.block.header.nonce
         template = self._next_template()
         if template is None:
-            reason = "it is downloading blocks" if self._is_far_behind() else ledger.idle_reason
-            return messages.Template(0, height, b"", ledger.bits, proof, reason)
+            return messages.Template(0, height, b"", ledger.bits, proof, self._idle_reason())
         self._template_number += 1
         self._templates[self._template_number] = template
         return messages.Template(
             self._template_number, height, template.prefix, template.bits, proof
+        )
+
+    def _idle_reason(self) -> str:
+        return (
+            "it is downloading blocks" if self._is_far_behind() else self._peer.ledger.idle_reason
         )
 
     def take_proof(self, message: messages.OfferProof) -> messages.Reward:
@@ -149,14 +161,40 @@ class Mining:
         if template is None:
             return messages.Reward(False, "unknown or expired template; ask for a new one")
         if not self._peer.ledger.is_next(template):
-            return messages.Reward(False, BLOCK_WAS_FIRST)
+            return messages.Reward(False, "another block was first")
         if message.nonce >= NONCE_COUNT:
             return messages.Reward(False, f"the nonce {shown(message.nonce)} has more than 64 bits")
         try:
             is_next = self._add_mined_block(template, message.nonce)
         except InvalidBlock as error:
             return messages.Reward(False, str(error))
-        return messages.Reward(is_next, "" if is_next else BLOCK_WAS_FIRST)
+        return messages.Reward(is_next, "" if is_next else "another block was first")
+
+    # Blocks on demand.
+
+    def generate(self, order: messages.Generate) -> messages.Generated:
+        """Mine the ordered blocks, but no more than fit into one message."""
+        chain = self._peer.ledger.chain
+        if chain.target.work > GENERATED_WORK_MAX or (self._peer.settings.coins and chain.adjusts):
+            reason = f"blocks on demand need a fixed target of at most {GENERATED_WORK_MAX} hashes"
+            return messages.Generated((), reason)
+        if order.token not in self._orders:
+            self._orders[order.token] = self._generate(min(order.count, messages.BLOCKS_MAX))
+        return self._orders[order.token]
+
+    def _generate(self, count: int) -> messages.Generated:
+        ledger, ids, size = self._peer.ledger, list[bytes](), 0
+        while len(ids) < count and size < messages.BLOCKS_BYTES_MAX:
+            if (template := self._next_template()) is None:
+                waiting = len(ledger.waiting)
+                few = f"a block needs {BLOCK_TRANSACTIONS} transactions, and {waiting} wait"
+                return messages.Generated(tuple(ids), self._idle_reason() or few)
+            target, headers = ledger.chain.target, map(template.header, self._random_nonces())
+            header = next(header for header in headers if target.admits(header.rank))
+            self._add_mined_block(template, header.nonce)
+            ids.append(header.id)
+            size += ledger.tip.block.size
+        return messages.Generated(tuple(ids))
 
     def check(self) -> None:
         """Assert every invariant."""

@@ -42,9 +42,6 @@ from nonsuch.networks.peer.sync import Sync
 from nonsuch.node import LOCAL, Finish, Searched, Started, Stopping
 from nonsuch.text.addresses import HostPort
 
-BLOCK_QUESTIONS = 2
-"""Requests that do not count against the rate of a client if they make a block: `gp` and `up`."""
-
 
 class Peer(SharedState):
     """The core of a peer.
@@ -245,8 +242,6 @@ class Peer(SharedState):
         may_stop = isinstance(request, messages.Stop) and (number == LOCAL or is_local(address))
         answer = self.requests.answer(request, address, may_stop=may_stop)
         self.send(number, answer)
-        if isinstance(answer, messages.Reward) and answer.accepted and number != LOCAL:
-            self.sessions[number].questions.refund(BLOCK_QUESTIONS)
         if isinstance(answer, messages.Stopped) and not answer.reason:
             self.do(Finish())
 

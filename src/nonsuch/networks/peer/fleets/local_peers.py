@@ -7,7 +7,6 @@ import atexit
 import contextlib
 import logging
 import os
-import random
 import threading
 import weakref
 from collections.abc import Callable, Mapping, Sequence
@@ -22,11 +21,10 @@ from nonsuch.fleets.local_network import LocalNetwork, LocalNode
 from nonsuch.fleets.processes import NODES_MAX, Arguments, Ports, at
 from nonsuch.fleets.program_fleet import START_SECONDS, ProgramFleet, ProgramSetup
 from nonsuch.networks.peer import messages
-from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, NONCE_BYTES, Header, target_of_bits
+from nonsuch.networks.peer.block import ID_BYTES
 from nonsuch.networks.peer.client_session import NO_BLOCKS
 from nonsuch.networks.peer.coins.keys import Wallet, address_of
 from nonsuch.networks.peer.fleets.processes import PeerProcesses
-from nonsuch.networks.peer.mining import BLOCK_WAS_FIRST
 from nonsuch.networks.peer.plan import PLAN
 from nonsuch.networks.peer.settings import BLOCK_SECONDS_MAX, PeerSettings
 from nonsuch.networks.peer.statistics import PeerStatistics
@@ -287,35 +285,19 @@ class LocalPeer(LocalNode, PeerClient):
         address in `pay_to`, or if fewer than five plain transactions wait.
         """
         wanted, ids = whole_number_within(count, "count", 0, HEIGHT_MAX), list[str]()
-        if not self._network._fleet._mining.is_on_demand:
+        mining = self._network._fleet._mining
+        if not mining.is_on_demand:
             raise LocalError("these peers mine by themselves: make LocalPeers with mine=False")
+        if mining.payees is not None and self.name not in mining.payees:
+            raise LocalError(f"{self.name} only validates: give it an address in pay_to")
         while len(ids) < wanted:
-            template = self._ask(messages.AskTemplate(), messages.Template)
-            if not template.number:
-                reason = self._idle_reason(template)
-                raise LocalError(f"{self.name} has mined {len(ids):,} of {wanted:,}: {reason}")
-            ids += self._offer_block(template)
+            order = messages.Generate(wanted - len(ids), os.urandom(ID_BYTES))
+            answer = self._ask(order, messages.Generated)
+            ids += (block_id.hex() for block_id in answer.ids)
+            if answer.reason:
+                mined = f"{len(ids):,} of {wanted:,} blocks"
+                raise LocalError(f"{self.name} has mined {mined}: {answer.reason}")
         return ids
-
-    def _idle_reason(self, template: messages.Template) -> str:
-        if (payees := self._network._fleet._mining.payees) is None:
-            waiting = self.statistics().waiting
-            return f"a block needs {BLOCK_TRANSACTIONS} transactions, and {waiting:,} wait"
-        return template.reason if self.name in payees else "give it an address in pay_to"
-
-    def _offer_block(self, template: messages.Template) -> list[str]:
-        """The id of the new block; none if another block was first."""
-        header = _solved_header(template)
-        reward = self._ask(messages.OfferProof(template.number, header.nonce), messages.Reward)
-        if reward.accepted:
-            return [header.id.hex()]
-        # If an answer was lost, the peer has refused the second offer of a block that it has.
-        blocks = self._ask(messages.AskChain(template.height, 1), messages.Chain).blocks
-        if blocks and blocks[0].header == header.data:
-            return [header.id.hex()]
-        if reward.reason != BLOCK_WAS_FIRST:
-            raise LocalError(f"{self.name} has refused a block: {reward.reason}")
-        return []
 
     @property
     def is_cut_off(self) -> bool:
@@ -329,15 +311,6 @@ class LocalPeer(LocalNode, PeerClient):
     def mend(self) -> None:
         """Restore its links after `cut`."""
         self._network._run_if_open(self._network._fleet.mend(self.name))
-
-
-def _solved_header(template: messages.Template) -> Header:
-    """The nonces are random: otherwise two peers could find the same block, and not a fork."""
-    target, rng = target_of_bits(template.bits), random.SystemRandom()
-    while True:
-        header = Header(template.prefix + rng.randbytes(NONCE_BYTES))
-        if target.admits(header.rank):
-            return header
 
 
 def _close_in_owner(resources: contextlib.ExitStack, owner: int, lock: threading.Lock) -> None:
