@@ -10,6 +10,7 @@ import psutil
 import pytest
 
 from nonsuch import PeerClient, PeerUnavailable
+from nonsuch.networks.peer import client
 from nonsuch.networks.peer.submitting import connections
 from tests.networks.peer.coins import ALICE, BOB, FUNDED
 from tests.ports import free_port
@@ -61,7 +62,7 @@ def test_threads_get_their_own_answers_on_few_connections_beside_a_wait(node):
     peer = PeerClient(node.port)
     balances = [(ALICE, peer.balance(ALICE)), (BOB, 0)] * 40
     with ThreadPoolExecutor(20) as threads:
-        waiting = threads.submit(peer.pay(ALICE, BOB, 1).wait)
+        waiting = threads.submit(peer.pay(ALICE, BOB, 1).wait, timeout=EVENT_SECONDS)
         assert all(threads.map(lambda pair: peer.balance(pair[0]) == pair[1], balances))
         assert len(our_ports(node)) <= connections.CONNECTIONS_MAX
         node.command += "--pay-to", BOB.address
@@ -79,7 +80,8 @@ def test_a_restart_between_two_payments_is_not_noticed(node, caplog):
 
 
 @pytest.mark.posix
-def test_a_late_answer_does_not_reach_the_next_call(node):
+def test_a_call_that_gives_up_ends_its_connection(node, monkeypatch):
+    monkeypatch.setattr(client, "ASK_AGAIN_SECONDS", 10 * EVENT_SECONDS)
     peer, process = PeerClient(node.port), psutil.Process(node.process.process.pid)
     assert peer.balance(ALICE)
     process.suspend()
