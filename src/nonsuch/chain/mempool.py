@@ -67,6 +67,10 @@ class Mempool(Generic[K, T]):
     def __len__(self) -> int:
         return len(self._entries)
 
+    def __reversed__(self) -> Iterator[T]:
+        """The transactions, the latest one first."""
+        return (entry.transaction for entry in reversed(self._entries.values()))
+
     def __iter__(self) -> Iterator[T]:
         """The transactions, first come, first served."""
         return (entry.transaction for entry in self._entries.values())

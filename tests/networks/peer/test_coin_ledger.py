@@ -15,7 +15,8 @@ from nonsuch.networks.peer.coins import rule
 from nonsuch.networks.peer.coins.accounts import Accounts
 from nonsuch.networks.peer.coins.ledger import CoinLedger
 from nonsuch.networks.peer.ledger import TransactionConfirmed
-from nonsuch.node import LOCAL, Clock, Received, Tick
+from nonsuch.networks.peer.shared_state import QUESTIONS_BURST
+from nonsuch.node import LOCAL, Clock, Connected, Received, Tick
 from tests.networks.peer.coins import (
     ALICE,
     BOB,
@@ -277,3 +278,14 @@ def test_each_invariant_can_fail(damage, words):
     damage(desk.ledger)
     with pytest.raises(AssertionError, match=words):
         desk.ledger._check_state()
+
+
+@pytest.mark.parametrize("is_new", [True, False])
+def test_only_a_new_payment_pays_for_the_question_before_it(is_new):
+    desk = Desk(FUNDED.grow(4, miner=ALICE))
+    desk.happens(Connected(1, "10.0.0.1:5", "nonsuch"))
+    desk.happens(Received(1, messages.Hello("client", rule=messages.COIN_RULE)))
+    for sequence in range(int(QUESTIONS_BURST) + 2):
+        desk.happens(Received(1, messages.AskAccount(ALICE.key)))
+        desk.happens(Received(1, messages.SubmitPayment(pay(ALICE, BOB, 1, sequence * is_new))))
+    assert desk.core.counts["errors"] == (0 if is_new else 1)

@@ -224,7 +224,10 @@ class Peer(SharedState):
         is_transaction = isinstance(message, messages.SubmitTransaction | messages.SubmitPayment)
         shown_bytes = self.requests.shown_bytes(message)
         if session.may_ask(self.now, shown_bytes, is_transaction=is_transaction):
+            accepted_before = self.counts["accepted"]
             self._answer_request(session.number, message, session.address)
+            # A wallet asks for its account before each payment, and must not meet the limit.
+            session.questions.refund(self.counts["accepted"] - accepted_before)
         else:
             self.counts["refused"] += is_transaction
             self.send(session.number, refusal_of(message))

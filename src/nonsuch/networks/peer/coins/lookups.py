@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterator, Reversible
 from itertools import chain, islice
 from typing import cast
 
@@ -28,7 +28,7 @@ def account(ledger: CoinLedger, key: bytes) -> messages.Account:
     own = (one for one in ledger.held.by_id.values() if key in (one.payer, one.payee))
     unreplaced = (one for one in own if not ledger.held.is_replaced(one))
     held = sorted(unreplaced, key=lambda one: -one.sequence)
-    waiting = _involving(key, cast("Iterable[bytes]", ledger.waiting))
+    waiting = _involving(key, cast("Reversible[bytes]", ledger.waiting))
     confirmed = (
         _confirmed(ledger, data, entry)
         for entry in ledger.accounts.blocks_of(key)
@@ -59,9 +59,9 @@ def obstacle_of(ledger: CoinLedger, payer: bytes) -> str:
     )
 
 
-def _involving(key: bytes, payments: Iterable[bytes]) -> list[bytes]:
+def _involving(key: bytes, payments: Reversible[bytes]) -> Iterator[bytes]:
     """The payments from or to this key, the last one first."""
-    return [data for data in payments if data[PAYER] == key or data[PAYEE] == key][::-1]
+    return (data for data in reversed(payments) if data[PAYER] == key or data[PAYEE] == key)
 
 
 def payment_status(ledger: CoinLedger, key: bytes, shown: bytes = b"") -> PaymentStatus:
