@@ -36,30 +36,37 @@ pytestmark = pytest.mark.timeout(300)
 
 
 def test_of_a_double_spend_one_payment_stays_and_the_journal_is_valid(tmp_path):
-    with LocalPeers(2, pay_to=ALICE.address, data=tmp_path) as peers:
-        peers[1].wait_for_height(1)
-        peers.wait_for_consensus()
+    with LocalPeers(2, pay_to=ALICE.address, mine=False, data=tmp_path) as peers:
+        peers[1].mine()
+        peers.sync()
         peers[1].cut()
-        first, second = peers[0].pay(ALICE, BOB, 50), peers[1].pay(ALICE, CAROL, 50)
-        second.wait()
-        assert (peers[1].balance(CAROL), peers[0].transaction(second.id).state) == (50, "unknown")
-        first.wait()
+        loser, winner = peers[0].pay(ALICE, BOB, 50), peers[1].pay(ALICE, CAROL, 50)
+        peers[1].mine(2)
+        assert (peers[1].balance(CAROL), peers[0].transaction(winner.id).state) == (50, "unknown")
+        peers[0].mine()
+        loser.wait()
         peers[1].mend()
         peers.wait_for_consensus()
-        peers[1].kill()
+        peers[0].kill()
         with pytest.raises(PeerUnavailable, match="restart"):
-            peers[1].balance(BOB)
-        peers[1].restart()
-        peers.wait_for_consensus()
-        loser, winner = sorted([first, second], key=lambda payment: payment.confirmations)
+            peers[0].balance(BOB)
+        peers[0].restart()
         assert (loser.state, winner.state) == ("replaced", "confirmed")
         with pytest.raises(TransactionFailed, match="a rival payment"):
             loser.wait()
-        assert [peer.balance(BOB) + peer.balance(CAROL) for peer in peers] == [50, 50]
-    done = run_here("journal", "verify", str(tmp_path / f"{loser.peer.name}.journal"), "--json")
-    assert (done.code, json.loads(done.output)["stale"] > 0) == (0, True)
+        assert [(peer.balance(BOB), peer.balance(CAROL)) for peer in peers] == [(0, 50)] * 2
+    done = run_here("journal", "verify", str(tmp_path / "peer-1.journal"), "--json")
+    assert (done.code, json.loads(done.output)["stale"]) == (0, 1)
+
+
+def test_peers_that_mine_keep_their_chain_and_its_interval(tmp_path):
+    with LocalPeers(2, pay_to=[None, ALICE.address], data=tmp_path) as peers:
+        peers[0].wait_for_height(1)
+        payment = peers[0].pay(ALICE, BOB, 5)
+        payment.wait()
+        peers.sync()
     with LocalPeers(1, pay_to=[None], data=tmp_path) as [peer]:
-        assert peer.transaction(winner.id).state == "confirmed"
+        assert peer.transaction(payment.id).state == "confirmed"
         assert not peer.statistics().mining
     with pytest.raises(LocalError, match=r"peer-1 cannot start.*block-seconds"):
         LocalPeers(1, pay_to=ALICE, block_seconds=2, data=tmp_path)
