@@ -378,7 +378,7 @@ IGNORED = {
     },
     "gossip.miner.Miner": {"on_advanced"},
     "gossip.verification._VerifyingMiner": {"on_advanced"},
-    "peer.client.PeerClient": {"on_local", "on_searched", "on_advanced"},
+    "peer.client.PeerClient": {"on_searched", "on_advanced"},
     "peer.dialects.peer.DialectPeer": {"on_advanced"},
     "peer.peer.Peer": {"on_advanced"},
     "pool.client.Client": {"on_advanced"},
