@@ -19,7 +19,7 @@ def test_a_tie_and_rival_payments_are_named_until_a_block_decides():
         peers[1].cut()
         assert peers[0].mine() != peers[1].mine()
         peers[1].mend()
-        with pytest.raises(LocalError, match="peer-1 and peer-2 have different chains of height 1"):
+        with pytest.raises(LocalError, match=r"height 1 \(peer-1 has \w+, peer-2 has"):
             peers.sync()
         [tip] = peers[1].mine()
         peers.sync()
@@ -31,6 +31,13 @@ def test_a_tie_and_rival_payments_are_named_until_a_block_decides():
         peers.wait_for_consensus()
         with pytest.raises(TimeoutError, match="different mempools; peer-1 has 1, peer-2 has 1"):
             peers.sync(timeout=3)
+        for wait in first.wait, peers[0].wait_for_height:
+            with pytest.raises(TimeoutError, match="only a call of mine"):
+                wait(9, timeout=2)
+        peers[1].freeze()
+        with pytest.raises(LocalError, match="is frozen"):
+            peers[1].mine()
+        peers[1].thaw()
         peers[1].mine()
         peers.sync()
         assert (first.state, second.state) == ("replaced", "confirmed")
@@ -74,6 +81,8 @@ def test_without_coins_blocks_come_while_five_transactions_wait():
 def test_blocks_on_demand_exclude_other_miners():
     with pytest.raises(LocalError, match="leave pool out"):
         LocalPeers(mine=False, pool="9000")
+    with pytest.raises(LocalError, match="True or False"):
+        LocalPeers(mine="False")
     with LocalPeers(1) as [peer]:
         with pytest.raises(LocalError, match="count"):
             peer.mine(-1)

@@ -138,6 +138,28 @@ def test_a_fork_connects_anew_and_a_program_ends_silently_during_a_wait(node):
     assert output_of(FORKING, node.port) == ["True", "True"]
 
 
+LATE = """
+import sys, nonsuch
+
+class Report:
+    def __init__(self):
+        self.peer = nonsuch.PeerClient(sys.argv[1])
+        self.peer.statistics()
+
+    def __del__(self, error=nonsuch.LocalError):
+        try:
+            self.peer.statistics()
+        except error:
+            print("refused")
+
+report = Report()
+"""
+
+
+def test_a_call_while_python_shuts_down_raises_an_error(node):
+    assert output_of(LATE, node.port) == ["refused"]
+
+
 INTERRUPTED = """
 import asyncio, os, signal, sys, nonsuch
 from nonsuch.networks.peer.submitting.connections import run_call

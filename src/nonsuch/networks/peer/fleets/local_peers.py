@@ -164,6 +164,8 @@ class LocalPeers(LocalNetwork[_Processes], Sequence["LocalPeer"]):
     ) -> None:
         count = whole_number_within(count, "count", 1, NODES_MAX)
         seconds = whole_number_within(block_seconds, "block_seconds", 1, BLOCK_SECONDS_MAX)
+        if mine not in (True, False):
+            raise LocalError(f"mine must be True or False, not {mine!r:.80}")
         if not mine and pool is not None:
             raise LocalError("with mine=False, the peers search nothing: leave pool out")
         mining = _Mining(_payees(pay_to, count), seconds, not mine, *_pool_access(pool))
@@ -220,11 +222,12 @@ class LocalPeers(LocalNetwork[_Processes], Sequence["LocalPeer"]):
         if not self._fleet._mining.is_on_demand:
             return f"the peers have different tips; {NO_BLOCKS}"
         height = max(state.height for state in states)
-        leaders = {state.tip: state.name for state in states if state.height == height}
-        if len(leaders) > 1 and self._fleet.has_coins:
+        leaders = [state for state in states if state.height == height]
+        if len({state.tip for state in leaders}) > 1 and self._fleet.has_coins:
+            tips = ", ".join(f"{state.name} has {state.tip[:8]}" for state in leaders)
             raise LocalError(
-                f"{' and '.join(leaders.values())} have different chains of height {height:,}, and"
-                " in a tie each keeps its own: mine one more block on the chain that should win"
+                f"different tips have the height {height:,} ({tips}), and in a tie each peer keeps"
+                " its own: mine one more block on the chain that should win"
             )
         heights = ", ".join(f"{state.name} is at height {state.height:,}" for state in states)
         return f"the peers have different tips; {heights}"
@@ -278,11 +281,17 @@ class LocalPeer(LocalNode, PeerClient):
             raise PeerUnavailable(f"{self.name} is not running: {advice}")
         return super()._remote()
 
+    def _advice(self, text: str) -> str:
+        if not self._network._fleet._mining.is_on_demand:
+            return text
+        return text.replace(NO_BLOCKS, "with mine=False, only a call of mine() makes a block")
+
     def mine(self, count: int = 1) -> list[str]:
         """Add `count` blocks to this peer's chain, and return their ids. It needs `mine=False`.
 
         The blocks take waiting transactions as usual. Raises `LocalError` if the peer has no
-        address in `pay_to`, or if fewer than five plain transactions wait.
+        address in `pay_to`, or if fewer than five plain transactions wait. After
+        `PeerUnavailable`, look at its `height`: it may have mined some of the blocks.
         """
         wanted, ids = whole_number_within(count, "count", 0, HEIGHT_MAX), list[str]()
         mining = self._network._fleet._mining
@@ -290,6 +299,8 @@ class LocalPeer(LocalNode, PeerClient):
             raise LocalError("these peers mine by themselves: make LocalPeers with mine=False")
         if mining.payees is not None and self.name not in mining.payees:
             raise LocalError(f"{self.name} only validates: give it an address in pay_to")
+        if self.state == "frozen":  # It would mine when it thaws, long after this call has failed.
+            raise LocalError(f"{self.name} is frozen: call its thaw() first")
         while len(ids) < wanted:
             order = messages.Generate(wanted - len(ids), os.urandom(ID_BYTES))
             answer = self._ask(order, messages.Generated)
@@ -305,7 +316,7 @@ class LocalPeer(LocalNode, PeerClient):
         return self.name in self._network._fleet._cut
 
     def cut(self) -> None:
-        """Cut it off from all other peers. This program and the pool still reach it."""
+        """Cut it off from other peers, even across restarts. This program and the pool reach it."""
         self._network._run_if_open(self._network._fleet.cut(self.name))
 
     def mend(self) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import random
+import sys
 import threading
 import weakref
 from collections.abc import Callable, Coroutine
@@ -138,6 +139,9 @@ def run_call(work: Coroutine[object, object, T]) -> T:
 
     The program's end does not wait for the thread or close it: a peer has nothing to withdraw.
     """
+    if sys.is_finalizing():  # No other thread runs any more, so the call would wait for ever.
+        work.close()
+        raise LocalError("Python is shutting down: ask the peer earlier, at the latest in atexit")
     # With gevent, a loop that stays would forbid all others. A log handler runs in the thread.
     if has_green_threads() or threading.current_thread().name == THREAD_NAME:
         return run_beside(lambda _: work)
