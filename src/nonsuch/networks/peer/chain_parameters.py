@@ -37,7 +37,7 @@ class ChainParameters(msgspec.Struct, frozen=True):
 
     @property
     def adjusts(self) -> bool:
-        """Whether the target of a chain with coins follows the hash rate."""
+        """Whether the target follows the hash rate. Without coins, it never does."""
         return self.retarget != "none"
 
     @property

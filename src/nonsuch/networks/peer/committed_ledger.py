@@ -52,7 +52,8 @@ class PeerLedger(Ledger):
     rule_name = RULE
 
     def __init__(self, settings: PeerSettings) -> None:
-        super().__init__(settings, genesis_block(settings.network, settings.target))
+        chain = settings.chain
+        super().__init__(settings, genesis_block(chain.network, chain.target))
 
     def _tie_key(self, block_id: bytes) -> int:
         return int.from_bytes(block_id)

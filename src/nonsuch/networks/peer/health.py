@@ -111,8 +111,7 @@ class Health:
 
     def _without_blocks(self) -> str:
         settings, seconds = self._peer.settings, self._peer.now - self._tip_at
-        has_interval = settings.coins and self._peer.ledger.chain.adjusts
-        if not has_interval or seconds < LATE_INTERVALS * settings.block_seconds:
+        if not self._peer.ledger.chain.adjusts or seconds < LATE_INTERVALS * settings.block_seconds:
             return ""
         late = f"no block has come for {format_span(seconds)}"
         if not (settings.mines and settings.pay_to):

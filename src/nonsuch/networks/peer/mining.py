@@ -175,7 +175,7 @@ class Mining:
     def generate(self, order: messages.Generate) -> messages.Generated:
         """Mine the ordered blocks, but no more than fit into one message."""
         chain = self._peer.ledger.chain
-        if chain.target.work > GENERATED_WORK_MAX or (self._peer.settings.coins and chain.adjusts):
+        if chain.target.work > GENERATED_WORK_MAX or chain.adjusts:
             reason = f"blocks on demand need a fixed target of at most {GENERATED_WORK_MAX} hashes"
             return messages.Generated((), reason)
         if order.token not in self._orders:

@@ -132,7 +132,8 @@ class PeerSettings(Settings, frozen=True):
     def chain(self) -> ChainParameters:
         """The settings that all peers of a chain share."""
         target = Target.from_bits(self.target.bits)
-        return ChainParameters(self.network, target, self.block_seconds, self.retarget, self.reward)
+        retarget = self.retarget if self.coins else "none"
+        return ChainParameters(self.network, target, self.block_seconds, retarget, self.reward)
 
     def __post_init__(self) -> None:
         super().__post_init__()

@@ -195,7 +195,7 @@ def peer(
     )
     jobs: list[serving.Job] = [serving.send_time, prompt.read]
     if isinstance(core, Peer):
-        change = "raise --block-seconds" if coins and settings.chain.adjusts else "lower --target"
+        change = "raise --block-seconds" if settings.chain.adjusts else "lower --target"
         advice = f"to slow it, {change} for all peers, or send fewer transactions"
         daily_cost = report_daily_cost(lambda: _chain_size(core), opened_journal, log, advice)
         jobs += _send_address, daily_cost
