@@ -81,7 +81,9 @@ class Demo(DemoFleet, CoinProcesses):
         await self._wait_for_height(MINING, 1)
         key = await self._pay(CoinOrder("David", "Alice", REWARD, node=MINING), MINING)
         await self._wait_for_height(VICTIM, await self._wait_for_block(key))
-        self._report_step("reward", f"Alice gets the reward of the first block: {REWARD} coins")
+        self._report_step(
+            "reward", f"David gets {REWARD} coins for the first block, and pays them to Alice"
+        )
 
     async def _pay_bob(self) -> int:
         """Returns the height of the payment's block."""
