@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import random
+from types import SimpleNamespace
 
 import pytest
 
@@ -13,8 +14,10 @@ from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.block import Block, Header, key_of, target_of_bits
 from nonsuch.networks.peer.coins import rule
 from nonsuch.networks.peer.coins.accounts import Accounts
+from nonsuch.networks.peer.coins.keys import Wallet, short_address
 from nonsuch.networks.peer.coins.ledger import CoinLedger
 from nonsuch.networks.peer.ledger import TransactionConfirmed
+from nonsuch.networks.peer.settings import WATCHED_MAX
 from nonsuch.networks.peer.shared_state import QUESTIONS_BURST
 from nonsuch.node import LOCAL, Clock, Connected, Received, Tick
 from tests.networks.peer.coins import (
@@ -140,11 +143,38 @@ def test_a_rival_replaces_a_payment_and_those_that_needed_its_coins(was_mined):
         assert desk.status(payments[1]) == messages.PaymentStatus(
             "dropped", payments[1], reason=second.reason, is_held=True
         )
-        assert desk.told(facts.Balances)[-1].coins == {"Alice": 10, "Bob": 0}
+        coins = desk.told(facts.Balances)[-1].coins
+        assert (coins["Alice"], coins["Bob"], coins[short_address(CAROL.key)]) == (10, 0, 40)
         desk.restart()
     accepted = desk.told(facts.TransactionAccepted)[0]
     assert (accepted.sender, accepted.content) == ("Alice", "Alice pays Bob 30")
     assert desk.told(BlockContent)[0].data == "Alice gets the reward"
+
+
+def test_a_peer_reports_the_coins_of_recent_payers_and_payees_also_after_a_restart():
+    desk = Desk(FUNDED.mine(pay(ALICE, BOB, 50)), pay_to="")
+    due = {short_address(one.key): coins for one, coins in ((MINER, 50), (ALICE, 0), (BOB, 50))}
+    assert desk.told(facts.Balances)[-1].coins == due
+    desk.restart()
+    assert desk.told(facts.Balances)[-1].coins == due
+    desk.takes(FUNDED.grow(2))
+    assert desk.told(facts.Balances)[-1].coins[short_address(BOB.key)] == 0
+
+
+def test_many_payees_displace_neither_a_watched_address_nor_the_latest_payee():
+    payees = [Wallet(bytes([number]) * 32) for number in range(10, 10 + WATCHED_MAX)]
+    rich = FUNDED.mine(miner=ALICE)
+    many = rich.mine(*(pay(ALICE, payee, 1, number) for number, payee in enumerate(payees)))
+    desk = Desk(many.mine(pay(ALICE, CAROL, 7, WATCHED_MAX)), watched=(("Bob", BOB.address),))
+    coins = desk.told(facts.Balances)[-1].coins
+    assert len(coins) == len(desk.ledger.accounts.recent) == WATCHED_MAX
+    assert (coins["Bob"], coins[short_address(CAROL.key)]) == (0, 7)
+
+
+def test_a_payee_whose_address_begins_like_a_watched_one_does_not_hide_its_coins():
+    similar = SimpleNamespace(key=ALICE.key[:-1] + b"\0")
+    desk = Desk(FUNDED.mine(pay(ALICE, similar, 1)), watched=(("", ALICE.address),))
+    assert desk.told(facts.Balances)[-1].coins[short_address(ALICE.key)] == 49
 
 
 @pytest.mark.parametrize("coins_come_first", [False, True])

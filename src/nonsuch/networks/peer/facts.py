@@ -181,7 +181,7 @@ class PaymentReturned(reporting.Fact, frozen=True):
 
 
 class Balances(reporting.Fact, frozen=True):
-    """Under the coin rule, the coins of the watched addresses at a new tip, by their names."""
+    """Under the coin rule, the coins of watched and recent addresses at a new tip, by name."""
 
     is_frequent = True
 

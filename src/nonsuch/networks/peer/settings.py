@@ -20,7 +20,7 @@ WORK_MAX = 2**63
 """Most expected hashes for a block, so that the work of any chain fits a message's 32 bytes."""
 
 WATCHED_MAX = 64
-"""Addresses whose balances a peer reports with each tip."""
+"""Addresses whose balances a peer reports with each tip: the watched ones, then recent ones."""
 
 BLOCK_SECONDS_MAX = 86_400
 

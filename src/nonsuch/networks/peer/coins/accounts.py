@@ -12,6 +12,7 @@ from nonsuch.chain.tree import Entry
 from nonsuch.networks.peer.block import Block
 from nonsuch.networks.peer.coins.payment import Payment, miner_and_payments
 from nonsuch.networks.peer.coins.rule import balance_changes
+from nonsuch.networks.peer.settings import WATCHED_MAX
 
 _History: TypeAlias = "tuple[Entry[Block], int, _History | None]"
 """A linked list of a key's blocks, the latest first, each with the key's next sequence number.
@@ -22,11 +23,15 @@ SEARCHED_MAX = 2**14
 
 
 class Accounts:
-    """The accounts after the block `at`, at first a genesis. `balances` has no zeros."""
+    """The accounts after the block `at`, at first a genesis. `balances` has no zeros.
+
+    `recent` has the keys of the blocks that were last applied or undone, the latest first.
+    """
 
     def __init__(self, at: Entry[Block], reward: int) -> None:
         self.at, self._reward = at, reward
         self.balances: dict[bytes, int] = {}
+        self.recent: tuple[bytes, ...] = ()
         self._sequences: dict[bytes, int] = {}
         self._histories: dict[bytes, _History] = {}
 
@@ -78,8 +83,10 @@ class Accounts:
             _add(self.balances, key, sign * coins)
         for payment in payments:
             _add(self._sequences, payment.payer, sign)
+        keys = dict.fromkeys(key for one in payments for key in (one.payer, one.payee))
+        self.recent = tuple(dict.fromkeys((miner, *keys, *self.recent)))[:WATCHED_MAX]
         histories, first = self._histories, (entry, 0, None)  # New keys share it, to save memory.
-        for key in {key for payment in payments for key in (payment.payer, payment.payee)}:
+        for key in keys:
             if sign == 1:
                 sequence, earlier = self._sequences.get(key, 0), histories.get(key)
                 histories[key] = (entry, sequence, earlier) if sequence or earlier else first

@@ -21,6 +21,7 @@ from nonsuch.networks.peer.coins.payment import (
 )
 from nonsuch.networks.peer.ledger import Ledger
 from nonsuch.networks.peer.messages import PaymentStatus
+from nonsuch.networks.peer.settings import WATCHED_MAX
 
 
 def account(ledger: CoinLedger, key: bytes) -> messages.Account:
@@ -125,5 +126,9 @@ def dropped_fact(ledger: CoinLedger, data: bytes) -> facts.PaymentDropped:
 
 
 def balances_fact(ledger: CoinLedger) -> facts.Balances:
-    """The event with the balances of the watched addresses."""
-    return facts.Balances({ledger.name_of(key): ledger.accounts.of(key)[0] for key in ledger.names})
+    """The event with the balances of the watched addresses, and then of the recent ones."""
+    coins: dict[str, int] = {}
+    for key in islice(ledger.names | dict.fromkeys(ledger.accounts.recent), WATCHED_MAX):
+        # A payee's key can be chosen so that its address begins like a watched one.
+        coins.setdefault(ledger.name_of(key), ledger.accounts.of(key)[0])
+    return facts.Balances(coins)

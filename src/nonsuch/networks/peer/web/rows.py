@@ -28,7 +28,7 @@ class Mempool(msgspec.Struct):
 
 
 class Balances(msgspec.Struct):
-    """The coins of the named wallets, in the best chain of one peer."""
+    """The coins of some wallets, in the best chain of one peer. Any other wallet is unknown."""
 
     node: str
     coins: dict[str, int]
