@@ -1,8 +1,8 @@
 """The picture of peers: that of a chain, with their neighbours, mempools and transactions.
 
 It follows the user's own transactions, each with a `Trail`. In a fleet, these are the transactions
-of `SENDER`, or of the visitor's wallets. On the page of a single peer, they are those that clients
-have given to this peer.
+of `SENDER`, of the visitor's wallets, or of addresses without a name. On the page of a single peer,
+they are those that clients have given to this peer.
 """
 
 from __future__ import annotations
@@ -87,7 +87,8 @@ class PeerPart(ChainPart):
             self._announce_payment(now, trail, f"was {why}", "bad")
 
     def _is_user(self, sender: str) -> bool:
-        return sender == SENDER or sender in self._board.about.row.wallets
+        is_unnamed = sender.endswith("…")  # The fleet's own wallets all have names.
+        return is_unnamed or sender == SENDER or sender in self._board.about.row.wallets
 
     def _on_payment_dropped(self, now: Observation, fact: facts.PaymentDropped) -> None:
         if trail := self._trails.get(fact.key):
