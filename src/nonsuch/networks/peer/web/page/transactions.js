@@ -6,7 +6,7 @@ import { html, panel, put, say, sync } from "nonsuch/dom.js";
 import { byName, isolated, plural, whole } from "nonsuch/format.js";
 import { OWN } from "nonsuch/draw/block.js";
 import { transaction } from "nonsuch/draw/transaction.js";
-import { paymentForm } from "./wallets.js";
+import { lacksKeys, paymentForm } from "./wallets.js";
 
 /** @typedef {import("nonsuch/store.js").Row} Row */
 
@@ -57,7 +57,7 @@ export function ownTransactions(page, open) {
     const { about } = store;
     const rows = [...store.table("transactions").values()].sort((left, right) => right.number - left.number);
     if (about.wallets?.length && !form.matches(".pay")) form.replaceWith((form = paymentForm(page, receiver)));
-    form.hidden = !mayAct(about);
+    form.hidden = !mayAct(about) || lacksKeys(store);
     to.hidden = !maySteer(about);
     root.hidden = form.hidden && !rows.length;
     [none.hidden, box.hidden] = [rows.length > 0, !rows.length];

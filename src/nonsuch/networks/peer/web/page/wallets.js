@@ -1,5 +1,5 @@
 // @ts-check
-/** Under the coin rule: the balances of the named wallets, and the form that pays from one. */
+/** Under the coin rule: the balances that the peers report, and the form that pays from a wallet. */
 
 import { html, panel, say, sync } from "nonsuch/dom.js";
 import { byName, count, isGone, isolated } from "nonsuch/format.js";
@@ -7,6 +7,10 @@ import { byName, count, isGone, isolated } from "nonsuch/format.js";
 const CUT_LISTED = 3; // peers that are cut off, each with a column
 
 /** @typedef {import("nonsuch/store.js").Row} Row */
+
+/** Whether the peers take only signed payments, and the page has no wallet to sign one.
+ * @param {import("nonsuch/store.js").Store} store */
+export const lacksKeys = (store) => store.table("balances").size > 0 && !store.about.wallets?.length;
 
 /** @param {import("nonsuch/views.js").Page} page @param {HTMLSelectElement} receiver */
 export function paymentForm({ store, act }, receiver) {
@@ -47,14 +51,19 @@ function columnsOf(store) {
   return [
     ...highest.slice(0, 1).map(({ coins }) => ({ coins, title: cut.length ? "Connected peers" : "Coins" })),
     ...cut.map(({ coins, node }) => ({ coins, title: `${node}, cut off` })),
-  ];
+  ].map(({ coins, title }) => ({ coins: new Map(Object.entries(coins)), title }));
 }
+
+/** An address without a name ends with "…". @param {string} left @param {string} right */
+const namedFirst = (left, right) => Number(left.endsWith("…")) - Number(right.endsWith("…")) || byName(left, right);
 
 /** @param {import("nonsuch/views.js").Page} page */
 export function wallets({ store }) {
   const [head, body] = [html("tr"), html("tbody")];
   const table = html("table", { class: "wallets" }, html("thead", {}, head), body);
-  const root = panel("Wallets", html("div", { class: "scroll", tabindex: 0, role: "group", "aria-label": "The balances" }, table));
+  const box = html("div", { class: "scroll", tabindex: 0, role: "group", "aria-label": "The balances" }, table);
+  const note = html("p", { class: "quiet" }, "A dash means that the peer has not reported this address.");
+  const root = panel("Wallets", box, note);
 
   /** @param {Element} line @param {string[]} texts */
   function fill(line, texts) {
@@ -66,10 +75,12 @@ export function wallets({ store }) {
   function draw(changes) {
     if (!changes.any("balances", "nodes", "about")) return;
     const columns = columnsOf(store);
-    const names = Object.keys(columns[0]?.coins ?? {});
+    const names = [...new Set(columns.flatMap(({ coins }) => [...coins.keys()]))].sort(namedFirst);
+    note.hidden = columns.every(({ coins }) => coins.size === names.length);
     root.hidden = !names.length;
     fill(head, ["Wallet", ...columns.map(({ title }) => title)]);
-    sync(body, names, String, () => html("tr"), (line, name) => fill(line, [name, ...columns.map(({ coins }) => count(coins[name] ?? 0))]));
+    const numbers = (/** @type {string} */ name) => columns.map(({ coins }) => (coins.has(name) ? count(coins.get(name)) : "–"));
+    sync(body, names, String, () => html("tr"), (line, name) => fill(line, [name, ...numbers(name)]));
   }
 
   return { root, draw };
