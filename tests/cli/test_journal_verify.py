@@ -44,9 +44,9 @@ class File:
     def __init__(self, path, capsys):
         self.path, self._capsys = path, capsys
 
-    def write(self, owner, records):
+    def write(self, owner, records, rules=""):
         self.path.unlink(missing_ok=True)
-        with closing(Journal(self.path, bytes, bytes, owner)) as journal:
+        with closing(Journal(self.path, bytes, bytes, owner, rules=rules)) as journal:
             journal.commit(Persist("chain", record) for record in records)
         return self
 
@@ -147,7 +147,7 @@ def test_a_block_breaks_the_coin_rule(file, best, chain, rule, reason):
     assert file.write(COINS, kept(*best.blocks, *chain.grow(1).blocks[1:])).run(TARGET) == 1
     assert f"block {chain.tip.id.hex()} at height 2 breaks the rule '{rule}'" in file.output
     assert reason in file.output
-    assert (HINT in file.errors) == (rule == "target")
+    assert HINT not in file.errors, "the genesis has shown that the options fit"
 
 
 def test_a_block_breaks_the_committed_rule(file):
@@ -231,16 +231,93 @@ def test_a_coordinator_s_block_breaks_a_rule(file, rule, changed):
     assert file.broken(TARGET) == (1, rule)
 
 
-def test_recorded_rules_count_unless_they_are_typed_or_of_another_node(file):
-    file.write("peer", kept(*make_blocks(genesis_block("our --class 1", EASIEST), 1)))
-    rules = file.path.with_suffix(".rules")
-    rules.write_text(f"probably peer --target 0x{EASIEST} --network our --class 1\n")
-    assert file.valid()[0] == 1
-    assert "using --network our --class 1 from node.rules" in file.errors
+CLASS_RULES = f"--target 0x{EASIEST} --network our --class 1"
+CLASS_BLOCKS = kept(*make_blocks(genesis_block("our --class 1", EASIEST), 1))
+
+
+def test_recorded_rules_count_unless_they_are_typed(file):
+    file.path.with_suffix(".rules").write_text("peer --target 0x1 --network outdated\n")
+    assert file.write("peer", CLASS_BLOCKS, CLASS_RULES).valid()[0] == 1
+    assert "using --network our --class 1, as recorded" in file.errors
     assert file.broken("--network=other") == (None, "genesis")
-    rules.write_text(f"{COINS} --block-seconds 1 --target 0x{EASIEST} --network a\n")
-    file.broken()
-    assert "node.rules" not in file.errors
+    assert HINT in file.errors
+
+
+def test_a_chain_that_breaks_its_own_rules_is_invalid(file):
+    assert file.write("peer", kept(FIRST), CLASS_RULES).broken() == (None, "genesis")
+    assert HINT not in file.errors
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("end", ["", "\n", "\r\n", "\r\n\r\n"])
+def test_the_rules_of_an_earlier_release_count_and_reach_a_backup(file, capsys, encoding, end):
+    file.write("peer", CLASS_BLOCKS)
+    file.path.with_suffix(".rules").write_bytes(f"peer {CLASS_RULES}{end}".encode(encoding))
+    assert file.valid()[0] == 1
+    copy = File(file.path.with_name("copy.journal"), capsys)
+    assert run(["journal", "backup", str(file.path), str(copy.path)]) == 0
+    assert "not checked: the rules of the blocks" in capsys.readouterr().out
+    assert copy.valid() == file.valid()
+
+
+def test_guessed_rules_are_called_so_and_those_of_another_node_do_not_count(file):
+    rules = file.write("peer", CLASS_BLOCKS).path.with_suffix(".rules")
+    rules.write_text(f"probably peer {CLASS_RULES}\n")
+    assert file.valid()[0] == 1
+    assert "as guessed from the blocks" in file.errors
+    rules.write_text(f"{COINS} --block-seconds 1 {CLASS_RULES}\n")
+    assert "does not have the rules" in file.refusal()
+
+
+@pytest.mark.parametrize(
+    ("owner", "records"),
+    [
+        ("peer", kept(FIRST)),
+        (GOSSIP, announced(*hand.chain(2))),
+        ("coordinator", [header().header.data]),
+    ],
+)
+def test_a_chain_whose_rules_are_unknown_is_not_called_invalid(file, owner, records):
+    assert "give those that the node had" in file.write(owner, records).refusal()
+    assert file.write(owner, []).run() == 0
+    assert "using the default options" in file.errors
+
+
+def test_a_store_whose_end_is_zeros_is_not_just_valid(file, capsys):
+    with closing(Journal(store := file.path.with_name("store"), bytes, bytes, GOSSIP)) as journal:
+        for record in announced(*hand.chain(40)):
+            journal.commit([Persist("chain", record)])
+    whole = store.read_bytes()
+    intact = whole[: len(whole) // 4]
+    file.path.write_bytes(intact.ljust(len(whole), b"\0"))
+    count = len(whole) - intact.rindex(b"\n") - 1
+    assert file.valid(GOSSIP_TARGET)[0] == intact.count(b"\n") - 2
+    assert json.loads(file.output)["ignored_bytes"] == count
+    ignored = f"ignored: the last {count:,} bytes"
+    assert file.run(GOSSIP_TARGET) == 0
+    assert ignored in file.output
+    for command in ("backup", "restore"):
+        assert run(["journal", command, str(file.path), str(store.with_name(command))]) == 0
+        assert ignored in capsys.readouterr().out
+
+
+def test_a_changed_transaction_breaks_a_rule_or_is_named_as_not_checked(file):
+    def change(dialect):
+        genesis, first, tip = dialect_blocks(dialect)
+        first = replace(first, transactions=("tx|abcd1234|changed", *first.transactions[1:]))
+        return file.write(f"peer of the dialect {dialect}", dialect_records([genesis, first, tip]))
+
+    assert change("pickle").broken() == (1, "link")
+    assert change("text").run() == 0
+    assert "not checked: the transactions of 2 blocks" in file.output
+    file.write("peer of the dialect pickle", dialect_records(dialect_blocks("pickle"))).valid()
+    (unchecked,) = json.loads(file.output)["unchecked"]
+    assert "rewritten" in unchecked
+
+
+def test_a_coordinator_s_roots_are_named_as_not_checked(file):
+    assert file.write("coordinator", [header().header.data]).run(TARGET) == 0
+    assert "not checked: the Merkle roots" in file.output
 
 
 @pytest.mark.parametrize(

@@ -6,6 +6,7 @@ import errno
 import os
 import shutil
 import threading
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -14,8 +15,10 @@ import pytest
 from nonsuch.errors import LocalError
 from nonsuch.live.journal import backups
 from nonsuch.live.journal import file as journalfile
-from nonsuch.live.journal.backups import back_up, restore
+from nonsuch.live.journal.backups import back_up, mend, restore
+from nonsuch.live.journal.rules import recorded_rules
 from nonsuch.live.sqlite_files import put_aside
+from nonsuch.node import Persist
 from tests.live.test_databases import commit, contents, killed, opened
 
 
@@ -48,7 +51,7 @@ def test_a_journal_is_copied_while_its_node_writes(
         over.set()
         writer.join()
     journal.close()
-    for (_, records), copy in zip(found, copies, strict=True):
+    for (_, records, *_), copy in zip(found, copies, strict=True):
         assert records == tuple(b"%d" % ((number + 1) // 2) for number in range(len(records)))
         assert contents(copy) == records
     assert contents(path)[: len(found[-1].records)] == found[-1].records
@@ -67,7 +70,7 @@ def test_a_copy_takes_the_place_of_a_killed_journal(path: Path, tmp_path: Path) 
     commit(journal, b"new")
     left = killed(path, tmp_path / "killed")
     journal.close()
-    (_, records), aside = restore(copy, left)
+    (_, records, *_), aside = restore(copy, left)
     assert records == contents(left) == (b"old",)
     assert aside is not None
     assert contents(aside) == (b"old", b"new"), "what was there before is whole"
@@ -101,6 +104,23 @@ def test_a_restore_that_fails_at_its_end_leaves_the_journal(
     _, aside = restore(tmp_path / "copy", path)
     assert aside is not None
     assert aside.read_bytes() == before
+
+
+@pytest.mark.parametrize("rules", ["--target 0x1", '--network "é\t\n\u2028\udcff'])
+def test_the_rules_stay_through_each_way_to_write_a_journal_anew(path, monkeypatch, rules):
+    monkeypatch.setattr(journalfile, "REWRITE_BYTES_MIN", 1_000)
+    with closing(opened(path)) as journal:
+        commit(journal, b"old")
+        journal.record_rules(rules)
+        for _ in range(100):
+            journal.commit([Persist("life", b"new", replaces=True)])
+        assert path.stat().st_size < 1_100, "it was compacted"
+    back_up(path, copy := path.with_name("copy"))
+    restore(copy, restored := path.with_name("restored"))
+    path.write_bytes(path.read_bytes() + b"damage\n")
+    mend(path)
+    for file in (path, copy, restored):
+        assert (recorded_rules(file, ""), contents(file)) == (rules, (b"old", b"new"))
 
 
 def test_a_journal_in_use_stays(path: Path, tmp_path: Path) -> None:

@@ -9,8 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.live.journal.file import write_new
-from nonsuch.live.journal.lines import JournalEntry
+from nonsuch.live.journal.file import entries_of, write_new
+from nonsuch.live.journal.lines import JournalEntry, Reader
+from nonsuch.system.quoting import split_posix
 from tests.cli.conftest import run_here
 from tests.ports import free_ports
 from tests.processes.conftest import EVENT_SECONDS
@@ -129,6 +130,17 @@ def mine(network, command):
     return tip
 
 
+def remove_rules(journal):
+    """Make it the journal of an earlier release; return what that wrote into a file `.rules`."""
+    with journal.open("rb") as file:
+        reader = Reader(file)
+        reader.read()
+        entries = list(entries_of(reader.kept()))
+    with journal.open("wb", buffering=0) as file:
+        write_new(file, reader.owner, entries)
+    return f"{reader.owner} {reader.rules}\n"
+
+
 COORDINATOR = "coordinator --port {}"
 BITCOIN = f"{COORDINATOR} --retarget bitcoin"
 ASERTI = f"{COORDINATOR} --retarget aserti"
@@ -172,7 +184,8 @@ def test_the_default_journal_of_an_earlier_release_waits_for_its_rules(
     first = first.format(network.port)
     name = "peer-A" if first.startswith("peer") else "coordinator"
     journal = state / f"{name}-{network.port}.journal"
-    tip = mine(network, f"{first} --journal {journal}")  # It has no file with its rules either.
+    tip = mine(network, f"{first} --journal {journal}")
+    remove_rules(journal)
     before = journal.read_bytes()
     node = start(network, f"{first} {option}")
     stop(node)
@@ -184,10 +197,70 @@ def test_the_default_journal_of_an_earlier_release_waits_for_its_rules(
 
 def test_an_earlier_chain_that_fits_two_sets_of_rules_opens_with_both(network, state):
     first = BITCOIN.format(network.port)
-    tip = mine(network, f"{first} --journal {state / f'coordinator-{network.port}.journal'}")
+    tip = mine(network, first)
+    remove_rules(state / f"coordinator-{network.port}.journal")
     assert restored(network, f"{first} --period-blocks 9000") == tip
     assert restored(network, f"{first} --target 2**239") is None
     assert restored(network, first) == tip
+
+
+@pytest.mark.parametrize(("encoding", "end"), [("utf-8", "\n"), ("utf-16", "\r\n")])
+def test_the_rules_beside_an_earlier_journal_move_into_it(network, state, encoding, end):
+    first = BITCOIN.format(network.port)
+    tip = mine(network, first)
+    (journal,) = state.glob("*.journal")
+    head, rules = journal.read_bytes().splitlines()[:2], journal.with_suffix(".rules")
+    rules.write_text(remove_rules(journal), encoding, newline=end)
+    assert restored(network, f"{first} --period-blocks 9000") is None
+    assert restored(network, first) == tip
+    assert journal.read_bytes().splitlines()[:2] == head
+
+
+@pytest.mark.linux
+def test_an_earlier_journal_opens_on_a_full_disk(network, state):
+    command = PEER.format(network.port)
+    tip = mine(network, command)
+    (journal,) = state.glob("*.journal")
+    remove_rules(journal)
+    before = journal.read_bytes()
+    full = "sh", "-c", 'ulimit -f 0; PYTHONDONTWRITEBYTECODE=1 exec "$@"', "sh"
+    node = network.start(*command.split(), "--json", before=full)
+    assert node.wait_for("restored")["tip"] == tip
+    stop(node)
+    assert (journal.read_bytes(), [*state.iterdir()]) == (before, [journal])
+
+
+def test_a_backup_that_is_restored_to_the_first_journal_brings_its_rules(network, state):
+    first = COORDINATOR.format(network.port)
+    other = f"{first} --target 2**239"
+    restored(network, first)
+    (usual,) = state.glob("*.journal")
+    restored(network, other)
+    tip = mine(network, f"{other} --journal backup")
+    assert run_here("journal", "restore", "backup", str(usual)).code == 0
+    assert restored(network, other) == tip
+
+
+def test_a_named_journal_takes_other_rules_that_its_blocks_fit(network):
+    command = f"{BITCOIN.format(network.port)} --journal chain"
+    restored(network, f"{command} --target 2**239")  # Without blocks, all rules fit.
+    tip = mine(network, command)
+    assert restored(network, f"{command} --period-blocks 9000") == tip
+    answer = run_here("journal", "verify", "chain")
+    assert (answer.code, "--period-blocks 9000, as recorded" in answer.errors) == (0, True)
+
+
+def test_a_peer_that_refuses_a_named_journal_names_the_options_that_fit(network):
+    command = f"peer A {network.port} alone --journal chain"
+    made = [*command.split(), "--target", "2**248", "--network", "our class", "--json"]
+    node = network.start(*made)
+    node.wait_for("listening")
+    mine_as_peer(node)
+    stop(node)
+    answer = run_here(*command.split())
+    assert answer.code == 2
+    options = split_posix(re.search(r"\(all its options: (.*?)\)", answer.errors)[1])
+    assert network.start(*command.split(), *options, "--json").wait_for("restored")["height"] == 1
 
 
 def test_options_that_change_no_rule_keep_the_chain(network):
@@ -201,9 +274,9 @@ def test_the_names_of_default_journals_stay_as_they_are(network, state):
         restored(network, f"coordinator --port 0{options}")
     stock, lower = (f"--target 0x{n:064x} --retarget none" for n in (2**241 - 1, 2**239))
     digest = sha256(f"coordinator {lower}\n".encode()).hexdigest()[:12]
-    names = {"coordinator-0.journal", "coordinator-0.rules", f"coordinator-0-{digest}.journal"}
+    names = {"coordinator-0.journal", f"coordinator-0-{digest}.journal"}
     assert {path.name for path in state.iterdir()} == names
-    assert (state / "coordinator-0.rules").read_text() == f"coordinator {stock}\n"
+    assert f'\trules\t"{stock}"\n' in (state / "coordinator-0.journal").read_text()
 
 
 def test_a_named_journal_with_other_rules_is_refused_with_its_target(network):

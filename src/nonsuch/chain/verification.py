@@ -9,12 +9,16 @@ import msgspec
 
 
 class ValidChain(msgspec.Struct, frozen=True):
-    """The best chain, and the number of `stale` blocks beside it. Without blocks: height -1."""
+    """The best chain, and the number of `stale` blocks beside it. Without blocks: height -1.
+
+    `unchecked` names each rule that the journal cannot show, and why.
+    """
 
     height: int = -1
     tip: str = ""
     work: int = 0
     stale: int = 0
+    unchecked: tuple[str, ...] = ()
 
 
 class BrokenRule(msgspec.Struct, frozen=True):
@@ -36,8 +40,13 @@ class StoredChain(NamedTuple):
 
 
 class Verifier(NamedTuple):
-    """How to check the journal of one kind of node. `options` names the settings of its rules."""
+    """How to check the journal of one kind of node.
+
+    `options` names the settings of its rules. With wrong options, a valid chain can break the
+    `option_rules`.
+    """
 
     verify: Callable[[StoredChain], ValidChain | BrokenRule]
     decode_record: Callable[[bytes], object]
     options: tuple[str, ...]
+    option_rules: tuple[str, ...] = ()

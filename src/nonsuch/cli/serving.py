@@ -15,6 +15,8 @@ import secrets
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import AbstractContextManager, ExitStack, closing, suppress
+from functools import partial
+from itertools import chain
 from pathlib import Path
 from types import FunctionType
 from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
@@ -25,19 +27,21 @@ from nonsuch.cli.access import Access, parse_address
 from nonsuch.cli.facts import ConnectionsLimited, JournalChosen, Listening, MetricsServed, Stopped
 from nonsuch.cli.join_instructions import print_invitation
 from nonsuch.cli.logs import Logger, fact_logger
-from nonsuch.cli.terminal import is_shown_live, live_line
-from nonsuch.errors import LocalError, RecordsRefused, as_local_error
+from nonsuch.cli.terminal import is_shown_live, live_line, warn
+from nonsuch.errors import LocalError, RecordsRefused
 from nonsuch.live.delegated_searches import DelegatedSearches
 from nonsuch.live.driver import Node
 from nonsuch.live.journal import Journal, JournalInUse, JournalOfOtherNode, JournalWithoutLocks
+from nonsuch.live.journal.rules import GUESSED, recorded_rules, rule_options
 from nonsuch.live.run import run
 from nonsuch.live.tcp import Address, Listener, reason_of
 from nonsuch.node import LOCAL, Clock, Core, Received
 from nonsuch.protocols.tokens import UPSTREAM_TOKEN_VARIABLE
 from nonsuch.reporting import Measured
 from nonsuch.system.clock import monotonic
-from nonsuch.system.durable_files import state_folder, write_private
+from nonsuch.system.durable_files import state_folder
 from nonsuch.system.open_files import files_advice, open_files_max
+from nonsuch.system.quoting import join
 from nonsuch.tally import COUNT_VARIABLE
 from nonsuch.text.addresses import HostPort
 
@@ -50,9 +54,6 @@ NAME_CHARACTERS_MAX = 64
 
 RULES_DIGITS = 12
 """Hexadecimal digits of the hash of its rules in the name of a journal."""
-
-_GUESSED = b"probably "
-"""Begins a file `.rules` whose rules were not recorded with the chain, but only fit it."""
 
 CLOCK_SECONDS = 10.0
 """Time between two `Clock` messages to a core."""
@@ -332,18 +333,19 @@ def open_journal(
     owner: str,
     *names: object,
     flag: str = "--journal FILE",
+    rules: str = "",
 ) -> Journal | None:
     """Open the journal of a node of the kind `owner`; None if it has none.
 
     For the option and the `names` see `journal_path`. A node without names has no usual journal.
-    Errors show `flag` as the way to choose another journal.
+    Errors show `flag` as the way to choose another journal. A new journal gets the `rules`.
     """
     path = journal_path(option, *names) if names or option else None
     if path is None:
         return None
     advice = f"name another one with {flag}"
     try:
-        return Journal(path, records.encode_record, records.decode_record, owner, advice)
+        return Journal(path, records.encode_record, records.decode_record, owner, advice, rules)
     except JournalInUse:
         if option is not None:
             raise
@@ -370,44 +372,64 @@ class ChainRules(NamedTuple):
 
 
 def open_chain_journal(
-    option: str | None,
+    option: str | Path | None,
     records: _Records,
     owner: str,
     *names: object,
     rules: ChainRules,
     log: Logger,
+    flag: str = "--journal FILE",
 ) -> Journal | None:
-    """Like `open_journal`, but without the option there is one journal for each set of rules.
+    """Like `open_journal`, for a journal that records the rules of its chain.
 
-    The first rules get the usual name, and a file `.rules` beside the journal names them. The names
-    of further journals end with a hash of their rules. Earlier releases wrote no such file, so the
-    records of their journal decide. These may fit several rules, each of which can continue them.
+    Without the option there is one journal for each set of rules. The first rules get the usual
+    name, and the names of further journals end with a hash of their rules. If an earlier release
+    has recorded none, the blocks decide. These may fit several rules, and each can continue them.
     """
-    usual = journal_path(option, *names)
-    if option is not None or usual is None:
-        return open_journal(option, records, owner)
-    text = f"{owner} {rules.options}\n".encode("utf-8", "surrogateescape")
-    own_names = (*names, hashlib.sha256(text).hexdigest()[:RULES_DIGITS])
-    own, note = journal_path(None, *own_names), usual.with_suffix(".rules")
-    assert own is not None
-    is_new, has_own, recorded = True, False, b""
-    with suppress(OSError):  # If the folder cannot be read, `open_journal` says so.
-        is_new, has_own = not usual.exists(), own.exists()
-        recorded = b"" if is_new else note.read_bytes()
-    is_ours = recorded.removeprefix(_GUESSED) == text
-    if not has_own and (is_ours or not recorded or recorded.startswith(_GUESSED)):
-        with suppress(RecordsRefused, JournalOfOtherNode), ExitStack() as stack:
-            journal = open_journal(None, records, owner, *names)
-            assert journal is not None
-            stack.callback(journal.close)
-            if not is_ours:
-                rules.validate(journal.records())
-                with as_local_error(f"cannot write {note}"):
-                    write_private(note, text if is_new else _GUESSED + text)
-            stack.pop_all()
-            return journal
-    log(JournalChosen(str(own), f"{usual.name} is for other rules"))
-    return open_journal(None, records, owner, *own_names)
+    open_named = partial(open_journal, option, records, owner, flag=flag, rules=rules.options)
+    usual = journal_path(None, *names) if names and option is None else None
+    recorded = "" if usual is None else recorded_rules(usual, owner)
+    if usual is not None and not (recorded and recorded.split() == rules.options.split()):
+        text = f"{owner} {rules.options}\n".encode("utf-8", "surrogateescape")
+        own_names = (*names, hashlib.sha256(text).hexdigest()[:RULES_DIGITS])
+        own = journal_path(None, *own_names)
+        assert own is not None
+        may_fit = not recorded or recorded.startswith(GUESSED)
+        with suppress(OSError):  # If the folder cannot be read, `open_journal` says so.
+            may_fit = may_fit and not own.exists()
+        if may_fit:
+            with suppress(RecordsRefused, JournalOfOtherNode):
+                return _continue_chain(open_named(*names), rules, is_guess=True)
+        log(JournalChosen(str(own), f"{usual.name} is for other rules"))
+        names = own_names
+    journal = open_named(*names)
+    try:
+        return _continue_chain(journal, rules)
+    except RecordsRefused as error:
+        assert journal is not None
+        made_with = join(chain(*rule_options(recorded_rules(journal.path, owner)).items()))
+        advice = f" (all its options: {made_with})" if made_with else ""
+        raise journal.refusal(f"{error}{advice}") from None
+
+
+def _continue_chain(
+    journal: Journal | None, rules: ChainRules, *, is_guess: bool = False
+) -> Journal | None:
+    """Record the rules if the blocks fit them. If not, close it and raise `RecordsRefused`."""
+    if journal is None or journal.rules.removeprefix(GUESSED) == rules.options:
+        return journal
+    with ExitStack() as stack:
+        stack.callback(journal.close)
+        rules.validate(journal.records())
+        has_records = journal.kept_bytes > 0
+        if has_records and journal.rules and not is_guess:
+            warn(
+                f"the chain in {journal.path} was made with {journal.rules}; its blocks also fit"
+                f" {rules.options}, and the node continues with these options"
+            )
+        journal.record_rules(GUESSED * (is_guess and has_records) + rules.options)
+        stack.pop_all()
+    return journal
 
 
 def opened_engine(

@@ -200,13 +200,6 @@ class ProcessFleet(ControlledFleet):
         """An option with a file in the network's folder, where a restarted node finds it."""
         return option, str(self.host.file(name))
 
-    def _kept_chain(self, option: str, name: str, owner: str, *rules: str) -> Arguments:
-        """`kept` and the options of the `rules`, which it also records for `journal verify`."""
-        note = self.host.file(name).with_suffix(".rules")
-        if not note.exists():
-            self.host.write(note.name, f"{owner} {' '.join(rules)}\n".encode())
-        return *rules, *self.kept(option, name)
-
     def listens(self, name: str) -> Arguments:
         """The options --host and --port for the node of this name."""
         return "--host", HOST, "--port", str(self.host.port(name))

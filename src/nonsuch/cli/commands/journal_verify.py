@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import time
 from collections.abc import Iterator
 from itertools import chain, islice
@@ -16,19 +15,17 @@ from nonsuch import registry
 from nonsuch.chain.verification import BrokenRule, StoredChain, ValidChain, Verifier
 from nonsuch.cli import EXIT_NO
 from nonsuch.cli.click_commands import FunctionCommand
-from nonsuch.cli.commands.journal import RECORDS_TRIED, guess_node_kind
+from nonsuch.cli.commands.journal import RECORDS_TRIED, describe_ignored, guess_node_kind
 from nonsuch.cli.inputs import chosen_genesis, chosen_target
 from nonsuch.cli.options import Json, argument, flag, is_typed, option, refuse_useless
 from nonsuch.cli.terminal import note, output, print_result, printable
-from nonsuch.errors import LocalError, as_local_error
+from nonsuch.errors import LocalError
 from nonsuch.live.journal import DECODING_ERRORS
-from nonsuch.live.journal.backups import open_records
+from nonsuch.live.journal.backups import Contents, open_records
+from nonsuch.live.journal.rules import GUESSED, rule_options
 from nonsuch.text.formatting import format_hashes, plural
 from nonsuch.text.program_name import option_of
 from nonsuch.text.progress_bars import BarState, command_bar
-
-_RULES_WITH_OPTIONS = "genesis", "target", "work"
-"""The rules that a valid chain can break if the options are wrong."""
 
 
 def verify_journal(
@@ -49,33 +46,35 @@ def verify_journal(
 ) -> int:
     """The command validates each block of a peer, a gossip miner or a coordinator.
 
-    It does not change the file, and the node can keep running. Give the options that the node had.
-    Missing ones come from the file .rules beside the journal, or have the node's defaults. The exit
-    code is 1 if a block is invalid.
+    It does not change the file, and the node can keep running. The journal has the rules of its
+    chain; an option replaces one of them. For the journal of an earlier release, give the options
+    that the node had. The exit code is 1 if a block is invalid.
 
-    Example: nonsuch journal verify anna.blocks --target "2**240"
+    Example: nonsuch journal verify anna.blocks
     """
-    result = _verify_file(file, context)
+    contents, result = _verify_file(file, context)
     is_valid = isinstance(result, ValidChain)
+    lines = [f"{file}: {_describe(result)}"]
+    if contents.ignored_bytes:
+        lines.append(describe_ignored(contents.ignored_bytes))
+    if isinstance(result, ValidChain):
+        lines += (f"not checked: {rule}" for rule in result.unchecked)
     fields = {"valid": is_valid, **msgspec.structs.asdict(result)}
-    print_result(fields, lambda: output.print(printable(f"{file}: {_describe(result)}")), json=json)
-    if isinstance(result, BrokenRule) and (
-        result.height == 0 or result.rule in _RULES_WITH_OPTIONS
-    ):
-        note("the options may differ from the node's: give those that the chain was made with")
+    fields["ignored_bytes"] = contents.ignored_bytes
+    print_result(fields, lambda: output.print("\n".join(map(printable, lines))), json=json)
     return 0 if is_valid else EXIT_NO
 
 
-def _verify_file(file: Path, context: click.Context) -> ValidChain | BrokenRule:
+def _verify_file(file: Path, context: click.Context) -> tuple[Contents, ValidChain | BrokenRule]:
     def describe_progress(number: int) -> BarState:
         return BarState(number / count, f"verifying record {number:,} of {count:,}")
 
     bar = command_bar(describe_progress, f"reading {printable(file.name)}")
-    with bar as show, open_records(file) as (owner, count, records):
+    with bar as show, open_records(file) as (contents, count, records):
         first = list(islice(records, RECORDS_TRIED))
-        owner = owner or guess_node_kind(first) or "node of an unknown kind"
+        owner = contents.owner or guess_node_kind(first) or "node of an unknown kind"
         verifier = _find_verifier(file, owner)
-        options = _rule_options(context, file, owner, verifier)
+        options = _rule_options(context, owner, verifier, contents.rules)
 
         def decode() -> Iterator[object]:
             for number, record in enumerate(chain(first, records), 1):
@@ -85,7 +84,19 @@ def _verify_file(file: Path, context: click.Context) -> ValidChain | BrokenRule:
                 except DECODING_ERRORS as error:
                     raise LocalError(f"{file} is damaged in record {number}: {error}") from None
 
-        return verifier.verify(StoredChain(owner, decode(), options, time.time()))
+        result = verifier.verify(StoredChain(owner, decode(), options, time.time()))
+    is_typed_rule = any(is_typed(context, name) for name in verifier.options)
+    if isinstance(result, BrokenRule) and result.rule in verifier.option_rules:
+        if not options:
+            raise LocalError(
+                f"{file} does not have the rules of its chain, and the default options do not fit"
+                f" ({result.reason}): give those that the node had, such as --target"
+            )
+        if is_typed_rule or contents.rules.startswith(GUESSED):
+            note("the options may differ from the node's: give those that the chain was made with")
+    elif verifier.option_rules and not options:
+        note("using the default options: the journal does not have the rules of its chain")
+    return contents, result
 
 
 def _find_verifier(file: Path, owner: str) -> Verifier:
@@ -98,32 +109,23 @@ def _find_verifier(file: Path, owner: str) -> Verifier:
 
 
 def _rule_options(
-    context: click.Context, file: Path, owner: str, verifier: Verifier
+    context: click.Context, owner: str, verifier: Verifier, rules: str
 ) -> dict[str, object]:
     """The typed and the recorded options, as values for the node's settings."""
     others = [name for name in context.params if name not in ("file", "json", *verifier.options)]
     refuse_useless(context, dict.fromkeys(others, f"it is not a rule of a {owner}"))
     assert isinstance(context.command, FunctionCommand)
     options = {name: context.params[name] for name in verifier.options if is_typed(context, name)}
-    rules = file.with_suffix(".rules")
-    for name, text in _recorded_options(rules, owner).items():
-        if name in verifier.options and name not in options:
+    source = "as guessed from the blocks" if rules.startswith(GUESSED) else "as recorded"
+    for name in verifier.options:
+        if name not in options and (text := rule_options(rules).get(option_of(name))) is not None:
             options[name] = context.command.parameters[name].read(text)
-            note(f"using {option_of(name)} {text} from {rules.name}")
+            note(f"using {option_of(name)} {text}, {source}")
     if "target" in options:
         options["target"] = chosen_target(options["target"])
     if "genesis_hash" in options:
         options["genesis_hash"] = chosen_genesis(options["genesis_hash"])
     return options
-
-
-def _recorded_options(rules: Path, owner: str) -> dict[str, str]:
-    """What a node or its fleet wrote. A network's name is last, and may have spaces."""
-    with as_local_error(f"cannot read {rules}"):
-        text = rules.read_text("utf-8", "replace") if rules.is_file() else ""
-    options = text.removesuffix("\n").partition(f"{owner} --")[2]
-    pairs = re.findall(r"--(\S+) ((?<=--network ).*|\S+)", f"--{options}", re.DOTALL)
-    return {name.replace("-", "_"): value for name, value in pairs}
 
 
 def _describe(result: ValidChain | BrokenRule) -> str:

@@ -69,6 +69,7 @@ class Journal:
     writes the journal; without it, the journal of any node opens. Raises `LocalError` if the file
     cannot be opened, is damaged, is not a journal or belongs to another kind of node, and
     `JournalInUse` if another process uses it. `advice` says how the user chooses another file.
+    A new file gets the `rules` of its chain; see `rules.py`.
     """
 
     def __init__(
@@ -78,6 +79,7 @@ class Journal:
         decode: Callable[[bytes], object],
         owner: str = "",
         advice: str = "name another file",
+        rules: str = "",
     ) -> None:
         self.path = path
         self._advice = advice
@@ -90,8 +92,9 @@ class Journal:
             self._validate_path()
             stack.enter_context(claimed(self._real_path))
             file = stack.enter_context(self._migrate_sqlite(owner) or open_locked(self._real_path))
-            self.owner = self._read_or_write_header(file, owner)
-            self._file = JournalFile(path, file, self.owner)
+            head = self._read_or_write_head(file, owner, rules)
+            self.owner = head.owner
+            self._file = JournalFile(path, file, head.owner, head.rules)
             self._resources = stack.pop_all()
 
     @property
@@ -103,6 +106,16 @@ class Journal:
     def kept_bytes(self) -> int:
         """The length of the lines that none has replaced. The file may be twice as long."""
         return self._file.kept_bytes
+
+    @property
+    def rules(self) -> str:
+        """The rules of the chain; empty if the journal does not have them."""
+        return self._file.rules
+
+    def record_rules(self, rules: str) -> None:
+        """Keep other rules. On a full disk it warns, and the journal stays as it is."""
+        with self._explain_io_errors("write"):
+            self._file.record_rules(rules)
 
     @contextlib.contextmanager
     def _explain_open_errors(self) -> Iterator[None]:
@@ -198,8 +211,8 @@ class Journal:
                 f" {self._advice}"
             )
 
-    def _read_or_write_header(self, file: BinaryIO, owner: str) -> str:
-        """Read the first line, or write it in a new file. Returns the kind of node in it."""
+    def _read_or_write_head(self, file: BinaryIO, owner: str, rules: str) -> Reader:
+        """Read the kind of node and the rules, after writing them if the file is new."""
         is_empty = not os.fstat(file.fileno()).st_size
         self._move_old_wal_aside(is_empty=is_empty)
         if not lines.has_header(file):
@@ -207,13 +220,13 @@ class Journal:
                 self._was_cut = True
                 self._warn_of_empty_journal("ended in its first line")
             file.truncate(0)
-            write_new(file, owner, ())
+            write_new(file, owner, (), rules)
         else:
             sync(file.fileno())  # A node may have been killed before this sync, or the next one.
         sync_folder(self._real_path.parent)
-        recorded = Reader(file).owner
-        self._validate_node_kind(recorded, owner)
-        return recorded
+        head = lines.read_head(file)
+        self._validate_node_kind(head.owner, owner)
+        return head
 
     def _move_old_wal_aside(self, *, is_empty: bool) -> None:
         """Rename the log of an earlier release's journal, which was here before this file."""

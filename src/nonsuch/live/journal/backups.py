@@ -17,6 +17,7 @@ from nonsuch.live.data_folders import temporary_folder
 from nonsuch.live.journal import sqlite_format
 from nonsuch.live.journal.file import entries_of, replacing, write_new
 from nonsuch.live.journal.lines import Damaged, JournalEntry, Reader, Unreadable
+from nonsuch.live.journal.rules import rules_beside
 from nonsuch.live.sqlite_files import lock_if_unused, put_aside, remove_logs
 from nonsuch.system.files import retry_while_in_use, sync_folder
 from nonsuch.system.locks import claimed, open_locked
@@ -24,10 +25,13 @@ from nonsuch.system.permissions import ensure_private_folder
 
 
 class Contents(NamedTuple):
-    """The records of a journal, and which kind of node wrote it; empty if it does not say."""
+    """What a journal has. The kind of node and the `rules` are empty if it does not say."""
 
     owner: str
-    records: tuple[bytes, ...]
+    records: tuple[bytes, ...] = ()
+    rules: str = ""
+    ignored_bytes: int = 0
+    """Bytes at its end that are no whole commit."""
 
 
 def back_up(journal: Path, copy: Path) -> Contents:
@@ -50,13 +54,13 @@ def records_of(journal: Path) -> tuple[bytes, ...]:
 
 
 @contextlib.contextmanager
-def open_records(journal: Path) -> Iterator[tuple[str, int, Iterator[bytes]]]:
-    """Like `records_of`, but one by one, after the journal's owner and their number."""
+def open_records(journal: Path) -> Iterator[tuple[Contents, int, Iterator[bytes]]]:
+    """Like `records_of`, but one by one, after the other contents and the number of records."""
     with (
         as_local_error(f"cannot read {journal}"),
-        _open_entries(journal) as (owner, count, entries),
+        _open_entries(journal) as (contents, count, entries),
     ):
-        yield owner, count(), (entry.record or b"" for entry in entries)
+        yield contents, count(), (entry.record or b"" for entry in entries)
 
 
 def restore(copy: Path, journal: Path) -> tuple[Contents, Path | None]:
@@ -85,9 +89,9 @@ def _replace_journal(
 ) -> tuple[Contents, Path | None]:
     with _explain_copy_errors(copy, journal):
         ensure_private_folder(journal.parent)
-        owner, entries = _read_entries(copy, journal.parent, mends=mends)
+        contents, entries = _read_entries(copy, journal.parent, mends=mends)
         with _lock_journal(journal) as old:
-            return _write_journal(journal, owner, entries, old)
+            return _write_journal(journal, contents, entries, old)
 
 
 @contextlib.contextmanager
@@ -101,17 +105,17 @@ def _explain_copy_errors(source: Path, target: Path) -> Iterator[None]:
 
 def _read_entries(
     source: Path, folder: Path, *, mends: bool = False
-) -> tuple[str, list[JournalEntry]]:
-    """The owner and the entries of a journal that a node may be writing."""
-    with _open_entries(source, folder, mends=mends) as (owner, _, entries):
-        return owner, list(entries)
+) -> tuple[Contents, list[JournalEntry]]:
+    """The contents without records, and the entries, of a journal that a node may be writing."""
+    with _open_entries(source, folder, mends=mends) as (contents, _, entries):
+        return contents, list(entries)
 
 
 @contextlib.contextmanager
 def _open_entries(
     source: Path, folder: Path | None = None, *, mends: bool = False
-) -> Iterator[tuple[str, Callable[[], int], Iterator[JournalEntry]]]:
-    """The owner, a function that counts the entries before any is taken, and the entries."""
+) -> Iterator[tuple[Contents, Callable[[], int], Iterator[JournalEntry]]]:
+    """Like `_read_entries`, with a function that counts the entries before any is taken."""
     if source.is_dir():  # Windows would say that a right is missing.
         raise LocalError(f"cannot use {source}: it is a folder")
     with retry_while_in_use(lambda: source.open("rb"), source) as file:
@@ -119,7 +123,7 @@ def _open_entries(
             if sqlite_format.is_sqlite(source):
                 path = Path(os.path.realpath(source))
                 with sqlite_format.merged_copy(path, file, folder, mends=mends) as (_, old):
-                    yield old.owner, lambda: old.entry_count, old.entries
+                    yield Contents(old.owner), lambda: old.entry_count, old.entries
                 return
             if not os.fstat(file.fileno()).st_size:
                 raise Unreadable("it is empty")
@@ -127,7 +131,9 @@ def _open_entries(
             damage = reader.read(stops_at_damage=mends)
             if mends and damage is None:
                 raise LocalError(f"the journal {source} is not damaged: there is nothing to repair")
-            yield reader.owner, lambda: sum(1 for _ in reader.kept()), entries_of(reader.kept())
+            rules = reader.rules or rules_beside(source, reader.owner)
+            contents = Contents(reader.owner, (), rules, 0 if damage else reader.unfinished)
+            yield contents, lambda: sum(1 for _ in reader.kept()), entries_of(reader.kept())
         except (Damaged, sqlite_format.LogDamaged) as error:
             raise LocalError(f"the journal {source} is damaged: {error}") from None
         except Unreadable as error:
@@ -135,16 +141,16 @@ def _open_entries(
 
 
 def _write_journal(
-    path: Path, owner: str, entries: list[JournalEntry], old: BinaryIO | None = None
+    path: Path, contents: Contents, entries: list[JournalEntry], old: BinaryIO | None = None
 ) -> tuple[Contents, Path | None]:
     """Write a new journal. An old one at its path gets another name, which is returned too."""
     with replacing(path, old) as file:
-        write_new(file, owner, entries)
+        write_new(file, contents.owner, entries, contents.rules)
         aside = put_aside(path, stays=True)
     file.close()
     sync_folder(path.parent)
     remove_logs(path)
-    return Contents(owner, tuple(entry.record or b"" for entry in entries)), aside
+    return contents._replace(records=tuple(entry.record or b"" for entry in entries)), aside
 
 
 @contextlib.contextmanager

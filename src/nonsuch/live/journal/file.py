@@ -32,7 +32,7 @@ from nonsuch.live.journal.lines import (
     Reader,
     Unreadable,
     commit_lines,
-    header_line,
+    head_lines,
 )
 from nonsuch.live.sqlite_files import put_aside, remove_logs
 from nonsuch.system.clock import Stopwatch
@@ -71,12 +71,13 @@ class JournalChanged(LocalError):
 
 
 class JournalFile:
-    """Takes the locked `file` at `path`, which has the first line of a journal of this `owner`.
+    """Takes the locked `file` at `path`, which begins a journal of this `owner` and these `rules`.
 
     Its methods raise `Damaged`, `JournalChanged` and `OSError`.
     """
 
-    def __init__(self, path: Path, file: BinaryIO, owner: str) -> None:
+    def __init__(self, path: Path, file: BinaryIO, owner: str, rules: str) -> None:
+        self.rules = rules
         self.was_cut = False
         """Whether the file ended in the middle of a commit or a line when it was first read."""
         self._path = path
@@ -185,6 +186,13 @@ class JournalFile:
                 total += len(line)
         self.kept_bytes = total
 
+    def record_rules(self, rules: str) -> None:
+        """Write the file anew with these rules. If that fails, it stays whole and usable."""
+        if self._version is None:
+            self.read()
+        self.rules = rules
+        self._compact()
+
     def _compact(self) -> None:
         lines, old = self._reread(), self._file
         try:
@@ -192,7 +200,8 @@ class JournalFile:
         except OSError as error:
             if old.closed:
                 raise  # It was replaced, and a loss of power could bring it back.
-            self._rewrite_bytes_min = 2 * self._end  # It is whole, and grows until the next try.
+            # It is whole, and grows until the next try.
+            self._rewrite_bytes_min = max(self._rewrite_bytes_min, 2 * self._end)
             _log.warning(f"cannot rewrite the journal {self._path}: {fault_text(error)}")
 
     def _rewrite(self, lines: Iterable[KeptLine], at_path: Version | None) -> Path | None:
@@ -202,7 +211,7 @@ class JournalFile:
         """
         path, aside = self._real_path(), None
         with replacing(path, self._file) as new:
-            end, checksum = write_new(new, self._owner, entries_of(lines))
+            end, checksum = write_new(new, self._owner, entries_of(lines), self.rules)
             version = version_of(os.fstat(new.fileno()))
             if not KEEPS_OTHERS_OUT and version_at(path) != at_path:
                 raise BlockingIOError(errno.EAGAIN, "another program is changing it")
@@ -298,7 +307,7 @@ class JournalFile:
         handle, name = tempfile.mkstemp(prefix=f"{self._path.name}.saved-", dir=folder)
         with os.fdopen(handle, "wb", buffering=0) as file:
             try:
-                write_new(file, self._owner, entries_of(lines))
+                write_new(file, self._owner, entries_of(lines), self.rules)
                 sync_folder(Path(name).parent)
             except OSError:
                 Path(name).unlink()
@@ -330,13 +339,15 @@ def entries_of(lines: Iterable[KeptLine]) -> Iterator[JournalEntry]:
     return (JournalEntry(subject, record) for _, subject, record in lines)
 
 
-def write_new(file: BinaryIO, owner: str, entries: Iterable[JournalEntry]) -> tuple[int, int]:
+def write_new(
+    file: BinaryIO, owner: str, entries: Iterable[JournalEntry], rules: str = ""
+) -> tuple[int, int]:
     """Write a whole journal into an empty file, and sync it.
 
     Returns its length, and the checksum of its last line.
     """
-    line, checksum = header_line(owner)
-    end = _write_all(file, 0, line)
+    head, checksum = head_lines(owner, rules)
+    end = _write_all(file, 0, head)
     rest = iter(entries)
     while batch := list(itertools.islice(rest, ENTRIES_AT_ONCE)):
         lines, checksum = commit_lines(batch, checksum)

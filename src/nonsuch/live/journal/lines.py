@@ -11,6 +11,9 @@ does not fit, and neither does the line of another journal. After a comma the co
 full stop ends it. Tabs separate the fields; neither JSON nor printable text contains one. A record
 that is no printable text is written in base64.
 
+The second line of a chain's journal has the action `rules` and no record (`rules.py`). Earlier
+releases skip it, because they read it as the removal of a subject that does not exist.
+
 A crash can leave the last commit unfinished: lines are missing, or blocks that never reached the
 disk are zeros. That commit was not acknowledged, so it is left out. Everything else that does not
 fit is damage.
@@ -21,6 +24,7 @@ line feed away, or save UTF-16. The checksums are those of the text without thes
 
 from __future__ import annotations
 
+import json
 import os
 import re
 from binascii import a2b_base64, b2a_base64
@@ -78,6 +82,23 @@ def header_line(owner: str) -> tuple[bytes, int]:
     text = b"%s%d %s " % (BEGINNING, FORMAT, json_string(owner))
     checksum = crc32(text)
     return b"%s%08x\n" % (text, checksum), checksum
+
+
+def head_lines(owner: str, rules: str) -> tuple[bytes, int]:
+    """The first line of a journal, the line of its rules if it has some, and the last checksum."""
+    first, checksum = header_line(owner)
+    if not rules:
+        return first, checksum
+    rest = b".\trules\t%s\n" % json.dumps(rules).encode()  # msgspec refuses lone surrogates.
+    checksum = crc32(rest, checksum)
+    return b"%s%08x%s" % (first, checksum, rest), checksum
+
+
+def read_head(file: BinaryIO) -> Reader:
+    """A reader that knows only a journal's `owner` and `rules`."""
+    reader = Reader(file)
+    reader.read(stops_at_damage=True, commits_max=1)
+    return reader
 
 
 def has_header(file: BinaryIO) -> bool:
@@ -157,6 +178,7 @@ class Reader:
         if int(match[1]) != FORMAT:
             raise Unreadable("a newer nonsuch made it: update this one")
         self.owner: str = msgspec.json.decode(match[2], type=str)
+        self.rules = ""
         self.checksum = int(match[3], 16)
         self.end = len(first)
         self.unfinished = 0
@@ -172,10 +194,12 @@ class Reader:
         is_plain = self._text.encoding == "utf-8" and self._text.newlines == "\n"
         return self._has_empty_lines or self.lacks_line_feed or not is_plain
 
-    def read(self, *, stops_at_damage: bool = False) -> Damaged | None:
+    def read(
+        self, *, stops_at_damage: bool = False, commits_max: int | None = None
+    ) -> Damaged | None:
         """Read all commits, or those before the damage, which is returned then."""
         try:
-            for first, commit in self._commits():
+            for first, commit in islice(self._commits(), commits_max):
                 self._apply_commit(commit, first)
         except Damaged as damage:
             if not stops_at_damage:
@@ -216,6 +240,8 @@ class Reader:
             if verb != b"add":
                 first_kept.pop(subject, None)
                 lengths.pop(subject, None)
+                if verb == b"rules":
+                    self.rules = str(json.loads(subject))
             if record:
                 first_kept.setdefault(subject, number)
                 lengths[subject] = lengths.get(subject, 0) + len(line)

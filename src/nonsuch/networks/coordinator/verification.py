@@ -1,7 +1,4 @@
-"""Checks a coordinator's journal: as a restart does, and also against the clock.
-
-A root cannot be checked, because it depends on a random extranonce that is not stored.
-"""
+"""Checks a coordinator's journal: as a restart does, and also against the clock."""
 
 from __future__ import annotations
 
@@ -11,6 +8,8 @@ from nonsuch.networks.coordinator.header import Header, HeaderBlock
 from nonsuch.networks.coordinator.ledger import HeaderLedger
 from nonsuch.networks.coordinator.records import decode_record
 from nonsuch.networks.coordinator.settings import CoordinatorSettings
+
+_UNCHECKED = ("the Merkle roots: each depends on a random extranonce that is not stored",)
 
 
 def _verify(stored: StoredChain) -> ValidChain | BrokenRule:
@@ -24,8 +23,10 @@ def _verify(stored: StoredChain) -> ValidChain | BrokenRule:
             ledger.append(block)
         except InvalidBlock as error:
             return BrokenRule(ledger.height + 1, block.id.hex(), error.rule, str(error))
-    return ValidChain(ledger.height, ledger.tip.hex(), ledger.work) if ledger.work else ValidChain()
+    if not ledger.work:
+        return ValidChain()
+    return ValidChain(ledger.height, ledger.tip.hex(), ledger.work, unchecked=_UNCHECKED)
 
 
 _OPTIONS = "target", "retarget", "spacing_seconds", "period_blocks", "half_life_seconds"
-VERIFIER = Verifier(_verify, decode_record, _OPTIONS)
+VERIFIER = Verifier(_verify, decode_record, _OPTIONS, ("target", "work"))

@@ -410,10 +410,18 @@ class Miner(BaseCore):
     # Other events.
 
     def on_started(self, event: node.Started) -> None:
-        """Build the tree from the store, with the same checks as for received blocks."""
+        """Continue from the store."""
+        self.restore_blocks(event.records)
+        if (tip := self.tree.tip) is not None:
+            self.emit(facts.Restored(len(self.tree), tip.height, tip.block.id.hex()))
+        self._gaps.start()
+        self._mine_on_tip()
+
+    def restore_blocks(self, records: Iterable[object]) -> None:
+        """Build the tree, with the same checks as for received blocks. Raises `RecordsRefused`."""
         stored: dict[bytes, GossipBlock] = {}
         payloads: dict[int, bytes] = {}
-        for number, record in enumerate(event.records):
+        for number, record in enumerate(records):
             assert isinstance(record, Announcement)
             block = GossipBlock.of(record, self._work)
             if isinstance(record, OwnBlock):
@@ -426,14 +434,10 @@ class Miner(BaseCore):
                 reason = f"block {number} of the store does not belong to this network: {error}"
                 advice = "use the --target and --genesis-hash that it was made with"
                 raise RecordsRefused(f"{reason}; {advice}") from None
-        if (tip := self.tree.tip) is not None:
-            self.emit(facts.Restored(len(self.tree), tip.height, tip.block.id.hex()))
         self._payload_number = max(payloads, default=0)
         self._stored_hashes = set(self._file_hashes.values())
         keys = (key for key, file_hash in self._file_hashes.items() if key and file_hash is None)
         self._stored_without_hash.update(payloads[key] for key in keys)
-        self._gaps.start()
-        self._mine_on_tip()
 
     def _restore_block(self, block: GossipBlock, stored: dict[bytes, GossipBlock]) -> None:
         """Evicted ancestors go first: they were not stored again when they came back."""

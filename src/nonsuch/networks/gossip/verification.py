@@ -59,4 +59,4 @@ def _verify(stored: StoredChain) -> ValidChain | BrokenRule:
     return _VerifyingMiner(GossipSettings(**stored.options)).verify(stored)  # type: ignore[arg-type]
 
 
-VERIFIER = Verifier(_verify, decode_record, ("target", "genesis_hash"))
+VERIFIER = Verifier(_verify, decode_record, ("target", "genesis_hash"), ("work", "genesis"))

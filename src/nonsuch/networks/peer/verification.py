@@ -16,6 +16,7 @@ from nonsuch.networks.peer.original_chain import OriginalChain
 from nonsuch.networks.peer.records import BlocksSetAside, ChainRecord, decode_record
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.shared_state import new_ledger
+from nonsuch.text.formatting import plural
 from nonsuch.work.presets import PEER_TARGET
 
 
@@ -54,7 +55,14 @@ def _verify_dialect(stored: StoredChain) -> ValidChain | BrokenRule:
             return BrokenRule(
                 height, block.current_hash, getattr(error, "rule", "form"), str(error)
             )
-    return ValidChain(chain.height, chain.tip.current_hash, chain.height * PEER_TARGET.work)
+    unchecked = ["that nobody has rewritten the chain: a dialect's proofs fit any content"]
+    if untimed := sum(not block.times for block in chain.blocks[1:]):
+        unchecked.append(
+            f"the transactions of {plural(untimed, 'block')}: a block's hash includes the times of"
+            " its transactions, which are not stored"
+        )
+    work = chain.height * PEER_TARGET.work
+    return ValidChain(chain.height, chain.tip.current_hash, work, unchecked=tuple(unchecked))
 
 
 def _dialect_of(stored: StoredChain) -> str:
@@ -68,8 +76,8 @@ def _dialect_of(stored: StoredChain) -> str:
     return dialect
 
 
-COMMITTED = Verifier(_verify, decode_record, ("target", "network"))
-COINS = Verifier(
-    _verify, decode_record, ("target", "network", "coins", "block_seconds", "retarget", "reward")
-)
+_OPTIONS = "target", "network"
+_COIN_OPTIONS = *_OPTIONS, "coins", "block_seconds", "retarget", "reward"
+COMMITTED = Verifier(_verify, decode_record, _OPTIONS, ("genesis",))
+COINS = Verifier(_verify, decode_record, _COIN_OPTIONS, ("genesis",))
 DIALECT = Verifier(_verify_dialect, dialect_records.decode_record, ("dialect",))

@@ -18,6 +18,5 @@ class CoordinatorProcesses(ProcessFleet):
         """See `ProcessFleet`."""
         if member.role == "agent":
             return "agent", at(ports[0]), *self.threads
-        rules = "--target", self.target
-        journal = self._kept_chain("--journal", "coordinator.journal", "coordinator", *rules)
-        return "coordinator", *self.listens(member.name), *journal
+        journal = self.kept("--journal", "coordinator.journal")
+        return "coordinator", *self.listens(member.name), "--target", self.target, *journal

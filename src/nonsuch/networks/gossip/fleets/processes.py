@@ -33,7 +33,5 @@ class GossipProcesses(ProcessFleet):
         name = member.name
         addresses = (at(self.host.port(name)), ",".join(map(at, ports)))
         first = ("genesis",) if name == FIRST else ()
-        store = self._kept_chain(
-            "--store", f"{name}.store", "gossip miner", "--target", self.target
-        )
+        store = "--target", self.target, *self.kept("--store", f"{name}.store")
         return "gossip", *addresses, *first, "--name", name, *store, *self.threads

@@ -35,9 +35,9 @@ class PeerProcesses(ProcessFleet):
         return "peer", *identity, *self._chain_options(name), *self._mining_options(name)
 
     def _chain_options(self, name: str) -> Arguments:
-        owner, coins = ("peer with --coins", ("--coins",)) if self.has_coins else ("peer", ())
+        coins = ("--coins",) if self.has_coins else ()
         rules = *self._rule_options(), "--network", "dashboard"
-        return *coins, *self._kept_chain("--journal", f"{name}.journal", owner, *rules)
+        return *coins, *rules, *self.kept("--journal", f"{name}.journal")
 
     def _rule_options(self) -> Arguments:
         if not self.has_coins:
