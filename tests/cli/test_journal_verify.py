@@ -245,11 +245,10 @@ def test_recorded_rules_count_unless_they_are_typed(file):
 
 def test_a_chain_that_breaks_its_own_rules_is_invalid(file):
     assert file.write("peer", kept(FIRST), CLASS_RULES).broken() == (None, "genesis")
-    assert HINT not in file.errors
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-@pytest.mark.parametrize("end", ["", "\n", "\r\n", "\r\n\r\n"])
+@pytest.mark.parametrize("end", ["", "\n", "\r\n", " \r\n \r\n"])
 def test_the_rules_of_an_earlier_release_count_and_reach_a_backup(file, capsys, encoding, end):
     file.write("peer", CLASS_BLOCKS)
     file.path.with_suffix(".rules").write_bytes(f"peer {CLASS_RULES}{end}".encode(encoding))

@@ -85,15 +85,13 @@ def _verify_file(file: Path, context: click.Context) -> tuple[Contents, ValidCha
                     raise LocalError(f"{file} is damaged in record {number}: {error}") from None
 
         result = verifier.verify(StoredChain(owner, decode(), options, time.time()))
-    is_typed_rule = any(is_typed(context, name) for name in verifier.options)
     if isinstance(result, BrokenRule) and result.rule in verifier.option_rules:
         if not options:
             raise LocalError(
                 f"{file} does not have the rules of its chain, and the default options do not fit"
                 f" ({result.reason}): give those that the node had, such as --target"
             )
-        if is_typed_rule or contents.rules.startswith(GUESSED):
-            note("the options may differ from the node's: give those that the chain was made with")
+        note("the options may differ from the node's: give those that the chain was made with")
     elif verifier.option_rules and not options:
         note("using the default options: the journal does not have the rules of its chain")
     return contents, result
@@ -119,7 +117,9 @@ def _rule_options(
     source = "as guessed from the blocks" if rules.startswith(GUESSED) else "as recorded"
     for name in verifier.options:
         if name not in options and (text := rule_options(rules).get(option_of(name))) is not None:
-            options[name] = context.command.parameters[name].read(text)
+            parameter = context.command.parameters[name]
+            # `read` expects the bytes of an argument, and would encode a name for the locale.
+            options[name] = text if name == "network" else parameter.read(text)
             note(f"using {option_of(name)} {text}, {source}")
     if "target" in options:
         options["target"] = chosen_target(options["target"])

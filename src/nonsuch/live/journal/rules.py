@@ -32,7 +32,7 @@ def rules_beside(journal: Path, owner: str) -> str:
     path, text = journal.with_suffix(".rules"), ""
     with suppress(OSError, LocalError):
         text = read_text(path, FIRST_LINE_BYTES_MAX) if path.is_file() else ""
-    pattern = rf"\s*((?:{GUESSED})?){re.escape(owner)} (--.*?)[\r\n]*"
+    pattern = rf"\s*((?:{GUESSED})?){re.escape(owner)} (--.*?)\s*"
     match = re.fullmatch(pattern, text, re.DOTALL)
     return match[1] + match[2] if match else ""
 
