@@ -89,6 +89,7 @@ class Service:
         `log` gets only the last one, `Stopped`.
     :param started: Called with the `Node` when peers can connect, before the jobs start. By default
         the service logs `Listening` for each address.
+    :param prepare: A job that ends before the service prints how others join, and starts the jobs.
     :param listeners: The TCP ports at which peers connect, each with its wire.
     :param dial: The servers that the core may dial: a mapping from the name in a `Dial` or `Link`
         to its `Address`, or one `Address`, whose name is "". With one `Address`, the node ends
@@ -110,6 +111,7 @@ class Service:
         *jobs: Job,
         watching: NodeDashboard | None = None,
         started: Callable[[Node], None] | None = None,
+        prepare: Job | None = None,
         listeners: Iterable[Listener] = (),
         dial: Address | Mapping[str, Address] | None = None,
         datagrams: Datagrams | None = None,
@@ -129,6 +131,7 @@ class Service:
             )
             self._jobs += (client.run_beside,)
         self._started = started or self._log_addresses
+        self._prepare = prepare
         self._invites = False
         self._ready_node: asyncio.Queue[Node] = asyncio.Queue(1)
         self._make_node: Callable[[], Node] = lambda: Node(
@@ -173,13 +176,15 @@ class Service:
 
     def _on_ready(self, node: Node) -> None:
         self._started(node)
-        if self._invites:
-            print_invitation(node.addresses)
         self._ready_node.put_nowait(node)
 
     async def _run_background_jobs(self) -> None:
         """Run the jobs until the node stops, even if all of them end before."""
         node = await self._ready_node.get()
+        if self._prepare is not None:
+            await self._prepare(node)
+        if self._invites:
+            print_invitation(node.addresses)
         await _run_concurrently(asyncio.Event().wait(), *(job(node) for job in self._jobs))
 
 
