@@ -16,12 +16,13 @@ from hypothesis import strategies as st
 
 from nonsuch.basics.token_buckets import Budget
 from nonsuch.chain.tree import Invalid
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.live.journal import Journal
 from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.block import Block, BlockForm, Header, Transaction, target_of_bits
 from nonsuch.networks.peer.cli.requests import format_answer
 from nonsuch.networks.peer.client_requests import TOO_FAST, is_local
+from nonsuch.networks.peer.join_options import parameters_of
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.propagation import work_bytes
 from nonsuch.networks.peer.settings import PeerSettings
@@ -205,6 +206,66 @@ def test_a_peer_that_cannot_take_part_is_told_why(hello: messages.Hello, reason:
     assert reason in refusal.reason
     assert of(Close, effects) == [Close(1, refusal.reason)]
     assert desk.hears(1, messages.Hello("client")) == [], "and is not heard any more"
+
+
+def refusal_between(listener: dict[str, object], caller: dict[str, object]) -> tuple[str, str]:
+    """What two peers with these settings log when one calls the other."""
+    called, calling = Desk(**listener), Desk(neighbours=("a",), **caller)
+    called.happens(Connected(1, "10.0.0.1:5", "nonsuch"))
+    (hello,) = sent(calling.happens(Connected(1, "a:1", "nonsuch", "a")), 1)
+    effects = called.hears(1, hello)
+    wire = PeerWire(dialled=True)
+    (refusal,) = wire.feed(wire.encode(*sent(effects, 1)))
+    return told(effects)[0].reason, told(calling.hears(1, refusal))[0].reason
+
+
+COINS = {"coins": True}
+
+
+@pytest.mark.parametrize(
+    ("listener", "caller", "change"),
+    [
+        ({"network": "class 3"}, {}, 'with --network "class 3"'),
+        ({}, {"network": "other"}, "with --network nonsuch"),
+        ({"target": Target(2**240 + 1)}, {}, f"with --target 0x{2**240:064x}"),
+        (COINS | {"reward": 7}, {}, "with --coins --reward 7"),
+        (COINS | {"block_seconds": 3}, COINS, "with --block-seconds 3"),
+        (COINS, COINS | {"retarget": "none"}, "with --retarget wtema"),
+        ({}, COINS | {"reward": 7}, "without --coins"),
+        ({"network": "b"}, COINS, "without --coins and with --network b"),
+    ],
+)
+def test_a_refused_peer_names_the_options_that_would_fit(listener, caller, change) -> None:
+    _, advice = refusal_between(listener, caller)
+    assert advice == f"it belongs to another network: start this peer {change} to join it"
+
+
+@pytest.mark.parametrize(
+    "name", ["$(id)", "`id`", 'a"; id', "a'b", "a\nid", "a\n", "=id", "--mine", "%A%", "x" * 999]
+)
+def test_no_peer_prints_a_name_that_is_unsafe_in_a_shell(name: str) -> None:
+    reason, advice = refusal_between({"network": name}, {})
+    assert "it runs with --network NAME --target 0x" in reason
+    assert "with --network NAME to join it; ask its owner for NAME" in advice
+
+
+@pytest.mark.parametrize(
+    "lie", [{"retarget": "none; id"}, {"retarget": "none\n"}, {"reward": -1}, {"target": b"x"}]
+)
+def test_invalid_parameters_of_a_refusal_are_not_read(lie: dict[str, object]) -> None:
+    true, wire = parameters_of(made()), PeerWire(dialled=True)
+    with pytest.raises(RemoteProtocolError):
+        wire.feed(wire.encode(messages.Refused("no", msgspec.structs.replace(true, **lie))))
+
+
+def test_a_peer_that_calls_again_and_again_is_refused_each_time_but_logged_once() -> None:
+    desk, logged = Desk(), []
+    for number in range(1, 50):
+        desk.happens(Connected(number, f"10.0.0.1:{number}", "nonsuch"))
+        effects = desk.hears(number, messages.Hello("peer", bytes(32), b"x", "B"))
+        assert len(of(Close, effects)) == len(sent(effects, number)) == 1
+        logged += told(effects + desk.waits(5))
+    assert [type(fact) for fact in logged] == [facts.PeerDropped]
 
 
 def test_a_peer_that_was_given_its_own_address_does_not_talk_to_itself() -> None:

@@ -121,14 +121,29 @@ class Welcome(_Message, frozen=True, tag="welcome"):
     name: Name = ""
 
 
+class Parameters(msgspec.Struct, frozen=True, array_like=True):
+    """The parameters of a chain. The last three count only with `coins`.
+
+    `retarget` is any plain word, because a later version may have further rules.
+    """
+
+    network: Name
+    target: Id
+    coins: bool
+    block_seconds: Annotated[int, Meta(ge=1)]
+    retarget: Annotated[str, Meta(pattern=r"\A[a-z][a-z0-9]{0,15}\Z")]
+    reward: Annotated[int, Meta(ge=1)]
+
+
 class Refused(_Message, frozen=True, tag="refused"):
-    """The connection ends, for this reason.
+    """The connection ends, for this reason. A refused peer also gets the chain's `parameters`.
 
     A client that sends requests too fast also gets this instead of a `Template`, `Chain` or
     `Status`. Its connection then stays open.
     """
 
     reason: Reason
+    parameters: Parameters | None = None
 
 
 # Peer ↔ peer.

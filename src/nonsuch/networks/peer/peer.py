@@ -33,6 +33,7 @@ from nonsuch.networks.peer.consensus_rules import WITHOUT_COINS
 from nonsuch.networks.peer.discovery import Discovery
 from nonsuch.networks.peer.health import Health
 from nonsuch.networks.peer.id_conflicts import IdConflicts
+from nonsuch.networks.peer.join_options import explain_refusal, options_for, parameters_of
 from nonsuch.networks.peer.mining import Mining
 from nonsuch.networks.peer.propagation import Propagation
 from nonsuch.networks.peer.settings import PeerSettings
@@ -117,8 +118,9 @@ class Peer(SharedState):
             self.release(session, "this peer has connected to itself")
 
     def last_word(self, reason: str, *, final: bool) -> object:
-        """Say why the connection ends."""
-        return messages.Refused(reason[: messages.REASON_MAX])
+        """Say why the connection ends. It is `final` for a peer with other rules."""
+        parameters = parameters_of(self.settings) if final else None
+        return messages.Refused(reason[: messages.REASON_MAX], parameters)
 
     def take(self, session: PeerSession, message: object) -> None:
         """Take a message: the first must be a hello, or the answer to ours."""
@@ -136,14 +138,15 @@ class Peer(SharedState):
                 self._on_peer_joined(session)
         elif isinstance(message, messages.Refused) and session.link is not None:
             self._discovery.forget(session.known_address)
-            session.link.refused(message.reason)
-            self.drop(session, f"it says: {message.reason}")
+            why = explain_refusal(message, self.settings)
+            session.link.refused(why)
+            self.drop(session, why)
         else:
             raise Unexpected(message, "before a hello")
 
     def _on_hello(self, session: PeerSession, hello: messages.Hello) -> None:
         if objection := self._refusal_reason(hello):
-            self.drop(session, objection)
+            self.drop(session, objection, final=hello.role == "peer")
             return
         session.name, session.node = hello.name, hello.node
         self.send(session.number, messages.Welcome(self.node, self.settings.name))
@@ -172,8 +175,10 @@ class Peer(SharedState):
             )
             return f"this peer speaks {our_words}, not {their_words}"
         if hello.role == "peer" and hello.network != self.ledger.genesis.id:
-            more = ", the block interval, the retargeting, the reward" * self.settings.coins
-            return f"this peer belongs to another network: the name{more} or the target differs"
+            # Peers of earlier releases read no parameters, and show only this text.
+            options = options_for(parameters_of(self.settings), PeerSettings())
+            rules = options or "the default --network and --target"
+            return f"this peer belongs to another network: it runs with {rules}"
         return ""
 
     def _on_peer_joined(self, session: PeerSession) -> None:

@@ -26,7 +26,7 @@ from typing import NamedTuple
 import msgspec
 
 from nonsuch import core
-from nonsuch.basics.token_buckets import Budget
+from nonsuch.basics.token_buckets import Budget, Reports
 from nonsuch.core import Link, Server
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
@@ -177,7 +177,7 @@ class Neighbour(Link):
     def refused(self, reason: str) -> None:
         """Report a new reason for a refusal, if the neighbour was already reported as lost."""
         if self.told and self.is_configured and reason != self._refusal:
-            self._core.emit(facts.PeerDropped(self.address, f"it says: {reason}"))
+            self._core.emit(facts.PeerDropped(self.address, reason))
         self._refusal = reason
 
 
@@ -205,6 +205,7 @@ class BasePeer(Server[PeerSession]):
         )
         self.rng = rng
         self.began = 0.0
+        self._refusals = Reports()
         ids = dict(zip(settings.neighbours, settings.neighbour_names, strict=False))
         self.links = {
             address: Neighbour(self, address, ids.get(address, ""))
@@ -236,6 +237,14 @@ class BasePeer(Server[PeerSession]):
         del self.links[link.name]
         advice = "the peer ignores its own address; correct it if you meant another peer"
         self.emit(facts.NeighbourIsSelf(link.name, link.configured_id, advice))
+
+    def _close_session(
+        self, session: PeerSession, reason: str, *, final: bool, is_news: bool = True
+    ) -> None:
+        """A peer with other rules or another dialect calls again every few seconds."""
+        if is_news and session.link is None and session.role != "peer":
+            is_news = self._refusals.is_news(self.now, (host_of(session.address), reason))
+        super()._close_session(session, reason, final=final, is_news=is_news)
 
     def opened(self, session: PeerSession) -> None:
         """A connection is open."""

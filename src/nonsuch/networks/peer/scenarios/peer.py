@@ -177,7 +177,7 @@ class PeerScenario(FaultScenario[PeerStory]):
         visits.add("SameId", make(change(twin, neighbour_names=("another", TWIN))))
         visits.add("another network", make(change(twin, network="another")))
         if twin.coins:  # Not the other way round: a browser tab lacks the package for coins.
-            visits.add("with --coins, or none", make(change(twin, coins=False)))
+            visits.add("--coins to join it", make(change(twin, coins=False)))
         hello = messages.Hello("peer", self._judge.genesis.id, rule=self._ledger_of(host).rule_name)
         visits.add("from a peer", (hello, *HASTY_PEER))
         visits.receive(VISITORS[hello.rule], messages.Stop())
