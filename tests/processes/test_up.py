@@ -698,6 +698,16 @@ def test_peers_find_each_other_at_the_first_attempt(start: Start) -> None:
     assert all(each.fact != "neighbour lost" for each in peers.observations)
 
 
+@pytest.mark.parametrize("coins", [(), ("--coins",)], ids=["plain", "coins"])
+def test_a_peer_joins_with_the_command_that_up_prints(start: Start, coins: tuple[str]) -> None:
+    peers = start("up", "--network", "peer", "--nodes", "2", "--headless", *coins)
+    words = shlex.split(peers.wait_for_line(lambda line: " peer NAME " in line))
+    own = start(*words[words.index("peer") :], "--json")
+    own.wait_for_line(lambda line: '"neighbour reached"' in line)
+    own.stop()
+    peers.stop()
+
+
 def test_files_of_a_killed_network_are_removed(start: Start) -> None:
     folders = []
     commands = []

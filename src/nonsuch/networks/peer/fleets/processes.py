@@ -14,6 +14,7 @@ from nonsuch.networks.peer.plan import PLAN
 from nonsuch.networks.peer.submitting import ask_peer, submit, submit_transaction
 from nonsuch.networks.peer.wallet_files import create_wallet, read_wallet
 from nonsuch.scenarios.plans import Member
+from nonsuch.text.program_name import program
 from nonsuch.web.fleet import CoinOrder
 
 
@@ -32,12 +33,12 @@ class PeerProcesses(ProcessFleet):
         lines = [str(len(ports)), *(f"{other} {address}" for other, address in neighbours)]
         config = self.host.write(f"{name}.conf", ("\n".join(lines) + "\n").encode())
         identity = (name, str(self.host.port(name)), str(config), "--host", HOST)
-        return "peer", *identity, *self._chain_options(name), *self._mining_options(name)
+        journal = self.kept("--journal", f"{name}.journal")
+        return "peer", *identity, *self._chain_options(), *journal, *self._mining_options(name)
 
-    def _chain_options(self, name: str) -> Arguments:
+    def _chain_options(self) -> Arguments:
         coins = ("--coins",) if self.has_coins else ()
-        rules = *self._rule_options(), "--network", "dashboard"
-        return *coins, *rules, *self.kept("--journal", f"{name}.journal")
+        return *coins, *self._rule_options(), "--network", "dashboard"
 
     def _rule_options(self) -> Arguments:
         if not self.has_coins:
@@ -47,6 +48,16 @@ class PeerProcesses(ProcessFleet):
 
     def _mining_options(self, name: str) -> Arguments:
         return self.threads
+
+    @property
+    def remarks(self) -> list[str]:
+        """See `ControlledFleet`. The peer gets any free port, and no journal.
+
+        A journal would bring this chain into the next network of `up`, which has the same rules.
+        """
+        rules = " ".join(self._chain_options())
+        command = f"{program()} peer NAME 0 {self.members[0].address} --journal off {rules}"
+        return [*super().remarks, "to join with a peer of your own, type:", f"  {command}"]
 
     async def pay(self, payment: Payment) -> str:
         """Send it to one peer, once that listens."""
