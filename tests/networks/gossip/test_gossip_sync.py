@@ -436,3 +436,12 @@ def test_a_miner_says_once_that_it_hears_no_peer_and_once_that_it_does():
     assert hand.core.chain_share() == facts.ChainShare(1, 1, 1.0, alone=True)
     assert told(hand.hear(BLOCKS[0], STRANGER) + hand.waits(5), facts.PeerHeard)
     assert not hand.core.chain_share().alone
+
+
+def test_a_program_that_accepts_a_call_and_sends_nothing_is_not_heard():
+    hand = Hand(peers=1, calls=True, uniform=False)
+    assert told(hand.waits(20), facts.NoPeerHeard)
+    call(hand, A, "10.0.0.1:5000", "host-1:5000")
+    assert not any(peer.heard for peer in hand.core.neighbours(hand.now))
+    assert not told(hand.waits(5), facts.PeerHeard)
+    assert told(hand.happens(Received(A, Hello())) + hand.waits(2), facts.PeerHeard)

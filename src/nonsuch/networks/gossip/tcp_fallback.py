@@ -137,9 +137,15 @@ class PeerConnections:
         for peer in self._propagation.peers.values():
             link, entry = self._links.get(peer.number), tree.entry(peer.last_sent)
             tip, height = peer.last_sent.hex(), None if entry is None else entry.height
-            heard, has_called = is_heard_lately(peer, now), link is not None and link.called is None
+            heard = is_heard_lately(peer, now) and not self._is_mute(peer)
+            has_called = link is not None and link.called is None
             rows.append(NeighbourStatistics(peer.address, heard, tip, height, has_called))
         return rows
+
+    def _is_mute(self, peer: Peer) -> bool:
+        """Whether this is a connection that has sent nothing: any program may accept a call."""
+        link = self._links.get(peer.number)
+        return link is not None and peer.heard_at < link.since
 
     def on_connected(self, event: Connected) -> None:
         """A peer is there. Raises `LocalError` if too many are configured."""
@@ -242,7 +248,8 @@ class PeerConnections:
 
     def _report_if_alone(self) -> None:
         now, propagation = self._core.now, self._propagation
-        others = (*propagation.peers.values(), propagation.strangers)
+        peers = (*propagation.peers.values(), propagation.strangers)
+        others = (peer for peer in peers if not self._is_mute(peer))
         is_alone = now >= self._alone_at and all(
             peer.is_silent(now, ALONE_SECONDS) and not is_heard_lately(peer, now) for peer in others
         )
