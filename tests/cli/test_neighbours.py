@@ -41,6 +41,9 @@ def test_one_file_means_the_same_however_it_was_saved(content, tmp_path):
         ("2\nB 6001", "line 1: the number of neighbours is 2, but the file names 1"),
         ("65", "line 1: a peer has at most 64 neighbours, not 65"),
         ("1\n\nB", "line 3 must be 'ID PORT' or 'ID HOST:PORT', not 'B'"),
+        ("1\n192.0.2.7 6001", "line 2: '192.0.2.7 6001' means the peer with this ID on this"),
+        ("1\nfd00::7 6001", "for another machine, write 'ID [fd00::7]:6001'"),
+        ("1\n[fd00::7] 6001", "for another machine, write 'ID [fd00::7]:6001'"),
         ("1\nB host:port", "line 2: the address of B is HOST:PORT"),
         ("1\nB 6001" + "\n" * 2**16, "more than 65536 bytes"),
     ],
@@ -75,15 +78,43 @@ def test_a_list_loses_no_neighbour(typed, expected):
     assert [(name, address.port) for name, address in read_neighbours(Path(typed))] == expected
 
 
-@pytest.mark.parametrize("typed", ["6001,C@6002", "B@6001,6002", "B@lab,C@6002", "6001,6002"])
-def test_each_neighbour_of_a_list_needs_an_id_and_a_port(typed):
-    with pytest.raises(LocalError, match="a neighbour in CONFIG must be ID@"):
+@pytest.mark.parametrize(
+    ("typed", "address"),
+    [
+        ("6001", "127.0.0.1:6001"),
+        ("lab.example:6001", "lab.example:6001"),
+        ("192.0.2.7", "192.0.2.7:6000"),
+        ("localhost", "localhost:6000"),
+        ("[fd00::a]:6001", "[fd00::a]:6001"),
+        ("fd00::a", "[fd00::a]:6000"),
+    ],
+)
+def test_a_neighbour_needs_no_id(typed, address):
+    assert [(name, str(at)) for name, at in read_neighbours(Path(typed))] == [("", address)]
+    assert [name for name, _ in read_neighbours(Path(f"{typed},C@6002,6003"))] == ["", "C", ""]
+
+
+@pytest.mark.parametrize("typed", ["B@lab,C@6002", "6001,lab", "lab"])
+def test_the_name_of_a_host_needs_a_port(typed):
+    with pytest.raises(LocalError, match=r"HOST:\]?PORT"):
         read_neighbours(Path(typed))
 
 
-def test_a_file_whose_name_has_an_at_sign_stays_a_file(tmp_path, monkeypatch):
+@pytest.mark.parametrize(
+    ("name", "warns"),
+    [("lab.example", True), ("node.1", False), ("7", False), ("127.0.0.1", False)],
+)
+def test_an_id_that_is_like_a_host_stays_an_id(name, warns, tmp_path, capsys):
+    config = tmp_path / "a.config"
+    config.write_text(f"1\n{name} 6001")
+    assert read_neighbours(config) == [(name, ("127.0.0.1", 6001))]
+    assert (f"write 'ID {name}:6001'" in capsys.readouterr().err) == warns
+
+
+def test_a_file_whose_name_is_like_an_address_stays_a_file(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    Path("B@6001").write_text("0")
-    assert read_neighbours(Path("B@6001")) == []
+    for name in ("B@6001", "6001"):
+        Path(name).write_text("0")
+        assert read_neighbours(Path(name)) == []
     with pytest.raises(LocalError, match=r"cannot read B@home\.txt"):
         read_neighbours(Path("B@home.txt"))

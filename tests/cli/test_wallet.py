@@ -100,6 +100,10 @@ def test_openssl_reads_a_wallet_verifies_its_payment_and_makes_one(wallet):
         ("peer A 0 B@1 --coins --dialect text", "--coins needs the dialect nonsuch"),
         ("peer A 0 B@1 --coins --block-seconds 0", "--block-seconds must"),
         (f"peer A 0 B@1 --coins --watch A=a.wallet --watch A={BOB.address}", "twice"),
+        ("peer A 0 --coins --watch A=a.wallet,B=address", "--watch takes one wallet"),
+        ("peer A 0 --coins --watch A=address;B=a.wallet", "--watch takes one wallet"),
+        (f"peer A 0 --coins --watch {BOB.address},A=a.wallet", "--watch takes one wallet"),
+        ("peer A 0 --coins --watch Lee,Ann=a.wallet --watch Lee,Ann=address", "twice"),
         ("up --coins", "use --network peer"),
     ],
 )
