@@ -104,6 +104,24 @@ def test_the_usual_port_need_not_be_typed() -> None:
     assert devices.endswith("connect to port 3333 of 192.168.1.20")
 
 
+def test_an_ipv6_address_has_quotes_and_a_port_and_others_listen_on_ipv6_too() -> None:
+    def typed(port: int, *command: str) -> str:
+        return told(port, *command, host="fd00::5:1234")[1].strip()
+
+    assert typed(7270, "pool") == 'nonsuch miner "[fd00::5:1234]:7270" --name NAME'
+    assert typed(5000, "gossip", "::") == 'nonsuch gossip :: "[fd00::5:1234]:5000"'
+    assert typed(7, "bitcoin", "pool", "--node", "localhost") == "stratum+tcp://[fd00::5:1234]:7"
+    assert typed(7, "peer", "A", "7") == (
+        'nonsuch peer NAME 6000 "A@[fd00::5:1234]:7" --discover --host :: --insecure'
+    )
+
+
+def test_the_command_for_a_peer_needs_no_wallet_and_has_no_wrong_id() -> None:
+    assert told(7000, "peer", "Anna Lee", "7000", "--coins")[1] == (
+        "  nonsuch peer NAME 6000 192.168.1.20:7000 --discover --host 0.0.0.0 --insecure --coins"
+    )
+
+
 def test_a_race_on_this_machine_gets_a_transaction_at_all_its_ports() -> None:
     (_heading, line) = told(5000, "race", more=(5001,))
     assert line == '  nonsuch race send "Your transaction data" 192.168.1.20:5000 192.168.1.20:5001'

@@ -172,6 +172,15 @@ class Machine:
             "address flush dev eth0 scope global", f"address add {address}/24 dev eth0"
         )
 
+    def move_to_ipv6(self) -> None:
+        """Give it only an IPv6 address, whose end looks like a port, and a route to others."""
+        self.address = f"fd00::5:{2000 + int(self.address.rpartition('.')[2])}"
+        self._own.configure(
+            "address flush dev eth0 scope global",
+            f"address add {self.address}/64 dev eth0 nodad",
+            "route add ::/0 dev eth0",
+        )
+
     def unplug(self) -> None:
         """Pull its cable."""
         self._switch.configure(f"link set {self._port} down")

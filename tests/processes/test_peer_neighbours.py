@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import shlex
+
 import pytest
 
 from tests.cli.conftest import run_here
@@ -27,15 +29,12 @@ def test_a_peer_names_its_neighbours_and_ignores_itself(network: Network, dialec
 
 
 def test_peers_on_one_machine_discover_each_other_and_remember_it(network: Network) -> None:
-    alone = network.folder / "alone.txt"
-    alone.write_text("0\n")
-
-    def start(name: str, config: str, *options: str) -> Process:
+    def start(name: str, *options: str) -> Process:
         journal = str(network.folder / f"{name}.journal")
-        return network.start("peer", name, "0", config, "--journal", journal, "--json", *options)
+        return network.start("peer", name, "0", "--journal", journal, "--json", *options)
 
-    centre = start("A", str(alone))
-    config = f"A@{centre.first('listening')['address']}"
+    centre = start("A")
+    config = centre.first("listening")["address"]
     second, third = start("B", config, "--discover"), start("C", config)
     second.first("peer discovered", name="C", address=third.first("listening")["address"])
     assert run_here("ask", third.first("listening")["address"], "tx", "abcd1234", "one").code == 0
@@ -44,6 +43,15 @@ def test_peers_on_one_machine_discover_each_other_and_remember_it(network: Netwo
     second.kill()
     assert run_here("ask", third.first("listening")["address"], "tx", "abcd1234", "two").code == 0
     start("B", config, "--discover").first("transaction accepted", content="two")
+
+
+def test_a_refused_peer_joins_with_the_options_that_it_has_logged(network: Network) -> None:
+    usual = "--journal", "off", "--json"
+    rules = "--network", "class 3", "--target", "2**240", "--coins", "--reward", "7"
+    address = network.start("peer", "A", "0", *usual, *rules).first("listening")["address"]
+    why = network.start("peer", "B", "0", address, *usual).first("neighbour lost")["why"]
+    options = shlex.split(why.partition(" with ")[2].removesuffix(" to join it"))
+    network.start("peer", "B", "0", address, *usual, *options).first("neighbour reached", name="A")
 
 
 def test_a_dialect_has_no_discovery() -> None:

@@ -139,6 +139,7 @@ class PayloadsSkipped(reporting.Fact, frozen=True):
 
 
 class CallersRefused(reporting.Fact, frozen=True):
-    """A gossip miner runs, but machines that have moved cannot connect to it."""
+    """A gossip miner runs, but new miners and machines that have moved cannot connect to it."""
 
     why: str
+    advice: str = "only miners in PEERS get blocks; to let others join, change the port in ADDRESS"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
@@ -76,20 +77,23 @@ USELESS_WITHOUT_COINS = dict.fromkeys(
     ("pay_to", "block_seconds", "retarget", "reward", "watch"), "add --coins"
 )
 
+_WALLET_AND_MORE = re.compile(r"(=.+|\bns1\w{20,}|\.wallet)[,;\s]", re.IGNORECASE)
+"""The sign of a list in --watch. A comma alone is not enough: a name may have one."""
+
 SETTINGS = options.options_of(PeerSettings())
 
 
 def _options_for_others(typed: Mapping[str, object]) -> str:
     """Other peers can call a discovered peer only if it listens for them."""
-    coins = " --coins --pay-to ADDRESS" if typed["coins"] else ""
-    return f"--discover --host 0.0.0.0 --insecure{coins}" if typed["dialect"] == OURS else ""
+    coins = " --coins" if typed["coins"] else ""
+    return f"--discover --host {{any_host}} --insecure{coins}" if typed["dialect"] == OURS else ""
 
 
 @joinable(
     JoinMethod(
         "peers",
         WITHOUT_TOKEN,
-        "{program} peer NAME 6000 {name}@{address}",
+        "{program} peer NAME 6000 {named_address}",
         same=("network", "target", "dialect", "block_seconds", "retarget", "reward"),
         more=_options_for_others,
     )
@@ -99,8 +103,8 @@ def peer(
     name: Annotated[str, argument("ID", "Name of this peer, such as A")],
     port: Annotated[int, options.port_argument("Port on which it listens")],
     config: Annotated[
-        Path, argument("CONFIG", "File with its neighbours, or a list: ID@[HOST:]PORT,…")
-    ],
+        Path | None, argument("CONFIG", "File with its neighbours, or a list: [ID@][HOST:]PORT,…")
+    ] = None,
     host: options.Host = "127.0.0.1",
     network: str = SETTINGS.network,
     target: Annotated[str | None, options.text_option(PeerSettings, "target")] = None,
@@ -138,16 +142,19 @@ def peer(
     """The peer accepts requests from its own prompt and from `nonsuch ask`.
 
     It shares transactions and blocks with its neighbours, and mines a block when its mempool has
-    five transactions. The first line of CONFIG is the number of neighbours; each further line is
-    'ID PORT' or 'ID HOST:PORT'. With the dialects pickle and text, proofs follow the rule of the
-    original assignment. They do not depend on the content of a block, so anyone can rewrite the
-    chain. With --discover, it also connects to peers that its neighbours know, about eight in all.
-    Ctrl-C or the request cc stops the peer.
+    five transactions. Without CONFIG, it waits for other peers to call it. In a file, the first
+    line is the number of neighbours; each further line is 'ID PORT' or 'ID HOST:PORT'. With
+    --discover, it also connects to peers that its neighbours know, about eight in all. Ctrl-C or
+    the request cc stops the peer.
+
+    With the dialects pickle and text, it takes blocks only from the peers in CONFIG, and proofs
+    follow the rule of the original assignment. They do not depend on the content of a block, so
+    anyone can rewrite the chain.
 
     With --coins, transactions are signed payments (see `nonsuch wallet`). The peer then mines all
     the time, and --target is the easiest target of the difficulty adjustment.
 
-    Example: nonsuch peer A 6000 a.txt
+    Example: nonsuch peer B 6001 127.0.0.1:6000
     """
     token = dashboard_token(dashboard, token_file, control=control)
     check_text(name, "ID")
@@ -162,7 +169,7 @@ def peer(
         options.refuse_useless(context, {"pool": why})
     search_pool = serving.chosen_pool(context, pool, "threads")
     miner = "" if pay_to is None else address_of(read_key(pay_to))
-    neighbours = read_neighbours(config)
+    neighbours = [] if config is None else read_neighbours(config)
     settings = PeerSettings(
         name=name[: serving.NAME_CHARACTERS_MAX],
         neighbours=tuple(str(node.address) for node in neighbours),
@@ -219,6 +226,8 @@ def _watched_wallets(typed: list[str], miner: str) -> tuple[tuple[str, str], ...
     for text in typed:
         check_text(text, "--watch")
         name, _, address = text.rpartition("=")
+        if _WALLET_AND_MORE.search(name):
+            raise LocalError(f"--watch takes one wallet, not {text[:200]!r}: repeat the option")
         name = printable(name[: serving.NAME_CHARACTERS_MAX])
         if name and name in names.values():
             raise LocalError(f"--watch has the name {name!r} twice: choose another one")
