@@ -26,6 +26,12 @@ def test_each_side_of_a_cut_believes_its_own_payment_until_the_network_heals():
         network.pay("Alice", "Zoe", 1)
 
 
+def test_alice_gets_rewards_so_a_program_can_pay_large_amounts():
+    network = Simulation("peer", coins=True, nodes=1)
+    network.run(100)
+    assert network.pay("Alice", "Bob", 200) == "peer-1 accepted the payment."
+
+
 def test_other_simulations_have_no_coins():
     with pytest.raises(LocalError, match="has no coins"):
         Simulation("gossip", coins=True)

@@ -226,9 +226,23 @@ def test_up_pays_from_its_page_and_keeps_its_wallets(tmp_path):
     for total in (5, 10):
         with contextlib.closing(Command(tmp_path, *line.split())) as up:
             up.open()
-            wait_until(lambda: coins("Alice"))
+            wait_until(lambda total=total: coins("Alice") == 55 - total)
             assert b"signature" in up.ask("POST", "/api/payments", order | {"forged": True})[1]
             assert b"no wallet" in up.ask("POST", "/api/payments", order | {"payee": "Eve"})[1]
             assert up.do("payments", order) == "peer-1 accepted the payment."
             wait_until(lambda total=total: coins("Bob") == total)
             up.do("nodes/peer-1/kill")
+
+
+def test_up_gives_alice_one_reward_again_after_she_has_spent_it(tmp_path):
+    def coins():
+        rows = json.loads(up.ask("GET", "/api/picture")[1])["set"].get("balances", {})
+        return [(row["coins"]["Alice"], row["coins"]["Bob"]) for row in rows.values()]
+
+    line = "up --network peer --coins --control --no-traffic --nodes 1 --port 0"
+    with contextlib.closing(Command(tmp_path, *line.split())) as up:
+        up.open()
+        wait_until(lambda: coins() == [(50, 0)])
+        up.do("payments", {"payer": "Alice", "payee": "Bob", "amount": 50})
+        wait_until(lambda: coins() == [(0, 50)])
+        wait_until(lambda: coins() == [(50, 50)])

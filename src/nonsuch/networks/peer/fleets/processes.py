@@ -2,13 +2,22 @@
 
 from __future__ import annotations
 
+import asyncio
+
 from nonsuch.errors import LocalError
+from nonsuch.fleets.base import refusals_ignored
 from nonsuch.fleets.localhost import HOST
 from nonsuch.fleets.processes import Arguments, Ports, ProcessFleet, at
 from nonsuch.fleets.random_payments import Payment
 from nonsuch.live.run import answered_in_time
 from nonsuch.networks.peer.coins.keys import Wallet
-from nonsuch.networks.peer.fleets.coins import EASIEST_FACTOR, CoinFleet
+from nonsuch.networks.peer.fleets.coins import (
+    EASIEST_FACTOR,
+    GIFT,
+    GIFT_POLLS,
+    GIFT_SENT,
+    CoinFleet,
+)
 from nonsuch.networks.peer.messages import Account, AskAccount, SubmitPayment
 from nonsuch.networks.peer.plan import PLAN
 from nonsuch.networks.peer.submitting import ask_peer, submit, submit_transaction
@@ -103,6 +112,23 @@ class CoinProcesses(CoinFleet, PeerProcesses):
     def how_to_join(self) -> str:
         """See `ProcessFleet`."""
         return "the data folder has the wallets, such as alice.wallet"
+
+    async def run(self) -> None:
+        """See `ProcessFleet`."""
+        funding = asyncio.ensure_future(self._keep_alice_funded())
+        try:
+            await super().run()
+        finally:
+            funding.cancel()
+
+    async def _keep_alice_funded(self) -> None:
+        await self.wait_for(self._members)
+        while self._about.control:
+            with refusals_ignored():
+                if self._is_gift_due(await self._account_at(self._receiver_of(GIFT), GIFT.payee)):
+                    await self.pay_coins(GIFT)
+                    self.tell(GIFT_SENT)
+            await asyncio.sleep(self._about.block_seconds / GIFT_POLLS)
 
     async def pay(self, payment: Payment) -> str:
         """Send an automatic payment instead of this text."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from nonsuch.errors import LocalError
+from nonsuch.fleets.base import refusals_ignored
 from nonsuch.fleets.random_payments import Payment
 from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.networks.peer.block import MICROSECONDS
@@ -12,8 +13,14 @@ from nonsuch.networks.peer.coins import lookups
 from nonsuch.networks.peer.coins.keys import KEY_BYTES, Wallet
 from nonsuch.networks.peer.coins.ledger import CoinLedger
 from nonsuch.networks.peer.consensus_rules import transaction_fault
-from nonsuch.networks.peer.fleets.coins import EASIEST_FACTOR, CoinFleet
-from nonsuch.networks.peer.messages import SubmitPayment, SubmitTransaction
+from nonsuch.networks.peer.fleets.coins import (
+    EASIEST_FACTOR,
+    GIFT,
+    GIFT_POLLS,
+    GIFT_SENT,
+    CoinFleet,
+)
+from nonsuch.networks.peer.messages import Account, SubmitPayment, SubmitTransaction
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.plan import PLAN
 from nonsuch.networks.peer.scenarios.cheats import PeerCheat
@@ -103,6 +110,15 @@ class CoinSimulation(CoinFleet, PeerSimulation):
         super().prepare()
         rng = self.world.new_rng()
         self._open_wallets(lambda _: Wallet(rng.randbytes(KEY_BYTES)), rng)
+        if self._about.control:
+            self.world.at(self.world.seconds, self._keep_alice_funded)
+
+    def _keep_alice_funded(self) -> None:
+        with refusals_ignored():
+            if self._is_gift_due(self._account_at(self._receiver_of(GIFT), GIFT.payee)):
+                self._submit_order(GIFT)
+                self.tell(GIFT_SENT)
+        self.world.at(self.world.seconds + self.interval / GIFT_POLLS, self._keep_alice_funded)
 
     def _settings_of(self, member: Member) -> PeerSettings:
         return msgspec.structs.replace(
@@ -127,9 +143,12 @@ class CoinSimulation(CoinFleet, PeerSimulation):
 
     def _submit_order(self, order: CoinOrder) -> str:
         name = self._receiver_of(order)
-        ledger = self._peers[name].ledger
-        assert isinstance(ledger, CoinLedger)
-        payment = self._sign(order, lookups.account(ledger, self._key_of(order.payer)))
+        payment = self._sign(order, self._account_at(name, order.payer))
         if refusal := self._refusal_of(name, SubmitPayment(payment.data)):
             raise LocalError(f"{name} did not accept the payment: {refusal}")
         return f"{name} accepted the payment."
+
+    def _account_at(self, peer: str, wallet: str) -> Account:
+        ledger = self._peers[peer].ledger
+        assert isinstance(ledger, CoinLedger)
+        return lookups.account(ledger, self._key_of(wallet))
