@@ -81,7 +81,7 @@ class _Processes(ProgramFleet, PeerProcesses):
         super().__init__(count, setup)
         self._mining, self.has_coins = mining, mining.payees is not None
         self.plan = replace(self.plan, block=Interval(mining.block_seconds, 0.0))
-        self._update_about(block_seconds=mining.block_seconds)
+        self._update_about(block_seconds=0 if mining.is_on_demand else mining.block_seconds)
         # On a command line, other users could read an invitation.
         self._variables[POOL_VARIABLE] = mining.pool
         if mining.pool_token is not None:
