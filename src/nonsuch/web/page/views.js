@@ -6,7 +6,7 @@
  * This module imports nothing, so that the view begins to load before the rest of the page is there.
  *
  * @typedef {import("./store.js").Store} Store
- * @typedef {(about: import("./store.js").Row) => boolean} Condition
+ * @typedef {(about: import("./store.js").Row, store?: Store) => boolean} Condition
  */
 
 /**

@@ -2,7 +2,8 @@
 /**
  * The block tree. Its blocks shrink to make room for the branches in sight. Only visible heights are in
  * the document. Each block keeps its element, and moves to another lane when the best chain changes.
- * The view can be moved and zoomed by pointer, wheel or keyboard; until then it follows the tip.
+ * The view can be moved and zoomed by pointer, wheel or keyboard; until then it follows the tip,
+ * or holds a fork that the caller names.
  */
 
 import { html, put, say, svg, sync } from "../dom.js";
@@ -16,7 +17,7 @@ import { LANES_MAX, layOut } from "./tree_layout.js";
 import { FLAG, HOLDS, fillBlock, fillFlag, flagsOf, isRound, makeBlock, makeFlag } from "./tree_parts.js";
 import { bestHeight, isNew, noBlock } from "./words.js";
 
-const SIDE = { least: 0.3, behind: 3, usual: 5, most: 7.5 }; // the width of a block, in em; see `fit` for `behind`
+const SIDE = { least: 0.3, held: 1, behind: 3, usual: 5, most: 7.5 }; // the width of a block, in em; see `fit`
 const STRETCH_MOST = 1.35; // the height of a block, in sides, if its lane has the room
 const CELL = 1.2; // from a block to the next, in sides
 const MARGIN = 0.8; // from the first and the last block to the edge, in cells
@@ -28,6 +29,7 @@ const DRAWN_MAX = 200; // heights
 const ZOOM = 1.4;
 
 /** @typedef {import("../store.js").Row} Block */
+/** @typedef {{from: number, to: number}} Heights */
 
 /**
  * What a tree shows. A block has `id`, `parent`, `height`, `at`, `best` and `miner`. A `label` takes
@@ -142,6 +144,7 @@ export function tree(page, source = known(page.store)) {
   let [bottom, top, best] = [0, 0, -1]; // heights: the least, the greatest, and the best chain's
   let arrived = Infinity; // blocks above this height have just come
   let looked = /** @type {number | null} */ (null); // the height at the tip's place; null follows
+  let held = /** @type {Heights | undefined} */ (undefined); // those that stay in sight
   let zoomed = 1;
   let selected = "";
   let [width, tall, em] = [800, 250, 16];
@@ -205,16 +208,18 @@ export function tree(page, source = known(page.store)) {
     }
   }
 
-  /** Choose the view. A node that is behind stays in sight, while blocks have `SIDE.behind`. */
+  /** Choose the view. A node that is behind stays in sight, while blocks have `SIDE.behind`.
+   * Of the held heights, the lowest stays in sight, and the others while blocks have `SIDE.held`. */
   function fit() {
-    goal.here = looked ?? top;
-    const sides = [...standing.keys()].map(
-      (tip) => width / CELL / (top - rows.get(tip)?.height + 2 * MARGIN),
-    );
-    const most = (source.isLarge ? SIDE.most : SIDE.usual) * em;
-    const usual = largest(Math.min(most, ...sides.filter((side) => side >= SIDE.behind * em)));
+    const spanning = (/** @type {number} */ heights) => width / CELL / (heights + 2 * MARGIN);
+    goal.here = looked ?? held?.to ?? top;
+    const sides = held
+      ? [Math.max(spanning(held.to - held.from), SIDE.held * em)]
+      : [...standing.keys()].map((tip) => spanning(top - rows.get(tip)?.height)).filter((side) => side >= SIDE.behind * em);
+    const usual = largest(Math.min((source.isLarge ? SIDE.most : SIDE.usual) * em, ...sides));
     zoomed = clamp(zoomed, (SIDE.least * em) / usual, sideFor(1) / usual);
     goal.side = zoomed < 1 ? largest(usual * zoomed) : usual * zoomed;
+    if (held) goal.here = Math.min(top, held.from + across(goal.side));
     const [upper, lower] = spread(goal.side);
     const isSquare = goal.side < HOLDS.note * em || inSight(goal).some(isRound);
     goal.stretch = isSquare ? 1 : clamp(roomFor(lower - upper + 1) / goal.side, 1, STRETCH_MOST);
@@ -232,8 +237,16 @@ export function tree(page, source = known(page.store)) {
 
   /** @param {number | null} height */
   function look(height) {
+    held = undefined;
     const least = bottom + across(goal.side);
     looked = height === null || Math.max(height, least) >= top ? null : Math.max(height, least);
+    again();
+  }
+
+  /** Keep these heights in sight, until a person moves the view. @param {Heights} [heights] */
+  function hold(heights) {
+    held = heights;
+    if (held) looked = null;
     again();
   }
 
@@ -288,7 +301,7 @@ export function tree(page, source = known(page.store)) {
       Escape: () => select(""),
     },
     zoom,
-    pan: (pixels) => look((looked ?? top) + pixels / (now.side * CELL)),
+    pan: (pixels) => look((looked ?? goal.here) + pixels / (now.side * CELL)),
     drag: (pixels) => {
       look(now.here - pixels / (now.side * CELL));
       now.here = looked ?? top;
@@ -422,6 +435,7 @@ export function tree(page, source = known(page.store)) {
   function describe() {
     const block = rows.get(selected);
     const hint = [
+      held && `The view stays at the fork after block ${count(held.from)}.`,
       goal.side < HOLDS.height * em && "A number names the miner.",
       standing.size && `${hasFlagEach() ? "Circles are nodes on" : "Labels count the nodes on"} their tips.`,
       source.legend(),
@@ -431,7 +445,7 @@ export function tree(page, source = known(page.store)) {
     say(detail, whole(block ? source.words(block, stateOf(block)) : usual));
     opened.show(/** @type {any} */ (source.opens ? block : undefined), rows.has(block?.parent));
     say(waiting, rows.size ? "" : whole(source.empty()));
-    put(follow, { "aria-pressed": String(looked === null) });
+    put(follow, { "aria-pressed": String(looked === null && !held) });
   }
 
   let isMoving = false;
@@ -454,7 +468,7 @@ export function tree(page, source = known(page.store)) {
     return isMoving;
   }
 
-  return { root, title, draw, select };
+  return { root, title, draw, select, hold };
 }
 
 /** @param {Block} block @param {State} state @param {import("../store.js").Store} store */

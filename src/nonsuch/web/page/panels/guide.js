@@ -18,10 +18,11 @@ const REPLAY = [
 ];
 
 /** What is possible now.
- * @param {import("../views.js").View} view @param {import("../store.js").Row} about */
-export const triesOf = ({ tries = [] }, about) =>
+ * @param {import("../views.js").View} view @param {import("../store.js").Row} about
+ * @param {import("../store.js").Store} [store] */
+export const triesOf = ({ tries = [] }, about, store) =>
   [...REPLAY, ...tries]
-    .flatMap((each) => (typeof each === "string" ? each : each[0](about) ? each[1] : []))
+    .flatMap((each) => (typeof each === "string" ? each : each[0](about, store) ? each[1] : []))
     .slice(0, TRIED);
 
 /** The button, and the part of the page that it opens. @param {HTMLElement} button
@@ -53,7 +54,7 @@ export const guide =
       if (button.hidden) return open(false);
       for (const [list, texts] of /** @type {const} */ ([
         [shows, view.shows ?? []],
-        [tries, triesOf(view, store.about)],
+        [tries, triesOf(view, store.about, store)],
       ]))
         sync(list, texts, String, (text) => html("li", {}, text));
     };

@@ -8,10 +8,15 @@ import { chain } from "nonsuch/draw/chain.js";
 import { known, tree } from "nonsuch/draw/tree.js";
 import { awaited, mempools } from "./mempools.js";
 import { ownTransactions } from "./transactions.js";
-import { wallets } from "./wallets.js";
+import { lacksKeys, offerAllCoins, wallets } from "./wallets.js";
+
+/** @typedef {import("nonsuch/store.js").Row} Row */
 
 /** @type {import("nonsuch/views.js").Condition} */
 const mayPay = (about) => maySteer(about) && about.wallets?.length > 0;
+
+/** @type {import("nonsuch/views.js").Condition} */
+const maySend = (about, store) => mayAct(about) && !(store && lacksKeys(store));
 
 /** @type {import("nonsuch/views.js").View} */
 export default {
@@ -22,10 +27,10 @@ export default {
     "Two blocks with the same parent are a fork. The nodes reach consensus by the longest-chain rule: the branch with the most work wins, and the other is stale.",
   ],
   tries: [
-    [mayPay, "Let Alice pay Bob, and follow the payment (★). The peers mine for Alice and David."],
-    [mayPay, "Spend the same coins twice: cut a peer off (⋯ beside its name), pay Bob through it and Carol through another, and reconnect it."],
+    [mayPay, "Let Alice pay Bob, and follow the payment (★). David gets the rewards, and gives Alice 50 coins when she has none."],
+    [mayPay, "Spend the same coins twice: when Alice has coins, cut a peer off (⋯ beside its name). Pay them all to Bob through it, and to Carol through another, and reconnect it."],
     [mayPay, "Click “Forge” to pay without the payer’s key."],
-    [mayAct, "Send a transaction, and follow it (★). A peer mines a block as soon as its mempool has five."],
+    [maySend, "Send a transaction, and follow it (★). A peer mines a block as soon as its mempool has five."],
     [maySteer, "Cut a peer off (⋯ beside its name), and reconnect it some blocks later. Which branch wins after this partition?"],
     [maySteer, "Kill a peer, and restart it later: it gets the blocks that it has missed."],
     "Click a block to see its hash, its nonce and its transactions.",
@@ -43,14 +48,33 @@ function draw(page, root) {
   const waiting = mempools(page);
   const coins = wallets(page);
   root.append(html("div", { class: "following" }, own.form, own.root, coins.root, waiting.root));
+  let failure = "";
   const blocks = chain(page, root, { forest });
   const slow = paced(page.ask, READABLE_SECONDS, (changes) => {
     own.draw(changes);
     coins.draw(changes);
+    offerAllCoins(store, root.querySelector("form.pay"));
     waiting.draw(changes);
   });
   return (changes, elapsed) => {
     slow(changes);
+    if (changes.any("transactions")) {
+      const sent = [...store.table("transactions").values()];
+      const failed = sent.findLast((row) => row.state === "dropped");
+      const news = `${failed?.number} of ${sent.at(-1)?.number}`; // the next payment ends the hold
+      if (news !== failure) forest.hold(failed && forkOf(failed, sent, store));
+      failure = news;
+    }
     return blocks(changes, elapsed);
   };
+}
+
+/** The heights from the fork that has made a payment fail, up to its rival or the end of the lost branch.
+ * @param {Row} failed @param {Row[]} sent @param {import("nonsuch/store.js").Store} store */
+function forkOf(failed, sent, store) {
+  const later = [...store.table("reorgs").values()].filter((reorg) => reorg.at >= failed.at);
+  const [deepest] = later.sort((left, right) => left.fork_height - right.fork_height);
+  if (!deepest || sent.some((row) => row.at > deepest.at)) return undefined;
+  const from = deepest.fork_height;
+  return { from, to: Math.max(from + deepest.left + 1, ...sent.map((row) => row.height ?? 0)) };
 }

@@ -1,7 +1,7 @@
 // @ts-check
 /** Under the coin rule: the balances that the peers report, and the form that pays from a wallet. */
 
-import { html, panel, say, sync } from "nonsuch/dom.js";
+import { html, panel, put, say, sync } from "nonsuch/dom.js";
 import { byName, count, isGone, isolated } from "nonsuch/format.js";
 
 const CUT_LISTED = 3; // peers that are cut off, each with a column
@@ -20,7 +20,7 @@ export function paymentForm({ store, act }, receiver) {
   const wallet = (name, chosen) =>
     html("select", { name }, ...names.map((text, index) => html("option", { selected: index === chosen }, text)));
   const [payer, payee] = [wallet("payer", 0), wallet("payee", 1)];
-  const amount = html("input", { name: "amount", type: "number", min: 1, value: 5, required: true });
+  const amount = html("input", { name: "amount", type: "number", min: 1, value: 1, required: true });
   const forge = html("button", { type: "submit", title: "Sign with a key that is not the payer’s" }, "Forge");
   const form = html(
     "form",
@@ -32,6 +32,7 @@ export function paymentForm({ store, act }, receiver) {
     html("button", { type: "submit", class: "main" }, "Pay"),
     forge,
   );
+  payer.addEventListener("change", () => offerAllCoins(store, form));
   form.addEventListener("submit", (event) => {
     event.preventDefault();
     const order = { payer: payer.value, payee: payee.value, amount: amount.valueAsNumber };
@@ -40,7 +41,17 @@ export function paymentForm({ store, act }, receiver) {
   return form;
 }
 
-/** One column for the connected peers, and one for each peer that is cut off.
+/** Until a person types an amount, it is all that the payer has, on either side of a partition. Only then
+ * do two payments spend the same coins.
+ * @param {import("nonsuch/store.js").Store} store @param {HTMLFormElement | null} form */
+export function offerAllCoins(store, form) {
+  if (!form) return;
+  const most = Math.max(0, ...columnsOf(store).map(({ coins }) => coins.get(form.payer.value) ?? 0));
+  if (most) put(form.amount, { value: most });
+}
+
+/** One column for the connected peers, and one for each peer that is cut off. If two connected peers
+ * have rival tips, the first column names its peer.
  * @param {import("nonsuch/store.js").Store} store @returns {Row[]} */
 function columnsOf(store) {
   /** @type {Row[]} */
@@ -48,8 +59,9 @@ function columnsOf(store) {
   const running = peers.filter((peer) => !isGone(peer)).sort((left, right) => byName(left.node, right.node));
   const cut = running.filter((peer) => peer.cut).slice(0, CUT_LISTED);
   const highest = running.filter((peer) => !peer.cut).sort((left, right) => right.height - left.height);
+  const isTie = highest.some(({ height, tip }) => height === highest[0].height && tip !== highest[0].tip);
   return [
-    ...highest.slice(0, 1).map(({ coins }) => ({ coins, title: cut.length ? "Connected peers" : "Coins" })),
+    ...highest.slice(0, 1).map(({ coins, node }) => ({ coins, title: isTie ? node : cut.length ? "Connected peers" : "Coins" })),
     ...cut.map(({ coins, node }) => ({ coins, title: `${node}, cut off` })),
   ].map(({ coins, title }) => ({ coins: new Map(Object.entries(coins)), title }));
 }
@@ -62,7 +74,7 @@ export function wallets({ store }) {
   const [head, body] = [html("tr"), html("tbody")];
   const table = html("table", { class: "wallets" }, html("thead", {}, head), body);
   const box = html("div", { class: "scroll", tabindex: 0, role: "group", "aria-label": "The balances" }, table);
-  const note = html("p", { class: "quiet" }, "A dash means that the peer has not reported this address.");
+  const note = html("p", { class: "quiet" }, "A dash marks a balance that was not reported.");
   const root = panel("Wallets", box, note);
 
   /** @param {Element} line @param {string[]} texts */
