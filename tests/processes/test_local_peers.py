@@ -68,8 +68,16 @@ def test_peers_that_mine_keep_their_chain_and_its_interval(tmp_path):
     with LocalPeers(1, pay_to=[None], data=tmp_path) as [peer]:
         assert peer.transaction(payment.id).state == "confirmed"
         assert not peer.statistics().mining
-    with pytest.raises(LocalError, match=r"peer-1 cannot start.*block-seconds"):
+    with pytest.raises(LocalError, match="was made with block_seconds=1: use that value, or"):
         LocalPeers(1, pay_to=ALICE, block_seconds=2, data=tmp_path)
+    with pytest.raises(LocalError, match="was made with an address in pay_to: use that value, or"):
+        LocalPeers(1, data=tmp_path)
+
+
+def test_a_folder_without_coins_names_the_argument_that_fits(tmp_path):
+    LocalPeers(1, mine=False, data=tmp_path).close()
+    with pytest.raises(LocalError, match="was made with pay_to=None: use that value, or"):
+        LocalPeers(1, pay_to=ALICE, mine=False, data=tmp_path)
 
 
 def test_a_pool_mines_plain_transactions_and_a_wait_says_what_is_missing(monkeypatch, caplog):

@@ -152,7 +152,7 @@ class LocalHost:
             raise LocalError(f"cannot use {path}: {error.strerror}") from None
         except (ValueError, RecursionError) as error:  # Also those of msgspec, and `LocalError`.
             raise LocalError(
-                f"{path} is damaged: {error}; restore a copy, or give another --data folder"
+                f"{path} is damaged: {error}; restore a copy, or give another folder"
             ) from None
         if saved.network != network:
             raise LocalError(f"{self.folder} holds a {saved.network} network: give another folder")

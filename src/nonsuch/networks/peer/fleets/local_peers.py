@@ -7,6 +7,7 @@ import atexit
 import contextlib
 import logging
 import os
+import re
 import threading
 import weakref
 from collections.abc import Callable, Mapping, Sequence
@@ -111,12 +112,22 @@ class _Processes(ProgramFleet, PeerProcesses):
         try:
             await super()._wait_until_working(name)
         except LocalError as error:
-            if "use --target" not in str(error):
-                raise
-            made = f"was made with mine={self._mining.is_on_demand}"
-            raise LocalError(
-                f"the chain in {self.host.folder} {made}: use that value, or another data folder"
-            ) from None
+            text = str(error).replace("another one with --journal FILE", "another data folder")
+            if argument := self._argument_of_chain(text):
+                made = f"the chain in {self.host.folder} was made with {argument}"
+                text = f"{made}: use that value, or another data folder"
+            raise LocalError(text) from None
+
+    def _argument_of_chain(self, refusal: str) -> str:
+        """The argument that fits a journal which a peer has refused; empty for other errors."""
+        if re.search("is the journal of a peer( with --coins)?,", refusal):
+            return "pay_to=None" if self.has_coins else "an address in pay_to"
+        if "use --target" in refusal:
+            return f"mine={self._mining.is_on_demand}"
+        recorded = re.search(r"its options: --block-seconds (\d+)", refusal)
+        if recorded and int(recorded[1]) != self._mining.block_seconds:
+            return f"block_seconds={recorded[1]}"
+        return ""
 
     def _on_node_fact(self, name: str, observation: Observation) -> None:
         super()._on_node_fact(name, observation)
