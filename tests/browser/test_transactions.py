@@ -41,13 +41,14 @@ def test_from_the_form_to_a_block_back_to_the_mempool_and_to_another_block(chrom
         expect(mempool.last).to_be_in_viewport(ratio=1)
 
         page.get_by_label("Fill the next block of peer-1").click()
-        expect(own).to_contain_text("In block 1 of peer-1, which is not on the best chain.")
+        expect(own).to_contain_text("1 confirmation at peer-1; 0 confirmations at peer-2 and")
         for height in (1, 2):
             expect(mempool.nth(1)).to_contain_text("0 of 5")
             page.get_by_label("Fill the next block of peer-2").click()
             expect(page.locator("#hero h2")).to_contain_text(
                 f"2 of 3 nodes agree on block {height}"
             )
+        expect(own).to_contain_text("In block 1 of peer-1, which is not on the best chain.")
         page.get_by_role("button", name="Restore all links").click()
         expect(own).to_contain_text("In block 3 of the best chain, with 1 confirmation.")
         assert own.locator(".steps li").all_text_contents()[1:3] == [

@@ -157,9 +157,9 @@ def test_a_tree_is_the_same_in_whatever_order_it_is_told(order: list[int], seed:
     def best(blocks: list[gossip.BlockAccepted], first: bool) -> dict[str, bool]:
         picture = Picture(About("gossip"))
         facts: list[object] = [*reorgs, *blocks] if first else [*blocks, *reorgs]
-        for number, fact in enumerate(facts):
+        for fact in facts:  # All at one time, since the earlier of two equal branches stays.
             node = f"n{reorgs.index(fact)}" if isinstance(fact, gossip.Reorganised) else "x"
-            picture.fold(observed_fact(fact, node, float(number)))
+            picture.fold(observed_fact(fact, node, 0.0))
             picture.check_invariants()
         rows = picture.whole()["blocks"]
         return {key: getattr(row, "best") for key, row in sorted(rows.items())}  # noqa: B009

@@ -194,12 +194,14 @@ def test_a_picture_has_a_thousand_nodes_and_the_dead_make_room() -> None:
     assert {f"m{number}" for number in range(0, 1_500, 2)} <= picture.whole()["nodes"].keys()
 
 
-def test_blocks_are_undecided_while_no_branch_has_a_majority() -> None:
+def test_blocks_are_undecided_during_a_split_and_the_summary_names_the_winner() -> None:
     network = Simulation("gossip", nodes=2)
     network.run(100)
     network.cut("node-2")
     network.run(600)
-    assert network.summary().endswith("blocks stale or undecided.")
+    winner = max(network.nodes(), key=lambda row: row["height"])["name"]
+    forecast = f"The branch of {winner} has the most work, and would win."
+    assert network.summary().endswith(f"blocks stale or undecided. {forecast}")
     network.mend("node-2")
     network.run(100)
     assert network.summary().endswith("blocks stale.")
@@ -520,8 +522,9 @@ def test_a_block_spreads_and_a_branch_wins() -> None:
     assert row.t90 is None
     # c had found another one, and goes on from there; the others go over.
     mined(story, "c", "c1", "00", 1)
+    assert best(story, "a1", "c1") == [True, False]  # In a tie, the first branch stays.
     mined(story, "c", "c2", "c1", 2)
-    assert best(story, "a1", "c1", "c2") == [True, False, False]
+    assert best(story, "a1", "c1", "c2") == [False, True, True]
     story.tells("a", gossip.BlockAccepted("c1", "00", 1, "", "c", False))
     story.tells("a", gossip.BlockAccepted("c2", "c1", 2, "", "c", True))
     story.tells("a", gossip.Reorganised(1, 2, 0, "c2", 2))
@@ -559,7 +562,7 @@ def test_a_block_whose_parent_is_not_told_stands_on_the_tip() -> None:
     story.picture.fold(Observation(2.0, "a", "block mined", values))
     blocks = story.table("blocks", rows.Block)
     assert (blocks["02"].parent, blocks["02"].miner) == ("01", "a")
-    assert best(story, "01", "02") == [True, False]
+    assert best(story, "01", "02") == [True, True]
     story.picture.check_invariants()
 
 

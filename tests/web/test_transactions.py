@@ -10,6 +10,7 @@ from contextlib import suppress
 import pytest
 
 from nonsuch import LocalError, Simulation
+from nonsuch.chain.tree import branch
 from nonsuch.networks.peer.web.picture import TRAILS_MAX
 from nonsuch.web.observations import Observation
 from nonsuch.web.picture import Picture
@@ -67,12 +68,19 @@ def test_a_reorganisation_returns_it_to_the_mempool_and_a_new_block_takes_it():
     network.cut("peer-1")
     network.transact("Alice pays Bob 5", to="peer-1")
     fill(network, "peer-1", 4)
-    for others in (0, 10):  # The other peers have no block at first, and then two.
-        fill(network, "peer-2", others)
-        network.run(200)
-        [row] = network.transactions()
-        assert (row["state"], row["confirmations"]) == ("in a block", 0)
-        assert row["text"] == "In block 1 of peer-1, which is not on the best chain."
+    network.run(200)
+    [row] = network.transactions()  # No other peer has a block, so this one has the most work.
+    assert (row["state"], row["confirmations"]) == ("confirmed", 1)
+    assert row["sides"] == {"peer-1": 1, "peer-2": 0, "peer-3": 0}
+    fill(network, "peer-2", 10)
+    network.run(200)
+    [row] = network.transactions()
+    assert (row["state"], row["confirmations"]) == ("in a block", 0)
+    assert row["text"] == (
+        "In block 1 of peer-1, which is not on the best chain."
+        " It has 0 confirmations at peer-2 and peer-3; 1 confirmation at peer-1."
+        " The branch of peer-2 and peer-3 has the most work, and would win."
+    )
     network.mend("peer-1")
     until(network, "back in the mempool")
     assert mempools(network)["peer-1"] == (5, (1,))
@@ -138,24 +146,21 @@ def assert_true_to_the_ledgers(network, sent):
         own = tuple(number for number, text in enumerate(sent, 1) if text in waiting)
         assert mempools(network)[name] == (len(ledger.waiting), own), name
         assert tips[name] == ledger.tip.block.id.hex()
-    chains = [
-        [ledger.tree.best(height).block for height in range(ledger.tip.height + 1)]
-        for ledger in ledgers.values()
-    ]
-    ids = [block.id for chain in chains for block in chain]
-    best = {
-        block.id: block
-        for chain in chains
-        for block in chain[1:]
-        if 2 * ids.count(block.id) > len(chains)
-    }
     for row, text in zip(network.transactions(), sent, strict=True):
-        depths = [
-            len(best) - index
-            for index, block in enumerate(best.values())
-            if text in [entry.content for entry in block.transactions]
-        ]
-        assert [row["confirmations"]] == (depths or [0]), row
+        counts = {name: confirmations(ledger, text) for name, ledger in ledgers.items()}
+        for name, ledger in ledgers.items():
+            ends = (other.tip for other in ledgers.values())
+            if not any(ledger.is_better(end.chainwork, end.block.id) for end in ends):
+                assert row["confirmations"] == counts[name], row
+        assert row["sides"] in ({}, counts), row
+
+
+def confirmations(ledger, text):
+    """What a peer counts for the transaction with this content."""
+    for count, entry in enumerate(branch(ledger.tip), 1):
+        if text in [ledger.describe(one)[1] for one in entry.block.transactions]:
+            return count
+    return 0
 
 
 @pytest.mark.parametrize("seed", range(4))

@@ -318,7 +318,7 @@ class Simulation:
         return self._table_rows("nodes", NODE_COLUMNS)
 
     def blocks(self) -> Rows[object]:
-        """A row for each block of the tree. It is `best` if most running nodes have it as theirs.
+        """A row for each block of the tree. It is `best` if its branch has the most work.
 
         `seen` nodes have got it: half of all after `t50` seconds, and nine in ten after `t90`.
         The `data` of a peer's block has a line for each transaction.
@@ -333,7 +333,8 @@ class Simulation:
         """A row for each transaction that you have sent to peers: where it is, and where it was.
 
         Its `state` is "waiting", "passed on", "in a block", "confirmed" (that block is on the best
-        chain), "back in the mempool" or "refused". `table("mempools")` has a row for each peer.
+        chain), "back in the mempool" or "refused". During a split, `sides` has its confirmations at
+        each peer. `table("mempools")` has a row for each peer.
         """
         return self._table_rows("transactions")
 

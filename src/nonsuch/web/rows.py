@@ -220,10 +220,14 @@ class Block(msgspec.Struct):
 
 
 class BlockTotals(msgspec.Struct):
-    """Counts over all blocks, including those without a row."""
+    """Counts over all blocks, including those without a row.
+
+    While nodes are on different branches, `split` says which branch would win.
+    """
 
     blocks: int = 0
     stale: int = 0
+    split: str = ""
 
 
 class Reorg(msgspec.Struct):

@@ -155,13 +155,19 @@ class TransactionRefused(reporting.Fact, frozen=True):
 
 
 class TipMoved(reporting.Fact, frozen=True):
-    """The chain ends in this block now, or at the start; `waiting` transactions are left."""
+    """The chain ends in this block now, or at the start; `waiting` transactions are left.
+
+    `work` is that of the whole chain; 0 in a dialect, which counts blocks. Of two tips with the
+    same work, the first one stays, unless the `smaller_id_wins`.
+    """
 
     is_frequent = True
 
     tip: str
     height: int
     waiting: int
+    work: int = 0
+    smaller_id_wins: bool = False
 
 
 class PaymentDropped(reporting.Fact, frozen=True):

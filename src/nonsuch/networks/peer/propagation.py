@@ -218,7 +218,8 @@ class Propagation:
         self._reported_tip, self._joined_count = tip.block.id, 0
         if isinstance(peer.ledger, CoinLedger):
             peer.emit(lookups.balances_fact(peer.ledger))
-        peer.emit(facts.TipMoved(tip.block.id.hex(), tip.height, len(peer.ledger.waiting)))
+        fields = tip.block.id.hex(), tip.height, len(peer.ledger.waiting), tip.chainwork
+        peer.emit(facts.TipMoved(*fields, smaller_id_wins=not peer.settings.coins))
 
     # Transactions.
 

@@ -4,9 +4,11 @@ Each node reports the blocks that it found, the blocks that it accepted from oth
 These facts come from many processes in any order. So a block may be reported before its parent, a
 tip before its block, and the finder of a block last of all.
 
-**The best chain** is the one that most running nodes have. A block is on it if more than half of
-all running nodes have it, or a block above it, as their tip. This is computed only before the rows
-are read, since tips move much more often.
+**The best chain** has the most work, however few nodes have it. It ends in the tip of a running
+node: nodes report only tips that they have validated, and never what a neighbour claims. The tip of
+a cheat or of a dead node counts only if there is no other. Nodes that report no work have a fixed
+target, so their heights decide. This is computed only before the rows are read, since tips move
+much more often.
 
 Only a block that is exactly one higher than its parent is linked to it. So there can be no cycles,
 whatever nodes report.
@@ -15,12 +17,13 @@ whatever nodes report.
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
 
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.chain.facts import BlockAccepted, BlockContent, BlockMined, Reorganised, Restored
 from nonsuch.text.formatting import plural
 from nonsuch.web.observations import Observation
-from nonsuch.web.pictures.board import Board, Part
+from nonsuch.web.pictures.board import NODES_MAX, Board, Part
 from nonsuch.web.pictures.tree_svg import tree_svg
 from nonsuch.web.rows import GONE, Block, BlockTotals, Node, NodeState, Reorg, TravelKind, Weight
 from nonsuch.web.tables import Single, Table, whole
@@ -36,6 +39,15 @@ DATA_CHARACTERS_MAX = 500
 HEIGHT_MAX = 2**53
 """Larger heights are ignored."""
 
+NAMES_MAX = 3
+"""Nodes that a sentence names. It counts the others."""
+
+
+def format_names(names: Sequence[str]) -> str:
+    """Some nodes in a sentence: `a`, `a, b and c`, or `a and 5 others`."""
+    *first, last = names if len(names) <= NAMES_MAX else (names[0], f"{len(names) - 1:,} others")
+    return f"{', '.join(first)} and {last}" if first else last
+
 
 class ChainPart(Part):
     """The tables of a chain, from the facts of `nonsuch.chain.facts`."""
@@ -44,7 +56,10 @@ class ChainPart(Part):
         super().__init__(board)
         self._holders = BoundedDict[str, set[str]](BLOCKS_MAX)
         self._first_children = BoundedDict[str, str](BLOCKS_MAX)
-        self._tips: dict[str, str] = {}
+        self._chainwork = BoundedDict[str, int](NODES_MAX)
+        self._smaller_id_wins = False
+        self._sides: list[Node] = []
+        self._cheats: set[str] = set()
         self._secretive: frozenset[str] = frozenset()
         self._best_count = 0
         self._have_tips_moved = False
@@ -63,9 +78,9 @@ class ChainPart(Part):
         most = max(tips.values(), default=0)
         agree = f"{most} of {plural(tips.total(), 'node')} agree"
         stale = f"{total.stale:,} of {plural(total.blocks, 'block')} stale"
-        if height > self._best_height():  # The blocks above the best chain may still join it.
+        if total.split or height > self._best_height():  # These may still join the best chain.
             stale += " or undecided"
-        return f"Height {height:,}: {agree}; {stale}."
+        return f"Height {height:,}: {agree}; {stale}. {total.split}".strip()
 
     def drawn(self, title: str, which: range | str | None) -> str:
         """See `Part`."""
@@ -132,6 +147,7 @@ class ChainPart(Part):
             if not row.parent:
                 row.parent = block.parent or self._presumed_parent(now.node, block.height)
                 self._mark_if_fork(row)
+                self._have_tips_moved = True  # The best chain may continue below this block.
             is_long = len(block.data) > DATA_CHARACTERS_MAX
             row.data = row.data or block.data[: DATA_CHARACTERS_MAX - is_long] + "…" * is_long
             if isinstance(block.nonce, int):
@@ -209,31 +225,77 @@ class ChainPart(Part):
     def _set_tip(self, now: Observation, tip: str, height: int) -> None:
         """The tip counts for the best chain, unless the node keeps secrets."""
         row = self._board.node(now.node)
+        # A former cheat may still have invalid blocks, until an honest node has accepted its tip.
+        if self._cheats and not row.lies and self._holders.get(row.tip or "", set()) - self._cheats:
+            self._cheats.discard(now.node)
         row.tip, row.height = tip, height
-        is_known = now.node in self._board.nodes.rows
-        if is_known and row.state not in GONE and now.node not in self._secretive:
-            self._tips[now.node] = tip
+        if now.node not in self._secretive:
+            self._chainwork[now.node] = self._chainwork.get(now.node, 0)
             self._have_tips_moved = True
 
     def state_changed(self, name: str, state: NodeState, at: float) -> None:
-        """A dead node no longer counts for its tip."""
-        if state in GONE and self._tips.pop(name, None) is not None:
-            self._have_tips_moved = True
+        """A dead node no longer counts for its tip, and one that is cut off makes a split."""
+        if (row := self._board.nodes.get(name)) and row.lies:
+            self._cheats.add(name)
+        self._have_tips_moved = True
 
     def settle(self) -> None:
         """Find the best chain, and the share that each node has in it."""
         if self._have_tips_moved:
             self._have_tips_moved = False
-            above = Counter(self._tips.values())
-            for row in sorted(self.blocks.rows.values(), key=lambda row: -row.height):
-                parent = self.blocks.get(row.parent)
-                if parent is not None and parent.height == row.height - 1:
-                    above[row.parent] += above[row.id]
-                if row.best != (2 * above[row.id] > len(self._tips)):
-                    self._toggle_on_best_chain(row)
+            self._choose_best_chain()
         if self._has_best_changed:
             self._has_best_changed = False
             self._update_node_shares()
+
+    def _choose_best_chain(self) -> None:
+        nodes = [row for row in self._member_rows() if row.name in self._chainwork]
+        nodes.sort(key=self._tie_key)
+        nodes.sort(key=lambda row: (row.name not in self._cheats, self._work_of(row)), reverse=True)
+        running = [row for row in nodes if row.state not in GONE and row.name not in self._cheats]
+        best = self._branch_of((running or nodes)[0].tip) if nodes else set()
+        for block in self.blocks.rows.values():
+            if block.best != (block.id in best):
+                self._toggle_on_best_chain(block)
+        is_split = any(row.tip not in best or row.cut for row in running)
+        self._sides = running if is_split and len({row.tip for row in running}) > 1 else []
+        split = self._forecast(nodes[0], running) if running else ""
+        if split != self.totals.row.split:
+            self.totals.change().split = split
+
+    def _work_of(self, node: Node) -> tuple[int, int]:
+        """A peer reports a new tip before its work. Until then, the height shows the growth."""
+        return self._chainwork[node.name], node.height or 0
+
+    def _tie_key(self, node: Node) -> tuple[float, str]:
+        """Of two tips with the same work, the one seen first wins, or else the smaller id."""
+        tip = self.blocks.get(node.tip or "")
+        return 0.0 if tip is None or self._smaller_id_wins else tip.at, node.tip or ""
+
+    def _branch_of(self, tip: str | None) -> set[str | None]:
+        """The ids of this block and of its ancestors, as far as nodes have reported them."""
+        ids, row = {tip}, self.blocks.get(tip or "")
+        while row is not None:
+            parent = self.blocks.get(row.parent)
+            if parent is not None and parent.height != row.height - 1:
+                break
+            ids.add(row.parent)
+            row = parent
+        return ids
+
+    def _forecast(self, heaviest: Node, running: Sequence[Node]) -> str:
+        """Which branch would win if all nodes reached each other; empty without a split."""
+        leader = running[0]
+        if self._work_of(heaviest) > self._work_of(leader):
+            return f"{heaviest.name} is down, but its branch has the most work, and would win."
+        if not self._sides:
+            return ""
+        names = format_names([row.name for row in running if row.tip == leader.tip])
+        if len({row.tip for row in running if self._work_of(row) == self._work_of(leader)}) == 1:
+            return f"The branch of {names} has the most work, and would win."
+        if self._smaller_id_wins:
+            return f"The branch of {names} ties in work, and would win by its smaller hash."
+        return f"The branch of {names} ties in work with another, so the next block decides."
 
     def _toggle_on_best_chain(self, row: Block) -> None:
         row.best = not row.best

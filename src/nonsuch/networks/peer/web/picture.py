@@ -129,6 +129,7 @@ class PeerPart(ChainPart):
 
     def _on_tip_moved(self, now: Observation, fact: facts.TipMoved) -> None:
         self._set_mempool_size(now.node, fact.waiting)
+        self._chainwork[now.node], self._smaller_id_wins = fact.work, fact.smaller_id_wins
         if fact.height > 0:
             self._move_tip(now, fact.tip, fact.height)
         else:  # No peer has mined the genesis, so it gets no row.
@@ -158,7 +159,6 @@ class PeerPart(ChainPart):
         super().state_changed(name, state, at)
         if state in GONE:
             self._set_health(name, "")
-        self._have_trails_changed = True
 
     def settle(self) -> None:
         """Find the best chain, and then the location of each transaction of the user."""
@@ -170,6 +170,9 @@ class PeerPart(ChainPart):
         running, trails = self._running_peers(), self._trails.values()
         height = self._best_height()
         rows = {str(trail.number): trail.row(running, height) for trail in trails}
+        if split := self.totals.row.split:
+            for trail, row in zip(trails, rows.values(), strict=True):
+                trail.describe_split(row, self._sides, self.blocks.rows, split)
         self.transactions.replace(rows)
         waiting = defaultdict[str, list[int]](list)
         for trail in trails:

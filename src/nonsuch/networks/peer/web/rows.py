@@ -39,6 +39,7 @@ class OwnTransaction(msgspec.Struct):
 
     It is "in a block" if a running peer has such a block in its chain, and "confirmed" if that
     block is on the best chain. Only then does it have `confirmations`; its own block is the first.
+    During a split, `sides` has the confirmations that each peer counts in its own chain.
     """
 
     number: int
@@ -50,3 +51,4 @@ class OwnTransaction(msgspec.Struct):
     block: str = ""
     height: int | None = None
     confirmations: int = 0
+    sides: dict[str, int] = {}

@@ -7,14 +7,15 @@ chain or in its mempool, unless it reports that it has dropped a payment.
 
 from __future__ import annotations
 
-from collections import Counter, deque
-from collections.abc import Collection, Mapping
+from collections import Counter, defaultdict, deque
+from collections.abc import Collection, Iterable, Mapping
 
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.networks.peer.web.rows import OwnTransaction, TrailState
 from nonsuch.text.formatting import plural
 from nonsuch.web.pictures.board import NODES_MAX
-from nonsuch.web.rows import Block
+from nonsuch.web.pictures.chain import format_names
+from nonsuch.web.rows import Block, Node
 
 STEPS_MAX = 16
 """The latest steps of a transaction. One reorganisation adds two."""
@@ -136,6 +137,22 @@ class Trail:
         else:
             row.text = "No running peer has it."
         return row
+
+    def describe_split(
+        self, row: OwnTransaction, peers: Iterable[Node], blocks: Mapping[str, Block], forecast: str
+    ) -> None:
+        """Add to a row the confirmations that each of these peers counts, and which side wins."""
+        if not row.block:
+            return
+        sides = defaultdict[str, list[str]](list)
+        for peer in peers:
+            location = self._locate_transaction(peer.tip or "", blocks) if peer.height else MEMPOOL
+            if location is not None:
+                block = self._blocks.get(location)
+                row.sides[peer.name] = (peer.height or 0) - block.height + 1 if block else 0
+                sides[plural(row.sides[peer.name], "confirmation")].append(peer.name)
+        counts = "; ".join(f"{count} at {format_names(names)}" for count, names in sides.items())
+        row.text += f" It has {counts}. {forecast}" if counts else f" {forecast}"
 
 
 def _format_step(step: str | Block) -> str:

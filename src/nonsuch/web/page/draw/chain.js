@@ -73,7 +73,10 @@ export function chain(page, root, { hasTransactions = false, remark = "", forest
   });
   return (changes, elapsed) => {
     slow(changes);
-    if (changes.any("nodes", "blocks")) say(forest.title, whole(`Block tree${agreement(store)}`));
+    if (changes.any("nodes", "blocks", "block_totals")) {
+      const { split } = store.totals("block");
+      say(forest.title, whole(`Block tree${agreement(store)}${split ? `. ${split}` : ""}`));
+    }
     return forest.draw(changes, elapsed);
   };
 }

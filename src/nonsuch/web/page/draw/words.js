@@ -2,7 +2,7 @@
 /** Short texts that several views share. */
 
 import { html } from "../dom.js";
-import { badge, seconds, zeroBits, zeroDigits } from "../format.js";
+import { badge, isGone, plural, seconds, zeroBits, zeroDigits } from "../format.js";
 
 /** A hash with its leading zeros highlighted, and its leading zero bits. @param {string} digits */
 export function hash(digits, withBits = true) {
@@ -41,9 +41,32 @@ export const round = (value) => seconds(value).replace(/\.0+ /, " ");
 export const bestHeight = (blocks) =>
   [...blocks].reduce((most, block) => (block.best ? Math.max(most, block.height) : most), -1);
 
-/** Whether a block is above the best chain: most nodes do not have it yet, and it may still win.
+/** Whether a block is above the best chain: its branch is secret, or lacks work, and may still win.
  * @param {import("../store.js").Row} block @param {number} height of the best chain */
 export const isNew = (block, height) => !block.best && block.height > height;
+
+/** The confirmations of a block at the running nodes, if these are on different branches.
+ * @param {import("../store.js").Row} block @param {import("../store.js").Store} store */
+export function sidesOf(block, store) {
+  if (!store.totals("block").split) return "";
+  const blocks = store.table("blocks");
+  /** @param {import("../store.js").Row} node @returns {number | null} null if an ancestor is unknown */
+  function confirmations(node) {
+    let id = node.tip;
+    for (let height = node.height; height > block.height; height -= 1) {
+      const row = blocks.get(id);
+      if (row?.height !== height || !row.parent) return null;
+      id = row.parent;
+    }
+    return id === block.id ? node.height - block.height + 1 : 0;
+  }
+  const nodes = [...store.table("nodes").values()].filter((node) => node.tip && !node.lies && !isGone(node));
+  const sides = [...Map.groupBy(nodes, confirmations)].flatMap(([number, [first, ...others]]) => {
+    const more = others.length ? ` and ${others.length > 1 ? plural(others.length, "other") : others[0].name}` : "";
+    return number === null ? [] : `${plural(number, "confirmation")} at ${first.name}${more}`;
+  });
+  return sides.length ? ` It has ${sides.join("; ")}.` : "";
+}
 
 /** What to wait for while there is no block. @param {import("../store.js").Row} about */
 export function noBlock(about) {
