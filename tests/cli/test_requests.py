@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import time
 from collections.abc import Iterator
 
@@ -9,8 +10,8 @@ import pytest
 
 from nonsuch import LocalError
 from nonsuch.networks.peer import messages
-from nonsuch.networks.peer.block import TIMESTAMP_MAX, Template, Transaction
-from nonsuch.networks.peer.cli.peer import _is_success
+from nonsuch.networks.peer.block import TIMESTAMP_MAX, BlockForm, Template, Transaction
+from nonsuch.networks.peer.cli.peer import _answer_as_json, _is_success
 from nonsuch.networks.peer.cli.requests import format_answer, parse_dialect_request, parse_request
 from nonsuch.networks.peer.dialects import messages as dialect
 
@@ -177,6 +178,18 @@ def test_any_time_that_a_miner_puts_into_a_block_can_be_shown() -> None:
         block = Template(bytes(32), [late] * 5, seconds, 0x207FFFFF).block(0)
         text = format_answer(messages.Chain(0, 0, (block.form,)))
         assert "9999-12-31 23:59:59.999999  abcd1234  late" in text
+
+
+@pytest.mark.parametrize(
+    ("bits", "target"), [(0x1D00FFFF, f"{0xFFFF << 208:064x}"), (0xFFFFFFFF, "")]
+)
+def test_a_printed_block_has_its_target_if_the_bits_are_valid(bits: int, target: str) -> None:
+    template = Template(bytes(32), [Transaction("abcd1234", "tea", 1)], 1, bits)
+    header = template.header(0)
+    chain = messages.Chain(0, 0, (BlockForm(header.data, template.transactions),))
+    lines = [line.split() for line in format_answer(chain).splitlines()]
+    assert lines[2:4] == [["target", *target.split()], ["Merkle", "root", header.root.hex()]]
+    assert json.loads(_answer_as_json(chain))["blocks"][0]["target"] == target
 
 
 def test_an_invalid_status_is_an_error_that_says_so() -> None:

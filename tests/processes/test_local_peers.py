@@ -25,7 +25,9 @@ from nonsuch import (
     TransactionFailed,
     Wallet,
 )
+from nonsuch.chain.validation import merkle_root
 from nonsuch.networks.peer import client_session
+from nonsuch.work.target import Target
 from tests import controls
 from tests.cli.conftest import run_here
 from tests.networks.peer.coins import ALICE, BOB, CAROL, FUNDED, Chain, pay
@@ -181,11 +183,15 @@ def test_four_processes_with_one_wallet_each_pay_once(network):
 
 
 def test_an_iteration_has_all_blocks_and_never_mixes_two_branches(network):
-    node = CoinPeer(network, "A", Chain().grow(70))
+    node = CoinPeer(network, "A", chain := Chain().grow(70))
     peer = PeerClient(f"localhost:{node.port}")
     assert [block.height for block in peer] == [*range(71)]
     assert [block.id for block in peer.blocks(70)] == [peer.statistics().tip]
     assert not [*peer.blocks(99)]
+    [last] = peer.blocks(70)
+    assert len(last) == 6  # Programs unpack it.
+    assert last.id <= last.target == str(Target.from_bits(chain.tip.header.bits))
+    assert last.root == merkle_root([bytes.fromhex(last.transactions[0]["id"])]).hex()
     next(blocks := peer.blocks())
     CoinPeer(network, "B", FUNDED.grow(80), neighbour=node)
     peer.wait_for_height(80)

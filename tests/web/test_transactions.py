@@ -9,7 +9,7 @@ from contextlib import suppress
 
 import pytest
 
-from nonsuch import LocalError, Simulation
+from nonsuch import LocalError, Simulation, Target
 from nonsuch.chain.tree import branch
 from nonsuch.networks.peer.web.picture import TRAILS_MAX
 from nonsuch.web.observations import Observation
@@ -275,6 +275,7 @@ def test_a_peers_block_has_the_nonce_and_the_transactions_of_the_ledger():
         block = tree.best(height).block
         row = rows[block.id.hex()]
         assert (row["parent"], row["nonce"]) == (block.parent.hex(), block.header.nonce)
+        assert row["target"] == f"{Target.from_bits(block.header.bits).value:064x}"
         assert row["data"].splitlines() == [
             f"{entry.sender}: {entry.content}" for entry in block.transactions
         ]

@@ -37,6 +37,8 @@ class BlockContent(Fact, frozen=True):
     """What a block of a node's best chain contains, for people that open it on a dashboard.
 
     If it has transactions, `data` has one on each line, and `keys` names them in the same order.
+    `fields` has further values of the block, such as its target. `payments` has the bytes of each
+    line's transaction in hex, if the chain has coins.
     """
 
     is_frequent = True
@@ -47,6 +49,8 @@ class BlockContent(Fact, frozen=True):
     nonce: int
     data: str
     keys: tuple[str, ...] = ()
+    fields: dict[str, int | str] = {}  # noqa: RUF012  # msgspec copies an empty default.
+    payments: tuple[str, ...] = ()
 
 
 class Restored(Fact, frozen=True):

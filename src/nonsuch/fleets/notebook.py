@@ -59,7 +59,7 @@ NODE_COLUMNS = (
 )
 BLOCK_COLUMNS = (
     *("height", "miner", "at", "best", "seen", "t50", "t90"),
-    *("id", "parent", "data", "nonce"),
+    *("id", "parent", "data", "nonce", "fields"),
 )
 
 T = TypeVar("T")
@@ -321,12 +321,13 @@ class Simulation:
         """A row for each block of the tree. It is `best` if its branch has the most work.
 
         `seen` nodes have got it: half of all after `t50` seconds, and nine in ten after `t90`.
-        The `data` of a peer's block has a line for each transaction.
+        The `data` of a peer's block has a line for each transaction, and its `target` is in hex.
         """
         rows = self._table_rows("blocks", BLOCK_COLUMNS)
         for row in rows:
             if isinstance(nonce := row["nonce"], str):  # A browser gets a large one as text.
                 row["nonce"] = int(nonce)
+            row["target"] = cast("dict[str, str]", row.pop("fields")).get("target")
         return rows
 
     def transactions(self) -> Rows[object]:

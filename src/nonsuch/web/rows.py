@@ -198,6 +198,7 @@ class Block(msgspec.Struct):
     """A block, the node that found it, and how it spread.
 
     If it has transactions, `data` has one on each line, and `own` the indices of the user's.
+    `fields` has what else a node has reported of it, and `payments` the id of each line's payment.
 
     In the history of a study, `secret` says that its finder has not sent it yet, and `sent` is when
     a block that was secret was sent.
@@ -217,6 +218,8 @@ class Block(msgspec.Struct):
     sent: float | None = None
     nonce: Whole | None = None
     own: tuple[int, ...] = ()
+    fields: dict[str, str] = {}
+    payments: tuple[str, ...] = ()
 
 
 class BlockTotals(msgspec.Struct):

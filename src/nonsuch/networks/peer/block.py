@@ -163,6 +163,14 @@ class Header:
         """Its hash as a number."""
         return int.from_bytes(self.id, "big")
 
+    @property
+    def target_text(self) -> str:
+        """Its target as 64 hex digits, to compare with the id; empty if the bits are invalid."""
+        try:
+            return str(target_of_bits(self.bits))
+        except LocalError:
+            return ""
+
 
 class Block(msgspec.Struct, frozen=True, eq=False, gc=False):
     """A block whose header was hashed: `data` is its form, encoded; `work` the expected hashes."""

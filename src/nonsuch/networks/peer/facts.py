@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 
 from nonsuch import reporting
-from nonsuch.chain.facts import BlockContent
 from nonsuch.chain.facts import Reorganised as Reorganised
 from nonsuch.chain.tree import Reorged
-from nonsuch.networks.peer.block import AnyTransaction, Block
+from nonsuch.networks.peer.block import Block
 
 CONTENTS_MAX = 20
 """Of the blocks that join a chain at once, a peer reports the content of the last ones only."""
@@ -131,6 +130,7 @@ class TransactionAccepted(reporting.Fact, frozen=True):
     """A transaction from a client or another peer waits for a block; `waiting` is their number.
 
     A peer that speaks a dialect gives no `key`, and does not say what comes `from_client`.
+    Under the coin rule, `payment` has its bytes in hex.
     """
 
     is_frequent = True
@@ -141,6 +141,7 @@ class TransactionAccepted(reporting.Fact, frozen=True):
     peer: str
     key: str = ""
     from_client: bool = False
+    payment: str = ""
 
 
 class TransactionRefused(reporting.Fact, frozen=True):
@@ -207,13 +208,6 @@ def reorganisation_of(change: Reorged[Block]) -> Reorganised:
     assert change.fork is not None, "all branches have the same genesis"
     left, joined, fork = len(change.disconnected), len(change.connected), change.fork.height
     return Reorganised(left, joined, fork, change.block.id.hex(), fork + joined)
-
-
-def content_of(block: Block, height: int, line_of: Callable[[AnyTransaction], str]) -> BlockContent:
-    """The event that says what a block contains."""
-    data = "\n".join(map(line_of, block.transactions[:DESCRIBED_MAX]))
-    keys = tuple(key.hex() for key in block.keys)
-    return BlockContent(block.id.hex(), height, block.parent.hex(), block.header.nonce, data, keys)
 
 
 def lines_of(transactions: Iterable[Iterable[str]]) -> str:

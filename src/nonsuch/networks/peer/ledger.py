@@ -24,6 +24,7 @@ from itertools import islice
 import msgspec
 
 from nonsuch.chain import validation
+from nonsuch.chain.facts import BlockContent
 from nonsuch.chain.index import CandidateIndex, Candidates
 from nonsuch.chain.mempool import Mempool, TransactionRefused
 from nonsuch.chain.orphans import OrphanLimits
@@ -56,6 +57,7 @@ from nonsuch.networks.peer.block import (
 from nonsuch.networks.peer.consensus_rules import (
     WrongTransaction,
 )
+from nonsuch.networks.peer.facts import DESCRIBED_MAX
 from nonsuch.networks.peer.messages import (
     KNOWN_MAX,
     SHORT_KEY_BYTES,
@@ -341,6 +343,20 @@ class Ledger(ABC):
     def line_of(self, transaction: AnyTransaction) -> str:
         """A valid transaction as one line."""
         return ": ".join(self.describe(transaction))
+
+    def content_of(self, block: Block, height: int) -> BlockContent:
+        """The event that says what a valid block contains."""
+        header, described = block.header, block.transactions[:DESCRIBED_MAX]
+        data, keys = "\n".join(map(self.line_of, described)), tuple(key.hex() for key in block.keys)
+        payments = tuple(one.hex() for one in described if isinstance(one, bytes))
+        ids = block.id.hex(), height, block.parent.hex()
+        return BlockContent(*ids, header.nonce, data, keys, self._fields_of(block), payments)
+
+    def _fields_of(self, block: Block) -> dict[str, int | str]:
+        header = block.header
+        proof = {"target": header.target_text, "bits": f"{header.bits:08x}"}
+        numbers = {"timestamp": header.timestamp, "version": header.version}
+        return {**proof, "root": header.root.hex(), **numbers, "transactions": len(block.keys)}
 
     # The next block.
 

@@ -214,7 +214,7 @@ class Propagation:
             return
         self.save_mempool_changes()  # A corrected clock moves the tip without a new block.
         for entry in reversed([*branch(tip, min(self._joined_count, facts.CONTENTS_MAX))]):
-            peer.emit(facts.content_of(entry.block, entry.height, peer.ledger.line_of))
+            peer.emit(peer.ledger.content_of(entry.block, entry.height))
         self._reported_tip, self._joined_count = tip.block.id, 0
         if isinstance(peer.ledger, CoinLedger):
             peer.emit(lookups.balances_fact(peer.ledger))
@@ -258,7 +258,8 @@ class Propagation:
         peer.counts["accepted"] += 1
         peer.replace(records.transaction_subject(key), records.TransactionPooled(transaction))
         texts, waiting = peer.ledger.describe(transaction), len(peer.ledger.waiting)
-        peer.emit(facts.TransactionAccepted(*texts, waiting, address, key.hex(), from_client))
+        data = transaction.hex() if isinstance(transaction, bytes) else ""
+        peer.emit(facts.TransactionAccepted(*texts, waiting, address, key.hex(), from_client, data))
 
     def ask_transactions(self, session: PeerSession) -> None:
         """Ask a peer for the waiting transactions that we do not have."""

@@ -18,6 +18,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
+from itertools import islice
 
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.chain.facts import BlockAccepted, BlockContent, BlockMined, Reorganised, Restored
@@ -35,6 +36,9 @@ REORGS_MAX = 200
 
 DATA_CHARACTERS_MAX = 500
 """Characters of a block's data to show. Five of the longest transactions have 404."""
+
+FIELDS_MAX = 16
+"""Further fields of a block to show. A block with coins has eight."""
 
 HEIGHT_MAX = 2**53
 """Larger heights are ignored."""
@@ -152,6 +156,9 @@ class ChainPart(Part):
             row.data = row.data or block.data[: DATA_CHARACTERS_MAX - is_long] + "…" * is_long
             if isinstance(block.nonce, int):
                 row.nonce = whole(block.nonce)
+            if isinstance(block, BlockContent) and not row.fields:
+                fields = islice(block.fields.items(), FIELDS_MAX)
+                row.fields = {name: str(value)[:DATA_CHARACTERS_MAX] for name, value in fields}
         return row
 
     def _ensure_block_row(self, now: Observation, name: str, height: int) -> Block | None:
@@ -295,7 +302,7 @@ class ChainPart(Part):
             return f"The branch of {names} has the most work, and would win."
         if self._smaller_id_wins:
             return f"The branch of {names} ties in work, and would win by its smaller hash."
-        return f"The branch of {names} ties in work with another, so the next block decides."
+        return f"The branch of {names} ties in work, so the next block decides."
 
     def _toggle_on_best_chain(self, row: Block) -> None:
         row.best = not row.best

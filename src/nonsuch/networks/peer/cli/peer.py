@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from functools import partial
 from itertools import islice
 from pathlib import Path
 from types import ModuleType
@@ -30,7 +29,7 @@ from nonsuch.live.journal import Journal
 from nonsuch.live.run import run
 from nonsuch.live.sockets.interfaces import own_addresses
 from nonsuch.live.tcp import Address, Listener
-from nonsuch.networks.peer import facts, messages, records
+from nonsuch.networks.peer import messages, records
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, BlockForm, Header
 from nonsuch.networks.peer.chain_parameters import Retarget
 from nonsuch.networks.peer.cli import requests
@@ -285,9 +284,7 @@ class _SinglePeerFleet(Fleet):
 
 def _dashboard_reports(core: Peer | DialectPeer, chain: ChainView) -> Iterator[object]:
     if isinstance(core, Peer):
-        yield from chain.new(
-            core.ledger.tree, partial(facts.content_of, line_of=core.ledger.line_of)
-        )
+        yield from chain.new(core.ledger.tree, core.ledger.content_of)
     others = (
         NodeSeen(node.name, "peer", node.address, node.reached, node.tip or None, node.height)
         for node in core.neighbours()
@@ -379,7 +376,7 @@ def _to_json_value(value: object) -> object:
             listed = [
                 payment_fields(one) if isinstance(one, bytes) else one for one in value.transactions
             ]
-            return _to_json_value({**parts, "transactions": listed})
+            return _to_json_value({**parts, "target": header.target_text, "transactions": listed})
         case msgspec.Struct():
             return {name: _to_json_value(getattr(value, name)) for name in value.__struct_fields__}
         case _:

@@ -180,8 +180,8 @@ def _dialect_block_text(block: dialect.Block) -> str:
     return _block_lines(first, block.previous_hash, lines)
 
 
-def _block_lines(first: str, previous: str, transactions: Iterable[str]) -> str:
-    details = f"previous hash {previous}", *transactions
+def _block_lines(first: str, previous: str, lines: Iterable[str]) -> str:
+    details = f"previous hash {previous}", *lines
     return "\n".join([first, *(f"        {line}" for line in details)])
 
 
@@ -214,7 +214,9 @@ def _block_text(height: int, form: BlockForm) -> str:
     header = Header(form.header)
     when = _time_text(header.timestamp * MICROSECONDS, "seconds")
     first = f"{height:6}  {header.id.hex()}  {when}  nonce {header.nonce}"
-    return _block_lines(first, header.parent.hex(), map(_transaction_text, form.transactions))
+    fields = f"target        {header.target_text}", f"Merkle root   {header.root.hex()}"
+    lines = *fields, *map(_transaction_text, form.transactions)
+    return _block_lines(first, header.parent.hex(), lines)
 
 
 def _transaction_text(transaction: AnyTransaction) -> str:

@@ -308,6 +308,10 @@ class CoinLedger(Ledger):
         """See `Ledger`. The content names the payer already."""
         return self.describe(transaction)[1]
 
+    def _fields_of(self, block: Block) -> dict[str, int | str]:
+        fees = sum(Payment.of(data).fee for data in miner_and_payments(block)[1])
+        return super()._fields_of(block) | {"reward": self.chain.reward, "fees": fees}
+
     def name_of(self, key: bytes) -> str:
         """The name of a watched key, or else the beginning of its address."""
         return self.names.get(key) or short_address(key)

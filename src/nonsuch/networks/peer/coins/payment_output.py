@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from nonsuch.networks.peer.block import key_of
-from nonsuch.networks.peer.coins.keys import address_of
+from nonsuch.networks.peer.coins.keys import SIGNATURE_BYTES, address_of
 from nonsuch.networks.peer.coins.payment import COINBASE, PAYMENT_BYTES_MIN, Payment
 from nonsuch.networks.peer.messages import PaymentStatus
 from nonsuch.text.formatting import plural
@@ -18,7 +18,8 @@ def payment_fields(data: bytes) -> dict[str, object]:
         payment = Payment.of(data)
         fields |= {"payer": address_of(payment.payer), "payee": address_of(payment.payee)}
         fields |= {"amount": payment.amount, "fee": payment.fee, "sequence": payment.sequence}
-        fields["note"] = payment.note
+        fields |= {"note": payment.note, "signature": data[-SIGNATURE_BYTES:].hex()}
+        fields |= {"payer_key": payment.payer.hex(), "payee_key": payment.payee.hex()}
     return fields
 
 

@@ -476,7 +476,8 @@ class DialectPeer(BasePeer):
             height = block.index - GENESIS_INDEX
             parent = self.chain.blocks[height - 1].current_hash
             data = facts.lines_of(text.split("|", 2)[1:] for text in block.transactions)
-            self.emit(BlockContent(block.current_hash, height, parent, block.proof, data))
+            content = block.current_hash, height, parent, block.proof, data
+            self.emit(BlockContent(*content, fields={"timestamp": block.timestamp}))
         self.emit(facts.TipMoved(self.chain.tip.current_hash, self.chain.height, len(self.waiting)))
         if not self.chain.has_room:
             self._report_full_chain()

@@ -8,15 +8,17 @@ they are those that clients have given to this peer.
 from __future__ import annotations
 
 from collections import defaultdict
+from contextlib import suppress
 from itertools import islice
 
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.chain.facts import BlockContent
 from nonsuch.networks.peer import facts
-from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, FORM_TRANSACTIONS_MAX
+from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, FORM_TRANSACTIONS_MAX, PAYMENT_BYTES_MAX
+from nonsuch.networks.peer.coins.payment_output import payment_fields
 from nonsuch.networks.peer.messages import REASON_MAX, TEXT_MAX
 from nonsuch.networks.peer.settings import WATCHED_MAX
-from nonsuch.networks.peer.web.rows import Balances, Mempool, OwnTransaction
+from nonsuch.networks.peer.web.rows import Balances, Mempool, OwnTransaction, PaymentFields
 from nonsuch.networks.peer.web.transaction_trails import MEMPOOL, Trail
 from nonsuch.web.fleet import SENDER
 from nonsuch.web.observations import Observation
@@ -33,6 +35,9 @@ KEYS_MAX = 10_000
 """Keys of the user's latest transactions: twice a full mempool. A transaction that is no longer
 followed must not count as a new one when the next peer reports it."""
 
+PAYMENTS_MAX = 2_000
+"""The latest payments that people can open on a dashboard. They take about a megabyte."""
+
 
 class PeerPart(ChainPart):
     """The tables of peers."""
@@ -48,6 +53,7 @@ class PeerPart(ChainPart):
         self.mempools = Table("mempools", Mempool, NODES_MAX)
         self.balances = Table("balances", Balances, NODES_MAX)
         self.transactions = Table("transactions", OwnTransaction, TRAILS_MAX)
+        self.payments = Table("payments", PaymentFields, PAYMENTS_MAX)
 
     def no_block(self) -> str:
         """See `Part`. Without coins, no peer searches before it has five transactions."""
@@ -74,11 +80,18 @@ class PeerPart(ChainPart):
         if is_own and fact.key and fact.key not in self._keys:
             self._keys[fact.key] = None
             self._track_payment(now, fact.key, fact.content)
+            self._add_payment(fact.key, fact.payment)
         if trail := self._trails.get(fact.key):
             trail.arrive(now.node)
             self._have_trails_changed = True
             if fact.from_client:
                 self._announce_payment(now, trail, f"waits in the mempool of {now.node}.")
+
+    def _add_payment(self, key: str, digits: str) -> None:
+        if digits and key not in self.payments.rows:
+            with suppress(ValueError):  # A damaged recording.
+                fields = payment_fields(bytes.fromhex(digits)[:PAYMENT_BYTES_MAX])
+                self.payments.put(key, PaymentFields({name: str(fields[name]) for name in fields}))
 
     def _on_transaction_refused(self, now: Observation, fact: facts.TransactionRefused) -> None:
         if self._board.about.row.reporter or self._is_user(fact.sender):
@@ -109,7 +122,7 @@ class PeerPart(ChainPart):
 
     def _track_payment(self, now: Observation, key: str, content: str, refusal: str = "") -> Trail:
         self._sent += 1
-        self._trails[key] = trail = Trail(self._sent, content[:TEXT_MAX], now.at, refusal)
+        self._trails[key] = trail = Trail(self._sent, key, content[:TEXT_MAX], now.at, refusal)
         self._have_trails_changed = True
         return trail
 
@@ -120,6 +133,9 @@ class PeerPart(ChainPart):
         keys = fact.keys[:FORM_TRANSACTIONS_MAX]
         lines = enumerate(keys[: facts.DESCRIBED_MAX])
         block.own = block.own or tuple(line for line, key in lines if key in self._keys)
+        block.payments = keys[: min(len(fact.payments), facts.DESCRIBED_MAX)]
+        for key, digits in zip(block.payments, fact.payments, strict=False):
+            self._add_payment(key, digits)
         for trail in filter(None, map(self._trails.get, keys)):
             self._have_trails_changed = True
             if trail.include(block):
@@ -171,8 +187,8 @@ class PeerPart(ChainPart):
         height = self._best_height()
         rows = {str(trail.number): trail.row(running, height) for trail in trails}
         if split := self.totals.row.split:
-            for trail, row in zip(trails, rows.values(), strict=True):
-                trail.describe_split(row, self._sides, self.blocks.rows, split)
+            for trail, own in zip(trails, rows.values(), strict=True):
+                trail.describe_split(own, self._sides, self.blocks.rows, split)
         self.transactions.replace(rows)
         waiting = defaultdict[str, list[int]](list)
         for trail in trails:

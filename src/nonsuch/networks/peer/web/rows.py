@@ -34,11 +34,18 @@ class Balances(msgspec.Struct):
     coins: dict[str, int]
 
 
+class PaymentFields(msgspec.Struct):
+    """The fields of a payment or a coinbase, as text. The key of the row is its id."""
+
+    fields: dict[str, str]
+
+
 class OwnTransaction(msgspec.Struct):
     """A transaction that the user has sent. `text` says where it is, and `steps` where it was.
 
     It is "in a block" if a running peer has such a block in its chain, and "confirmed" if that
     block is on the best chain. Only then does it have `confirmations`; its own block is the first.
+    A refused one has no `id`.
     During a split, `sides` has the confirmations that each peer counts in its own chain.
     """
 
@@ -52,3 +59,4 @@ class OwnTransaction(msgspec.Struct):
     height: int | None = None
     confirmations: int = 0
     sides: dict[str, int] = {}
+    id: str = ""

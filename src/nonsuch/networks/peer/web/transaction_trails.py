@@ -33,10 +33,10 @@ MEMPOOL = ""
 class Trail:
     """What is known of a transaction of the user. `locations` says where each peer has it."""
 
-    def __init__(self, number: int, content: str, at: float, refusal: str = "") -> None:
+    def __init__(self, number: int, key: str, content: str, at: float, refusal: str = "") -> None:
         self.number = number
         self.locations = BoundedDict[str, str](NODES_MAX)
-        self._content = content
+        self._key, self._content = key, content
         self._at = at
         self._refusal = refusal
         self._drop_reason = ""
@@ -117,6 +117,7 @@ class Trail:
         )
         if self._refusal:
             return row
+        row.id = self._key
         locations = {node: self.locations[node] for node in self.locations if node in running}
         chains = Counter(location for location in locations.values() if location in self._blocks)
         if best := next((block for block in self._blocks.values() if block.best), None):

@@ -95,7 +95,7 @@ function agreement(store) {
   if (groups.length === 1) return `: all ${plural(all.length, "node")} agree on ${block}`;
   if (most.length === 1) return `: no two nodes have the same tip`;
   const last = all.reduce((lowest, node) => (node.height < lowest.height ? node : lowest));
-  const isBehind = most[0].height - last.height >= BEHIND_LEAST;
+  const isBehind = !store.totals("block").split && most[0].height - last.height >= BEHIND_LEAST;
   const behind = isBehind ? `, and ${last.name} is at ${count(last.height)}` : "";
   return `: ${count(most.length)} of ${count(all.length)} nodes agree on ${block}${behind}`;
 }

@@ -15,7 +15,7 @@ import { openedBlock } from "./block.js";
 import { steer } from "./steering.js";
 import { LANES_MAX, layOut } from "./tree_layout.js";
 import { FLAG, HOLDS, fillBlock, fillFlag, flagsOf, isRound, makeBlock, makeFlag } from "./tree_parts.js";
-import { bestHeight, isNew, noBlock } from "./words.js";
+import { bestHeight, isNew, noBlock, sidesOf } from "./words.js";
 
 const SIDE = { least: 0.3, held: 1, behind: 3, usual: 5, most: 7.5 }; // the width of a block, in em; see `fit`
 const STRETCH_MOST = 1.35; // the height of a block, in sides, if its lane has the room
@@ -122,7 +122,7 @@ export function tree(page, source = known(page.store)) {
   const opened = openedBlock((id) => {
     select(id);
     stage.focus({ preventScroll: true }); // the button that was pressed disappears
-  });
+  }, store);
   const root = html("div", { class: "tree-box" }, title, tools, stage, detail, opened.root);
 
   /** @type {ReadonlyMap<string, Block>} */
@@ -483,5 +483,5 @@ function wordsOf(block, state, store) {
   const seen = `known to ${plural(block.seen ?? 0, "node")}`;
   const kept = block.sent == null ? "" : ` It was secret for ${seconds(block.sent - block.at)}.`;
   const secret = block.secret ? " It is secret." : kept;
-  return `Height ${block.height}, ${chain}: mined${who} at ${moment(block.at, store.about, 3)}, ${seen}.${secret}${spread}`;
+  return `Height ${block.height}, ${chain}: mined${who} at ${moment(block.at, store.about, 3)}, ${seen}.${sidesOf(block, store)}${secret}${spread}`;
 }

@@ -55,7 +55,7 @@ export function sidesOf(block, store) {
     let id = node.tip;
     for (let height = node.height; height > block.height; height -= 1) {
       const row = blocks.get(id);
-      if (row?.height !== height || !row.parent) return null;
+      if (!row?.parent || row.height !== height) return null;
       id = row.parent;
     }
     return id === block.id ? node.height - block.height + 1 : 0;

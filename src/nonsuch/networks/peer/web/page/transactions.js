@@ -4,7 +4,7 @@
 import { mayAct, maySteer } from "nonsuch/actions.js";
 import { html, panel, put, say, sync } from "nonsuch/dom.js";
 import { byName, isolated, plural, whole } from "nonsuch/format.js";
-import { OWN } from "nonsuch/draw/block.js";
+import { OWN, openable } from "nonsuch/draw/block.js";
 import { transaction } from "nonsuch/draw/transaction.js";
 import { lacksKeys, paymentForm } from "./wallets.js";
 
@@ -29,12 +29,12 @@ export function ownTransactions(page, open) {
   const root = panel("Your transactions", none, box);
 
   /** @param {Row} row */
-  function make({ number, content }) {
+  function make({ number, content, id }) {
     const click = () => open(store.table("transactions").get(String(number))?.block ?? "");
     return html(
       "li",
       {},
-      html("p", {}, html("b", {}, `${OWN}${number} `), html("q", {}, isolated(content))),
+      openable(store.table("payments").get(id), html("b", {}, `${OWN}${number} `), html("q", {}, isolated(content))),
       html("ol", { class: "steps", "aria-label": "Its steps" }),
       html("p", { class: "where" }, html("span"), " ", html("button", { type: "button", class: "plain", click }, "Open block")),
     );
