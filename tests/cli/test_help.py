@@ -78,4 +78,4 @@ def test_the_help_has_defaults_and_ranges(run, command, row):
 def test_an_argument_is_shown_by_its_name_alone(run):
     answer = run("peer", "--help")
     assert answer.output.startswith("Usage: nonsuch peer [OPTIONS] ID PORT [CONFIG]\n")
-    assert re.search(r"^  CONFIG  File with", answer.output, re.MULTILINE)
+    assert re.search(r"^  \[CONFIG\]  File with", answer.output, re.MULTILINE)

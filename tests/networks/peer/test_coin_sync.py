@@ -112,7 +112,8 @@ def test_a_block_that_is_too_new_is_fetched_later_and_costs_nothing():
 
 
 @pytest.mark.parametrize(
-    ("changed", "words"), [({"coins": False}, "--coins"), ({"block_seconds": 5}, "block interval")]
+    ("changed", "words"),
+    [({"coins": False}, "--coins"), ({"block_seconds": 5}, "--block-seconds 5")],
 )
 def test_a_neighbour_with_other_rules_says_so_even_if_it_starts_later(changed, words):
     net = Net()
