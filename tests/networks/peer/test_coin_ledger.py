@@ -319,3 +319,7 @@ def test_only_a_new_payment_pays_for_the_question_before_it(is_new):
         desk.happens(Received(1, messages.AskAccount(ALICE.key)))
         desk.happens(Received(1, messages.SubmitPayment(pay(ALICE, BOB, 1, sequence * is_new))))
     assert desk.core.counts["errors"] == (0 if is_new else 1)
+
+
+def test_the_genesis_has_no_reward_on_the_page_of_a_peer():
+    assert "reward" not in Desk().ledger.content_of(GENESIS, 0).fields

@@ -309,6 +309,8 @@ class CoinLedger(Ledger):
         return self.describe(transaction)[1]
 
     def _fields_of(self, block: Block) -> dict[str, int | str]:
+        if block.id == self.genesis.id:  # It has no coinbase.
+            return super()._fields_of(block)
         fees = sum(Payment.of(data).fee for data in miner_and_payments(block)[1])
         return super()._fields_of(block) | {"reward": self.chain.reward, "fees": fees}
 
