@@ -43,13 +43,15 @@ async def test_the_sample_runs_in_every_network(name, tmp_path):
 
 
 async def test_the_second_member_does_what_the_class_says(tmp_path):
-    async def kept(code: str) -> dict[str, bool]:
+    async def heard(code: str) -> set[str]:
+        """The miners of the blocks that all four nodes have."""
         fleet = await played("gossip", code, tmp_path, 1500)
-        return {name: row.kept > 0 for name, row in fleet.feed.picture.whole()["nodes"].items()}
+        blocks = fleet.feed.picture.whole()["blocks"].values()
+        return {block.miner for block in blocks if block.height and block.seen == 4}
 
-    honest = await kept("")
-    assert honest["node-2"]
-    assert await kept(SAMPLE.replace("now // 60 % 2 == 0", "False")) == honest | {"node-2": False}
+    honest = await heard("")
+    assert "node-2" in honest
+    assert await heard(SAMPLE.replace("now // 60 % 2 == 0", "False")) == honest - {"node-2"}
 
 
 @pytest.mark.parametrize(
