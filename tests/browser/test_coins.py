@@ -55,7 +55,7 @@ def test_one_of_two_payments_vanishes_and_a_forged_one_is_refused(chromium):
         pay(page, "Carol", "peer-1")
         expect(bob).to_have_text(["0", "50"], timeout=30_000)
         expect(carol).to_have_text(["50", "0"])
-        expect(own.last).to_contain_text("of peer-4, which is not on the best chain")
+        expect(own.last).to_contain_text(re.compile(r"At peer-4 in block \d+, which is not on"))
 
         page.get_by_role("button", name="Restore all links").click()
         expect(own.last).to_contain_text("It is not paid: a rival payment of Alice")

@@ -48,7 +48,7 @@ def test_from_the_form_to_a_block_back_to_the_mempool_and_to_another_block(chrom
             expect(page.locator("#hero h2")).to_contain_text(
                 f"2 of 3 nodes agree on block {height}"
             )
-        expect(own).to_contain_text("In block 1 of peer-1, which is not on the best chain.")
+        expect(own).to_contain_text("At peer-1 in block 1, which is not on the best chain.")
         page.get_by_role("button", name="Restore all links").click()
         expect(own).to_contain_text("In block 3 of the best chain, with 1 confirmation.")
         assert own.locator(".steps li").all_text_contents()[1:3] == [

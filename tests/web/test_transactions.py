@@ -77,7 +77,7 @@ def test_a_reorganisation_returns_it_to_the_mempool_and_a_new_block_takes_it():
     [row] = network.transactions()
     assert (row["state"], row["confirmations"]) == ("in a block", 0)
     assert row["text"] == (
-        "In block 1 of peer-1, which is not on the best chain."
+        "At peer-1 in block 1, which is not on the best chain."
         " It has 0 confirmations at peer-2 and peer-3; 1 confirmation at peer-1."
         " The branch of peer-2 and peer-3 has the most work, and would win."
     )
@@ -203,6 +203,16 @@ def folded(observations, **about):
     for observation in observations:
         picture.fold(observation)
     return picture.whole()
+
+
+def test_a_replay_follows_payments_although_a_recording_names_no_wallets():
+    network = Simulation("peer", coins=True, seed=1)
+    network.run(200)
+    network.pay("Alice", "Bob", 5)
+    network.run(100)
+    assert [row.content for row in folded(network._facts)["transactions"].values()] == [
+        "Alice pays Bob 5"
+    ]
 
 
 def test_a_replay_has_the_same_rows_although_it_looks_only_at_the_end():

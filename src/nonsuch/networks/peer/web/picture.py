@@ -17,6 +17,7 @@ from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, FORM_TRANSACTIONS_MAX, PAYMENT_BYTES_MAX
 from nonsuch.networks.peer.coins.payment_output import payment_fields
 from nonsuch.networks.peer.messages import REASON_MAX, TEXT_MAX
+from nonsuch.networks.peer.plan import VISITOR_WALLETS
 from nonsuch.networks.peer.settings import WATCHED_MAX
 from nonsuch.networks.peer.web.rows import Balances, Mempool, OwnTransaction, PaymentFields
 from nonsuch.networks.peer.web.transaction_trails import MEMPOOL, Trail
@@ -101,7 +102,7 @@ class PeerPart(ChainPart):
 
     def _is_user(self, sender: str) -> bool:
         is_unnamed = sender.endswith("…")  # The fleet's own wallets all have names.
-        return is_unnamed or sender == SENDER or sender in self._board.about.row.wallets
+        return is_unnamed or sender == SENDER or sender in VISITOR_WALLETS
 
     def _on_payment_dropped(self, now: Observation, fact: facts.PaymentDropped) -> None:
         if trail := self._trails.get(fact.key):

@@ -130,7 +130,7 @@ class Trail:
             row.state, row.block, row.height = "in a block", block.id, block.height
             holders = [node for node in locations if locations[node] == block.id]
             peers = _format_peers(holders, running)
-            row.text = f"In block {block.height:,} of {peers}, which is not on the best chain."
+            row.text = f"At {peers} in block {block.height:,}, which is not on the best chain."
         elif locations:
             row.text = f"In the mempool of {_format_peers(locations, running)}."
         elif self._drop_reason:
