@@ -44,6 +44,7 @@ def test_a_guess_with_one_meaning_works(run, guess: str, meant: str) -> None:
         ("up 4", "such as --nodes 4 or --port 4"),
         ("simulate rase", "'rase'"),
         ("simulate 100", "such as --seeds 100"),
+        ("peer A 6000 6001 6002", "separate the neighbours with commas"),
         ("learn 8000", "such as --port 8000"),
         ("verify block 5 --nonce 3", "put the message in quotes"),
         ("verify block 5 of Anna", "put the message in quotes"),

@@ -33,6 +33,12 @@ def test_one_file_means_the_same_however_it_was_saved(content, tmp_path):
     ]
 
 
+def test_a_line_may_be_a_plain_address(tmp_path):
+    (config := tmp_path / "a.config").write_text("2\n192.0.2.7:6002\nB@lab:6001\n")
+    found = [(each.name, str(each.address)) for each in read_neighbours(config)]
+    assert found == [("", "192.0.2.7:6002"), ("B", "lab:6001")]
+
+
 @pytest.mark.parametrize(
     ("text", "words"),
     [

@@ -92,6 +92,8 @@ def advice_on_words(words: Sequence[str], values: Mapping[str, object]) -> str:
     port = values.get("message") or words[0]
     if isinstance(host, str) and ":" not in host and re.fullmatch("[0-9]{4,5}", f"{port}"):
         return f"write the address as one word, {host[:80]}:{port}"
+    if values.get("config"):
+        return "separate the neighbours with commas, as in 6001,6002"
     quotes = [_QUOTES] * ("message" in values)
     if len(words) > 1 or not is_number(words[0]) or "nonce" in values:
         return "".join(quotes)

@@ -95,6 +95,8 @@ def _read_config_lines(path: Path) -> list[tuple[int, str]]:
 
 def _parse_neighbour(line: str, where: str) -> Neighbour:
     words = line.split()
+    if len(words) == 1 and _NEIGHBOUR.fullmatch(line) and not line.isdigit():  # That may be an ID.
+        return _parse_list_item(line)
     if len(words) != 2:
         raise LocalError(f"{where} must be 'ID PORT' or 'ID HOST:PORT', not {line!r}")
     name, address = words
