@@ -250,6 +250,18 @@ def test_a_named_journal_takes_other_rules_that_its_blocks_fit(network):
     assert (answer.code, "--period-blocks 9000, as recorded" in answer.errors) == (0, True)
 
 
+@pytest.mark.parametrize(("target", "warnings"), [(2**248, 0), (2**249, 1)])
+def test_a_miner_warns_if_it_replaces_the_rules_beside_a_store(network, target, warnings):
+    own, other = free_ports(2)
+    command = f"gossip {own} {other} --store node.store"
+    stop(start(network, f"{command} genesis --target 2**248 --block-seconds 1", "block mined"))
+    remove_rules(Path("node.store"))
+    Path("node.rules").write_text(f"gossip miner --target {2**248}\n")  # As `up` wrote it.
+    node = start(network, f"{command} --no-mine --target {target}")
+    stop(node)
+    assert node.errors.count("was made with") == warnings
+
+
 def test_a_peer_that_refuses_a_named_journal_names_the_options_that_fit(network):
     command = f"peer A {network.port} alone --journal chain"
     made = [*command.split(), "--target", "2**248", "--network", "our class", "--json"]
@@ -259,7 +271,7 @@ def test_a_peer_that_refuses_a_named_journal_names_the_options_that_fit(network)
     stop(node)
     answer = run_here(*command.split())
     assert answer.code == 2
-    options = split_posix(re.search(r"\(all its options: (.*?)\)", answer.errors)[1])
+    options = split_posix(re.search(r"its options are (.*?);", answer.errors)[1])
     assert network.start(*command.split(), *options, "--json").wait_for("restored")["height"] == 1
 
 
@@ -284,7 +296,7 @@ def test_a_named_journal_with_other_rules_is_refused_with_its_target(network):
     tip = mine(network, f"{command} --target 2**239")
     answer = run_here(*command.split())
     assert answer.code == 2
-    assert "cannot continue from first: its chain was made with other rules" in answer.errors
+    assert f"cannot continue from first: its options are --target 0x{2**239:064x}" in answer.errors
     assert "name another one with --journal FILE" in answer.errors
     target = re.search(r"block 0 has the target (\w+)", answer.errors)[1]
     assert restored(network, f"{command} --target {target}") == tip

@@ -572,6 +572,16 @@ def test_a_folder_has_one_network_and_stays_as_that_has_left_it(
     again.stop()
 
 
+def test_a_folder_without_coins_gets_advice_that_up_can_follow(start: Start, tmp_path: Path):
+    Journal(tmp_path / "data" / "peer-1.journal", bytes, bytes, "peer").close()
+    data = "--data", str(tmp_path / "data")
+    command = start("up", "--network", "peer", "--coins", "--nodes", "1", "--headless", *data)
+    assert command.process.wait(HAPPENS_SECONDS) == 2
+    command.close()
+    assert command.lines[-1].endswith("name another data folder")
+    assert not any("--journal FILE" in line for line in command.lines)
+
+
 def test_a_host_that_cannot_be_is_found_before_anything_is_started(
     start: Start, tmp_path: Path
 ) -> None:

@@ -32,7 +32,7 @@ from nonsuch.errors import LocalError, RecordsRefused
 from nonsuch.live.delegated_searches import DelegatedSearches
 from nonsuch.live.driver import Node
 from nonsuch.live.journal import Journal, JournalInUse, JournalOfOtherNode, JournalWithoutLocks
-from nonsuch.live.journal.rules import GUESSED, recorded_rules, rule_options
+from nonsuch.live.journal.rules import GUESSED, recorded_rules, rule_options, rules_beside
 from nonsuch.live.run import run
 from nonsuch.live.tcp import Address, Listener, reason_of
 from nonsuch.node import LOCAL, Clock, Core, Received
@@ -370,10 +370,12 @@ class ChainRules(NamedTuple):
 
     `options` has all options that change them. Journals are known by this text, so a release must
     not change it. `validate` raises `RecordsRefused` for the records of a chain with other rules.
+    If they are `in_genesis`, no other rules can fit the same blocks.
     """
 
     options: str
     validate: Callable[[Iterable[object]], object]
+    in_genesis: bool = False
 
 
 def open_chain_journal(
@@ -413,8 +415,8 @@ def open_chain_journal(
     except RecordsRefused as error:
         assert journal is not None
         made_with = join(chain(*rule_options(recorded_rules(journal.path, owner)).items()))
-        advice = f" (all its options: {made_with})" if made_with else ""
-        raise journal.refusal(f"{error}{advice}") from None
+        why = f"its options are {made_with}; with the given ones, " if made_with else ""
+        raise journal.refusal(f"{why}{error}") from None
 
 
 def _continue_chain(
@@ -427,9 +429,11 @@ def _continue_chain(
         stack.callback(journal.close)
         rules.validate(journal.records())
         has_records = journal.kept_bytes > 0
-        if has_records and journal.rules and not is_guess:
+        recorded = journal.rules or rules_beside(journal.path, journal.owner)
+        differs = rule_options(recorded).items() - rule_options(rules.options).items()
+        if has_records and differs and not (is_guess or rules.in_genesis):
             warn(
-                f"the chain in {journal.path} was made with {journal.rules}; its blocks also fit"
+                f"the chain in {journal.path} was made with {recorded}; its blocks also fit"
                 f" {rules.options}, and the node continues with these options"
             )
         journal.record_rules(GUESSED * (is_guess and has_records) + rules.options)

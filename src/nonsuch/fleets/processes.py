@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import re
 import time
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Sequence
@@ -345,8 +346,9 @@ class ProcessFleet(ControlledFleet):
         observation = observed_line(line, name, time.time())
         if name in self._replaced and observation.fact == event_name(HashesCounted):
             return  # The picture already shows the next process, which would keep this rate.
-        if observation.fact == LINE:
-            self._last_lines[name] = line
+        if observation.fact == LINE:  # The fleet chooses the journals, so that advice cannot help.
+            line = re.sub(r"another one with --\w+ FILE", "another data folder", line)
+            self._last_lines[name], observation = line, observed_line(line, name, observation.at)
         else:
             self._on_node_fact(name, observation)
         self.observe(observation)
@@ -376,9 +378,10 @@ class ProcessFleet(ControlledFleet):
         self._mark_unreachable(name)
         if self._node_states[name] == "dead":
             return
-        last_line = self._last_lines.pop(name, "")[:LAST_LINE_CHARACTERS_MAX]
+        last_line = self._last_lines.pop(name, "")
+        shown = last_line[:LAST_LINE_CHARACTERS_MAX]
         text = f"killed by {describe_exit(status)}" if status < 0 else describe_exit(status)
-        self._on_node_ended(name, f"{text} ({last_line})" if last_line else text)
+        self._on_node_ended(name, f"{text} ({shown})" if shown else text)
         if name not in self._started:
             self._failed_starts[name] = last_line.removeprefix(ERROR_PREFIX) or text
             if self._has_start_failed():

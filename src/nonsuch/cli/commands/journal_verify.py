@@ -89,7 +89,7 @@ def _verify_file(file: Path, context: click.Context) -> tuple[Contents, ValidCha
         if not options:
             raise LocalError(
                 f"{file} does not have the rules of its chain, and the default options do not fit"
-                f" ({result.reason}): give those that the node had, such as --target"
+                f" ({result.reason}): give those that the node had"
             )
         note("the options may differ from the node's: give those that the chain was made with")
     elif verifier.option_rules and not options:

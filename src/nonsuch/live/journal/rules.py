@@ -34,7 +34,9 @@ def rules_beside(journal: Path, owner: str) -> str:
         text = read_text(path, FIRST_LINE_BYTES_MAX) if path.is_file() else ""
     pattern = rf"\s*((?:{GUESSED})?){re.escape(owner)} (--.*?)\s*"
     match = re.fullmatch(pattern, text, re.DOTALL)
-    return match[1] + match[2] if match else ""
+    rules = match[1] + match[2] if match else ""
+    # `nonsuch up` wrote a decimal target.
+    return re.sub(r"(?<=^--target )[0-9]{1,78}\b", lambda target: f"0x{int(target[0]):064x}", rules)
 
 
 def rule_options(rules: str) -> dict[str, str]:

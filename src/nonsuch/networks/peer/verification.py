@@ -55,7 +55,7 @@ def _verify_dialect(stored: StoredChain) -> ValidChain | BrokenRule:
             return BrokenRule(
                 height, block.current_hash, getattr(error, "rule", "form"), str(error)
             )
-    unchecked = ["that nobody has rewritten the chain: a dialect's proofs fit any content"]
+    unchecked = ["whether a peer has rewritten the chain: a dialect's proofs fit any content"]
     if untimed := sum(not block.times for block in chain.blocks[1:]):
         unchecked.append(
             f"the transactions of {plural(untimed, 'block')}: a block's hash includes the times of"

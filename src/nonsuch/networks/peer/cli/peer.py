@@ -432,7 +432,7 @@ def _chain_rules(settings: PeerSettings) -> serving.ChainRules:
     of_coins = {"block-seconds": chain.block_seconds, **chain.changed} if settings.coins else {}
     values = {**of_coins, "target": f"0x{chain.target}", "network": chain.network}
     text = " ".join(f"--{name} {value}" for name, value in values.items())
-    return serving.ChainRules(text, validate)
+    return serving.ChainRules(text, validate, in_genesis=True)
 
 
 class _Prompt:

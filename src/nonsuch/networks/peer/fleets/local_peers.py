@@ -112,11 +112,10 @@ class _Processes(ProgramFleet, PeerProcesses):
         try:
             await super()._wait_until_working(name)
         except LocalError as error:
-            text = str(error).replace("another one with --journal FILE", "another data folder")
-            if argument := self._argument_of_chain(text):
-                made = f"the chain in {self.host.folder} was made with {argument}"
-                text = f"{made}: use that value, or another data folder"
-            raise LocalError(text) from None
+            if not (argument := self._argument_of_chain(str(error))):
+                raise
+            made = f"the chain in {self.host.folder} was made with {argument}"
+            raise LocalError(f"{made}: use that value, or another data folder") from None
 
     def _argument_of_chain(self, refusal: str) -> str:
         """The argument that fits a journal which a peer has refused; empty for other errors."""
@@ -124,7 +123,7 @@ class _Processes(ProgramFleet, PeerProcesses):
             return "pay_to=None" if self.has_coins else "an address in pay_to"
         if "use --target" in refusal:
             return f"mine={self._mining.is_on_demand}"
-        recorded = re.search(r"its options: --block-seconds (\d+)", refusal)
+        recorded = re.search(r"its options are --block-seconds (\d+)", refusal)
         if recorded and int(recorded[1]) != self._mining.block_seconds:
             return f"block_seconds={recorded[1]}"
         return ""
