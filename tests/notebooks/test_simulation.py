@@ -326,6 +326,25 @@ def test_a_program_that_handles_ctrl_c_gets_it_between_two_seconds_and_the_run_g
     assert (seen, network.seconds) == ([3], 5)
 
 
+def test_ctrl_c_at_the_moment_when_the_run_sets_its_handler_interrupts_it(monkeypatch):
+    network, set_handler = Simulation(nodes=1), signal.signal
+
+    def set_and_interrupt(number, handler):
+        monkeypatch.setattr(signal, "signal", set_handler)
+        before = set_handler(number, handler)
+        signal.raise_signal(number)
+        return before
+
+    seen = []
+    restore = install_handler(signal.SIGINT, lambda _: seen.append(network.seconds))
+    try:
+        monkeypatch.setattr(signal, "signal", set_and_interrupt)
+        network.run(5)
+    finally:
+        restore()
+    assert (seen, network.seconds) == ([1], 5)
+
+
 CELL = """
 import numpy, nonsuch
 def started():

@@ -60,7 +60,8 @@ def catch_end_signals(
         for undo in restores:
             undo()
 
-    restores = [install_handler(number, note) for number in numbers]
+    restores: list[Callable[[], None]] = []  # A signal may come before all handlers are there.
+    restores.extend(install_handler(number, note) for number in numbers)
     try:
         yield received
     finally:
