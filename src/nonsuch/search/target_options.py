@@ -14,6 +14,7 @@ from operator import eq, ge, le
 from typing import NamedTuple
 
 from nonsuch.basics.plain_numbers import whole_number
+from nonsuch.basics.word_lists import join_with_and
 from nonsuch.errors import LocalError
 from nonsuch.text.quantities import parse_number
 from nonsuch.work.puzzle import DIGEST_DIGITS, Puzzle
@@ -104,8 +105,7 @@ class TargetOptions(NamedTuple):
         """Which hashes of this subject count; None without an option."""
         name, present = wording.name, self._targets_given
         if len(present) > 1:
-            *others, last = map(name, present)
-            raise LocalError(f"use only one of {', '.join(others)} and {last}")
+            raise LocalError(f"use only one of {join_with_and(map(name, present))}")
         if subject.preset.document is not None and (self.bits or self.difficulty):
             raise LocalError(
                 f"{name('bits')} and {name('difficulty')} are Bitcoin's measures;"

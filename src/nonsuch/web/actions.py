@@ -16,6 +16,7 @@ from typing import Annotated, Any, Literal, NamedTuple
 import msgspec
 from msgspec import Meta
 
+from nonsuch.basics.word_lists import join_with_and
 from nonsuch.errors import LocalError, UnknownJob, check_text, shown
 from nonsuch.web.feed import TooManyClients
 from nonsuch.web.fleet import (
@@ -370,6 +371,5 @@ def _convert_to_request(fields: object, kind: type[ApiRequest]) -> ApiRequest:
 
 
 def _expected_fields_text(kind: type[ApiRequest]) -> str:
-    *names, last = (f'"{name}"' for name in kind.__struct_fields__)
-    fields = f"{', '.join(names)} and {last}" if names else last
+    fields = join_with_and(f'"{name}"' for name in kind.__struct_fields__)
     return f" Send a JSON object with {fields}; /api/openapi.json describes it."

@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from nonsuch.basics.word_lists import join_with_and
 from nonsuch.work.hashes import TWICE
 from nonsuch.work.nonce import Decimal, Raw
 from nonsuch.work.puzzle import Puzzle
@@ -133,11 +134,6 @@ def _mistaken_encodings(name: str, value: bytes) -> Iterator[tuple[Mistake, byte
 
 def _hashlib_digest(name: str, data: bytes) -> bytes:
     return hashlib.new(name, data).digest()
-
-
-def join_with_and(names: Sequence[str]) -> str:
-    """The names as a sentence has them: "a, b and c"."""
-    return f"{', '.join(names[:-1])} and {names[-1]}" if len(names) > 1 else names[0]
 
 
 def rules_out_luck(target: Target, mistakes: int, proofs: int = 1) -> bool:

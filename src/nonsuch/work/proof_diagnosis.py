@@ -13,9 +13,10 @@ from contextlib import suppress
 from itertools import combinations
 from typing import NamedTuple
 
+from nonsuch.basics.word_lists import join_with_and
 from nonsuch.errors import LocalError
 from nonsuch.work import bitcoin_header
-from nonsuch.work.miner_mistakes import Attempt, Mistake, join_with_and, rules_out_luck
+from nonsuch.work.miner_mistakes import Attempt, Mistake, rules_out_luck
 from nonsuch.work.presets import PRESETS
 from nonsuch.work.puzzle import Proof
 from nonsuch.work.questions import Subject

@@ -21,10 +21,12 @@ from collections.abc import Sequence
 from itertools import islice
 
 from nonsuch.basics.bounded_dict import BoundedDict
+from nonsuch.basics.word_lists import join_with_and
 from nonsuch.chain.facts import BlockAccepted, BlockContent, BlockMined, Reorganised, Restored
 from nonsuch.text.formatting import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import NODES_MAX, Board, Part
+from nonsuch.web.pictures.event_sentences import NAMED_MAX
 from nonsuch.web.pictures.tree_svg import tree_svg
 from nonsuch.web.rows import GONE, Block, BlockTotals, Node, NodeState, Reorg, TravelKind, Weight
 from nonsuch.web.tables import Single, Table, whole
@@ -43,14 +45,11 @@ FIELDS_MAX = 16
 HEIGHT_MAX = 2**53
 """Larger heights are ignored."""
 
-NAMES_MAX = 3
-"""Nodes that a sentence names. It counts the others."""
-
 
 def format_names(names: Sequence[str]) -> str:
     """Some nodes in a sentence: `a`, `a, b and c`, or `a and 5 others`."""
-    *first, last = names if len(names) <= NAMES_MAX else (names[0], f"{len(names) - 1:,} others")
-    return f"{', '.join(first)} and {last}" if first else last
+    is_short = len(names) <= NAMED_MAX
+    return join_with_and(names) if is_short else f"{names[0]} and {len(names) - 1:,} others"
 
 
 class ChainPart(Part):

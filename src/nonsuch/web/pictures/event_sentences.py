@@ -25,6 +25,7 @@ from typing import NamedTuple
 import msgspec
 
 from nonsuch.basics.bounded_dict import BoundedDict
+from nonsuch.basics.word_lists import join_with_and
 from nonsuch.text.formatting import plural
 from nonsuch.web.rows import Kind, Told, Weight
 from nonsuch.web.tables import Table
@@ -165,11 +166,8 @@ class _Repeated(msgspec.Struct):
 
     def who(self, noun: str) -> str:
         """The names of the nodes, the latest last."""
-        names = list(self.members)
-        if len(names) > NAMED_MAX:
-            return plural(len(names), noun)
-        *others, last = names
-        return f"{', '.join(others)} and {last}" if others else last
+        count = len(self.members)
+        return plural(count, noun) if count > NAMED_MAX else join_with_and(self.members)
 
 
 class _Frequent(NamedTuple):

@@ -16,6 +16,7 @@ import re
 
 import msgspec
 
+from nonsuch.basics.word_lists import join_with_and
 from nonsuch.networks.bitcoin.cli.node_access import NodeAwaited
 from nonsuch.networks.bitcoin.difficulty import format_difficulty
 from nonsuch.networks.bitcoin.pool import facts
@@ -45,8 +46,7 @@ class _Held(msgspec.Struct):
         names = list(self.names)
         if len(names) > NAMED_MAX:
             names[NAMED_MAX:] = [f"{format_count(len(names) - NAMED_MAX)} more"]
-        *others, last = names or [""]
-        return self.text.replace("{names}", f"{', '.join(others)} and {last}" if others else last)
+        return self.text.replace("{names}", join_with_and(names or [""]))
 
 
 class Notices:

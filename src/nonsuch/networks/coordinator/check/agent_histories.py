@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from random import Random
 
+from nonsuch.basics.word_lists import join_with_and
 from nonsuch.networks.coordinator.header import (
     HEADER_BYTES,
     ID_BYTES,
@@ -51,7 +52,7 @@ class Offer:
     def __str__(self) -> str:
         ends = itertools.pairwise((0, *self.cuts, len(self.kinds) * HEADER_BYTES))
         sizes = [str(end - start) for start, end in ends]
-        how = f"in pieces of {', '.join(sizes[:-1])} and {sizes[-1]} bytes"
+        how = f"in pieces of {join_with_and(sizes)} bytes"
         how = f", {how}" if self.cuts else ", all at once" * (len(self.kinds) > 1)
         return f"The coordinator sends {', then '.join(self.kinds)}{how}."
 
