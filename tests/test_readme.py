@@ -207,3 +207,12 @@ def test_the_latest_release_in_the_changelog_has_this_version() -> None:
     first, *others = re.findall(r"^## (\S+)", changelog, re.MULTILINE)
     released = others if first == "Unreleased" else [first, *others]
     assert released[:1] in ([], [nonsuch.__version__])
+
+
+def test_the_help_has_the_systems_and_the_extras_in_the_order_of_the_readme() -> None:
+    systems = re.findall(r"^\| \[(\w+)\]\(docs/networks/(?!index)", README, re.MULTILINE)
+    extras = re.findall(r"^- \*\*\[(\w+)\]\(\S+\)\*\*", README, re.MULTILINE)
+    assert (len(systems), len(extras)) == (5, 3)
+    headings = list(app().commands.sections)
+    assert headings[2:7] == systems
+    assert headings[-3:] == extras

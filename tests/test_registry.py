@@ -34,5 +34,5 @@ def test_a_built_in_network_has_all_parts_in_its_folder(name):
 
 
 def test_an_unknown_network_is_refused_with_the_known_ones():
-    with pytest.raises(LocalError, match="no network 'x': choose from pool, race, gossip, peer"):
+    with pytest.raises(LocalError, match="no network 'x': choose from pool, race, peer, gossip"):
         registry.find("x")

@@ -23,7 +23,7 @@ from nonsuch.errors import LocalError
 
 __all__ = ["Command", "Network"]
 
-BUILT_IN = ("pool", "race", "gossip", "peer", "coordinator", "bitcoin", "contest")
+BUILT_IN = ("pool", "race", "peer", "gossip", "coordinator", "bitcoin", "contest")
 """The folders in `networks/`, in the order in which lists show them."""
 
 USUAL = BUILT_IN[0]

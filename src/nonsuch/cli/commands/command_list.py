@@ -10,7 +10,6 @@ _PRESETS = "nonsuch.cli.options:preset_table"
 _GENERAL = {
     "Start here": {
         "up": Command(".up:up", "Run a network and watch it in a browser", epilog=".up:names"),
-        "learn": Command(".replay:learn", "Show a first lesson in a browser"),
         "solve": Command(".solve:solve", "Find a nonce on this machine", epilog=_PRESETS),
     },
     "Nonces and speed": {
@@ -18,21 +17,10 @@ _GENERAL = {
         "bench": Command(".bench:bench", "Compare the search with a hashlib loop"),
         "info": Command(".info:info", "Show the search code and its speed"),
     },
-    "Classes and experiments": {
-        "check": Command(
-            ".check:check", "Find mistakes in your miner, pool or peer", epilog=".check:names"
-        ),
+    "Simulation and files": {
         "simulate": Command(
             ".simulate:simulate", "Test a network in virtual time", epilog=".simulate:names"
         ),
-        "study": Command(
-            "nonsuch.study.cli.study:study",
-            "Measure delays, attacks and difficulty rules",
-            epilog="nonsuch.study.cli.arguments:parameters_text",
-            takes_unknown=True,
-        ),
-    },
-    "Files": {
         "replay": Command(".replay:replay", "Show a recording in a browser"),
         "journal": Command(
             ".journal:journal",
@@ -47,11 +35,29 @@ _GENERAL = {
         "token": Command(".token:token", "Write a new token into a file"),
         "files": Command(".files:files", "Write a sample script or configuration file"),
     },
+    "Teaching": {
+        "learn": Command(".replay:learn", "Show a first lesson in a browser"),
+        "check": Command(
+            ".check:check", "Find mistakes in your miner, pool or peer", epilog=".check:names"
+        ),
+    },
+    "Experiments": {
+        "study": Command(
+            "nonsuch.study.cli.study:study",
+            "Measure delays, attacks and difficulty rules",
+            epilog="nonsuch.study.cli.arguments:parameters_text",
+            takes_unknown=True,
+        ),
+    },
 }
 """The commands that belong to no network, under the headings of the help."""
+
+_LAST = {"Simulation and files": 1, "Teaching": 2, "Bitcoin": 3, "Experiments": 4}
+"""The order of the headings that follow the five systems."""
 
 
 def own_networks() -> list[Network]:
     """All that have commands, except plug-ins, in the order of the help."""
     general = [Network("nonsuch.cli.commands", listed, title) for title, listed in _GENERAL.items()]
-    return [*general[:2], *registry.built_in().values(), *general[2:]]
+    networks = [*general, *registry.built_in().values()]
+    return sorted(networks, key=lambda network: _LAST.get(network.section, 0))

@@ -20,7 +20,7 @@ _BELOW = {
 NETWORK = Network(
     __name__,
     {"bitcoin": Command(".cli.bitcoin:bitcoin", "Run a pool for Bitcoin miners", _BELOW)},
-    section="Other networks",
+    section="Bitcoin",
     plan=".plan:PLAN",
     processes=".fleets.processes:BitcoinProcesses",
     simulated=".fleets.simulated:BitcoinSimulation",

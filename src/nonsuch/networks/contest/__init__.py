@@ -18,7 +18,7 @@ _STARTERS = ("miner.py", "miner.mjs", "Miner.java", "miner.c", "miner.sh", "talk
 NETWORK = Network(
     __name__,
     {"contest": Command(".cli.contest:contest", "Run a contest for a class", _BELOW)},
-    section="Classes and experiments",
+    section="Teaching",
     plan=".plan:PLAN",
     processes=".fleets.processes:ContestProcesses",
     simulated=".fleets.simulated:ContestSimulation",

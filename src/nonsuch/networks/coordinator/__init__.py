@@ -12,7 +12,7 @@ NETWORK = Network(
         "coordinator": Command(".cli:coordinator", "Hand out block headers to agents"),
         "agent": Command(".cli:agent", "Search headers for a coordinator"),
     },
-    section="Other networks",
+    section="Coordinator",
     plan=".plan:PLAN",
     processes=".fleets.processes:CoordinatorProcesses",
     simulated=".fleets.simulated:CoordinatorSimulation",

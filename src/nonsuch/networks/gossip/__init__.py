@@ -14,7 +14,7 @@ from nonsuch.registry import Command, Network
 NETWORK = Network(
     __name__,
     {"gossip": Command(".cli.gossip:gossip", "Run a miner that broadcasts blocks over UDP")},
-    section="Other networks",
+    section="Gossip",
     plan=".plan:PLAN",
     processes=".fleets.processes:GossipProcesses",
     simulated=".fleets.simulated:GossipSimulation",

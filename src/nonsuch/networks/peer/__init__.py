@@ -26,7 +26,7 @@ NETWORK = Network(
         "ask": Command(".cli.peer:ask", "Send a request to a peer"),
         "wallet": Command(".cli.wallet:wallet", "Keep and pay the coins of peers", _WALLET),
     },
-    section="Other networks",
+    section="Peer",
     plan=".plan:PLAN",
     processes=".fleets.processes:PeerProcesses",
     simulated=".fleets.simulated:PeerSimulation",

@@ -16,7 +16,7 @@ _BELOW = {
 NETWORK = Network(
     __name__,
     {"race": Command(".cli.race:race", "Run nodes that race for one nonce", _BELOW)},
-    section="Other networks",
+    section="Race",
     plan=".plan:PLAN",
     processes=".fleets.processes:RaceProcesses",
     simulated=".fleets.simulated:RaceSimulation",
