@@ -8,6 +8,7 @@ import sys
 
 import pytest
 
+from tests.test_layers import is_extra
 from tests.test_readme import ROOT, blocks
 
 ARCHITECTURE = (ROOT / "ARCHITECTURE.md").read_text(encoding="utf-8")
@@ -26,12 +27,24 @@ def folders(tree: str) -> list[str]:
     return found
 
 
+SUBJECT, RUNNERS, EXTRAS = (
+    folders(block.text)
+    for block in blocks(ARCHITECTURE, "text")
+    if block.text.startswith("src/nonsuch/\n")
+)
+
+
 def test_the_map_shows_exactly_the_folders_that_exist() -> None:
-    drawn = [block.text for block in blocks(ARCHITECTURE, "text")]
-    (mapped,) = (folders(text) for text in drawn if text.startswith("src/nonsuch/\n"))
+    mapped = {*SUBJECT, *RUNNERS, *EXTRAS}
     there = {path.parent.relative_to(ROOT).as_posix() for path in PACKAGE.rglob("*.py")}
     parts = re.compile(r".*/(networks/\w+|study)/(check|cli|fleets|scenarios|web)")  # In a table.
     assert sorted(mapped) == sorted(f"{folder}/" for folder in there if not parts.fullmatch(folder))
+
+
+def test_the_map_has_the_extras_that_the_centre_must_not_import() -> None:
+    for folder in {*SUBJECT, *RUNNERS, *EXTRAS}:
+        name = folder.removeprefix("src/").strip("/").replace("/", ".")
+        assert is_extra(name) == (folder not in SUBJECT + RUNNERS), folder
 
 
 @pytest.mark.slow
@@ -45,5 +58,6 @@ def test_the_list_of_files_says_what_each_is_for() -> None:
 def test_every_file_that_the_map_names_exists() -> None:
     named = re.findall(r"(?:\w+/)+\w+\.(?:py|js)\b", ARCHITECTURE)
     assert named
+    starts = (PACKAGE, ROOT, PACKAGE / "networks/pool", PACKAGE / "networks/peer")
     for name in named:
-        assert any((at / name).exists() for at in (PACKAGE, ROOT, PACKAGE / "networks/pool")), name
+        assert any((start / name).exists() for start in starts), name

@@ -96,8 +96,20 @@ PARTS = {
 All others in the folder of a network are its cores: the area `networks`.
 """
 
-SIDEWAYS = {("nonsuch.networks.pool.cli.miner", "contest")}
-"""`nonsuch miner` also plays in a contest."""
+EXTRAS = (
+    *("networks.bitcoin", "networks.contest", "study", "checking", "class_lists", "play"),
+    *("cli.commands.check", "cli.commands.submissions", "samples"),
+)
+"""Bitcoin, classes, studies and samples, with each network's `check`. The rest is the centre."""
+
+INTO_EXTRAS = {
+    # `nonsuch miner` also plays in a contest.
+    ("nonsuch.networks.pool.cli.miner", "nonsuch.networks.contest.cli.player"),
+    # `nonsuch gossip --strategy` runs an attack of the studies.
+    ("nonsuch.networks.gossip.cli.gossip", "nonsuch.study.loading"),
+    ("nonsuch.networks.gossip.cli.gossip", "nonsuch.study.real_attacker"),
+}
+"""The only imports of an extra by the centre. Each stands inside a function."""
 
 CORES = {"core", "node", "protocols", "networks", "chain", "work"}
 OUTSIDE_WORLD = {
@@ -148,6 +160,15 @@ def is_ours(name: str) -> bool:
     return name.split(".")[0] == "nonsuch"
 
 
+def is_extra(name: str) -> bool:
+    is_listed = any(f"{name}.".startswith(f"nonsuch.{extra}.") for extra in EXTRAS)
+    return is_listed or area_of(name) == "checking"
+
+
+def is_excepted(module: str, name: str) -> bool:
+    return (module, name.rpartition(".")[0]) in INTO_EXTRAS
+
+
 def violations(module: str, source: str, *, is_package: bool = False) -> list[str]:
     """What is wrong with a module's imports, a line for each."""
     home = area_of(module)
@@ -170,12 +191,14 @@ def forbidden_ours(module: str, home: str, name: str) -> str:
     ours, theirs = owner_of(module), owner_of(name)
     knows = home in (FACADE, "solving", "faces", "samples") or (home, theirs) == ("play", "study")
     if ours not in ("", "study") and theirs not in ("", "study", ours):
-        if (module, theirs) not in SIDEWAYS:
+        if not is_excepted(module, name):
             return "networks never import each other; what they share moves down"
     elif theirs and not ours and not knows:
         return "shared code finds a network through the registry"
     if area != home and area not in MAY_IMPORT[home]:
         return f"{home} may not import {area}"
+    if is_extra(name) and not is_extra(module) and not is_excepted(module, name):
+        return "the centre does not import the extras"
     return ""
 
 
@@ -203,6 +226,14 @@ def test_every_arrow_of_the_package_points_down() -> None:
         source = path.read_text(encoding="utf-8")
         found += violations(module_name(path), source, is_package=path.name == "__init__.py")
     assert not found, "\n".join(found)
+
+
+@pytest.mark.parametrize(("module", "extra"), sorted(INTO_EXTRAS))
+def test_the_centre_loads_an_extra_only_when_a_user_asks_for_it(module: str, extra: str) -> None:
+    (path,) = (path for path in MODULES if module_name(path) == module)
+    indents = re.findall(rf"^( *)from {extra} import", path.read_text("utf-8"), re.MULTILINE)
+    assert indents
+    assert "" not in indents
 
 
 INSIDES = {
@@ -333,6 +364,12 @@ print(*sys.modules.keys() - before)
         ("nonsuch.fleets.liar", "import nonsuch.networks.pool.fleets", "through the registry"),
         ("nonsuch.scenarios.base", "from nonsuch.networks import pool", "through the registry"),
         ("nonsuch.web.api", "import nonsuch.study.web.rows", "through the registry"),
+        ("nonsuch.networks.race.node", "import nonsuch.class_lists.cells", "not import the extras"),
+        ("nonsuch.networks.peer.cli.peer", "import nonsuch.study.loading", "not import the extras"),
+        ("nonsuch.networks.race.cli.node", "from ..check import Node", "not import the extras"),
+        ("nonsuch.cli.commands.up", "from . import check", "not import the extras"),
+        ("nonsuch.faces.com402", "import nonsuch.networks.bitcoin", "not import the extras"),
+        ("nonsuch.networks.gossip.cli.gossip", "import nonsuch.study.theory", "the extras"),
         ("nonsuch.work.ranges", "from .target import Target", "nothing of ours"),
         (
             "nonsuch.protocols.frames",
