@@ -210,10 +210,9 @@ def test_examples_give_what_they_show(page: Path) -> None:
         assert doctest.DocTestRunner().run(example).failed == 0
 
 
-def test_the_page_about_python_has_code_of_every_kind() -> None:
-    code = "".join(
-        block.text for block in blocks((DOCS / "python.md").read_text("utf-8"), "python")
-    )
+def test_the_pages_about_python_have_code_of_every_kind() -> None:
+    text = "".join(page.read_text("utf-8") for page in PAGES if page.name.startswith("python"))
+    code = "".join(block.text for block in blocks(text, "python"))
     names = ("solve(", "first(", "Puzzle(", "Raw(", "verify(", "solve_async(", "Halt(", "progress=")
     names += (".prove(", ".begins(", "from_template(", "nostr_event(", "LocalPool(", "Client(")
     for name in names:
