@@ -188,7 +188,7 @@ CONSTRAINING = ("PIP_CONSTRAINT", "PIP_BUILD_CONSTRAINT", "UV_CONSTRAINT", "UV_B
 every version of pip."""
 
 OPTIONAL = {
-    "cryptography": "this machine can use invitations, but not make them",
+    "cryptography": "coins, wallets and `pool --invite` will not work on this machine",
     "llvmlite": "searches use hashlib, which is slower",
 }
 """Dependencies that are left out if they have no wheel, and the consequence. No marker in
