@@ -37,6 +37,13 @@ def test_the_readme_shows_a_case_in_which_another_program_is_faster():
     assert min(float(found[name].ratio) for name in pages.IN_README) < 1 / pages.NOISE_FACTOR
 
 
+def test_both_tables_give_one_verdict_on_sha256_beside_pow_buster():
+    """The row of `sha256` has a text of 43 bytes, so the table of lengths measures it too."""
+    found = dict(pages.comparisons(PAGE))
+    rows = [found[name] for name in ("`sha256`", "a text of 0 to 46 bytes") if name in found]
+    assert len({pages.verdict(float(row.ratio)) for row in rows if "pow-buster" in row.other}) == 1
+
+
 def test_a_ratio_within_the_noise_is_neither_a_win_nor_a_loss_in_the_readme():
     assert pages.verdict(0.9) == pages.verdict(1) == pages.verdict(1.15)
     assert pages.verdict(1) not in {pages.verdict(0.8), pages.verdict(1.2)}
