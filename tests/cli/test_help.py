@@ -26,9 +26,9 @@ def commands(group=TOP, above=()) -> Iterator[tuple[tuple[str, ...], object]]:
 COMMANDS = dict(commands())
 
 
-def test_the_help_begins_with_three_commands_for_newcomers(run):
+def test_the_help_begins_with_two_commands_for_newcomers(run):
     _usage, _what, first, *_, options, last = run("--help").output.split("\n\n")
-    assert [line.split()[0] for line in first.splitlines()] == ["Start", "up", "learn", "solve"]
+    assert [line.split()[0] for line in first.splitlines()] == ["Start", "up", "solve"]
     assert options.startswith("Options:\n  --version")
     assert last.endswith(" up --help\n")
 
