@@ -46,7 +46,7 @@ def lost(percent: int, seed: int) -> int:
     world.run_until(all_know_the_genesis, 10_000)
     world.partition({"mallory"}, set(HONEST), seconds=600)
     back = world.seconds + 600
-    world.run(back + 60)
+    world.run(back + 180)  # Without TCP, a deep fork may need more than a minute to end.
     facts = [event.fact for event in world.facts if event.node == "alice" and event.seconds >= back]
     return max((fact.left for fact in facts if isinstance(fact, Reorganised)), default=0)
 
