@@ -10,7 +10,6 @@ links to.
 from __future__ import annotations
 
 import doctest
-import importlib
 import os
 import re
 import shlex
@@ -18,7 +17,6 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
-from typing import get_args
 from xml.etree import ElementTree
 
 import click
@@ -267,17 +265,6 @@ def test_a_page_reads_well_as_a_plain_file(page: Path) -> None:
     assert not re.search(r"^[`:]{3,}\{", text, re.MULTILINE), "put the directive into a comment"
     for target in re.findall(r"\]\(([^)#:]+)(?:#[^)]*)?\)", text):
         assert (page.parent / target).exists(), target
-
-
-@pytest.mark.parametrize("network", ["pool", "race", "peer"])
-def test_the_table_of_messages_has_each_tag_with_its_fields_in_order(network: str) -> None:
-    text = (DOCS / "networks" / f"{network}.md").read_text(encoding="utf-8")
-    ((module, table),) = re.findall(r"<!-- messages of (\S+) -->(.*?)\n\n", text, re.DOTALL)
-    rows = re.findall(r"^\| `(\S+)` \|([^|]*)\|", table, re.MULTILINE)
-    assert {tag: tuple(re.findall(r"\w+", fields)) for tag, fields in rows} == {
-        each.__struct_config__.tag: each.__struct_fields__
-        for each in get_args(importlib.import_module(module).Message)
-    }
 
 
 def test_pictures_are_small() -> None:

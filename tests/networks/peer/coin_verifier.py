@@ -1,4 +1,4 @@
-"""A verifier of the coin rule, written from docs/networks/peer.md without the package's code."""
+"""A verifier of the coin rule, written from docs/reference/peer-protocol.md alone."""
 
 import hashlib
 import re

@@ -34,6 +34,8 @@ from tests.networks.peer.coins import (
 )
 from tests.networks.peer.pair import UNIX
 
+PAGE = Path(__file__).parents[3] / "docs/reference/peer-protocol.md"
+
 IDENTITY = SimpleNamespace(key=bytes([1]) + bytes(31))
 NOT_UTF_8 = FIELDS.pack(ALICE.key, BOB.key, 1, 0, 0, 0) + b"\xff"
 
@@ -157,7 +159,7 @@ def test_the_most_work_wins_and_in_a_tie_the_first():
 
 
 def test_the_example_of_the_manual_has_the_right_bytes():
-    page = (Path(__file__).parents[3] / "docs/networks/peer.md").read_text(encoding="utf-8")
+    page = PAGE.read_text(encoding="utf-8")
     genesis = CoinLedger(PeerSettings(coins=True)).genesis.id
     salt = SimpleNamespace(getrandbits={64: 7}.get)
     payment = Transfer(ALICE.key, BOB.key, 5, 1, "tea").sign(ALICE, genesis, 0, salt)
@@ -170,7 +172,7 @@ def test_the_example_of_the_manual_has_the_right_bytes():
 
 
 def test_the_manuals_signature_with_a_small_r_is_valid_only_in_a_block():
-    page = (Path(__file__).parents[3] / "docs/networks/peer.md").read_text(encoding="utf-8")
+    page = PAGE.read_text(encoding="utf-8")
     signature = bytes.fromhex("".join(re.findall(r"^[RS]  +(\w{64})$", page, re.MULTILINE)))
     signed = FIELDS.pack(ALICE.key, BOB.key, 5, 1, 0, 7) + b"tea"
     usual = CoinLedger(PeerSettings(coins=True)).genesis.id

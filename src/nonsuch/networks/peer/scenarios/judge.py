@@ -1,4 +1,4 @@
-"""The rules of docs/networks/peer.md once more, so that no peer is judged by its own code.
+"""The rules of docs/reference/peer-protocol.md again, so that no peer is judged by its own code.
 
 A judge validates the bytes of each block that an honest peer stores or shows, on any branch. It
 then compares a peer's answers to clients with what follows from that peer's chain.
