@@ -33,16 +33,16 @@ from nonsuch.networks.peer import messages, records
 from nonsuch.networks.peer.block import Template
 from nonsuch.networks.peer.chain_parameters import REWARD
 from nonsuch.networks.peer.coins.keys import SIGNATURE_BYTES, Wallet
-from nonsuch.networks.peer.coins.ledger import CoinLedger
 from nonsuch.networks.peer.coins.payment import COINBASE, Transfer
 from nonsuch.networks.peer.coins.rule import VERSION
 from nonsuch.networks.peer.settings import PeerSettings
+from nonsuch.networks.peer.shared_state import new_ledger
 from nonsuch.networks.peer.wire import PeerWire
 from nonsuch.node import Persist
 from nonsuch.work.target import Target
 
 PAYER = Wallet(bytes(32))
-GENESIS = CoinLedger(PeerSettings(coins=True, target=EASY)).genesis.id
+GENESIS = new_ledger(PeerSettings(coins=True, target=EASY)).genesis.id
 BLOCK_PAYMENTS = 1000
 TURN_PAYMENTS = 200
 CLIENT_PAYMENTS = 1500

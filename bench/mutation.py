@@ -58,11 +58,13 @@ AREAS = {
     ),
     "race": Area("networks/race", "ledger races ledger_requests ledger_position", "networks/race"),
     "peer": Area(
-        "networks/peer", "original consensus_rules ledger committed_ledger", "networks/peer"
+        "networks/peer",
+        "original consensus_rules chain_state ledger committed_rule",
+        "networks/peer",
     ),
     "coins": Area(
         "networks/peer/coins",
-        "rule ledger accounts payer_queues payment keys lookups",
+        "rule peer_rule mempool accounts payer_queues payment keys lookups",
         "networks/peer/test_coin_*.py",
     ),
     "gossip": Area("networks/gossip", "miner propagation", "networks/gossip"),

@@ -112,7 +112,7 @@ def measure(seed: int, *, discovers: bool, lacking: int = 0) -> Cost:
             PAYER, ledgers[0].genesis.id, sequence, rng
         )
         for ledger in ledgers[lacking if sequence == PAYMENTS - 1 else 0 :]:
-            ledger.submit(payment.data, 0)
+            ledger.rule.admit(payment.data, 0)
     for address in ADDRESSES[:lacking]:
         for session in world.core(address).peers():
             session.asks_at = float("inf")  # Or it would fetch the payment before the block.

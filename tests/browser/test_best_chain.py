@@ -10,7 +10,6 @@ import pytest
 from playwright.sync_api import expect
 
 from nonsuch.chain.tree import branch
-from nonsuch.networks.peer.coins import lookups
 from nonsuch.networks.peer.coins.keys import address_of, is_signed
 from nonsuch.networks.peer.fleets.simulated import CoinSimulation
 from nonsuch.web.fleet import CoinOrder
@@ -92,7 +91,7 @@ def test_an_opened_block_and_an_opened_payment_have_all_that_verifies_them(split
     assert hashlib.sha256(header).hexdigest() == shown["Hash"] <= shown["Target"]
     bits = numbers[1]
     assert int(shown["Target"], 16) == (bits & 0xFFFFFF) << 8 * ((bits >> 24) - 3)
-    status = lookups.payment_status(ledger, bytes.fromhex(payment["Id"]))
+    status = ledger.rule.lookups.payment_status(bytes.fromhex(payment["Id"]))
     assert status.block.hex() == shown["Hash"]
     count = len(ledger.tree.entry(status.block).block.keys)
     assert (shown["Reward"], shown["Fees"], shown["Transactions"]) == ("50", "2", str(count))

@@ -8,7 +8,8 @@ import pytest
 
 from nonsuch.networks.peer.clock_skew import ClockSkew
 from nonsuch.networks.peer.coins import rule
-from nonsuch.networks.peer.coins.ledger import CoinLedger
+from nonsuch.networks.peer.coins.mempool import CoinMempool
+from nonsuch.networks.peer.coins.peer_rule import CoinRule
 from nonsuch.networks.peer.ledger import Ledger
 from nonsuch.networks.peer.messages import PaymentStatus
 from nonsuch.networks.peer.mining import Mining
@@ -58,15 +59,19 @@ def test_a_tiny_case_ends_with_the_balances_of_the_verifier():
     scenario = CoinScenario(0, "fork")
     assert scenario.run().accepted
     ledger = scenario.world.core("peer-1").ledger
-    assert ledger.accounts.balances == verified_balances(ledger, BLOCK_SECONDS)
+    assert ledger.rule.mempool.accounts.balances == verified_balances(ledger, BLOCK_SECONDS)
 
 
 def nothing(*_):
     pass
 
 
-def forget(ledger, payment):
-    ledger.waiting.confirm((payment.id,))
+def terms_without_a_clock(chain, terms=CoinRule.terms):
+    return terms(chain)._replace(ahead_seconds_max=10**6)
+
+
+def forget(mempool, payment):
+    mempool.state.waiting.confirm((payment.id,))
 
 
 def pause_for_claims(mining, update=Mining.update):
@@ -74,7 +79,7 @@ def pause_for_claims(mining, update=Mining.update):
 
 
 def forget_what_was_set_aside(ledger, stored, restore=Ledger.restore_records):
-    restore(ledger, [record for record in stored if not isinstance(record, BlocksSetAside)])
+    return restore(ledger, [record for record in stored if not isinstance(record, BlocksSetAside)])
 
 
 @pytest.mark.parametrize(
@@ -85,10 +90,10 @@ def forget_what_was_set_aside(ledger, stored, restore=Ledger.restore_records):
         ("overspends", rule, "check_payments", nothing, "overspent"),
         ("hides", rule, "check_payments", nothing, "overspent"),
         ("predates", rule, "check_successor", nothing, "dated before"),
-        ("postdates", CoinLedger, "ahead_seconds_max", 10**6, "too far ahead"),
+        ("postdates", CoinRule, "terms", terms_without_a_clock, "too far ahead"),
         ("boasts", Mining, "update", pause_for_claims, "does not mine"),
-        ("", CoinLedger, "_hold", forget, "has lost what it had accepted"),
-        ("overspends", CoinLedger, "_returning", lambda *_: (), "has lost what it had accepted"),
+        ("", CoinMempool, "_hold", forget, "has lost what it had accepted"),
+        ("overspends", Ledger, "_returning", lambda *_: (), "has lost what it had accepted"),
     ],
 )
 def test_a_missing_check_is_found(monkeypatch, cheat, owner, name, bug, words):
@@ -106,7 +111,7 @@ def fails_if_dropped(status, confirmations, is_decided=PaymentStatus.is_decided)
 @pytest.mark.parametrize(
     ("owner", "name", "bug", "words"),
     [
-        (CoinLedger, "_try_held", nothing, "never confirmed"),
+        (CoinMempool, "_try_held", nothing, "never confirmed"),
         (PaymentStatus, "is_decided", fails_if_dropped, "a payee has got"),
     ],
 )
@@ -227,5 +232,7 @@ def test_a_miner_behind_a_slow_line_leaves_a_deep_fork_for_full_blocks():
         world.add(name, peer, hash_rate=2, wires=wires, **PLAN.links([other]))
         world.write_records(name, CHAIN_SUBJECT, chain.records)
     world.set_access("B", AccessLink(16_000, 0.3))
-    assert world.run_until(lambda: world.core("B").ledger.accounts.of(ALICE.key)[1] == 3124, 200)
+    assert world.run_until(
+        lambda: world.core("B").ledger.rule.mempool.accounts.of(ALICE.key)[1] == 3124, 200
+    )
     assert [world.core(name).counts["dropped"] for name in "AB"] == [0, 0]

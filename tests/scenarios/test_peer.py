@@ -8,9 +8,9 @@ import pytest
 
 from nonsuch.chain import validation
 from nonsuch.networks.peer.client_requests import ClientRequests
-from nonsuch.networks.peer.committed_ledger import PeerLedger
+from nonsuch.networks.peer.committed_rule import CommittedRule
+from nonsuch.networks.peer.ledger import Ledger
 from nonsuch.networks.peer.messages import SubmitTransaction
-from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.scenarios.cheats import CHEATS
 from nonsuch.networks.peer.scenarios.peer import PeerScenario
 from nonsuch.networks.peer.shared_state import SharedState
@@ -56,15 +56,19 @@ def seeds_with(cheat):
     return (seed for seed in range(200) if PeerScenario(seed).cheats == (cheat,))
 
 
+def forget_at_start(rule, stored, left, start=CommittedRule.start):
+    return start(rule, stored, ())
+
+
 def forget(ledger, change):
-    ledger._confirm_transactions([key for block in change.connected for key in block.keys])
+    ledger.remove([key for block in change.connected for key in block.keys])
 
 
 @pytest.mark.parametrize(
     ("owner", "name", "bug", "words"),
     [
-        (PeerLedger, "_on_reorg", forget, "have left peer-"),
-        (PeerLedger, "_return_to_mempool", nothing, "have left peer-"),
+        (Ledger, "_on_reorg", forget, "have left peer-"),
+        (CommittedRule, "start", forget_at_start, "have left peer-"),
         (SharedState, "keep", nothing, "a restart would take"),
     ],
 )
@@ -101,5 +105,5 @@ def test_a_peer_that_waits_for_a_liar_for_ever_is_found(monkeypatch) -> None:
 
 
 def test_a_peer_that_welcomes_any_visitor_is_found(monkeypatch) -> None:
-    monkeypatch.setattr(Peer, "_refusal_reason", nothing)
+    monkeypatch.setattr("nonsuch.networks.peer.peer.objection_to", nothing)
     assert "was not told 'another network'" in first_error(PeerScenario)

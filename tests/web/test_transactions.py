@@ -158,7 +158,7 @@ def assert_true_to_the_ledgers(network, sent):
 def confirmations(ledger, text):
     """What a peer counts for the transaction with this content."""
     for count, entry in enumerate(branch(ledger.tip), 1):
-        if text in [ledger.describe(one)[1] for one in entry.block.transactions]:
+        if text in [ledger.rule.describe(one)[1] for one in entry.block.transactions]:
             return count
     return 0
 

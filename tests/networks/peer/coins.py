@@ -10,10 +10,10 @@ from nonsuch.networks.peer import messages, records
 from nonsuch.networks.peer.block import BranchEnd, Template, key_of, target_of_bits
 from nonsuch.networks.peer.coins import rule
 from nonsuch.networks.peer.coins.keys import Wallet
-from nonsuch.networks.peer.coins.ledger import CoinLedger
 from nonsuch.networks.peer.coins.payment import COINBASE, Transfer
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.settings import PeerSettings
+from nonsuch.networks.peer.shared_state import new_ledger
 from nonsuch.node import LOCAL, Cancel, Received, Send, Started, Tick
 from nonsuch.work.target import Target
 from tests.networks.bench import Bench
@@ -30,7 +30,7 @@ def settings(**changed):
     return msgspec.structs.replace(usual, **changed)
 
 
-CHAIN, GENESIS = settings().chain, CoinLedger(settings()).genesis
+CHAIN, GENESIS = settings().chain, new_ledger(settings()).genesis
 
 
 def pay(payer, payee, amount, sequence=0, *, fee=0, note="", signer=None, genesis=GENESIS.id):
@@ -106,8 +106,8 @@ class Desk(Bench):
     def takes(self, chain):
         """Validate and add its blocks. Raises the error of an invalid one."""
         for block in chain.blocks:
-            self.ledger.check_header(block.header)
-            self.ledger.check_body(block)
+            self.ledger.rule.check_header(block.header)
+            self.ledger.rule.check_body(block)
             change = self.core._propagation.take_block(block, None)[0]
             self.happens(Tick())
             if hasattr(change, "error"):
@@ -133,5 +133,5 @@ class Desk(Bench):
         return [self.status(data).state for data in payments]
 
     def balances(self, *wallets):
-        assert self.ledger.accounts.balances == verified_balances(self.ledger)
+        assert self.ledger.rule.mempool.accounts.balances == verified_balances(self.ledger)
         return [self.ask(messages.AskAccount(wallet.key)).balance for wallet in wallets]

@@ -7,7 +7,7 @@ import pytest
 
 from nonsuch.chain.verification import StoredChain
 from nonsuch.networks.peer import facts, messages, records, verification
-from nonsuch.networks.peer.committed_ledger import PeerLedger
+from nonsuch.networks.peer.shared_state import new_ledger
 from nonsuch.node import LOCAL, Clock, Received
 from tests.networks.peer import coins
 from tests.networks.peer.blocks import make_blocks
@@ -20,7 +20,7 @@ both_rules = pytest.mark.parametrize("has_coins", [False, True])
 
 def blocks_at(has_coins, *seconds):
     """A chain with these times after the present. With coins, its second block has a payment."""
-    chain, blocks = coins.Chain(), [PeerLedger(PLAIN).genesis]
+    chain, blocks = coins.Chain(), [new_ledger(PLAIN).genesis]
     for number, timestamp in enumerate(int(UNIX) + one for one in seconds):
         if has_coins:
             paid = [coins.pay(coins.ALICE, coins.BOB, 7)] if number == 1 else []
@@ -78,7 +78,7 @@ def test_blocks_return_when_a_slow_clock_is_set(has_coins):
     assert net.heights() == [70, 70]
     for peer in (net.machines["a"].core, net.restarted()[1]):
         assert (peer.ledger.tip.height, len(peer.ledger.waiting)) == (70, 0)
-        assert not has_coins or peer.ledger.accounts.of(coins.BOB.key) == (7, 0)
+        assert not has_coins or peer.ledger.rule.mempool.accounts.of(coins.BOB.key) == (7, 0)
 
 
 @both_rules

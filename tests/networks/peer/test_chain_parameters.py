@@ -12,8 +12,8 @@ from nonsuch.chain.validation import WrongTarget
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer import messages
 from nonsuch.networks.peer.block import BranchEnd, Header, target_of_bits
-from nonsuch.networks.peer.coins.ledger import CoinLedger
 from nonsuch.networks.peer.settings import PeerSettings
+from nonsuch.networks.peer.shared_state import new_ledger
 from tests.networks.peer.coins import EASIEST, MINER, Chain, Desk, settings
 from tests.networks.peer.pair import Net
 from tests.networks.peer.test_coin_sync import sent
@@ -37,12 +37,12 @@ def test_other_values_are_further_leaves_of_the_genesis_as_the_manual_says():
     a, b, c, d = (sha256(b"\0" + leaf) for leaf in leaves)
     root = sha256(b"\1" + sha256(b"\1" + a + b) + sha256(b"\1" + c + d))
     header = struct.pack(">I32s32sQIQ", 2, bytes(32), root, 0, 0x1E03FFFF, 0)
-    ledger = CoinLedger(PeerSettings(coins=True, retarget="none", reward=7))
+    ledger = new_ledger(PeerSettings(coins=True, retarget="none", reward=7))
     assert ledger.genesis.id == sha256(header)
 
 
 def test_the_released_values_give_the_released_genesis():
-    ledger = CoinLedger(PeerSettings(coins=True, retarget="wtema", reward=50))
+    ledger = new_ledger(PeerSettings(coins=True, retarget="wtema", reward=50))
     assert ledger.genesis.id.hex().startswith("2d5b49ff1e360ae0c37abec19cc14ec6")
 
 

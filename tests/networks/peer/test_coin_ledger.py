@@ -12,13 +12,12 @@ from nonsuch.chain.facts import BlockContent
 from nonsuch.errors import RecordsRefused
 from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.block import Block, Header, key_of, target_of_bits
+from nonsuch.networks.peer.chain_state import TransactionConfirmed
 from nonsuch.networks.peer.coins import rule
 from nonsuch.networks.peer.coins.accounts import Accounts
 from nonsuch.networks.peer.coins.keys import Wallet, short_address
-from nonsuch.networks.peer.coins.ledger import CoinLedger
-from nonsuch.networks.peer.ledger import TransactionConfirmed
 from nonsuch.networks.peer.settings import WATCHED_MAX
-from nonsuch.networks.peer.shared_state import QUESTIONS_BURST
+from nonsuch.networks.peer.shared_state import QUESTIONS_BURST, new_ledger
 from nonsuch.node import LOCAL, Clock, Connected, Received, Tick
 from tests.networks.peer.coins import (
     ALICE,
@@ -92,16 +91,16 @@ def test_a_signature_is_verified_once_and_after_all_other_checks(monkeypatch):
 
 
 def test_a_block_with_payments_of_a_stale_block_and_the_mempool_needs_no_signature(monkeypatch):
-    ledger, funded, onward = CoinLedger(settings()), FUNDED.mine(miner=BOB), pay(BOB, CAROL, 1)
+    ledger, funded, onward = new_ledger(settings()), FUNDED.mine(miner=BOB), pay(BOB, CAROL, 1)
     assert ledger.is_worth_keeping(2 * GENESIS.work)
     for block in (*funded.mine().blocks, funded.mine(TO_BOB).tip):
         ledger.connect(block, 1, UNIX)
-    key = ledger.submit(onward, UNIX)
+    key = ledger.rule.admit(onward, UNIX)
     calls = count_calls(monkeypatch, rule, "is_signed")
     ledger.connect(funded.mine().mine(TO_BOB, onward).tip, 1, UNIX)
-    assert (calls, ledger.take_records()) == ([], {key: None})
+    assert (calls, ledger.records) == ([], {key: None})
     with pytest.raises(TransactionConfirmed, match="already in the chain"):
-        ledger.submit(onward, UNIX)
+        ledger.rule.admit(onward, UNIX)
 
 
 def test_a_block_takes_higher_fees_first_and_each_payer_in_order(monkeypatch):
@@ -111,7 +110,7 @@ def test_a_block_takes_higher_fees_first_and_each_payer_in_order(monkeypatch):
     desk.accepts(a0, a1, a2, b0, c0)
     for size, count in {800: 5, 799: 4, 160: 1}.items():
         monkeypatch.setattr(rule, "PAYMENTS_BYTES_MAX", size)
-        assert desk.ledger.template(UNIX).transactions[1:] == (c0, a0, a1, b0, a2)[:count]
+        assert desk.ledger.rule.template(UNIX).transactions[1:] == (c0, a0, a1, b0, a2)[:count]
 
 
 def test_a_reorganisation_returns_payments_in_their_order():
@@ -167,7 +166,7 @@ def test_many_payees_displace_neither_a_watched_address_nor_the_latest_payee():
     many = rich.mine(*(pay(ALICE, payee, 1, number) for number, payee in enumerate(payees)))
     desk = Desk(many.mine(pay(ALICE, CAROL, 7, WATCHED_MAX)), watched=(("Bob", BOB.address),))
     coins = desk.told(facts.Balances)[-1].coins
-    assert len(coins) == len(desk.ledger.accounts.recent) == WATCHED_MAX
+    assert len(coins) == len(desk.ledger.rule.mempool.accounts.recent) == WATCHED_MAX
     assert (coins["Bob"], coins[short_address(CAROL.key)]) == (0, 7)
 
 
@@ -185,7 +184,7 @@ def test_a_lost_reward_drops_a_payment_which_returns_later(coins_come_first):
     assert desk.states(TO_BOB) == ["dropped"]
     other = other.mine(miner=ALICE)
     desk.takes(other if coins_come_first else other.mine(TO_BOB))
-    assert not desk.ledger.held.by_id
+    assert not desk.ledger.rule.mempool.held.by_id
     desk.takes(other.grow(2))
     desk.restart()
     assert desk.states(TO_BOB) == ["waiting"]
@@ -204,9 +203,9 @@ def test_an_account_lists_its_latest_twenty_payments_of_the_best_chain():
 def test_random_forks_and_restarts_give_the_balances_of_the_verifier(seed):
     rng, wallets, desk, chains = random.Random(seed), (ALICE, BOB, CAROL), Desk(), [Chain()]
     for _ in range(25):
-        parent, alone = rng.choice(chains[-3:]), CoinLedger(settings())
+        parent, alone = rng.choice(chains[-3:]), new_ledger(settings())
         alone.restore_records(parent.records)
-        accounts = [(payer, *alone.accounts.of(payer.key)) for payer in wallets]
+        accounts = [(payer, *alone.rule.mempool.accounts.of(payer.key)) for payer in wallets]
         payments = [
             pay(payer, rng.choice(wallets), rng.randrange(1, balance), sequence, fee=1)
             for payer, balance, sequence in accounts
@@ -214,10 +213,10 @@ def test_random_forks_and_restarts_give_the_balances_of_the_verifier(seed):
         ]
         chains.append(parent.mine(*payments, miner=rng.choice(wallets), seconds=rng.randrange(12)))
         desk.takes(chains[-1])
-        before = desk.ledger.digest, desk.ledger.accounts.balances
+        before = desk.ledger.digest, desk.ledger.rule.mempool.accounts.balances
         if rng.random() < 0.3:
             desk.restart()
-        assert (desk.ledger.digest, desk.ledger.accounts.balances) == before
+        assert (desk.ledger.digest, desk.ledger.rule.mempool.accounts.balances) == before
     assert sum(desk.balances(*wallets)) == 50 * desk.ledger.tip.height
     assert desk.ledger.reorgs
 
@@ -235,7 +234,7 @@ def test_a_corrected_clock_takes_payments_out_of_blocks_from_the_future():
     desk.accepts(TO_BOB)
     desk.takes(FUNDED.mine(TO_CAROL, timestamp=int(UNIX)))
     desk.accepts(onward)
-    assert desk.ledger.template(UNIX - 30).timestamp == UNIX
+    assert desk.ledger.rule.template(UNIX - 30).timestamp == UNIX
     desk.happens(Received(LOCAL, Clock(UNIX - 100)))
     assert desk.ask(messages.AskTemplate()).reason == "the tip is ahead of its clock"
     desk.core._clock_skew._set_blocks_aside()
@@ -257,20 +256,20 @@ def test_a_journal_with_changed_payments_or_other_rules_is_refused():
     changed = records.BlockKept.of(Block.of(block.header, (block.transactions[0], TO_CAROL)))
     for record, why in ((changed, "root"), (records.TransactionPooled(b""), "160 bytes")):
         with pytest.raises(RecordsRefused, match=why):
-            CoinLedger(settings()).restore_records([*FUNDED.records, record])
+            new_ledger(settings()).restore_records([*FUNDED.records, record])
     with pytest.raises(RecordsRefused, match=r"'nonsuch', or .* than --block-seconds 11"):
-        CoinLedger(settings(block_seconds=11)).restore_records(FUNDED.records)
+        new_ledger(settings(block_seconds=11)).restore_records(FUNDED.records)
 
 
 def test_a_search_is_renewed_at_once_for_a_tip_and_after_a_second_for_payments():
     desk = Desk(mines=True)
-    assert (list(desk.searches), desk.ledger.could_mine) == ([1], True)
+    assert (list(desk.searches), desk.ledger.rule.idle().could_mine) == ([1], True)
     desk.takes(FUNDED)
     desk.accepts(TO_BOB)
     desk.waits(0.9)
     assert list(desk.searches) == [2]
     desk.waits(0.2)
-    assert desk.searches[3].puzzle.prefix == desk.ledger.template(UNIX + 1).prefix
+    assert desk.searches[3].puzzle.prefix == desk.ledger.rule.template(UNIX + 1).prefix
 
 
 def test_without_an_address_a_peer_only_validates_and_says_so():
@@ -294,11 +293,17 @@ def test_a_client_mines_a_lone_payment_with_gp_and_up():
 @pytest.mark.parametrize(
     ("damage", "words"),
     [
-        (lambda ledger: ledger.accounts.move_to(ledger.tip.parent), "not at the tip"),
-        (lambda ledger: ledger.accounts.balances.clear(), "made or lost"),
-        (lambda ledger: ledger.accounts.balances.update({b"a": 1, b"b": -1}), "overspent"),
-        (lambda ledger: ledger.queues.take(ALICE.key), "mempool differ"),
-        (lambda ledger: ledger.held.add(rule.read_payment(TO_BOB)), "held payment waits"),
+        (lambda ledger: ledger.rule.mempool.accounts.move_to(ledger.tip.parent), "not at the tip"),
+        (lambda ledger: ledger.rule.mempool.accounts.balances.clear(), "made or lost"),
+        (
+            lambda ledger: ledger.rule.mempool.accounts.balances.update({b"a": 1, b"b": -1}),
+            "overspent",
+        ),
+        (lambda ledger: ledger.rule.mempool.queues.take(ALICE.key), "mempool differ"),
+        (
+            lambda ledger: ledger.rule.mempool.held.add(rule.read_payment(TO_BOB)),
+            "held payment waits",
+        ),
         (lambda ledger: ledger._entries.pop(), "entries and tree"),
     ],
 )
@@ -306,8 +311,9 @@ def test_each_invariant_can_fail(damage, words):
     desk = Desk(FUNDED)
     desk.accepts(TO_BOB)
     damage(desk.ledger)
+    desk.ledger._clear_caches()
     with pytest.raises(AssertionError, match=words):
-        desk.ledger._check_state()
+        desk.ledger.check()
 
 
 @pytest.mark.parametrize("is_new", [True, False])
@@ -322,4 +328,4 @@ def test_only_a_new_payment_pays_for_the_question_before_it(is_new):
 
 
 def test_the_genesis_has_no_reward_on_the_page_of_a_peer():
-    assert "reward" not in Desk().ledger.content_of(GENESIS, 0).fields
+    assert "reward" not in Desk().ledger.rule.content_of(GENESIS, 0).fields

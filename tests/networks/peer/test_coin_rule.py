@@ -16,9 +16,9 @@ from nonsuch.chain.validation import InsufficientWork, InvalidBlock, TimestampTo
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer.block import Block, BranchEnd, Template, Transaction, target_of_bits
 from nonsuch.networks.peer.coins import keys, rule
-from nonsuch.networks.peer.coins.ledger import CoinLedger
 from nonsuch.networks.peer.coins.payment import COINBASE, FIELDS, Transfer, payment_text
 from nonsuch.networks.peer.settings import PeerSettings
+from nonsuch.networks.peer.shared_state import new_ledger
 from tests.networks.peer import coin_verifier
 from tests.networks.peer.coins import (
     ALICE,
@@ -84,7 +84,7 @@ def test_the_peer_and_the_verifier_refuse_an_invalid_block(reason):
     with pytest.raises(InvalidBlock, match=reason):
         desk.takes(chain)
     with pytest.raises(InvalidBlock, match=reason):  # From now on, its header is enough.
-        desk.ledger.check_header(chain.tip.header)
+        desk.ledger.rule.check_header(chain.tip.header)
     assert desk.ledger.tip.block.id == chain.tip.parent
     assert sum(desk.balances(ALICE, BOB, MINER)) == 50 * (len(chain.blocks) - 1)
     with pytest.raises(AssertionError):
@@ -113,7 +113,7 @@ def test_a_false_body_does_not_spoil_a_valid_header():
         "coinbase": (text,),
     }.items():
         with pytest.raises(InvalidBlock, match=reason):
-            desk.ledger.check_body(Block.of(chain.tip.header, body))
+            desk.ledger.rule.check_body(Block.of(chain.tip.header, body))
     desk.takes(chain)
     assert desk.balances(BOB) == [5]
 
@@ -160,7 +160,7 @@ def test_the_most_work_wins_and_in_a_tie_the_first():
 
 def test_the_example_of_the_manual_has_the_right_bytes():
     page = PAGE.read_text(encoding="utf-8")
-    genesis = CoinLedger(PeerSettings(coins=True)).genesis.id
+    genesis = new_ledger(PeerSettings(coins=True)).genesis.id
     salt = SimpleNamespace(getrandbits={64: 7}.get)
     payment = Transfer(ALICE.key, BOB.key, 5, 1, "tea").sign(ALICE, genesis, 0, salt)
     lines = f"genesis{genesis.hex()}payer{ALICE.address}payment{payment.data.hex()}"
@@ -175,7 +175,7 @@ def test_the_manuals_signature_with_a_small_r_is_valid_only_in_a_block():
     page = PAGE.read_text(encoding="utf-8")
     signature = bytes.fromhex("".join(re.findall(r"^[RS]  +(\w{64})$", page, re.MULTILINE)))
     signed = FIELDS.pack(ALICE.key, BOB.key, 5, 1, 0, 7) + b"tea"
-    usual = CoinLedger(PeerSettings(coins=True)).genesis.id
+    usual = new_ledger(PeerSettings(coins=True)).genesis.id
     assert signature == small_r_signature(usual + signed)
     assert keys.is_signed(ALICE.key, usual + signed, signature)
     desk, data = Desk(FUNDED), signed + small_r_signature(GENESIS.id + signed)
@@ -199,7 +199,7 @@ def test_keys_need_cryptography_and_are_those_of_rfc_8032(monkeypatch):
     with monkeypatch.context() as patch:
         patch.setitem(sys.modules, "cryptography.exceptions", None)
         with pytest.raises(LocalError, match="coins need the package cryptography"):
-            CoinLedger(PeerSettings(coins=True))
+            new_ledger(PeerSettings(coins=True))
     secret = "9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60"  # 7.1, test 1
     wallet = keys.Wallet(bytes.fromhex(secret))
     assert wallet.key.hex() == "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a"

@@ -62,7 +62,7 @@ def test_a_deep_fork_heals_with_short_answers(monkeypatch):
     net.check()
     assert (peer.ledger.tip.block.id, peer.counts["errors"]) == (theirs.tip.id, 0)
     assert sum(len(answer.blocks) for answer in sent(net, "B", messages.Blocks)) == 101
-    assert peer.ledger.accounts.balances == verified_balances(peer.ledger)
+    assert peer.ledger.rule.mempool.accounts.balances == verified_balances(peer.ledger)
 
 
 @pytest.mark.parametrize(
@@ -98,7 +98,7 @@ def test_a_heavier_branch_with_an_invalid_payment_is_downloaded_once():
     assert len(sent(net, "A", messages.AskBlocks)) == 1
     assert ["signature" in fact.reason for fact in net.told("A", facts.PeerDropped)] == [True] * 3
     assert peer.ledger.tip.block.id == ours.tip.id
-    assert peer.ledger.accounts.balances == verified_balances(peer.ledger)
+    assert peer.ledger.rule.mempool.accounts.balances == verified_balances(peer.ledger)
 
 
 def test_a_block_that_is_too_new_is_fetched_later_and_costs_nothing():

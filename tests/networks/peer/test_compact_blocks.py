@@ -29,7 +29,7 @@ def network(*calls, lacking=""):
     net.settle()
     for name in net.machines:
         for payment in PAYMENTS[: -1 if name in lacking else None]:
-            ledger_of(net, name).submit(payment, 0)
+            ledger_of(net, name).rule.admit(payment, 0)
     return net
 
 

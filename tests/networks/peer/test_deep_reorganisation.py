@@ -3,8 +3,8 @@
 import pytest
 
 from nonsuch.chain.tree import BlockTree, Invalid, Reorged, SideBranch
-from nonsuch.networks.peer.committed_ledger import PeerLedger
 from nonsuch.networks.peer.settings import PeerSettings
+from nonsuch.networks.peer.shared_state import new_ledger
 from nonsuch.work.target import Target
 from tests.networks.peer.blocks import make_blocks
 from tests.networks.peer.pair import UNIX
@@ -12,7 +12,7 @@ from tests.networks.peer.pair import UNIX
 
 def ledger_with_reversed_branch(length):
     """The side branch has the transactions of the best chain, last block first."""
-    ledger = PeerLedger(PeerSettings(target=Target.from_work(2)))
+    ledger = new_ledger(PeerSettings(target=Target.from_work(2)))
     ours, theirs = make_blocks(ledger.genesis, length), [ledger.genesis]
     for block in reversed(ours[: length - 1]):
         theirs += make_blocks(theirs[-1], 1, transactions=block.transactions)

@@ -27,7 +27,7 @@ POOR = Chain().grow(3)
 
 def mined(desk, chain):
     """The chain with the peer's next block, which the peer takes."""
-    desk.takes(chain := chain.mine(*desk.ledger.queues.best(250_000)))
+    desk.takes(chain := chain.mine(*desk.ledger.rule.mempool.queues.best(250_000)))
     return chain
 
 
@@ -47,7 +47,7 @@ def test_a_payment_of_fresh_coins_returns_after_the_one_that_brings_them(restart
     assert [fact.key for fact in desk.told(facts.PaymentReturned)] == [key_of(ONWARD).hex()]
     assert records.TransactionPooled(ONWARD) in desk.disk.read()
     mined(desk, chain)
-    assert (desk.balances(CAROL), desk.ledger.held.by_payer) == ([30], {})
+    assert (desk.balances(CAROL), desk.ledger.rule.mempool.held.by_payer) == ([30], {})
     assert all(isinstance(record, records.BlockKept) for record in desk.disk.read())
 
 
@@ -122,7 +122,7 @@ def test_a_full_mempool_takes_room_from_the_longest_queue_and_loses_nothing():
     desk.accepts(*flood[:6])
     assert "no room" in desk.refusal(flood[6])
     assert "signature" in desk.refusal(pay(BOB, CAROL, 1, signer=ALICE))
-    assert not desk.ledger.held.by_id
+    assert not desk.ledger.rule.mempool.held.by_id
     desk.accepts(*bobs[:3])
     assert "no room" in desk.refusal(bobs[3])
     desk.accepts(pay(CAROL, BOB, 1))
@@ -161,7 +161,7 @@ def test_after_random_forks_each_payment_that_a_block_could_take_waits(seed):
             sent += [data] * desk.ask(messages.SubmitPayment(data)).accepted
         tip = next(one for one in chains if one.end.header.id == desk.ledger.tip.block.id)
         parent = rng.choice([tip, *chains[-4:]])
-        best = desk.ledger.queues.best(400) if parent is tip else ()
+        best = desk.ledger.rule.mempool.queues.best(400) if parent is tip else ()
         chains.append(parent.mine(*best, miner=rng.choice(wallets)))
         desk.takes(chains[-1])
         if rng.random() < 0.2:

@@ -27,11 +27,13 @@ from nonsuch.chain.validation import (
 )
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, Block, Transaction, genesis_block
-from nonsuch.networks.peer.committed_ledger import PeerLedger, TransactionTooNew
+from nonsuch.networks.peer.chain_state import TransactionConfirmed
+from nonsuch.networks.peer.committed_rule import TransactionTooNew
 from nonsuch.networks.peer.consensus_rules import WrongTransaction
-from nonsuch.networks.peer.ledger import TransactionConfirmed
-from nonsuch.networks.peer.records import BlockKept
+from nonsuch.networks.peer.ledger import Ledger
+from nonsuch.networks.peer.records import BlockKept, TransactionPooled
 from nonsuch.networks.peer.settings import PeerSettings
+from nonsuch.networks.peer.shared_state import new_ledger
 from nonsuch.work.target import Target
 from tests.networks.peer.blocks import make_blocks
 
@@ -40,15 +42,20 @@ UNIX = 1_700_000_000.0
 
 
 @pytest.fixture
-def ledger() -> PeerLedger:
-    return PeerLedger(SETTINGS)
+def ledger() -> Ledger:
+    return new_ledger(SETTINGS)
 
 
 def said(number: int) -> Transaction:
     return Transaction("abcd1234", f"number {number}", number)
 
 
-def put(ledger: PeerLedger, *blocks: Block) -> list[object]:
+def taken_records(ledger: Ledger) -> list[bytes]:
+    records, ledger.records = ledger.records, {}
+    return list(records)
+
+
+def put(ledger: Ledger, *blocks: Block) -> list[object]:
     changes = [ledger.connect(block, 1, UNIX)[0] for block in blocks]
     ledger.check()
     return list(changes)
@@ -68,13 +75,13 @@ def state_of(ledger):
     return blocks, ledger.tip.block.id, list(ledger.waiting), ledger.waiting.bytes, ledger.digest
 
 
-def test_a_chain_grows(ledger: PeerLedger) -> None:
+def test_a_chain_grows(ledger: Ledger) -> None:
     blocks = make_blocks(ledger.genesis, 3)
     assert put(ledger, *blocks) == [Extended(block) for block in blocks]
     assert ledger.tip.block is blocks[-1]
     assert all(ledger.is_confirmed(key) for block in blocks for key in block.keys)
     assert not ledger.is_confirmed(blocks[0].keys[0][:8] + bytes(24)), "it only begins like one"
-    assert (ledger.reorgs, list(ledger.take_records())) == (0, [])
+    assert (ledger.reorgs, taken_records(ledger)) == (0, [])
 
 
 def test_a_block_without_its_parent_is_not_kept(ledger):
@@ -96,13 +103,13 @@ def test_an_evicted_block_leaves_the_index_and_comes_back_only_if_it_is_wanted(l
     assert put(ledger, evicted) == [SideBranch(evicted)]
 
 
-def test_another_genesis_is_another_network(ledger: PeerLedger) -> None:
+def test_another_genesis_is_another_network(ledger: Ledger) -> None:
     (change,) = put(ledger, genesis_block("another", SETTINGS.target))
     assert isinstance(change, Invalid)
     assert isinstance(change.error, WrongGenesis)
 
 
-def test_a_transaction_is_once_on_a_branch(ledger: PeerLedger) -> None:
+def test_a_transaction_is_once_on_a_branch(ledger: Ledger) -> None:
     first, second = make_blocks(ledger.genesis, 2)
     put(ledger, first, second)
     (again,) = make_blocks(second, 1, transactions=first.transactions)
@@ -122,18 +129,18 @@ def test_one_repeated_transaction_is_found_behind_those_of_another_branch(ledger
 
 def test_only_the_best_chain_confirms_a_transaction(ledger):
     best, side = rivals_on(ledger.genesis, 2)
-    assert ledger.submit(side.transactions[0], UNIX) == side.keys[0]
+    assert ledger.rule.admit(side.transactions[0], UNIX) == side.keys[0]
     put(ledger, best, side)
-    ledger.submit(side.transactions[1], UNIX)
-    assert (len(ledger.waiting), list(ledger.take_records())) == (2, [])
-    ledger.submit(said(0), UNIX)
+    ledger.rule.admit(side.transactions[1], UNIX)
+    assert (len(ledger.waiting), taken_records(ledger)) == (2, [])
+    ledger.rule.admit(said(0), UNIX)
     put(ledger, *make_blocks(best, 1, transactions=side.transactions))
     put(ledger, *make_blocks(ledger.tip.block, 1, transactions=[*map(said, range(5))]))
-    assert list(ledger.take_records()) == [*side.keys[:2], said(0).key]
+    assert taken_records(ledger) == [*side.keys[:2], said(0).key]
     assert all(map(ledger.is_confirmed, side.keys))
 
 
-def test_a_transaction_may_be_on_two_branches(ledger: PeerLedger) -> None:
+def test_a_transaction_may_be_on_two_branches(ledger: Ledger) -> None:
     (one,) = make_blocks(ledger.genesis, 1)
     (other,) = make_blocks(ledger.genesis, 1, transactions=one.transactions, timestamp=1)
     (behind,) = make_blocks(other, 1)
@@ -146,16 +153,16 @@ def test_a_transaction_may_be_on_two_branches(ledger: PeerLedger) -> None:
 
 
 def test_of_two_tips_with_as_much_work_the_smaller_id_is_the_tip() -> None:
-    genesis = PeerLedger(SETTINGS).genesis
+    genesis = new_ledger(SETTINGS).genesis
     rivals = [make_blocks(genesis, 1, f"rival {number}")[0] for number in range(6)]
     wanted = min(block.id for block in rivals)
     for seed in range(20):
-        ledger = PeerLedger(SETTINGS)
+        ledger = new_ledger(SETTINGS)
         put(ledger, *random.Random(seed).sample(rivals, len(rivals)))
         assert ledger.tip.block.id == wanted
 
 
-def test_a_block_is_from_after_the_past_and_not_from_the_future(ledger: PeerLedger) -> None:
+def test_a_block_is_from_after_the_past_and_not_from_the_future(ledger: Ledger) -> None:
     blocks = make_blocks(ledger.genesis, 12)
     put(ledger, *blocks)
     median = blocks[-6].header.timestamp
@@ -170,60 +177,60 @@ def test_a_block_is_from_after_the_past_and_not_from_the_future(ledger: PeerLedg
 # What waits.
 
 
-def test_what_is_accepted_waits_once(ledger: PeerLedger) -> None:
-    ledger.submit(said(1), UNIX)
+def test_what_is_accepted_waits_once(ledger: Ledger) -> None:
+    ledger.rule.admit(said(1), UNIX)
     with pytest.raises(TransactionKnown):
-        ledger.submit(said(1), UNIX)
+        ledger.rule.admit(said(1), UNIX)
     with pytest.raises(TransactionTooNew):
-        ledger.submit(Transaction("abcd1234", "from afar", int(UNIX + 7201) * 10**6), UNIX)
+        ledger.rule.admit(Transaction("abcd1234", "from afar", int(UNIX + 7201) * 10**6), UNIX)
     assert list(ledger.waiting) == [said(1)]
 
 
 def test_a_transaction_must_be_valid_and_at_most_two_hours_ahead(ledger):
     with pytest.raises(WrongTransaction):
-        ledger.submit(Transaction("nobody", "", 0), UNIX)
+        ledger.rule.admit(Transaction("nobody", "", 0), UNIX)
     with pytest.raises(TransactionTooNew) as raised:
-        ledger.submit(Transaction("abcd1234", "", int(UNIX + 1000 * 3600) * 10**6), UNIX)
+        ledger.rule.admit(Transaction("abcd1234", "", int(UNIX + 1000 * 3600) * 10**6), UNIX)
     assert str(raised.value) == (
         "the transaction's time is 1000.0 h ahead of this peer's clock: set the clock that is wrong"
     )
-    ledger.submit(latest := Transaction("abcd1234", "", int(UNIX + 7200) * 10**6), UNIX)
+    ledger.rule.admit(latest := Transaction("abcd1234", "", int(UNIX + 7200) * 10**6), UNIX)
     assert (list(ledger.waiting), ledger.waiting.bytes) == ([latest], latest.size)
 
 
-def test_a_full_pool_refuses(ledger: PeerLedger) -> None:
+def test_a_full_pool_refuses(ledger: Ledger) -> None:
     for number in range(SETTINGS.waiting_max):
-        ledger.submit(said(number), UNIX)
+        ledger.rule.admit(said(number), UNIX)
     with pytest.raises(MempoolFull):
-        ledger.submit(said(100), UNIX)
+        ledger.rule.admit(said(100), UNIX)
 
 
-def test_a_block_takes_the_first_five_and_the_sixth_waits(ledger: PeerLedger) -> None:
+def test_a_block_takes_the_first_five_and_the_sixth_waits(ledger: Ledger) -> None:
     for number in range(BLOCK_TRANSACTIONS - 1):
-        ledger.submit(said(number), UNIX)
-        assert ledger.template(UNIX) is None
-        assert not ledger.could_mine
-    ledger.submit(said(4), UNIX)
-    ledger.submit(said(5), UNIX)
-    template = ledger.template(UNIX)
+        ledger.rule.admit(said(number), UNIX)
+        assert ledger.rule.template(UNIX) is None
+        assert not ledger.rule.idle().could_mine
+    ledger.rule.admit(said(4), UNIX)
+    ledger.rule.admit(said(5), UNIX)
+    template = ledger.rule.template(UNIX)
     assert template is not None
     assert list(template.transactions) == [said(number) for number in range(5)]
-    assert ledger.is_next(template)
+    assert ledger.rule.is_next(template)
     assert (template.timestamp, template.bits) == (UNIX, SETTINGS.target.bits)
     (block,) = make_blocks(ledger.genesis, 1, transactions=template.transactions)
     put(ledger, block)
     assert list(ledger.waiting) == [said(5)]
-    assert list(ledger.take_records()) == list(block.keys)
-    assert list(ledger.take_records()) == []
-    assert not ledger.is_next(template)
+    assert taken_records(ledger) == list(block.keys)
+    assert taken_records(ledger) == []
+    assert not ledger.rule.is_next(template)
     with pytest.raises(TransactionConfirmed, match=r"^the transaction is already in the chain$"):
-        ledger.submit(said(0), UNIX)
+        ledger.rule.admit(said(0), UNIX)
 
 
-def test_a_reorganisation_returns_what_it_takes_out(ledger: PeerLedger) -> None:
+def test_a_reorganisation_returns_what_it_takes_out(ledger: Ledger) -> None:
     (short,) = make_blocks(ledger.genesis, 1, "short")
     put(ledger, short)
-    ledger.submit(said(1), UNIX)
+    ledger.rule.admit(said(1), UNIX)
     shared = (*short.transactions[:2], *(said(number) for number in range(50, 53)))
     (first,) = make_blocks(ledger.genesis, 1, transactions=shared, timestamp=1)
     (second,) = make_blocks(first, 1)
@@ -239,43 +246,43 @@ def test_a_reorganisation_returns_what_it_takes_out(ledger: PeerLedger) -> None:
 def test_a_reorganisation_confirms_what_waits_in_any_block_of_the_new_branch(ledger):
     old, new = rivals_on(ledger.genesis, 2)
     (last,) = make_blocks(new, 1)
-    keys = [ledger.submit(block.transactions[2], UNIX) for block in (new, last)]
+    keys = [ledger.rule.admit(block.transactions[2], UNIX) for block in (new, last)]
     put(ledger, old, new, last)
-    assert (list(ledger.take_records()), list(ledger.waiting)) == (keys, transactions_of(old))
+    assert (taken_records(ledger), list(ledger.waiting)) == (keys, transactions_of(old))
     assert ledger.waiting.bytes == sum(transaction.size for transaction in old.transactions)
 
 
 def test_a_template_is_out_of_date_with_another_tip_or_other_first_transactions(ledger):
-    ledger.restore(map(said, range(5)))
-    template = ledger.template(UNIX)
+    ledger.put_in_front(map(said, range(5)))
+    template = ledger.rule.template(UNIX)
     put(ledger, *make_blocks(ledger.genesis, 1))
-    assert not ledger.is_next(template)
-    template = ledger.template(UNIX)
-    assert ledger.is_next(template)
-    ledger.restore([said(5)])
-    assert not ledger.is_next(template)
+    assert not ledger.rule.is_next(template)
+    template = ledger.rule.template(UNIX)
+    assert ledger.rule.is_next(template)
+    ledger.put_in_front([said(5)])
+    assert not ledger.rule.is_next(template)
 
 
 def test_a_template_is_just_after_the_median_of_eleven_and_at_most_two_hours_ahead(ledger):
-    ledger.restore(map(said, range(5)))
+    ledger.put_in_front(map(said, range(5)))
     for seconds in (10, 20, 30, 40, 50, 60, 70, 500, 80, 90, 100, 110, 120):
         put(ledger, *make_blocks(ledger.tip.block, 1, timestamp=int(UNIX) + seconds))
-    assert ledger.template(UNIX + 81 - 7200).timestamp == UNIX + 81
-    assert ledger.template(UNIX + 80 - 7200) is None
+    assert ledger.rule.template(UNIX + 81 - 7200).timestamp == UNIX + 81
+    assert ledger.rule.template(UNIX + 80 - 7200) is None
 
 
 def test_a_short_key_is_not_found_across_two_others(ledger):
-    key = ledger.submit(said(0), UNIX)
+    key = ledger.rule.admit(said(0), UNIX)
     assert ledger.unknown_to(bytes(4) + key[:8] + bytes(4), 1) == (said(0),)
 
 
 def test_the_digest_and_the_short_keys_follow_each_change_of_the_mempool(ledger, monkeypatch):
-    monkeypatch.setattr("nonsuch.networks.peer.ledger.KNOWN_MAX", 2)
+    monkeypatch.setattr("nonsuch.networks.peer.messages.KNOWN_MAX", 2)
     (block,) = make_blocks(ledger.genesis, 1, transactions=[*map(said, range(5))])
     for change, numbers in (
         (lambda: None, []),
-        (lambda: ledger.submit(said(4), UNIX), [4]),
-        (lambda: ledger.restore([said(6), said(5)]), [6, 5, 4]),
+        (lambda: ledger.rule.admit(said(4), UNIX), [4]),
+        (lambda: ledger.put_in_front([said(6), said(5)]), [6, 5, 4]),
         (lambda: put(ledger, block), [6, 5]),
         (lambda: put(ledger, *make_blocks(ledger.genesis, 2)), [0, 1, 2, 3, 4, 6, 5]),
     ):
@@ -286,13 +293,13 @@ def test_the_digest_and_the_short_keys_follow_each_change_of_the_mempool(ledger,
         assert ledger.unknown_to(ledger.short_keys, 3) == tuple(map(said, numbers[2:5]))
 
 
-def test_blocks_that_are_dated_ahead_do_not_stop_a_miner(ledger: PeerLedger) -> None:
+def test_blocks_that_are_dated_ahead_do_not_stop_a_miner(ledger: Ledger) -> None:
     for number in range(5):
-        ledger.submit(said(number), UNIX)
+        ledger.rule.admit(said(number), UNIX)
     put(ledger, *(make_blocks(ledger.genesis, 1, timestamp=int(UNIX) + 7000)))
-    assert ledger.could_mine
-    assert ledger.template(UNIX - 200) is None
-    template = ledger.template(UNIX)
+    assert ledger.rule.idle().could_mine
+    assert ledger.rule.template(UNIX - 200) is None
+    template = ledger.rule.template(UNIX)
     assert template is not None
     assert template.timestamp == int(UNIX) + 7001
 
@@ -301,10 +308,10 @@ def test_blocks_that_are_dated_ahead_do_not_stop_a_miner(ledger: PeerLedger) -> 
 def test_equal_pools_have_equal_digests_and_others_tell_what_is_missing(
     one: set[int], other: set[int]
 ) -> None:
-    ours, theirs = PeerLedger(SETTINGS), PeerLedger(SETTINGS)
+    ours, theirs = new_ledger(SETTINGS), new_ledger(SETTINGS)
     for ledger, numbers in ((ours, sorted(one)), (theirs, sorted(other, reverse=True))):
         for number in numbers:
-            ledger.submit(said(number), UNIX)
+            ledger.rule.admit(said(number), UNIX)
     assert (ours.digest == theirs.digest) == (one == other)
     missing = ours.unknown_to(theirs.short_keys, 100)
     assert {transaction.timestamp for transaction in missing} == one - other
@@ -316,7 +323,7 @@ def test_equal_pools_have_equal_digests_and_others_tell_what_is_missing(
 @given(st.randoms(use_true_random=False), st.integers(1, 30))
 def test_a_replayed_ledger_has_the_same_state(rng: random.Random, count: int) -> None:
     """Branches that share transactions, and reorganisations back and forth; read from disk."""
-    ledger = PeerLedger(SETTINGS)
+    ledger = new_ledger(SETTINGS)
     grown, kept = [ledger.genesis], []
     for _ in range(count):
         five = None
@@ -327,8 +334,8 @@ def test_a_replayed_ledger_has_the_same_state(rng: random.Random, count: int) ->
         if not isinstance(change, Invalid):
             grown.append(block)
             kept.append(BlockKept.of(block) if rng.random() < 0.8 else BlockKept(block.data))
-    again = PeerLedger(SETTINGS)
-    again.restore_blocks(kept)
+    again = new_ledger(SETTINGS)
+    again.restore_records(kept)
     again.check()
     assert [entry.block.id for entry in again.tree] == [entry.block.id for entry in ledger.tree]
     assert again.tip.block.id == ledger.tip.block.id
@@ -345,13 +352,13 @@ def test_a_replayed_ledger_has_the_same_state(rng: random.Random, count: int) ->
 @settings(max_examples=40)
 @given(st.randoms(use_true_random=False), st.integers(1, 25))
 def test_peers_with_the_same_blocks_have_the_same_chain(rng: random.Random, count: int) -> None:
-    ledger = PeerLedger(SETTINGS)
+    ledger = new_ledger(SETTINGS)
     grown = [ledger.genesis]
     for _ in range(count):
         grown += make_blocks(rng.choice(grown[-4:]), 1)
     tips, pools = set(), set()
     for _ in range(3):
-        ledger = PeerLedger(SETTINGS)
+        ledger = new_ledger(SETTINGS)
         waiting = rng.sample(grown[1:], len(grown) - 1)
         while waiting:
             ready = next(block for block in waiting if block.parent in ledger.tree)
@@ -368,7 +375,8 @@ def test_peers_with_the_same_blocks_have_the_same_chain(rng: random.Random, coun
 
 def test_stored_transactions_wait_again_beyond_the_limit_unless_they_are_confirmed(ledger):
     put(ledger, *make_blocks(ledger.genesis, 1, transactions=[*map(said, range(1, 6))]))
-    assert ledger.restore(map(said, range(20))) == list(ledger.tip.block.keys)
+    ledger.restore_records([TransactionPooled(said(number)) for number in range(20)])
+    assert ledger.records == dict.fromkeys(ledger.tip.block.keys)
     assert list(ledger.waiting) == [said(0), *map(said, range(6, 20))]
 
 
@@ -383,10 +391,10 @@ def test_stored_blocks_give_the_same_ties_reorganisations_and_mempool(ledger, ha
     blocks += make_blocks(third, 1)  # Its parent was the tip once.
     for count in (4, len(blocks)):
         put(ledger, *blocks[:count])
-        again = PeerLedger(SETTINGS)
+        again = new_ledger(SETTINGS)
         assert again.digest != ledger.digest
-        again.restore_blocks(
-            BlockKept.of(block) if has_keys else BlockKept(block.data) for block in blocks[:count]
+        again.restore_records(
+            [BlockKept.of(one) if has_keys else BlockKept(one.data) for one in blocks[:count]]
         )
         again.check()
         assert state_of(again) == state_of(ledger)
@@ -410,8 +418,8 @@ def test_an_invalid_stored_block_is_named_with_its_fault(ledger):
         *((BlockKept(block.data), "a transaction is already in block 1") for (block,) in doubles),
     ):
         with pytest.raises(LocalError, match=f"^block 3 of the journal is invalid: {fault}$"):
-            PeerLedger(SETTINGS).restore_blocks([*valid, record])
-    ledger.restore_blocks([*valid, BlockKept.of(changed)])  # With keys, it is checked when read.
+            new_ledger(SETTINGS).restore_records([*valid, record])
+    ledger.restore_records([*valid, BlockKept.of(changed)])  # With keys, it is checked when read.
     with pytest.raises(LocalError, match="the journal is damaged"):
         transactions_of(ledger.tip.block)
 
@@ -424,7 +432,7 @@ def test_a_clock_that_is_set_back_takes_out_the_blocks_of_the_future_and_all_beh
         chain += make_blocks(chain[-1], 1, timestamp=timestamp)
     put(ledger, side, *chain, *make_blocks(side, 1, timestamp=now + 1))
     assert [ledger.is_ahead_of(back - seconds) for seconds in (59, 60)] == [False, True]
-    ledger.submit(said(0), UNIX)
+    ledger.rule.admit(said(0), UNIX)
     assert ledger.set_aside(now)[0] == 3
     ledger.check()
     kept = [block.id for block in (ledger.genesis, side, *chain[:-2])]
@@ -434,7 +442,7 @@ def test_a_clock_that_is_set_back_takes_out_the_blocks_of_the_future_and_all_beh
 
 
 def test_the_check_that_simulations_rely_on_notices_changes_that_bypass_the_rules():
-    better, tip, worse = rivals_on(PeerLedger(SETTINGS).genesis, 3)
+    better, tip, worse = rivals_on(new_ledger(SETTINGS).genesis, 3)
     (double,) = make_blocks(tip, 1, transactions=tip.transactions)
     wrong_keys = BlockKept(worse.data, BlockKept.of(better).keys)
     for fault, damage in {
@@ -444,10 +452,10 @@ def test_the_check_that_simulations_rely_on_notices_changes_that_bypass_the_rule
         "a waiting transaction is in the chain": lambda: ledger.waiting.add(
             tip.keys[4], said(1), 1
         ),
-        "the index names other blocks": lambda: ledger.restore_blocks([wrong_keys]),
+        "the index names other blocks": lambda: ledger.restore_records([wrong_keys]),
     }.items():
-        put(ledger := PeerLedger(SETTINGS), tip)
+        put(ledger := new_ledger(SETTINGS), tip)
         damage()
-        ledger.submit(said(0), UNIX)
+        ledger.rule.admit(said(0), UNIX)
         with pytest.raises(AssertionError, match=f"^{fault}$"):
             ledger.check()

@@ -6,7 +6,8 @@ There are three rules. Read first:
 2. `consensus_rules.py`: the committed rule, our default: what makes a block valid.
 3. `coins/rule.py`: the coin rule, with signed payments, which a peer follows with `--coins`.
 
-`dialects/peer.py` is the core for the first rule, and `peer.py` for the others.
+`dialects/peer.py` is the core for the first rule, and `peer.py` for the others. `rule_interface.py`
+lists all that differs between these two.
 """
 
 from nonsuch.registry import Command, Network

@@ -10,20 +10,15 @@ gets an answer too, in its turn: a refusal.
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 import msgspec
 
 from nonsuch.chain.mempool import TransactionKnown, TransactionRefused
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import MICROSECONDS, AnyTransaction, Block, Transaction
+from nonsuch.networks.peer.chain_state import TransactionConfirmed, TransactionHeld
 from nonsuch.networks.peer.clock_skew import ClockSkew
-from nonsuch.networks.peer.coins import lookups
-from nonsuch.networks.peer.coins.ledger import CancellationHeld, CoinLedger
-from nonsuch.networks.peer.coins.rule import PaymentRefused, read_payment
-from nonsuch.networks.peer.consensus_rules import WITHOUT_COINS, WrongTransaction
+from nonsuch.networks.peer.consensus_rules import WrongTransaction
 from nonsuch.networks.peer.health import Health
-from nonsuch.networks.peer.ledger import TransactionConfirmed
 from nonsuch.networks.peer.mining import Mining
 from nonsuch.networks.peer.propagation import Propagation
 from nonsuch.networks.peer.shared_state import (
@@ -33,8 +28,6 @@ from nonsuch.networks.peer.shared_state import (
     SharedState,
 )
 from nonsuch.text.addresses import is_loopback
-
-A = TypeVar("A", messages.Account, messages.PaymentStatus)
 
 TOO_FAST = (
     "too many requests: wait a second, and send this request again"
@@ -94,20 +87,10 @@ class ClientRequests:
             case messages.AskAccount() | messages.AskPayment() | messages.AskTransaction():
                 return self._lookup_answer(request)
 
-    def _lookup_answer(
-        self, request: messages.AskAccount | messages.AskPayment | messages.AskTransaction
-    ) -> messages.Message:
-        ledger = self._peer.ledger
-        if isinstance(request, messages.AskTransaction):
-            return self._with_health(lookups.transaction_status(ledger, request.id))
-        if not isinstance(ledger, CoinLedger):
-            return messages.Refused(WITHOUT_COINS)
-        if isinstance(request, messages.AskAccount):
-            return self._with_health(lookups.account(ledger, request.key))
-        return self._with_health(lookups.payment_status(ledger, request.id, request.payment))
-
-    def _with_health(self, answer: A) -> A:
-        health = self._health
+    def _lookup_answer(self, question: messages.Lookup) -> messages.Message:
+        answer, health = self._peer.ledger.rule.answer(question), self._health
+        if isinstance(answer, messages.Refused):
+            return answer
         health.on_wallet_question()
         return msgspec.structs.replace(answer, health=health.sentence(), is_behind=health.is_behind)
 
@@ -118,44 +101,24 @@ class ClientRequests:
         return self._verdict_on(Transaction(request.sender, request.content, timestamp), address)
 
     def _verdict_on(self, transaction: AnyTransaction, address: str) -> messages.Verdict:
-        self.refusal = ""
+        self.refusal, rule, health = "", self._peer.ledger.rule, self._health
         try:
-            self._check_new_payment(transaction)
+            rule.check_submission(transaction, health.sentence() if health.is_behind else "")
             self._propagation.take_transaction(transaction, address)
-        except CancellationHeld:
+        except TransactionHeld:
             return messages.Verdict(True)
         except (TransactionKnown, TransactionConfirmed):
             return messages.Verdict(True, "it was accepted before")
         except (TransactionRefused, WrongTransaction) as error:
             self._peer.counts["refused"] += 1
             self.refusal = str(error)
-            sender, content = self._peer.ledger.describe(transaction)
+            sender, content = rule.describe(transaction)
             texts = sender[: messages.TEXT_MAX], content[: messages.TEXT_MAX]
             self._peer.emit(facts.TransactionRefused(*texts, str(error), address))
             return messages.Verdict(False, str(error))
         finally:
             self._propagation.save_mempool_changes()
         return messages.Verdict(True, self._clock_skew.warning)
-
-    def _check_new_payment(self, transaction: AnyTransaction) -> None:
-        """Refuse a payment that a client may have signed by mistake. Other peers may relay it."""
-        ledger = self._peer.ledger
-        if not isinstance(ledger, CoinLedger):
-            return
-        payment = read_payment(transaction)
-        _, sequence = ledger.queues.account_of(payment.payer)
-        if payment.sequence < sequence or payment.id in ledger.held.by_id:
-            return  # It may be a repeated one.
-        if self._health.is_behind:
-            raise PaymentRefused(self._health.sentence())
-        if not (held := ledger.held.with_sequence(payment.payer, payment.sequence)):
-            return
-        if payment.is_cancellation and held[0].is_cancellation:
-            raise PaymentRefused(
-                f"the cancellation {held[0].id.hex()} is held already: wait for it"
-            )
-        if not payment.is_cancellation and payment.sequence == sequence:
-            raise PaymentRefused(lookups.obstacle_of(ledger, payment.payer))
 
     def _status_answer(self) -> messages.Status:
         """The statistics, with the neighbours that fit into the message."""

@@ -51,7 +51,7 @@ class ClockSkew:
 
     def __init__(self, peer: SharedState) -> None:
         self._peer = peer
-        self._far_seconds = min(FAR_SECONDS, peer.ledger.ahead_seconds_max / 2)
+        self._far_seconds = min(FAR_SECONDS, peer.ledger.terms.ahead_seconds_max / 2)
         self._budget = Budget(REPORTS_RATE, REPORTS_BURST)
         # When each wrong clock was reported last: by the peer, and whether its clock is surely
         # the wrong one.
@@ -160,7 +160,7 @@ class ClockSkew:
 
     def _set_blocks_aside(self) -> int:
         peer = self._peer
-        after = math.floor(peer.unix + peer.ledger.ahead_seconds_max)
+        after = math.floor(peer.unix + peer.ledger.terms.ahead_seconds_max)
         count, change = peer.ledger.set_aside(after)
         if count:
             peer.keep(records.CHAIN_SUBJECT, records.BlocksSetAside(after))

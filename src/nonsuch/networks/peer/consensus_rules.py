@@ -7,7 +7,7 @@ So the proof *commits* to the block: any change costs the work of this block and
 again. The proofs of the original rule (`original.py`) commit to nothing.
 
 Here a transaction, a header and a body are each checked alone. A header is checked before its body
-is requested, and a body against its header before the block joins the tree. `committed_ledger.py`
+is requested, and a body against its header before the block joins the tree. `committed_rule.py`
 has the rules that need the chain, and says which chain wins.
 """
 

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 from nonsuch import reporting
+from nonsuch.chain.facts import BlockContent
 from nonsuch.chain.facts import Reorganised as Reorganised
 from nonsuch.chain.tree import Reorged
-from nonsuch.networks.peer.block import Block
+from nonsuch.networks.peer.block import AnyTransaction, Block
 
 CONTENTS_MAX = 20
 """Of the blocks that join a chain at once, a peer reports the content of the last ones only."""
@@ -298,3 +299,17 @@ class RequestFailed(reporting.Fact, frozen=True):
     """The client gave up without an answer."""
 
     why: str
+
+
+def content_of(
+    block: Block, height: int, line_of: Callable[[AnyTransaction], str], **own_fields: int
+) -> BlockContent:
+    """The fact that says what a valid block contains. Its rule gives the lines, and more fields."""
+    header, described = block.header, block.transactions[:DESCRIBED_MAX]
+    data, keys = "\n".join(map(line_of, described)), tuple(key.hex() for key in block.keys)
+    payments = tuple(one.hex() for one in described if isinstance(one, bytes))
+    fields: dict[str, int | str] = {"target": header.target_text, "bits": f"{header.bits:08x}"}
+    fields |= {"root": header.root.hex(), "timestamp": header.timestamp, "version": header.version}
+    fields |= {"transactions": len(keys), **own_fields}
+    ids = block.id.hex(), height, block.parent.hex()
+    return BlockContent(*ids, header.nonce, data, keys, fields, payments)

@@ -10,9 +10,9 @@ import math
 
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.clock_skew import IF_SLOW, ClockSkew, format_span
-from nonsuch.networks.peer.coins.ledger import NEAR_BLOCKS
 from nonsuch.networks.peer.discovery import Discovery
 from nonsuch.networks.peer.propagation import Propagation
+from nonsuch.networks.peer.rule_interface import NEAR_BLOCKS
 from nonsuch.networks.peer.shared_state import QUIET_SECONDS_MAX, SharedState
 from nonsuch.networks.peer.statistics import topic_of
 from nonsuch.networks.peer.sync import Sync

@@ -436,6 +436,10 @@ def fitting_blocks(blocks: Iterable[Block]) -> Iterator[Block]:
         yield block
 
 
+Lookup = AskAccount | AskPayment | AskTransaction
+LookupAnswer = Account | PaymentStatus
+"""The questions that a peer's rule answers, and its answers."""
+
 WalletRequest = SubmitPayment | AskAccount | AskPayment
 """What only a peer with coins answers."""
 
@@ -443,9 +447,7 @@ _OfTask = SubmitTransaction | AskTemplate | OfferProof | AskChain | AskStatus | 
 Request = _OfTask | AskTransaction | Generate | WalletRequest
 """What clients may ask."""
 
-Answer = (
-    Verdict | Template | Reward | Chain | Status | Stopped | Account | PaymentStatus | Generated
-)
+Answer = Verdict | Template | Reward | Chain | Status | Stopped | LookupAnswer | Generated
 """What a peer answers."""
 
 _OfBlocks = AskHeaders | Headers | AskBlocks | Blocks | AnnounceBlock | CompactBlock

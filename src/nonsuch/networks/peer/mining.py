@@ -1,6 +1,6 @@
 """Making blocks: by this peer's own search, or with a client that searches.
 
-The ledger makes a template: a block without a nonce. The search for its nonce ends as soon as it is
+The rule makes a template: a block without a nonce. The search for its nonce ends as soon as it is
 no longer the next block, for example because the tip has changed. Under the coin rule it is also
 *renewed* each second, so that the block has the present time and the new payments. A pool may find
 a proof for the older template later, and that is a block too. Two peers may search for the same
@@ -20,7 +20,6 @@ from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import LocalError, shown
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, NONCE_COUNT, Template, target_of_bits
-from nonsuch.networks.peer.coins.ledger import NEAR_BLOCKS
 from nonsuch.networks.peer.propagation import Propagation
 from nonsuch.networks.peer.shared_state import SharedState
 from nonsuch.networks.peer.sync import Sync
@@ -65,17 +64,17 @@ class Mining:
 
     def _is_far_behind(self) -> bool:
         lag = self._sync.lag
-        return self._peer.settings.coins and lag.awaited and lag.blocks > NEAR_BLOCKS
+        return lag.awaited and lag.blocks > self._peer.ledger.terms.near_blocks
 
     def _next_template(self) -> Template | None:
-        return None if self._is_far_behind() else self._peer.ledger.template(self._peer.unix)
+        return None if self._is_far_behind() else self._peer.ledger.rule.template(self._peer.unix)
 
     def update(self) -> None:
         """After each event: search for the next block, and stop any other search."""
         if not self._peer.settings.mines:
             return
         ledger, oldest = self._peer.ledger, next(iter(self._searches.values()), None)
-        if oldest is not None and (not ledger.is_next(oldest) or self._is_far_behind()):
+        if oldest is not None and (not ledger.rule.is_next(oldest) or self._is_far_behind()):
             self.stop()
         if self._is_running:
             return
@@ -83,7 +82,7 @@ class Mining:
         self._peer.cancel(self.update)
         if template is not None:
             self._start_search(template)
-        elif ledger.could_mine:
+        elif ledger.rule.idle().could_mine:
             self._peer.at(self._peer.now + RETRY_SECONDS, self.update)
 
     def _start_search(self, template: Template) -> None:
@@ -92,7 +91,7 @@ class Mining:
         nonces, goal = self._random_nonces(), First(target_of_bits(template.bits))
         label = f"block {self._peer.ledger.tip.height + 1} for peer {self._peer.settings.name}"
         self._peer.do(Search(self._task, template.puzzle, nonces, goal, label=label))
-        self._peer.at(self._peer.now + self._peer.ledger.renew_seconds, self._renew)
+        self._peer.at(self._peer.now + self._peer.ledger.terms.renew_seconds, self._renew)
 
     def _random_nonces(self) -> range:
         return range(self._peer.rng.randrange(NONCE_COUNT // 2), NONCE_COUNT)
@@ -125,7 +124,7 @@ class Mining:
 
         Raises `InvalidBlock` if the nonce is not a proof.
         """
-        self._peer.ledger.check_header(template.header(nonce))
+        self._peer.ledger.rule.check_header(template.header(nonce))
         block = template.block(nonce)
         change = self._propagation.take_block(block, None)[0]
         if not isinstance(change, Extended):
@@ -151,16 +150,15 @@ class Mining:
         )
 
     def _idle_reason(self) -> str:
-        return (
-            "it is downloading blocks" if self._is_far_behind() else self._peer.ledger.idle_reason
-        )
+        reason = self._peer.ledger.rule.idle().reason
+        return "it is downloading blocks" if self._is_far_behind() else reason
 
     def take_proof(self, message: messages.OfferProof) -> messages.Reward:
         """Take a client's proof."""
         template = self._templates.get(message.template)
         if template is None:
             return messages.Reward(False, "unknown or expired template; ask for a new one")
-        if not self._peer.ledger.is_next(template):
+        if not self._peer.ledger.rule.is_next(template):
             return messages.Reward(False, "another block was first")
         if message.nonce >= NONCE_COUNT:
             return messages.Reward(False, f"the nonce {shown(message.nonce)} has more than 64 bits")
@@ -198,5 +196,6 @@ class Mining:
 
     def check(self) -> None:
         """Assert every invariant."""
-        assert all(map(self._peer.ledger.is_next, self._searches.values())), "an outdated search"
+        rule = self._peer.ledger.rule
+        assert all(map(rule.is_next, self._searches.values())), "an outdated search"
         assert len(self._searches) <= RENEWED_MAX + 1

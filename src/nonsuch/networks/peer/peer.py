@@ -11,8 +11,8 @@ This file receives the events of the core, and hands them to the parts: `propaga
 what is new, `sync.py` fetches what is missing, `mining.py` makes blocks, and `ledger.py` is the
 chain itself, without any messages. `client_requests.py` answers clients; `clock_skew.py` and
 `id_conflicts.py` find mistakes that people must correct, `health.py` says when answers may mislead,
-and `discovery.py` finds other peers. This peer follows the committed rule (`consensus_rules.py`),
-as drawn above, or the coin rule (`coins/rule.py`). `dialects/peer.py` follows the assignment's
+and `discovery.py` finds other peers. This peer follows any `Rule` (`rule_interface.py`): the
+committed rule, as drawn above, or the coin rule. `dialects/peer.py` follows the assignment's
 original rule (`original.py`).
 
 **What is on disk when.** A transaction is `Accepted` when it is on disk, and a proof is rewarded
@@ -29,18 +29,17 @@ from nonsuch.core import Unexpected
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.client_requests import TOO_FAST, ClientRequests, is_local, refusal_of
 from nonsuch.networks.peer.clock_skew import ClockSkew
-from nonsuch.networks.peer.consensus_rules import WITHOUT_COINS
 from nonsuch.networks.peer.discovery import Discovery
 from nonsuch.networks.peer.health import Health
 from nonsuch.networks.peer.id_conflicts import IdConflicts
-from nonsuch.networks.peer.join_options import explain_refusal, options_for, parameters_of
+from nonsuch.networks.peer.join_options import explain_refusal, objection_to, parameters_of
 from nonsuch.networks.peer.mining import Mining
 from nonsuch.networks.peer.propagation import Propagation
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.shared_state import REFUSAL_COST, PeerSession, SharedState
 from nonsuch.networks.peer.statistics import PeerStatistics, Standing
 from nonsuch.networks.peer.sync import Sync
-from nonsuch.node import LOCAL, Finish, Searched, Started, Stopping
+from nonsuch.node import LOCAL, Emit, Finish, Searched, Started, Stopping
 from nonsuch.text.addresses import HostPort
 
 
@@ -71,10 +70,9 @@ class Peer(SharedState):
     def on_started(self, event: Started) -> None:
         """Restore the tree and the mempool; `records.py` says what is checked."""
         ledger, stored = self.ledger, event.records
-        ledger.restore_records(stored)
+        own_facts = ledger.restore_records(stored)
         self._propagation.save_mempool_changes()
-        if self.settings.coins and not self.settings.pay_to:
-            self.emit(facts.OnlyValidating("to mine, start it with --pay-to ADDRESS"))
+        self.do(*map(Emit, own_facts))
         if stored:
             tip, waiting = ledger.tip, len(ledger.waiting)
             self.emit(facts.Restored(len(ledger.tree), tip.height, waiting, tip.block.id.hex()))
@@ -106,7 +104,7 @@ class Peer(SharedState):
         """The end that has called says hello."""
         if session.link is not None:
             ledger, name = self.ledger, self.settings.name
-            hello = messages.Hello("peer", ledger.genesis.id, self.node, name, ledger.rule_name)
+            hello = messages.Hello("peer", ledger.genesis.id, self.node, name, ledger.terms.name)
             self.send(session.number, hello)
 
     def met_itself(self, session: PeerSession) -> None:
@@ -145,7 +143,7 @@ class Peer(SharedState):
             raise Unexpected(message, "before a hello")
 
     def _on_hello(self, session: PeerSession, hello: messages.Hello) -> None:
-        if objection := self._refusal_reason(hello):
+        if objection := objection_to(hello, self.ledger.terms, self.settings):
             self.drop(session, objection, final=hello.role == "peer")
             return
         session.name, session.node = hello.name, hello.node
@@ -157,29 +155,6 @@ class Peer(SharedState):
             self._on_peer_joined(session)
         else:
             self.greeted(session, "client")
-
-    def _refusal_reason(self, hello: messages.Hello) -> str:
-        """Why a peer or client cannot take part; empty if it can."""
-        rule = self.ledger.rule_name
-        if hello.role == "client" and hello.rule == messages.RULE:
-            rule = hello.rule  # The requests of `nonsuch ask` are the same under both rules.
-        if {rule, hello.rule} == {messages.RULE, messages.COIN_RULE}:
-            if hello.role == "client":
-                return WITHOUT_COINS
-            return f"this peer follows the {rule} rule: start all peers with --coins, or none"
-        ours = (messages.PROTOCOL, messages.VERSION, rule)
-        theirs = (hello.protocol, hello.version, hello.rule)
-        if ours != theirs:
-            their_words, our_words = (
-                f"{side[0]} version {side[1]}, {side[2]} rule" for side in (theirs, ours)
-            )
-            return f"this peer speaks {our_words}, not {their_words}"
-        if hello.role == "peer" and hello.network != self.ledger.genesis.id:
-            # Peers of earlier releases read no parameters, and show only this text.
-            options = options_for(parameters_of(self.settings), PeerSettings())
-            rules = options or "the default --network and --target"
-            return f"this peer belongs to another network: it runs with {rules}"
-        return ""
 
     def _on_peer_joined(self, session: PeerSession) -> None:
         self.reached(session)

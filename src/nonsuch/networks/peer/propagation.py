@@ -29,12 +29,9 @@ from nonsuch.chain.validation import TimestampTooNew
 from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.block import AnyTransaction, Block
 from nonsuch.networks.peer.clock_skew import ClockSkew
-from nonsuch.networks.peer.coins import lookups
-from nonsuch.networks.peer.coins.ledger import CoinLedger
-from nonsuch.networks.peer.coins.payment import Payment
 from nonsuch.networks.peer.consensus_rules import WrongTransaction
 from nonsuch.networks.peer.shared_state import HEARTBEAT_SECONDS_MIN, PeerSession, SharedState
-from nonsuch.node import LOCAL
+from nonsuch.node import LOCAL, Emit
 
 RETURN_SECONDS = 1.0
 """Delay before blocks that were set aside return, so a peer starts with the tip that it had."""
@@ -137,7 +134,8 @@ class Propagation:
         compact_readers = self._announce_compactly(receivers)
         if others := [session for session in receivers if session not in compact_readers]:
             self.send_to(others, messages.AnnounceBlock(self._peer.ledger.tip.block.form))
-        if not self._peer.ledger.has_fixed_target:  # The block does not show the work of its chain.
+        # If targets vary, the block does not show the work of its chain.
+        if not self._peer.ledger.terms.has_fixed_target:
             self.send_to(receivers, self.heartbeat())
 
     def announce_download(self, sender: PeerSession) -> None:
@@ -147,8 +145,8 @@ class Propagation:
 
     def _announce_compactly(self, receivers: list[PeerSession]) -> list[PeerSession]:
         """Announce a long tip to those that read compact blocks, and return them."""
-        block, settings = self._peer.ledger.tip.block, self._peer.settings
-        if not settings.coins or block.size < settings.compact_bytes_min:
+        block, terms = self._peer.ledger.tip.block, self._peer.ledger.terms
+        if terms.has_short_blocks or block.size < self._peer.settings.compact_bytes_min:
             return []
         readers = [session for session in receivers if session.takes_compact]
         lacking = (one for one in readers if one.claim is None or one.claim.tip != block.id)
@@ -156,21 +154,14 @@ class Propagation:
         return readers
 
     def save_mempool_changes(self) -> None:
-        """Store which transactions have left or rejoined the mempool, and pass the latter on.
-
-        A held cancellation is passed on too: other peers may hold the payment that it ends.
-        """
-        peer, ledger, news = self._peer, self._peer.ledger, []
-        for key, record in ledger.take_records().items():
+        """Store which transactions have left or rejoined the mempool, and send the rule's news."""
+        peer, ledger, news = self._peer, self._peer.ledger, list[AnyTransaction]()
+        changes, ledger.records = ledger.records, {}
+        for key, record in changes.items():
             peer.replace(records.transaction_subject(key), record)
-            if isinstance(record, records.TransactionPooled):
-                news.append(record.transaction)
-                content = ledger.line_of(record.transaction)
-                peer.emit(facts.PaymentReturned(key.hex(), content, len(ledger.waiting)))
-            elif record is not None and isinstance(ledger, CoinLedger):
-                peer.emit(lookups.dropped_fact(ledger, record.payment))
-                if Payment.of(record.payment).is_cancellation:
-                    news.append(record.payment)
+            own_facts, transactions = ledger.rule.news_of(record)
+            peer.do(*map(Emit, own_facts))
+            news += transactions
         if first := tuple(news[: messages.TRANSACTIONS_MAX]):  # Peers ask for the others.
             self.send_to(self.receivers(), messages.Transactions(first))
 
@@ -214,18 +205,17 @@ class Propagation:
             return
         self.save_mempool_changes()  # A corrected clock moves the tip without a new block.
         for entry in reversed([*branch(tip, min(self._joined_count, facts.CONTENTS_MAX))]):
-            peer.emit(peer.ledger.content_of(entry.block, entry.height))
+            peer.emit(peer.ledger.rule.content_of(entry.block, entry.height))
         self._reported_tip, self._joined_count = tip.block.id, 0
-        if isinstance(peer.ledger, CoinLedger):
-            peer.emit(lookups.balances_fact(peer.ledger))
+        peer.do(*map(Emit, peer.ledger.rule.tip_facts()))
         fields = tip.block.id.hex(), tip.height, len(peer.ledger.waiting), tip.chainwork
-        peer.emit(facts.TipMoved(*fields, smaller_id_wins=not peer.settings.coins))
+        peer.emit(facts.TipMoved(*fields, smaller_id_wins=peer.ledger.terms.smaller_id_wins))
 
     # Transactions.
 
     def take_transaction(self, transaction: AnyTransaction, address: str) -> None:
-        """Accept, pass on and store a client's transaction. Raises what `Ledger.submit` raises."""
-        key = self._peer.ledger.submit(transaction, self._peer.unix)
+        """Accept, pass on and store a client's transaction. Raises what `Rule.admit` raises."""
+        key = self._peer.ledger.rule.admit(transaction, self._peer.unix)
         self.send_to(self.receivers(), messages.Transactions((transaction,)))
         self._save_transaction(key, transaction, address, from_client=True)
 
@@ -237,7 +227,7 @@ class Propagation:
         new: dict[bytes, AnyTransaction] = {}
         for transaction in message.transactions:
             try:
-                new[peer.ledger.submit(transaction, peer.unix)] = transaction
+                new[peer.ledger.rule.admit(transaction, peer.unix)] = transaction
             except WrongTransaction as error:
                 peer.charge(session, error.cost, str(error))
                 break
@@ -257,7 +247,7 @@ class Propagation:
         peer = self._peer
         peer.counts["accepted"] += 1
         peer.replace(records.transaction_subject(key), records.TransactionPooled(transaction))
-        texts, waiting = peer.ledger.describe(transaction), len(peer.ledger.waiting)
+        texts, waiting = peer.ledger.rule.describe(transaction), len(peer.ledger.waiting)
         data = transaction.hex() if isinstance(transaction, bytes) else ""
         peer.emit(facts.TransactionAccepted(*texts, waiting, address, key.hex(), from_client, data))
 

@@ -30,8 +30,8 @@ from nonsuch.basics.token_buckets import Budget, Reports
 from nonsuch.core import Link, Server
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
-from nonsuch.networks.peer.coins.ledger import CoinLedger
-from nonsuch.networks.peer.committed_ledger import PeerLedger
+from nonsuch.networks.peer.coins.peer_rule import CoinRule
+from nonsuch.networks.peer.committed_rule import CommittedRule
 from nonsuch.networks.peer.dialects import messages as dialect
 from nonsuch.networks.peer.ledger import Ledger
 from nonsuch.networks.peer.settings import PeerSettings
@@ -346,8 +346,8 @@ class SharedState(BasePeer):
 
 
 def new_ledger(settings: PeerSettings) -> Ledger:
-    """An empty ledger with the rule of these settings."""
-    return CoinLedger(settings) if settings.coins else PeerLedger(settings)
+    """An empty ledger with the rule of these settings. No other code of the core chooses."""
+    return Ledger(settings, CoinRule if settings.coins else CommittedRule)
 
 
 def _peer_key(session: PeerSession) -> tuple[str, str]:

@@ -214,21 +214,22 @@ class Sync:
         header, ledger = Header(announced.header), self._peer.ledger
         if header.id in ledger.tree:
             return
-        ledger.check_header(header)
+        ledger.rule.check_header(header)
         parent, work = ledger.tree.entry(header.parent), work_of_bits(header.bits)
         if parent is None:
             # The peer seems to have a chain with more work. If targets vary, a heartbeat follows.
             work += ledger.tip.chainwork
-            if ledger.has_fixed_target and (session.claim is None or session.claim.work < work):
+            is_more = session.claim is None or session.claim.work < work
+            if ledger.terms.has_fixed_target and is_more:
                 session.claim = Claim(work, header.id)
             self._start_best_download()
             return
         if ledger.is_worth_keeping(parent.chainwork + work):
-            ledger.check_successor(header, BranchEnd.of(parent))
+            ledger.rule.check_successor(header, BranchEnd.of(parent))
             if (block := self._announced_block(session, announced)) is None:
                 self._fetch_missing(session, Claim(parent.chainwork + work, header.id))
                 return
-            ledger.check_body(block)
+            ledger.rule.check_body(block)
             if not isinstance(self._propagation.take_block(block, session)[0], SideBranch):
                 return
         # The peer seems to be behind, so send it our state.
@@ -391,9 +392,9 @@ class Sync:
                 if (parent := ledger.tree.entry(header.parent)) is None:
                     raise WrongParent("the first header does not follow a known block")
                 end = BranchEnd.of(parent)
-            ledger.check_header(header)
+            ledger.rule.check_header(header)
             check_parent(header.parent, end.header.id)
-            ledger.check_successor(header, end)
+            ledger.rule.check_successor(header, end)
             end = end.after(header)
         return end
 
@@ -407,7 +408,7 @@ class Sync:
     # Blocks.
 
     def _request_blocks(self, download: _Download) -> None:
-        window = WINDOW_BLOCKS if self._peer.ledger.has_short_blocks else messages.BLOCKS_MAX
+        window = WINDOW_BLOCKS if self._peer.ledger.terms.has_short_blocks else messages.BLOCKS_MAX
         while download.plan and len(download.requested) <= window - messages.BLOCKS_MAX:
             count = min(messages.BLOCKS_MAX, len(download.plan))
             batch = tuple(download.plan.popleft() for _ in range(count))
@@ -433,7 +434,7 @@ class Sync:
                 unasked = True
                 continue
             block = Block.of(header, form.transactions)
-            self._peer.ledger.check_body(block)
+            self._peer.ledger.rule.check_body(block)
             change = self._propagation.take_block(block, session, announces=False)[0]
             if not isinstance(change, Extended | Reorged | SideBranch | Duplicate):
                 # The error is already charged. A block from the future may be valid later.
@@ -453,7 +454,7 @@ class Sync:
             self._end_download(download, is_overtaken=True)
 
     def _continue_download(self, download: _Download) -> None:
-        if not self._peer.ledger.has_short_blocks:  # The answer had no room for the others.
+        if not self._peer.ledger.terms.has_short_blocks:  # The answer had no room for the others.
             download.plan.extendleft(reversed(download.requested))
             download.requested.clear()
         claim = download.session.claim

@@ -284,7 +284,7 @@ class _SinglePeerFleet(Fleet):
 
 def _dashboard_reports(core: Peer | DialectPeer, chain: ChainView) -> Iterator[object]:
     if isinstance(core, Peer):
-        yield from chain.new(core.ledger.tree, core.ledger.content_of)
+        yield from chain.new(core.ledger.tree, core.ledger.rule.content_of)
     others = (
         NodeSeen(node.name, "peer", node.address, node.reached, node.tip or None, node.height)
         for node in core.neighbours()
@@ -426,7 +426,7 @@ def _chain_rules(settings: PeerSettings) -> serving.ChainRules:
     def validate(stored: Iterable[object]) -> None:
         """The first block shows the target and the network."""
         blocks = (record for record in stored if isinstance(record, records.BlockKept))
-        new_ledger(settings).restore_blocks(islice(blocks, 1))
+        new_ledger(settings).restore_records([*islice(blocks, 1)])
 
     chain = settings.chain
     of_coins = {"block-seconds": chain.block_seconds, **chain.changed} if settings.coins else {}

@@ -9,9 +9,8 @@ from nonsuch.fleets.base import refusals_ignored
 from nonsuch.fleets.random_payments import Payment
 from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.networks.peer.block import MICROSECONDS
-from nonsuch.networks.peer.coins import lookups
 from nonsuch.networks.peer.coins.keys import KEY_BYTES, Wallet
-from nonsuch.networks.peer.coins.ledger import CoinLedger
+from nonsuch.networks.peer.coins.peer_rule import CoinRule
 from nonsuch.networks.peer.consensus_rules import transaction_fault
 from nonsuch.networks.peer.fleets.coins import (
     EASIEST_FACTOR,
@@ -149,6 +148,6 @@ class CoinSimulation(CoinFleet, PeerSimulation):
         return f"{name} accepted the payment."
 
     def _account_at(self, peer: str, wallet: str) -> Account:
-        ledger = self._peers[peer].ledger
-        assert isinstance(ledger, CoinLedger)
-        return lookups.account(ledger, self._key_of(wallet))
+        rule = self._peers[peer].ledger.rule
+        assert isinstance(rule, CoinRule)
+        return rule.lookups.account(self._key_of(wallet))

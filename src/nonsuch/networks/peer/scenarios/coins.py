@@ -20,10 +20,10 @@ import msgspec
 
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import AnyTransaction
-from nonsuch.networks.peer.coins import lookups, rule
+from nonsuch.networks.peer.coins import rule
 from nonsuch.networks.peer.coins.keys import KEY_BYTES, Wallet
-from nonsuch.networks.peer.coins.ledger import CoinLedger
 from nonsuch.networks.peer.coins.payment import COINBASE, Payment, Transfer, payment_text
+from nonsuch.networks.peer.coins.peer_rule import CoinRule
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.scenarios.coin_cheats import COIN_CHEATS, CoinCheat
 from nonsuch.networks.peer.scenarios.judge import CoinJudge, hash_of, require
@@ -138,9 +138,9 @@ class CoinScenario(PeerScenario):
     def _add_client(self, name: str, payment: tuple[str, str] | None = None) -> None:
         """Add a wallet that pays up to all its coins, or a little more."""
         rng, peer = self.rng, self.rng.choice(self._honest)
-        ledger = self._ledger_of(peer)
-        assert isinstance(ledger, CoinLedger)
-        accounts = [lookups.account(ledger, wallet.key) for wallet in self._wallets]
+        coins = self._ledger_of(peer).rule
+        assert isinstance(coins, CoinRule)
+        accounts = [coins.lookups.account(wallet.key) for wallet in self._wallets]
         weights = [1 + account.spendable for account in accounts]
         [(payer, account)] = rng.choices([*zip(self._wallets, accounts, strict=True)], weights)
         amount, payee = rng.randint(1, 1 + account.spendable), rng.choice(self._wallets)

@@ -178,9 +178,10 @@ class PeerScenario(FaultScenario[PeerStory]):
         visits.add("another network", make(change(twin, network="another")))
         if twin.coins:  # Not the other way round: a browser tab lacks the package for coins.
             visits.add("--coins to join it", make(change(twin, coins=False)))
-        hello = messages.Hello("peer", self._judge.genesis.id, rule=self._ledger_of(host).rule_name)
+        rule = self._ledger_of(host).terms.name
+        hello = messages.Hello("peer", self._judge.genesis.id, rule=rule)
         visits.add("from a peer", (hello, *HASTY_PEER))
-        visits.receive(VISITORS[hello.rule], messages.Stop())
+        visits.receive(VISITORS[rule], messages.Stop())
 
     def _repeat_payment(self) -> None:
         for number in range(REPEATS):
@@ -464,7 +465,7 @@ class PeerScenario(FaultScenario[PeerStory]):
     def _idle_peers(self) -> Iterator[str]:
         for name in filter(self.world.in_touch, self._honest):
             peer = self.world.core_of(name, Peer)
-            if not peer.standing().mining and peer.ledger.template(peer.unix):
+            if not peer.standing().mining and peer.ledger.rule.template(peer.unix):
                 yield f"{name} does not mine"
 
     def _overdue_branches(self) -> Iterator[str]:
@@ -495,7 +496,7 @@ class PeerScenario(FaultScenario[PeerStory]):
         )
 
     def _has_mined_all(self) -> bool:
-        return not self._ledger_of(self._honest[0]).could_mine
+        return not self._ledger_of(self._honest[0]).rule.idle().could_mine
 
     def progress(self) -> str:
         """See `Scenario`."""
