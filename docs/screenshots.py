@@ -3,13 +3,16 @@
     python docs/screenshots.py [NAME …]
 
 `nonsuch up` runs each network, `nonsuch study` plays a run, a class mines in `nonsuch contest`,
-`nonsuch check` writes a report, and a browser takes a light and a dark picture of each page. This
-needs Playwright, the extra `plots` and a chromium on the path, and takes some minutes.
+`nonsuch check` writes a report, a reader follows the tutorial, and a browser takes a light and a
+dark picture of each page. This needs Playwright, pytest, the extra `plots` and a chromium on the
+path, and takes some minutes.
 """
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import importlib
 import io
 import json
 import os
@@ -19,11 +22,12 @@ import signal
 import sys
 import tempfile
 import urllib.request
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import NamedTuple
 
 from PIL import Image
-from playwright.async_api import Browser, async_playwright
+from playwright.async_api import Browser, Page, async_playwright
 
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address
@@ -38,6 +42,7 @@ PORT = 8700
 WAIT_SECONDS_MAX = 240
 LOOK_SECONDS = 0.5
 PICTURE_BYTES_MAX = 200_000
+WHEEL_TURNS_MAX = 200
 SCHEMES = ("light", "dark")
 
 
@@ -160,6 +165,37 @@ async def play_check(browser: Browser) -> None:
             await take(browser, report.as_uri(), PICTURES / f"check-{scheme}.png", scheme)
 
 
+async def play_tutorial(browser: Browser) -> None:
+    """Bob's dashboard after the double spend."""
+    sys.path.insert(0, str(PICTURES.parents[1]))
+    tutorial = importlib.import_module("tests.processes.tutorial")
+    steps = list(tutorial.story())
+    while steps[-1].action == "interrupt":
+        steps.pop()
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        contextlib.closing(tutorial.Reader(Path(folder))) as reader,
+    ):
+        for step in steps:
+            await asyncio.to_thread(reader.follow, step)
+        url = f"http://127.0.0.1:{reader.ports['8000']}/"
+        for scheme in SCHEMES:
+            await take(browser, url, PICTURES / f"coins-{scheme}.png", scheme, show_fork)
+
+
+async def show_fork(page: Page) -> None:
+    """Move the tree of blocks until the first stale block is left of its middle."""
+    tree = page.get_by_role("group", name="Block tree")
+    await tree.hover(position={"x": 5, "y": 5})
+    for _ in range(WHEEL_TURNS_MAX):
+        stale = [await block.bounding_box() for block in await page.locator(".block.stale").all()]
+        if min((box["x"] for box in stale if box), default=0) > WIDTH / 6:
+            return
+        await page.mouse.wheel(-100, 0)
+        await page.wait_for_timeout(300)
+    raise SystemExit("the tree shows no fork")
+
+
 async def play(browser: Browser, name: str, scene: Scene) -> None:
     """Start the network, act, and take the pictures."""
     process = await asyncio.create_subprocess_exec(
@@ -213,12 +249,20 @@ def ask(url: str, act: Act) -> str:
         return str(json.load(answer)["text"])
 
 
-async def take(browser: Browser, url: str, path: Path, scheme: str) -> None:
+async def take(
+    browser: Browser,
+    url: str,
+    path: Path,
+    scheme: str,
+    prepare: Callable[[Page], Awaitable[None]] | None = None,
+) -> None:
     """One picture."""
     page = await browser.new_page(viewport={"width": WIDTH, "height": HEIGHT})
     await page.emulate_media(color_scheme="dark" if scheme == "dark" else "light")
     await page.goto(url)
     await page.wait_for_timeout(2000)
+    if prepare:
+        await prepare(page)
     picture = Image.open(io.BytesIO(await page.screenshot()))
     await page.close()
     # A palette of 256 colours more than halves the file.
@@ -235,9 +279,11 @@ async def main(names: list[str]) -> None:
     async with async_playwright() as playwright:
         program = shutil.which("chromium") or shutil.which("chromium-headless-shell")
         browser = await playwright.chromium.launch(executable_path=program, args=["--no-sandbox"])
-        for name in names or (*SCENES, "check"):
+        for name in names or (*SCENES, "check", "coins"):
             if name == "check":
                 await play_check(browser)
+            elif name == "coins":
+                await play_tutorial(browser)
             else:
                 await (play_contest if name == "contest" else play)(browser, name, SCENES[name])
         await browser.close()

@@ -189,7 +189,7 @@ SUBMITTED = [
 @pytest.mark.parametrize("command", SUBMITTED, ids=lambda command: command.arguments[3])
 def test_an_answer_of_a_pool_has_a_true_hash(command: Command) -> None:
     _, _, _, message, *_ = command.arguments
-    facts = dict(line.split(maxsplit=1) for line in command.shown)
+    facts = dict(line.split(maxsplit=1) for line in command.shown[:2])
     proof = nonsuch.presets.plain(message.encode()).prove(int(facts["nonce"]))
     assert proof.hexdigest == facts["hash"]
 

@@ -191,7 +191,8 @@ def test_a_button_copies_code_without_prompts_and_output(built):
             return tab.locator("textarea").input_value()
 
         assert copied("index.html", "sh") == "nonsuch up --demo\nnonsuch up --control"
-        assert copied("tutorial/first-nonce.html", "console") == "nonsuch solve hello --zeros 1"
+        command = copied("tutorial/first-nonce.html", "console")
+        assert command == 'nonsuch solve "Alice owes Bob 20" --zeros 1'
         code = copied("python.html", "python")
     assert code.startswith("import nonsuch\nproof = nonsuch.solve(")
     assert "00000a5a2284" not in code

@@ -1,4 +1,4 @@
-"""Pages with coins: the double spend of the tutorial, and the page of `LocalPeers`."""
+"""Pages with coins: a double spend, and the page of `LocalPeers`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A student follows a transaction through a partition of simulated peers, as the tutorial says."""
+"""A student follows a transaction through a partition of simulated peers."""
 
 from __future__ import annotations
 
