@@ -8,11 +8,9 @@ from nonsuch import Target
 from nonsuch.checking import histories
 from nonsuch.networks.gossip.check.histories import (
     Arrival,
-    Extends,
-    FalseStart,
     Grows,
+    Plain,
     Repeats,
-    Sender,
 )
 from nonsuch.networks.gossip.check.model import ModelTree, ParentFault
 from nonsuch.networks.gossip.check.prepared_blocks import block_of
@@ -49,8 +47,8 @@ def test_the_usual_seeds_have_each_kind_of_event():
     step = GossipMiner.histories.histories
     events = [event for seed in range(1, step.count + 1) for event in step.of_seed(seed)]
     grown = [event for event in events if isinstance(event, Grows)]
-    assert {*Repeats, FalseStart(), Sender()} <= {*events}
-    assert events.count(Extends()) >= 3
+    assert {*Repeats, Plain.FALSE_START, Plain.SENDER} <= {*events}
+    assert events.count(Plain.EXTENDS) >= 3
     assert {event.branch for event in grown} == {*BRANCHES}
     assert {event.order for event in grown} == {*Arrival}
     assert {event.lead > 0 for event in grown if event.branch == "E"} == {True, False}

@@ -1,7 +1,7 @@
 """The events of a gossip history, and how a seed chooses them.
 
 The miner's own blocks make its chain grow at an unknown speed, so events give lengths relative to
-that chain. Each `Look` costs the miner a block. Therefore several branches come before it, and each
+that chain. Each `LOOK` costs the miner a block. Therefore several branches come before it, and each
 would be the longest for a miner with a certain mistake.
 """
 
@@ -34,20 +34,19 @@ class Arrival(enum.Enum):
     GAP = " One of its blocks is lost."
 
 
-@dataclass(frozen=True)
-class Sender:
+class Plain(enum.StrEnum):
+    """The events without parameters."""
+
+    SENDER = "The blocks come from peer 2, whose JSON may have another order and no spaces."
     """One peer sends all events: a miner with a socket for each peer would mix two senders."""
 
-    def __str__(self) -> str:
-        return "The blocks come from peer 2, whose JSON may have another order and no spaces."
-
-
-@dataclass(frozen=True)
-class FalseStart:
+    FALSE_START = f"A peer sends {FALSE_GENESIS}0, a genesis block without proof of work."
     """Only this block may come before the genesis block."""
 
-    def __str__(self) -> str:
-        return f"A peer sends {FALSE_GENESIS}0, a genesis block without proof of work."
+    EXTENDS = "A peer mines branch X on a block of your miner, 2 blocks longer than the chain."
+
+    LOOK = "The check waits for your miner's next block."
+    """The events between two looks reach the miner at once."""
 
 
 @dataclass(frozen=True)
@@ -73,14 +72,6 @@ class Grows:
         )
 
 
-@dataclass(frozen=True)
-class Extends:
-    """A branch on a block that the miner has found."""
-
-    def __str__(self) -> str:
-        return "A peer mines branch X on a block of your miner, 2 blocks longer than the chain."
-
-
 class Repeats(enum.Enum):
     """Blocks that the miner knows."""
 
@@ -92,15 +83,7 @@ class Repeats(enum.Enum):
         return f"A peer repeats {self.value}."
 
 
-@dataclass(frozen=True)
-class Look:
-    """The events between two looks reach the miner at once."""
-
-    def __str__(self) -> str:
-        return "The check waits for your miner's next block."
-
-
-Event: TypeAlias = Sender | FalseStart | Grows | Extends | Repeats | Look
+Event: TypeAlias = Plain | Grows | Repeats
 
 
 def draw(random: Random) -> list[Event]:
@@ -108,15 +91,15 @@ def draw(random: Random) -> list[Event]:
     changes: list[list[Event]] = []
     extends, names = random.random() < 0.5, random.sample(VALID, 2)
     if extends:
-        changes.append([Extends(), Grows(random.choice(names), -1)])
+        changes.append([Plain.EXTENDS, Grows(random.choice(names), -1)])
     changes.append(_draw_overtaking(random, names, random.randint(LEAD_LONG, LEAD_LONG + 4)))
     changes.append([Grows(random.choice(names), 0)])
     random.shuffle(changes)
     decoys = [decoy for n in (6, 3) for decoy in random.sample(_draw_decoys(random, names), n)]
-    early: list[Event] = [Sender(), FalseStart(), decoys.pop(), Grows(OTHER_GENESIS, 3)]
+    early: list[Event] = [Plain.SENDER, Plain.FALSE_START, decoys.pop(), Grows(OTHER_GENESIS, 3)]
     events = [event for event in early if random.random() < 0.5]
     for change in (_draw_overtaking(random, names, random.randint(3, 12)), *changes):
-        events += [*change, decoys.pop(0), decoys.pop(0), random.choice([*Repeats]), Look()]
+        events += [*change, decoys.pop(0), decoys.pop(0), random.choice([*Repeats]), Plain.LOOK]
     return events
 
 

@@ -16,7 +16,7 @@ from nonsuch.checking.links import shown
 from nonsuch.checking.program import TICK_SECONDS
 from nonsuch.checking.trial import CALM_PART, CALM_SECONDS
 from nonsuch.networks.gossip.check import histories
-from nonsuch.networks.gossip.check.histories import VALID, Arrival, Event, Grows, Look
+from nonsuch.networks.gossip.check.histories import VALID, Arrival, Event, Grows, Plain
 from nonsuch.networks.gossip.check.mock_peers import READ_SECONDS, MockPeers, decode_block
 from nonsuch.networks.gossip.check.model import ModelTree, ParentFault
 from nonsuch.networks.gossip.check.prepared_blocks import GENESIS, block_of, branch, without_work
@@ -118,7 +118,7 @@ class _HistoryRun:
         """When the miner got its first block, and when it must have read all, by its clock."""
 
     async def play(self, events: Sequence[Event]) -> None:
-        for is_look, group in itertools.groupby(events, lambda event: isinstance(event, Look)):
+        for is_look, group in itertools.groupby(events, lambda event: event is Plain.LOOK):
             if not is_look:
                 await self._send_burst([*group])
                 await self._expect_longest_chain()
@@ -127,7 +127,7 @@ class _HistoryRun:
     # The peers' blocks.
 
     async def _send_burst(self, events: Sequence[Event]) -> None:
-        if self._mined and histories.Extends() in events:
+        if self._mined and Plain.EXTENDS in events:
             await self._await_own_parent()
         ties = any(isinstance(event, Grows) and not event.lead for event in events)
         if self._mined and ties and self._is_homework:
@@ -146,22 +146,22 @@ class _HistoryRun:
 
     async def _play_event(self, event: Event) -> None:
         # A miner of COM-402 may take the first block that comes for the genesis block.
-        is_false_start = self._is_homework and isinstance(event, histories.FalseStart)
-        if not (is_false_start or isinstance(event, histories.Sender)):
+        is_false_start = self._is_homework and event is Plain.FALSE_START
+        if not (is_false_start or event is Plain.SENDER):
             self._send_genesis_once()
         match event:
-            case histories.Sender():
+            case Plain.SENDER:
                 self._peer = 2
-            case histories.FalseStart():
+            case Plain.FALSE_START:
                 lead = -max(self._tree.length, 0)
                 self._send_blocks(self._grow_branch(Grows(histories.FALSE_GENESIS, lead)))
             case Grows():
                 self._send_blocks(self._grow_branch(event))
-            case histories.Extends():
+            case Plain.EXTENDS:
                 self._send_blocks(await self._mine_on_miners_block())
             case histories.Repeats():
                 self._send_blocks(self._blocks_to_repeat(event))
-            case Look():
+            case Plain.LOOK:
                 pass
 
     def _send_genesis_once(self) -> None:

@@ -16,7 +16,6 @@ from dataclasses import replace
 
 from nonsuch.checking import Advice, CannotTell, Role, Skipped, Trial, Wrong, history_step, step
 from nonsuch.checking.links import shown
-from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.gossip.check import prepared_blocks, search_steps
 from nonsuch.networks.gossip.check.branch_steps import BranchWatch, Choice, Overtaken, watch_tries
 from nonsuch.networks.gossip.check.histories import Event, draw
@@ -428,6 +427,6 @@ def _above_target_case(trial: Trial, target: Target) -> tuple[Choice, Target]:
 
 def _is_block(datagram: bytes) -> bool:
     try:
-        return bool(GossipWire().feed(datagram))
-    except RemoteProtocolError:
+        return bool(decode_block(datagram))
+    except Wrong:
         return False

@@ -9,6 +9,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import takewhile
 from typing import NamedTuple
 
 from rich.text import Text
@@ -64,30 +65,19 @@ def _side_branches(tree: BlockTree[GossipBlock], lowest: int) -> list[_Branch]:
     for leaf in reversed(tree.leaves()):
         if leaf is tree.tip or leaf.height < lowest or len(branches) == COLUMNS_MAX:
             continue
-        blocks: dict[int, Entry[GossipBlock]] = {}
-        for entry in branch(leaf):
-            if tree.on_best(entry) or entry.height < lowest:
-                break
-            blocks[entry.height] = entry
+        side = takewhile(lambda e: e.height >= lowest and not tree.on_best(e), branch(leaf))
+        blocks = {entry.height: entry for entry in side}
         branches.append(_Branch(min(blocks) - 1, blocks))
     return branches
 
 
 def _draw_graph_row(columns: list[_Branch], height: int, *, on_chain: bool) -> str:
-    cells = ["●" if on_chain else " "]
-    reach = 0
-    for number, column in enumerate(columns, start=1):
-        if height in column.blocks:
-            cells.append("○")
-        elif height == column.fork:
-            cells.append("╯")
-            reach = number
-        else:
-            cells.append(" ")
-    drawn = cells[0]
-    for number, cell in enumerate(cells[1:], start=1):
-        joint = "─" if number <= reach else " "
-        drawn += joint + ("─" if cell == " " and number < reach else cell)
+    """A horizontal line leads from the chain to the last branch that forks at this height."""
+    drawn = "●" if on_chain else " "
+    for index, column in enumerate(columns):
+        line = "─" if any(later.fork == height for later in columns[index:]) else " "
+        cell = "╯" if height == column.fork else line
+        drawn += line + ("○" if height in column.blocks else cell)
     return drawn + "  "
 
 

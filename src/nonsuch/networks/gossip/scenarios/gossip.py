@@ -143,9 +143,8 @@ class _HonestMiners:
         usual = GossipSettings(target=TARGET, genesis_data=_genesis_data(world.seed), calls=True)
         for name in names:
             own = (changes or {}).get(name, {})
-            self.settings[name] = settings = replace(
-                usual, name=name, genesis=name == names[0], **own
-            )
+            settings = replace(usual, name=name, genesis=name == names[0], **own)
+            self.settings[name] = settings
             self.add(name, partial(Miner, settings), hash_rate * world.rng.uniform(0.7, 1.3))
 
     def add(self, name: str, factory: Callable[[], Core], hash_rate: float) -> None:
@@ -434,15 +433,14 @@ class GossipScenario(FaultScenario[GossipStory]):
             # A cheat's blocks may look like those of a third-party miner; see `missed_blocks.py`.
             if not (orphans and self.cheats):
                 yield f"{name} does not search"
-        for name in group.names:
-            for other in group.names:
-                moved = world.network.has_moved(name) and world.network.has_moved(other)
-                is_behind = self._chainwork_of(name) < self._chainwork_of(other)
-                if is_behind and not moved and world.in_touch(name, other):
-                    tree = group.miner(other).tree
-                    chain = filter(tree.on_best, tree)
-                    count = sum(entry.block.id in group.miner(name).tree for entry in chain)
-                    yield f"{name} lacks the blocks of {other} after the first {count}"
+        for name, other in itertools.permutations(group.names, 2):
+            moved = world.network.has_moved(name) and world.network.has_moved(other)
+            is_behind = self._chainwork_of(name) < self._chainwork_of(other)
+            if is_behind and not moved and world.in_touch(name, other):
+                tree = group.miner(other).tree
+                chain = filter(tree.on_best, tree)
+                count = sum(entry.block.id in group.miner(name).tree for entry in chain)
+                yield f"{name} lacks the blocks of {other} after the first {count}"
 
     def _chainwork_of(self, name: str) -> int:
         tip = self._group.miner(name).tree.tip
