@@ -20,7 +20,7 @@ from nonsuch.errors import LocalError
 from nonsuch.networks.gossip import facts
 from nonsuch.networks.gossip.messages import GossipBlock
 from nonsuch.networks.gossip.miner import ITSELF
-from nonsuch.networks.gossip.propagation import Peer
+from nonsuch.networks.gossip.peers import Peer
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.study.blocks import Blocks
 from nonsuch.study.network import Network, no_link_error
@@ -127,7 +127,7 @@ class RealAttacker(StrategicMiner):
 
     def _peers_of(self, nodes: Iterable[int]) -> list[Peer]:
         """Nothing without any peer: the search begins before the port opens."""
-        configured = (peer for peer in self._propagation.peers.values() if not peer.connected)
+        configured = (peer for peer in self._propagation.peers.values() if not peer.state.connected)
         peers = dict(enumerate(configured, 1))
         try:
             return [peers[number] for number in nodes if peers]

@@ -13,7 +13,7 @@ from itertools import takewhile
 from nonsuch.chain.tree import Entry, Joined, Reorged, branch
 from nonsuch.networks.gossip.messages import GossipBlock
 from nonsuch.networks.gossip.miner import CHAIN_SUBJECT, ITSELF, Miner
-from nonsuch.networks.gossip.propagation import Peer
+from nonsuch.networks.gossip.peers import Peer
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.study.blocks import Blocks
 from nonsuch.study.strategies import Strategy, View, check_known

@@ -3,8 +3,9 @@
 Read first:
 
 1. `miner.py`: the longest-chain rule.
-2. `propagation.py`: how blocks spread.
-3. `sync.py`: how a miner gets the blocks that it lacks.
+2. `peers.py`: the states of a peer, which say what it may be sent.
+3. `propagation.py`: how blocks spread.
+4. `sync.py`: how a miner gets the blocks that it lacks.
 
 `miner.py` calls `third_party.py` and `missed_blocks.py` for the exceptions for third-party miners.
 """

@@ -56,7 +56,8 @@ from nonsuch.networks.gossip.messages import (
     Payload,
 )
 from nonsuch.networks.gossip.missed_blocks import ORPHANS, GapWatcher
-from nonsuch.networks.gossip.propagation import Peer, Propagation
+from nonsuch.networks.gossip.peers import Peer
+from nonsuch.networks.gossip.propagation import Propagation
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.networks.gossip.statistics import GossipStatistics, NeighbourStatistics
 from nonsuch.networks.gossip.sync import Sync
@@ -111,9 +112,9 @@ class Miner(BaseCore):
         self.tree = BlockTree(ROOT, self._validate_genesis, orphans=ORPHANS, beats_tip=_beats_tip)
         self._propagation = Propagation(self, self.tree, settings)
         self._sync = Sync(self._propagation)
-        self._connections = PeerConnections(self._propagation, self._sync, calls=settings.calls)
-        self._third_party = ThirdPartyMiners(self._propagation, settings)
-        self._gaps = GapWatcher(self._third_party, settings, self._mine_on_tip, self._on_new_blocks)
+        self._connections = PeerConnections(self._propagation, self._sync)
+        self._third_party = ThirdPartyMiners(self._propagation)
+        self._gaps = GapWatcher(self._third_party, self._mine_on_tip, self._on_new_blocks)
         # Payloads have numbers from 1, since two may be equal. `_own` has that of each own block.
         self._payloads: Mempool[int, tuple[int, bytes]] = Mempool(PAYLOADS_MAX, PAYLOAD_BYTES_MAX)
         self._payload_number = 0
@@ -129,7 +130,8 @@ class Miner(BaseCore):
         self._download_blocks, self._download_until = 0, math.inf
         self._task = 0
         self._template: _BlockTemplate | None = None
-        self._forced_parent: bytes | None = None
+        self._offences: Counter[int] = Counter()  # By the number of the peer.
+        self._reported_at: dict[Peer, float] = {}  # Never by connection, so this stays small.
         self._check_count = 0
 
     # The rule.
@@ -236,7 +238,8 @@ class Miner(BaseCore):
             self._propagation.request_call(peer)
             return
         # A requested block is taken even if it was evicted.
-        changes = self.tree.connect(block, source=peer.number, now=self.now, wanted=peer.is_ahead)
+        wanted = peer.state.is_ahead
+        changes = self.tree.connect(block, source=peer.number, now=self.now, wanted=wanted)
         if not isinstance(changes[0], Duplicate | Invalid):
             self._sync.note_new_block(peer, block)
         self._on_new_blocks(changes, peer, block)
@@ -247,7 +250,7 @@ class Miner(BaseCore):
         Such a block does not wait in the tree: `missed_blocks.py` might adopt a shorter branch.
         """
         is_orphan = block.parent != ROOT and block.parent not in self.tree
-        return is_orphan and peer.takes_requests and not self._sync.lacks_beginning(peer)
+        return is_orphan and peer.state.takes_requests and not self._sync.lacks_beginning(peer)
 
     def _validate_genesis(self, block: GossipBlock, parent: Entry[GossipBlock] | None) -> None:
         """A genesis must be the pinned one, if there is one. Other rules need no parent."""
@@ -306,7 +309,7 @@ class Miner(BaseCore):
         self._gaps.on_block_added(block, peer, is_fresh=is_fresh)
         self._propagation.note_arrival(block)
         self._forward(entry, peer)
-        if entry is self.tree.tip and peer.is_far_ahead_of(entry):
+        if entry is self.tree.tip and self._sync.is_far_ahead(peer, entry.height):
             self._pause_for_download(entry, change)
         self._propagation.note_sync_progress(peer, block)
         lags = is_fresh and isinstance(change, SideBranch) and self._has_less_work(entry)
@@ -318,12 +321,11 @@ class Miner(BaseCore):
 
     def _forward(self, entry: Entry[GossipBlock], peer: Peer) -> None:
         self._third_party.forward(entry, peer)
-        self._propagation.forward(entry, peer)
+        self._propagation.forward(entry, peer, self._sync.is_far_ahead(peer, entry.height))
 
     def _help_catch_up(self, peer: Peer, entry: Entry[GossipBlock], *, lags: bool) -> None:
         """Send a peer what follows its block. It `lags` if it has built on a shorter branch."""
-        may_be_third_party = not peer.repeats or peer is self._propagation.strangers
-        if lags and may_be_third_party and self._third_party.is_ours_to_answer:
+        if lags and peer.may_be_third_party and self._third_party.is_ours_to_answer:
             self._third_party.answer(peer, entry)
         else:
             self._propagation.answer(peer, entry)
@@ -335,8 +337,6 @@ class Miner(BaseCore):
     # What is mined.
 
     def _next_parent_id(self) -> bytes:
-        if self._forced_parent is not None and self._forced_parent in self.tree:
-            return self._forced_parent
         return ROOT if self.tree.tip is None else self.tree.tip.block.id
 
     def _next_template(self) -> _BlockTemplate | None:
@@ -423,13 +423,11 @@ class Miner(BaseCore):
         payloads: dict[int, bytes] = {}
         for number, record in enumerate(records):
             assert isinstance(record, Announcement)
-            block = GossipBlock.of(record, self._work)
             if isinstance(record, OwnBlock):
-                self._own[block.id], payloads[record.payload] = record.payload, record.data
+                payloads[record.payload] = record.data
                 self._file_hashes[record.payload] = record.file_hash
             try:
-                check_work(block.rank, self._settings.target)
-                self._restore_block(block, stored)
+                self._restore_block(record, stored)
             except InvalidBlock as error:
                 reason = f"block {number} of the store does not belong to this network: {error}"
                 advice = "use the --target and --genesis-hash that it was made with"
@@ -439,8 +437,12 @@ class Miner(BaseCore):
         keys = (key for key, file_hash in self._file_hashes.items() if key and file_hash is None)
         self._stored_without_hash.update(payloads[key] for key in keys)
 
-    def _restore_block(self, block: GossipBlock, stored: dict[bytes, GossipBlock]) -> None:
+    def _restore_block(self, record: Announcement, stored: dict[bytes, GossipBlock]) -> None:
         """Evicted ancestors go first: they were not stored again when they came back."""
+        block = GossipBlock.of(record, self._work)
+        check_work(block.rank, self._settings.target)
+        if isinstance(record, OwnBlock):
+            self._own[block.id] = record.payload
         blocks = [block]
         while (parent := blocks[-1].parent) not in self.tree and parent in stored:
             blocks.append(stored[parent])
@@ -473,6 +475,7 @@ class Miner(BaseCore):
     def on_disconnected(self, event: node.Disconnected) -> None:
         """A connection has ended, or a call has failed."""
         self._connections.on_disconnected(event)
+        del self._offences[event.peer]
 
     def on_local(self, message: object) -> None:
         """Take a payload or a block from the node's own user."""
@@ -538,26 +541,16 @@ class Miner(BaseCore):
         Only a report looks for the mistake in an `unworked` block, which takes some 30 hashes.
         """
         self.counts["invalid"] += 1
-        peer.offences += 1
+        self._offences[peer.number] += 1
         # One host can open many connections, so all connections share a limit.
-        limit = self._propagation.strangers if peer.connected else peer
-        if self.now >= limit.reported_at + REPORT_SECONDS:
-            limit.reported_at = self.now
+        limit = self._propagation.strangers if peer.state.connected else peer
+        if self.now >= self._reported_at.get(limit, -math.inf) + REPORT_SECONDS:
+            self._reported_at[limit] = self.now
             if unworked and (mistake := mistake_in_work([unworked.attempt], self._settings.target)):
                 reason += f"; it meets the target only if {mistake.condition}"
-            self.emit(facts.PeerMisbehaves(peer.address, reason, peer.offences))
+            self.emit(facts.PeerMisbehaves(peer.address, reason, self._offences[peer.number]))
 
-    # For experiments, statistics and the simulator.
-
-    def mine_on(self, block_id: bytes | None, now: float) -> list[node.Effect]:
-        """Mine on this block of the tree, and not on the tip, until called with None.
-
-        This is for experiments with miners that do not follow the rules.
-        """
-        self.now, self._forced_parent = now, block_id
-        self._mine_on_tip()
-        effects, self._effects = self._effects, []
-        return effects
+    # For statistics and the simulator.
 
     @property
     def searches(self) -> bool:

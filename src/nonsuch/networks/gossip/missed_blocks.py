@@ -59,8 +59,7 @@ from nonsuch.chain.orphans import Awaiting, OrphanLimits
 from nonsuch.chain.tree import Change, Reorged
 from nonsuch.networks.gossip import facts
 from nonsuch.networks.gossip.messages import ROOT, GossipBlock
-from nonsuch.networks.gossip.propagation import Peer
-from nonsuch.networks.gossip.settings import GossipSettings
+from nonsuch.networks.gossip.peers import Peer
 from nonsuch.networks.gossip.third_party import ABSENT_SECONDS, GREETED_SECONDS, ThirdPartyMiners
 from nonsuch.node import LOCAL, STRANGER
 
@@ -137,17 +136,16 @@ class GapWatcher:
     def __init__(
         self,
         third_party: ThirdPartyMiners,
-        settings: GossipSettings,
         restart_search: Callable[[], None],
         on_changes: Callable[[list[Change[GossipBlock]], Peer], None],
     ) -> None:
-        self._third_party, self._settings = third_party, settings
+        self._third_party, self._settings = third_party, third_party.propagation.settings
         self._propagation = propagation = third_party.propagation
         self._core, self._tree = propagation.core, propagation.tree
         self._restart_search, self._on_changes = restart_search, on_changes
         third_party.withholds = self._must_withhold_from
-        self._work = settings.target.work
-        self._adopts = settings.genesis_hash is None
+        self._work = self._settings.target.work
+        self._adopts = self._settings.genesis_hash is None
         silent = QUIET_BLOCKS * self._work / SLOW_HASH_RATE
         self._silent_seconds = min(max(silent, GREETED_SECONDS), ABSENT_SECONDS)
         self._gap: _Gap | None = None
@@ -183,7 +181,7 @@ class GapWatcher:
     def on_orphan(self, block: GossipBlock, peer: Peer) -> None:
         """Note a block without a known parent, which may begin or continue a gap."""
         self._schedule_review()
-        if peer.repeats and peer is not self._propagation.strangers:
+        if not peer.may_be_third_party:
             return
         now, follows_loss = self._core.now, block.parent not in self._tree.orphans
         self._orphan_at[peer is self._propagation.strangers] = now
@@ -203,7 +201,7 @@ class GapWatcher:
 
     def on_block_added(self, block: GossipBlock, peer: Peer, *, is_fresh: bool) -> None:
         """Note that a block has joined the tree. If it `is_fresh`, the peer has just sent it."""
-        own, third_party = peer.number == LOCAL, is_fresh and not peer.repeats
+        own, third_party = peer.number == LOCAL, is_fresh and not peer.state.repeats
         self._count_block_work(own=own)
         if third_party:
             self._lead -= 1
@@ -218,7 +216,7 @@ class GapWatcher:
     def on_known_block(self, peer: Peer) -> None:
         """Note a known block. If it comes from a third-party miner, a forwarded copy was faster."""
         # After a start, it may be the first echo of a node of our kind that was away too.
-        if not peer.repeats and not self._was_away:
+        if not peer.state.repeats and not self._was_away:
             self._end_gap()
 
     def on_beginning_found(self, tip: GossipBlock) -> None:
@@ -328,14 +326,11 @@ class GapWatcher:
         now = self._core.now
         # If blocks come fast, the first ones of the branch were evicted meanwhile.
         since = min(branch.since, self._gap.since if self._gap else math.inf)
-        quiet_since, pace = since, 0.0
-        if len(self._foreign_at) > 1:
-            pace = (self._foreign_at[-1] - self._foreign_at[0]) / (len(self._foreign_at) - 1)
-        if self._foreign_at:
-            quiet_since = self._foreign_at[-1]
+        times = self._foreign_at or [since]
+        pace = (times[-1] - times[0]) / max(1, len(times) - 1)
         enough = ADOPTED_BLOCKS if self._tree.tip is None else REPLACING_BLOCKS
-        quiet_until = quiet_since + max(ADOPTED_SECONDS, QUIET_BLOCKS * pace)
-        if any(peer.is_ahead for peer in self._propagation.peers.values()):
+        quiet_until = times[-1] + max(ADOPTED_SECONDS, QUIET_BLOCKS * pace)
+        if any(peer.state.is_ahead for peer in self._propagation.peers.values()):
             quiet_until = max(quiet_until, since + ADOPTED_SECONDS) + CLAIMED_SECONDS
         return (
             branch.blocks >= enough

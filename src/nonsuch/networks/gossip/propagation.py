@@ -15,9 +15,9 @@ serve as questions:
   sender gets the blocks that follow on our best chain, one batch at a time. A peer that has just
   sent one of our latest blocks is answered only if it seems to lack the chain's beginning.
 
-All of this goes only to peers that *repeat*: those that have sent an old block themselves, or were
-reached over TCP. Third-party miners would stop mining, so this file sends them nothing: `miner.py`
-calls `third_party.py` for them.
+All of this goes only to peers that *repeat* (`peers.py`): those that have sent an old block
+themselves, or were reached over TCP. Third-party miners would stop mining, so this file sends them
+nothing: `miner.py` calls `third_party.py` for them.
 
 **Silent peers.** A peer that repeats gets an echo each second while it is heard. Afterwards it gets
 echoes after pauses that double, up to a minute, and only while there is no new block to send. It
@@ -31,6 +31,7 @@ strangers: the answer to a stranger goes to all peers, from one small budget.
 from __future__ import annotations
 
 import math
+from collections import defaultdict
 from collections.abc import Callable, Iterable
 from functools import partial
 from itertools import accumulate
@@ -43,6 +44,7 @@ from nonsuch.chain.sync import locator_after
 from nonsuch.chain.tree import BlockTree, Entry, branch
 from nonsuch.core import BaseCore
 from nonsuch.networks.gossip.messages import ROOT, GossipBlock, Heartbeat
+from nonsuch.networks.gossip.peers import ECHO_RATE, ECHO_SECONDS_MAX, Peer, echo_delay_seconds
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.node import DEADLINE_SECONDS_MAX, STRANGER, Send
 
@@ -69,22 +71,13 @@ BEGINNING_SECONDS, GENESIS_SECONDS = 9.0, 600.0
 """Time after an answer until a lower block counts as a question again: a miner that lacks its
 beginning asks every ten seconds. The genesis is more often the echo to a silent peer."""
 
-ECHO_RATE = 400
-"""Bytes a second of the echoes to one peer: a long tip is echoed less often."""
-
-ECHO_SECONDS_MAX = 60.0
-"""Longest pause between two echoes. A peer that has echoed counts as echoing for as long."""
-
 RARE_COPIES = 3
-"""Copies of an echo after such a pause: if a single copy were lost, the next would come up to a
+"""Copies of an echo to a silent peer: if a single copy were lost, the next would come up to a
 minute later."""
 
 REPEATED_SECONDS, RECENT_BLOCKS = 1.0, 1024
 """A block that a peer sends is an old one if we have had it for this long, or if as many have come
 since. Otherwise the peer may just have found it, and a copy from another peer was faster."""
-
-HEARD_SECONDS = 5.0
-"""A peer that echoes sends something each second, so after this long it may be gone."""
 
 SILENT_ECHOES = 3
 """A peer that was silent for this many echoes may have no chain, and also gets the genesis."""
@@ -103,55 +96,36 @@ FORWARD_SECONDS = 0.05
 """Delay before the last block of a burst is forwarded."""
 
 
-class Peer(msgspec.Struct, eq=False):
-    """The state of one peer, or of all strangers together (number below 0).
+class _Questions(msgspec.Struct):
+    """Our questions to one peer. `at` is the time of the last one, and `tip` was our tip then.
 
-    A peer that is `connected` is reached over TCP, all others by datagrams. Answers spend its
-    `budget`. `last_sent` is its last block, `last_built` the last new one with a known parent.
-    If it `is_ahead`, we fetch its chain, whose `height` it has told. `call` is our open connection
-    to a datagram peer.
+    The next one may follow after `seconds`. The peer has since sent `progress` blocks; `latest` is
+    the last of them, until we send it back. `fetched` is the id of the last block of any answer.
     """
 
-    number: int
-    address: str
-    connected: bool = False
-    repeats: bool = False
-    takes_requests: bool = False
-    is_earlier_release: bool = False
-    is_ahead: bool = False
-    height: int = -1
-    used_until: float = -math.inf
-    call: Peer | None = None
-    fresh_count: int = 0
-    budget: Budget = msgspec.field(default_factory=lambda: Budget(ANSWER_RATE, ANSWER_BURST))
-    answered_at: float = -math.inf
-    answered_to: int = -1
-    asked_at: float = -math.inf
-    ask_seconds: float = 0.0
-    asked_tip: bytes = b""
+    at: float = -math.inf
+    seconds: float = 0.0
+    tip: bytes = b""
     progress: int = 0
     latest: GossipBlock | None = None
     fetched: bytes = b""
     fetched_at: float = -math.inf
-    shown: Entry[GossipBlock] | None = None
-    shown_at: float = -math.inf
+
+
+class _Answers(msgspec.Struct):
+    """Our answers to one peer. They spend its `budget`, and so do our questions.
+
+    `at` is the time of the last one, which ended at `height`. `old_count` old blocks have come
+    since. `shown` is the highest block of our chain that it has sent lately.
+    """
+
+    budget: Budget = msgspec.field(default_factory=lambda: Budget(ANSWER_RATE, ANSWER_BURST))
+    at: float = -math.inf
+    height: int = -1
     old_count: int = 0
     genesis_at: float = -math.inf
-    heard_at: float = -math.inf
-    late_seconds: float = 0.0
-    last_sent: bytes = b""
-    last_built: bytes = b""
-    echoed_at: float = -math.inf
-    offences: int = 0
-    reported_at: float = -math.inf
-
-    def is_far_ahead_of(self, entry: Entry[GossipBlock]) -> bool:
-        """Whether this block is part of a long download from the peer, and many more follow."""
-        return self.is_ahead and self.height > entry.height + FORWARD_BURST
-
-    def is_silent(self, now: float, seconds: float) -> bool:
-        """Whether it has sent nothing for this long, besides the pause after a long block."""
-        return now >= self.heard_at + self.late_seconds + seconds
+    shown: Entry[GossipBlock] | None = None
+    shown_at: float = -math.inf
 
 
 class Propagation:
@@ -166,13 +140,14 @@ class Propagation:
     def __init__(
         self, core: BaseCore, tree: BlockTree[GossipBlock], settings: GossipSettings
     ) -> None:
-        self.core, self.tree = core, tree
-        self._uniform = settings.uniform
+        self.core, self.tree, self.settings = core, tree, settings
         self._echo_seconds = self._silent_echo_seconds = settings.echo_seconds
-        self._answer_seconds = settings.answer_seconds
         self._forward_budget = Budget(FORWARD_RATE, FORWARD_BURST)
         self.peers: dict[int, Peer] = {}
-        self.strangers = Peer(STRANGER, "strangers", budget=Budget(STRANGER_RATE, STRANGER_BURST))
+        self.strangers = Peer(STRANGER, "strangers")
+        self._questions = defaultdict[Peer, _Questions](_Questions)
+        self._answers = defaultdict[Peer, _Answers](_Answers)
+        self._answers[self.strangers].budget = Budget(STRANGER_RATE, STRANGER_BURST)
         self._genesis_at = self._echoed_at = self.requested_at = -math.inf
         self._came_at: BoundedDict[bytes, float] = BoundedDict(RECENT_BLOCKS)
         self._last_came_at = -math.inf
@@ -192,40 +167,25 @@ class Propagation:
         return self.core.planned_at(self._resend_tip_to_active) < math.inf
 
     def add_peer(self, peer: Peer) -> None:
-        """Add a peer."""
+        """Add a peer. If a connection is silent at the second echo, it gets the genesis."""
         self.peers[peer.number] = peer
-        peer.repeats = peer.repeats or peer.connected or self._uniform
+        if peer.state.connected:
+            peer.note_heard(self.core.now - (SILENT_ECHOES - 1) * self._echo_seconds)
         if not self.is_echoing:
             self.schedule(self._echo_seconds, self._resend_tip_to_active)
             self.schedule(self._silent_echo_seconds, self._resend_tip_to_silent)
 
-    def greet(self, peer: Peer) -> None:
-        """Add a peer that has connected. If silent at the second echo, it gets the genesis."""
-        peer.heard_at = self.core.now - (SILENT_ECHOES - 1) * self._echo_seconds
-        self.add_peer(peer)
-
     def remove_peer(self, peer: Peer) -> None:
         """Remove a peer whose connection has ended."""
         self.peers.pop(peer.number, None)
+        self._questions.pop(peer, None)
+        self._answers.pop(peer, None)
         self.core.cancel(peer)
 
     def note_sender(self, peer: Peer, block: GossipBlock) -> None:
         """Note that a peer has sent a block with valid work, and whether it repeats blocks."""
-        now = self.core.now
-        if block.id == peer.last_sent:
-            peer.echoed_at = now
-        if self._is_long_known(block):
-            self.mark_repeating(peer)
-        elif now >= peer.echoed_at + ECHO_SECONDS_MAX:
-            peer.repeats = peer.connected or self._uniform
-            peer.takes_requests &= peer.repeats
-            peer.fresh_count += 1
-        peer.heard_at, peer.last_sent = now, block.id
-        peer.late_seconds = _late_seconds(block)
-
-    def mark_repeating(self, peer: Peer) -> None:
-        """Note that a peer runs a program like this one. A silent peer still counts as such."""
-        peer.repeats, peer.echoed_at, peer.fresh_count = True, self.core.now, 0
+        is_old = self._is_long_known(block)
+        peer.note_block(block, self.core.now, is_old=is_old, uniform=self.settings.uniform)
 
     def _is_long_known(self, block: GossipBlock) -> bool:
         since = self.tree.orphans.since(block.id)
@@ -235,18 +195,23 @@ class Propagation:
 
     def repeating_peers(self) -> list[Peer]:
         """The peers that may get known blocks."""
-        return [peer for peer in self.peers.values() if peer.repeats]
+        return [peer for peer in self.peers.values() if peer.state.repeats]
 
     def _forward_last_block(self) -> None:
         peers = self.repeating_peers()
-        self.send_blocks(filter(_gets_echoes, peers), self.tip_blocks())
+        self._send_echo(peers)
         self.send_heartbeat(peers)
+
+    def _send_echo(self, peers: list[Peer]) -> None:
+        receivers = (peer for peer in peers if not peer.state.gets_heartbeats)
+        self.send_blocks(receivers, self.tip_blocks())
 
     def send_heartbeat(self, peers: Iterable[Peer]) -> None:
         """Describe our chain to those of these peers that are connected and take requests."""
         tip = self.tree.tip
         heartbeat = Heartbeat(tip.block.id if tip else ROOT, self.tree.height, self.has_whole_chain)
-        self.core.do(*[Send(peer.number, heartbeat) for peer in peers if not _gets_echoes(peer)])
+        numbers = (peer.number for peer in peers if peer.state.gets_heartbeats)
+        self.core.do(*[Send(number, heartbeat) for number in numbers])
 
     @property
     def has_whole_chain(self) -> bool:
@@ -256,17 +221,17 @@ class Propagation:
     def _resend_tip_to_active(self) -> None:
         self.schedule(self._echo_seconds, self._resend_tip_to_active)
         now = self.core.now
-        peers = [peer for peer in self.repeating_peers() if _is_peer_active(peer, now)]
+        peers = [peer for peer in self.repeating_peers() if peer.is_active(now)]
         if now >= self._echoed_at + datagram_bytes(self.tip_blocks()) / ECHO_RATE:
             self._echoed_at = now
-        else:  # An earlier release would take the long pause for silence.
-            peers = [peer for peer in peers if peer.connected or peer.is_earlier_release]
+        else:
+            peers = [peer for peer in peers if peer.gets_every_echo]
         self._resend_tip(peers)
 
     def _resend_tip_to_silent(self) -> None:
         """The pauses between these echoes get longer and longer."""
         now = self.core.now
-        silent = [peer for peer in self.repeating_peers() if not _is_peer_active(peer, now)]
+        silent = [peer for peer in self.repeating_peers() if not peer.is_active(now)]
         if silent and self.tree.tip is not None:
             self._silent_echo_seconds = min(2 * self._silent_echo_seconds, ECHO_SECONDS_MAX)
             for _ in range(RARE_COPIES):
@@ -274,13 +239,13 @@ class Propagation:
         self.schedule(self._silent_echo_seconds, self._resend_tip_to_silent)
 
     def _resend_tip(self, peers: list[Peer]) -> None:
-        self.send_blocks(filter(_gets_echoes, peers), self.tip_blocks())
+        self._send_echo(peers)
         self._send_genesis_if_silent(peers)
 
     def _send_genesis_if_silent(self, peers: Iterable[Peer]) -> None:
         if self.tree.height >= 1:
             now, seconds = self.core.now, SILENT_ECHOES * self._echo_seconds
-            askers = (peer for peer in peers if not peer.takes_requests and peer.call is None)
+            askers = (peer for peer in peers if peer.state.asks_with_blocks and peer.call is None)
             # One lost echo of a long tip is no silence.
             silent = [peer for peer in askers if peer.is_silent(now, seconds + peer.late_seconds)]
             self.send_blocks(silent, [self.tree.best(self.tree.lowest).block])
@@ -292,16 +257,16 @@ class Propagation:
             self._came_at.clear()  # All are old now, and a simulation has hundreds of miners.
         self._came_at[block.id] = self._last_came_at = now
 
-    def forward(self, entry: Entry[GossipBlock], sender: Peer) -> None:
-        """Pass on a new block."""
+    def forward(self, entry: Entry[GossipBlock], sender: Peer, is_download: bool) -> None:
+        """Pass on a new block, unless many more of a long download follow."""
         now, block = self.core.now, entry.block
         if entry is self.tree.tip:
             self._echoed_at = -math.inf  # Peers must know a long tip before the long pause.
             self.schedule(self._silent_echo_seconds, self._resend_tip_to_silent)
-        if sender.is_far_ahead_of(entry):
+        if is_download:
             return  # The old blocks of a download would fill a slow line. Peers can request them.
         if self._forward_budget.spend(now):
-            peers = [peer for peer in self.peers.values() if peer.repeats and peer is not sender]
+            peers = [peer for peer in self.repeating_peers() if peer is not sender]
             self.send_blocks(peers, [block])
             if entry is self.tree.tip:
                 self.send_heartbeat(peers)
@@ -314,9 +279,10 @@ class Propagation:
     def note_sync_progress(self, peer: Peer, block: GossipBlock) -> None:
         """Note that a peer sent a block of its branch. After a whole batch, ask for more."""
         if self.is_syncing(peer):
-            peer.progress, peer.ask_seconds = peer.progress + 1, ASK_SECONDS
-            peer.latest, peer.fetched, peer.fetched_at = block, block.id, self.core.now
-            if peer.progress >= BATCH_BLOCKS:
+            asked = self._questions[peer]
+            asked.progress, asked.seconds = asked.progress + 1, ASK_SECONDS
+            asked.latest, asked.fetched, asked.fetched_at = block, block.id, self.core.now
+            if asked.progress >= BATCH_BLOCKS:
                 self._ask_for_next_batch(peer)
             else:
                 self._schedule_sync_step(peer, SYNC_SECONDS)
@@ -324,24 +290,23 @@ class Propagation:
     def ask_for_parents(self, peer: Peer) -> None:
         """Ask a peer for the missing parents of its block: by a call, or with our locator."""
         self.request_call(peer)
-        now, tip, receivers = self.core.now, self.tree.tip, self._repeating_senders(peer)
-        tip_id = tip.block.id if tip else b""
-        is_new = tip_id != peer.asked_tip and not peer.progress and peer.ask_seconds <= ASK_SECONDS
-        if not receivers or (now < peer.asked_at + peer.ask_seconds and not is_new):
+        now, tip, receivers = self.core.now, self.tree.tip, self.askers(peer)
+        asked, tip_id = self._questions[peer], tip.block.id if tip else b""
+        is_new = tip_id != asked.tip and not asked.progress and asked.seconds <= ASK_SECONDS
+        if not receivers or (now < asked.at + asked.seconds and not is_new):
             return
-        peer.asked_at, peer.asked_tip = now, tip_id
+        asked.at, asked.tip = now, tip_id
         self._start_sync(peer)
-        peer.ask_seconds = min(max(2 * peer.ask_seconds, ASK_SECONDS), ASK_SECONDS_MAX)
-        is_answering = now < peer.fetched_at + SYNC_SECONDS_MAX
-        ids = [peer.fetched] if is_answering else locator_after(self.tree, peer.fetched)
-        entries = map(self.tree.entry, ids)
-        blocks = [entry.block for entry in entries if entry]
-        if peer.budget.spend(now, datagram_bytes(blocks)):
+        asked.seconds = min(max(2 * asked.seconds, ASK_SECONDS), ASK_SECONDS_MAX)
+        is_answering = now < asked.fetched_at + SYNC_SECONDS_MAX
+        ids = [asked.fetched] if is_answering else locator_after(self.tree, asked.fetched)
+        blocks = [entry.block for entry in map(self.tree.entry, ids) if entry]
+        if self.spend_budget(peer, blocks):
             self.send_blocks(receivers, blocks)
 
     def _start_sync(self, peer: Peer) -> None:
         if peer.number in self.peers:
-            peer.progress, peer.latest = 0, None
+            self._questions[peer].progress, self._questions[peer].latest = 0, None
             self._schedule_sync_step(peer, SYNC_SECONDS_MAX)
 
     def _schedule_sync_step(self, peer: Peer, seconds: float) -> None:
@@ -352,7 +317,7 @@ class Propagation:
         blocks = self.beginning_locator()
         for peer in self.repeating_peers():
             self.request_call(peer)
-            if not peer.takes_requests and peer.budget.spend(self.core.now, datagram_bytes(blocks)):
+            if peer.state.asks_with_blocks and self.spend_budget(peer, blocks):
                 self._start_sync(peer)
                 self.send_blocks([peer], blocks)
 
@@ -366,21 +331,21 @@ class Propagation:
         """Send a peer the blocks of our chain that follow its block, or the fork before it."""
         if entry.height < self.tree.height and self._is_long_known(entry.block):
             self.request_call(peer)  # It is behind, and may be unable to call us.
-        receivers = self._repeating_senders(peer)
+        receivers, answers = self.askers(peer), self._answers[peer]
         if not receivers:
             return
         if not self.tree.on_best(entry):
             # An answer may begin with blocks that we have.
             agrees = self._shown_above(peer, entry) is self.tree.tip
             # An echo is no progress. If it went back each time, the peer would think that we agree.
-            is_echo = entry.block.id == peer.fetched
+            is_echo = entry.block.id == self._questions[peer].fetched
             if not (agrees or is_echo) and self._is_long_known(entry.block):
                 self.note_sync_progress(peer, entry.block)
         elif peer is self.strangers:
             receivers = [other for other in receivers if not self._shown_above(other, entry)]
         elif not self._shown_above(peer, entry):
-            peer.shown, peer.shown_at = entry, self.core.now
-        elif self._may_ask_for_beginning(peer, entry):
+            answers.shown, answers.shown_at = entry, self.core.now
+        elif self._may_ask_for_beginning(answers, entry):
             self.send_blocks(receivers, self.next_batch(peer, entry))
             return
         start = self._shown_above(peer, entry) or entry
@@ -388,46 +353,48 @@ class Propagation:
 
     def _shown_above(self, peer: Peer, entry: Entry[GossipBlock]) -> Entry[GossipBlock] | None:
         """The highest block of our chain that the peer has sent lately, if it tells more."""
-        shown, tree = peer.shown, self.tree
-        age_seconds = self.core.now - peer.shown_at
-        if shown is None or age_seconds >= SHOWN_SECONDS + 2 * _late_seconds(shown.block):
+        answers, tree = self._answers[peer], self.tree
+        shown, age_seconds = answers.shown, self.core.now - answers.shown_at
+        if shown is None or age_seconds >= SHOWN_SECONDS + 2 * echo_delay_seconds(shown.block):
             return None
         is_higher = shown.height > entry.height or not tree.on_best(entry)
         return shown if is_higher and tree.on_best(shown) else None
 
-    def _may_ask_for_beginning(self, peer: Peer, entry: Entry[GossipBlock]) -> bool:
+    def _may_ask_for_beginning(self, answers: _Answers, entry: Entry[GossipBlock]) -> bool:
         """Whether an old block is a question, although its sender has our tip.
 
         Otherwise it is part of an answer to our answer, and both would go through the whole chain.
         """
-        peer.old_count += 1
-        continues = peer.old_count == 1 and entry.height == peer.answered_to
+        answers.old_count += 1
+        continues = answers.old_count == 1 and entry.height == answers.height
         now = self.core.now
-        is_new = now >= peer.answered_at + BEGINNING_SECONDS and entry.height + 1 < self.tree.height
+        is_new = now >= answers.at + BEGINNING_SECONDS and entry.height + 1 < self.tree.height
         if is_new and entry.parent is None:
-            is_new = now >= peer.genesis_at + GENESIS_SECONDS
-            peer.genesis_at = now if is_new else peer.genesis_at
+            is_new = now >= answers.genesis_at + GENESIS_SECONDS
+            answers.genesis_at = now if is_new else answers.genesis_at
         return continues or is_new
 
     def next_batch(self, peer: Peer, entry: Entry[GossipBlock]) -> list[GossipBlock]:
         """The blocks of an answer, which are charged to the peer's budget; perhaps none."""
-        now, tree = self.core.now, self.tree
+        now, tree, answers = self.core.now, self.tree, self._answers[peer]
         if entry is tree.tip:
             return []
-        fork = entry if tree.on_best(entry) else tree.fork(entry)
-        height = -1 if fork is None else fork.height
-        if height < peer.answered_to and now < peer.answered_at + self._answer_seconds:
+        height = entry.height if tree.on_best(entry) else fork_height(tree, entry.block.id)
+        if height < answers.height and now < answers.at + self.settings.answer_seconds:
             return []  # What follows is on its way: this is the same question again, or an echo.
         blocks = trim_to_batch(tree.successors(entry.block.id, BATCH_BLOCKS))
-        if not peer.budget.spend(now, datagram_bytes(blocks)):
+        if not self.spend_budget(peer, blocks):
             return []
-        peer.answered_at, peer.answered_to, peer.old_count = now, height + len(blocks), 0
+        answers.at, answers.height, answers.old_count = now, height + len(blocks), 0
         return blocks
+
+    def spend_budget(self, peer: Peer, blocks: list[GossipBlock]) -> bool:
+        """Charge these blocks to the peer's budget, if it covers them. Returns whether it does."""
+        return self._answers[peer].budget.spend(self.core.now, datagram_bytes(blocks))
 
     def _ask_for_next_batch(self, peer: Peer) -> None:
         """Show a peer how far we are, so that it sends more. If it has no more, it stays silent."""
-        latest, peer.latest = peer.latest, None
-        if latest is not None:
+        if (latest := self._questions[peer].latest) is not None:
             self._start_sync(peer)
             # Not the tip: the peer's branch may still have less work than ours until it is whole.
             self.send_blocks([peer], [latest])
@@ -442,10 +409,11 @@ class Propagation:
         Peers that take requests never ask with a block.
         """
         peers = (peer,) if peer.number in self.peers else self.peers.values()
-        return [candidate for candidate in peers if not candidate.takes_requests]
+        return [candidate for candidate in peers if not candidate.state.takes_requests]
 
-    def _repeating_senders(self, peer: Peer) -> list[Peer]:
-        return [candidate for candidate in self.possible_senders(peer) if candidate.repeats]
+    def askers(self, peer: Peer) -> list[Peer]:
+        """Those of the `possible_senders` that repeat."""
+        return [sender for sender in self.possible_senders(peer) if sender.state.asks_with_blocks]
 
     def tip_blocks(self) -> list[GossipBlock]:
         """The tip, if there is one."""
@@ -458,29 +426,15 @@ class Propagation:
         would then take our stale branch for that of a third-party miner.
         """
         announcements = [block.announcement for block in blocks]
-        numbers = (peer.number for peer in peers if peer.call is None or not peer.call.is_ahead)
+        numbers = (peer.number for peer in peers if not (peer.call and peer.call.state.is_ahead))
         self.core.do(*[Send(number, message) for number in numbers for message in announcements])
 
 
-def _late_seconds(tip: GossipBlock) -> float:
-    """How much longer than usual the pause after the echo of this block is."""
-    return max(0.0, tip.datagram_bytes / ECHO_RATE - 1.0)
-
-
-def _gets_echoes(peer: Peer) -> bool:
-    """Whether the peer learns our tip from the block itself, and not from a heartbeat."""
-    return not (peer.connected and peer.takes_requests)
-
-
-def _is_peer_active(peer: Peer, now: float) -> bool:
-    """Whether the peer has repeated a block lately, or is connected."""
-    return peer.connected or peer.call is not None or now < peer.echoed_at + ECHO_SECONDS_MAX
-
-
-def is_heard_lately(peer: Peer, now: float) -> bool:
-    """Whether the peer has sent something as lately as its program does while it runs."""
-    seconds = HEARD_SECONDS if _is_peer_active(peer, now) else ECHO_SECONDS_MAX
-    return not peer.is_silent(now, seconds)
+def fork_height(tree: BlockTree[GossipBlock], block_id: bytes) -> int:
+    """The height up to which a miner with this block has our chain; -1 if that is unknown."""
+    entry = tree.entry(block_id)
+    fork = None if entry is None else tree.fork(entry)
+    return -1 if fork is None else fork.height
 
 
 def datagram_bytes(blocks: Iterable[GossipBlock]) -> int:

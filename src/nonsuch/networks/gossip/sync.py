@@ -23,7 +23,8 @@ import msgspec
 
 from nonsuch.chain.sync import locator_after
 from nonsuch.networks.gossip.messages import AskBlocks, BatchEnd, GossipBlock, Heartbeat
-from nonsuch.networks.gossip.propagation import Peer, Propagation, datagram_bytes, trim_to_batch
+from nonsuch.networks.gossip.peers import HAS_BLOCKS, HAS_NO_BLOCKS, Peer
+from nonsuch.networks.gossip.propagation import FORWARD_BURST, Propagation, trim_to_batch
 from nonsuch.node import Backoff
 
 ANSWER_BLOCKS = 320
@@ -62,6 +63,7 @@ class _Source(msgspec.Struct, eq=False):
     last: bytes = b""
     newest: bytes = b""
     is_asked: bool = False
+    asked_at: float = -math.inf
     has_waited: bool = False
     waits_since: float = math.inf
     patience: int = 1
@@ -74,53 +76,61 @@ class Sync:
 
     def __init__(self, propagation: Propagation) -> None:
         self._propagation, self._core, self._tree = propagation, propagation.core, propagation.tree
-        self._sources: dict[int, _Source] = {}
+        self._sources: dict[Peer, _Source] = {}
+        self._used_until: dict[Peer, float] = {}
         self._latest = b""
         self._progress_at = self._wary_until = -math.inf
 
     def take(self, peer: Peer, message: object) -> None:
         """Take a message of a connection that is no block."""
-        match message:
-            case Heartbeat():
-                self._on_heartbeat(peer, message)
-            case AskBlocks():
-                self._answer(peer, message)
-            case BatchEnd():
-                self._on_batch_end(peer, message.last)
-            case _:
-                pass
+        if isinstance(message, Heartbeat):
+            self._on_heartbeat(peer, message)
+        elif isinstance(message, AskBlocks):
+            self._answer(peer, message)
+        elif isinstance(message, BatchEnd):
+            self._on_batch_end(peer, message.last)
 
     def remove(self, peer: Peer) -> None:
         """Forget a peer whose connection has ended."""
         self._core.cancel((AskBlocks, peer))
-        if self._sources.pop(peer.number, None) is not None:
+        self._used_until.pop(peer, None)
+        if self._sources.pop(peer, None) is not None:
             self.review()
+
+    def used_until(self, peer: Peer) -> float:
+        """How long the connection to this peer must stay open for requests."""
+        return self._used_until.get(peer, -math.inf)
+
+    def is_far_ahead(self, peer: Peer, height: int) -> bool:
+        """Whether we download the peer's chain, and many more blocks follow this height."""
+        return peer.state.is_ahead and self._sources[peer].claims.height > height + FORWARD_BURST
 
     def lacks_beginning(self, peer: Peer) -> bool:
         """Whether the chain of this peer has no genesis, so that its blocks may be orphans."""
-        source = self._sources.get(peer.number)
+        source = self._sources.get(peer)
         return source is not None and not source.claims.is_whole
 
     # Asking.
 
     def _on_heartbeat(self, peer: Peer, heartbeat: Heartbeat) -> None:
-        source = self._sources.setdefault(peer.number, _Source(peer, heartbeat))
+        source = self._sources.setdefault(peer, _Source(peer, heartbeat))
         if source.claims.is_whole != heartbeat.is_whole:
             source.last = b""
-        source.claims, peer.last_sent, peer.height = heartbeat, heartbeat.tip, heartbeat.height
+        source.claims = heartbeat
+        peer.note_tip(heartbeat.tip)
         self._note_need(source)
-        if peer.is_ahead and not source.is_asked:
+        if peer.state.is_ahead and not source.is_asked:
             self.review()
 
     def note_new_block(self, peer: Peer, block: GossipBlock) -> None:
         """Note that a peer was the first to send this block."""
-        source = self._sources.get(peer.number)
+        source = self._sources.get(peer)
         if source is not None and source.is_asked:
             self._latest = source.newest = block.id
             self._progress_at = self._core.now
 
     def _on_batch_end(self, peer: Peer, last: bytes) -> None:
-        source, tree = self._sources.get(peer.number), self._tree
+        source, tree = self._sources.get(peer), self._tree
         if source is None or not source.is_asked:
             return
         is_useful = last != source.last and (last in tree or last in tree.orphans)
@@ -131,10 +141,8 @@ class Sync:
         else:
             source.ask_at = self._core.now + source.pauses.next_seconds(0.0)
         is_first = last == source.newest
-        has_rival = any(other.is_asked for other in self._sources.values())
-        source.patience = (
-            min(2 * source.patience, PATIENCE_MAX) if has_rival and not is_first else 1
-        )
+        is_overtaken = not is_first and any(other.is_asked for other in self._sources.values())
+        source.patience = min(2 * source.patience, PATIENCE_MAX) if is_overtaken else 1
         if is_useful and is_first and self._has_missing_blocks(source):
             self._ask(source)
             return
@@ -149,7 +157,7 @@ class Sync:
         for source in sources:
             self._note_need(source)
         waiting = [s for s in sources if s.waits_since < math.inf and now >= s.ask_at]
-        asked = (max(s.peer.asked_at, self._progress_at) for s in sources if s.is_asked)
+        asked = (max(s.asked_at, self._progress_at) for s in sources if s.is_asked)
         is_busy = any(now < since + WAIT_SECONDS_MAX for since in asked)
         for source in sorted(waiting, key=lambda source: source.waits_since):
             waited = (now - source.waits_since) / source.patience
@@ -163,11 +171,12 @@ class Sync:
                 source.has_waited = True
 
     def _note_need(self, source: _Source) -> None:
+        peer, now = source.peer, self._core.now
         waits = not source.is_asked and self._has_missing_blocks(source)
-        source.waits_since = min(source.waits_since, self._core.now) if waits else math.inf
-        source.peer.is_ahead = waits or source.is_asked
-        if source.peer.is_ahead:
-            source.peer.used_until = max(source.peer.used_until, self._core.now + IDLE_SECONDS)
+        source.waits_since = min(source.waits_since, now) if waits else math.inf
+        peer.change_state(HAS_BLOCKS if waits or source.is_asked else HAS_NO_BLOCKS)
+        if peer.state.is_ahead:
+            self._used_until[peer] = max(self.used_until(peer), now + IDLE_SECONDS)
 
     def _has_missing_blocks(self, source: _Source) -> bool:
         claims, tree = source.claims, self._tree
@@ -183,8 +192,7 @@ class Sync:
         return source.claims.is_whole and not self._propagation.has_whole_chain
 
     def _ask(self, source: _Source) -> None:
-        source.is_asked, source.waits_since = True, math.inf
-        source.peer.asked_at = self._core.now
+        source.is_asked, source.asked_at, source.waits_since = True, self._core.now, math.inf
         if self._may_have_our_beginning(source):
             locator = [block.id for block in self._propagation.beginning_locator()]
         else:
@@ -206,8 +214,8 @@ class Sync:
         blocks = trim_to_batch(tree.successors(start, ANSWER_BLOCKS))
         has_more = bool(blocks) and tree.entry(blocks[-1].id) is not tree.tip
         self._propagation.requested_at = core.now
-        peer.used_until = core.now + (NEXT_REQUEST_SECONDS if has_more else IDLE_SECONDS)
-        if peer.budget.spend(core.now, datagram_bytes(blocks)):
+        self._used_until[peer] = core.now + (NEXT_REQUEST_SECONDS if has_more else IDLE_SECONDS)
+        if self._propagation.spend_budget(peer, blocks):
             self._propagation.send_blocks([peer], blocks)
             core.send(peer.number, BatchEnd(blocks[-1].id if blocks else start))
         else:

@@ -4,7 +4,7 @@ same host and port, for three reasons:
 * **Their chains differ.** The miner that is behind then requests the missing blocks (`sync.py`).
 * **No datagram of the peer arrives.** A machine may have a new address, or a path may drop long
   datagrams. Both miners then send each other new blocks through the connection too.
-* **The peer has not repeated a block yet** (`propagation.py`). If it answers, it runs this program,
+* **The peer has not repeated a block yet** (`peers.py`). If it answers, it runs this program,
   and gets old blocks in datagrams too. Third-party miners cannot be called.
 
 The caller ends a connection if the peer's datagrams arrive and no request has passed for some
@@ -34,7 +34,8 @@ from nonsuch.basics.token_buckets import REPORTS_BURST, REPORTS_RATE, Budget
 from nonsuch.errors import LocalError
 from nonsuch.networks.gossip import facts
 from nonsuch.networks.gossip.messages import Hello
-from nonsuch.networks.gossip.propagation import Peer, Propagation, is_heard_lately
+from nonsuch.networks.gossip.peers import HELLO, NO_HELLO, RETURNED, Peer, State
+from nonsuch.networks.gossip.propagation import Propagation
 from nonsuch.networks.gossip.statistics import NeighbourStatistics
 from nonsuch.networks.gossip.sync import Sync
 from nonsuch.networks.gossip.wire import GossipLines
@@ -93,10 +94,18 @@ class _ConfiguredPeer(msgspec.Struct, eq=False):
     was_silent: bool = True
     pauses: Backoff = msgspec.field(default_factory=lambda: Backoff(1.0, PAUSE_SECONDS_MAX))
 
+    def is_silent(self, now: float) -> bool:
+        """Whether its datagrams have ceased to come."""
+        return self.peer.is_silent(now, SILENT_SECONDS)
+
+    def needs_call(self, now: float) -> bool:
+        """Whether one of the three reasons holds."""
+        return self.is_wanted or not self.peer.state.repeats or self.is_silent(now)
+
     def on_call_ended(self, now: float) -> None:
         """If the peer's datagrams came, but no `Hello`, it takes no requests."""
-        if not self.was_silent and not (self.peer.call and self.peer.call.takes_requests):
-            self.peer.takes_requests = False
+        if not self.was_silent and not (self.peer.call and self.peer.call.state.takes_requests):
+            self.peer.change_state(NO_HELLO)
         self.peer.call = None
         self.call_at, self.is_wanted = now + self.pauses.next_seconds(0.0), False
 
@@ -115,12 +124,12 @@ class _TcpLink(msgspec.Struct, eq=False):
 
 
 class PeerConnections:
-    """The configured peers, and all connections. Without `calls`, no peer is called."""
+    """The configured peers, and all connections. Without the setting `calls`, none is called."""
 
-    def __init__(self, propagation: Propagation, sync: Sync, *, calls: bool) -> None:
+    def __init__(self, propagation: Propagation, sync: Sync) -> None:
         self._propagation, self._core, self._sync = propagation, propagation.core, sync
         propagation.request_call = self._request_call
-        self._calls = calls
+        self._calls = propagation.settings.calls
         self._alone_at = math.inf
         self.is_alone = False
         self._configured: dict[str, _ConfiguredPeer] = {}
@@ -137,7 +146,7 @@ class PeerConnections:
         for peer in self._propagation.peers.values():
             link, entry = self._links.get(peer.number), tree.entry(peer.last_sent)
             tip, height = peer.last_sent.hex(), None if entry is None else entry.height
-            heard = is_heard_lately(peer, now) and not self._is_mute(peer)
+            heard = peer.is_heard_lately(now) and not self._is_mute(peer)
             has_called = link is not None and link.called is None
             rows.append(NeighbourStatistics(peer.address, heard, tip, height, has_called))
         return rows
@@ -152,13 +161,15 @@ class PeerConnections:
         if event.wire == GossipLines.name:
             self._on_link_opened(event)
         else:
-            self._add_configured_peer(Peer(event.peer, event.address))
+            self._add_configured_peer(event)
 
-    def _add_configured_peer(self, peer: Peer) -> None:
+    def _add_configured_peer(self, event: Connected) -> None:
         if len(self) >= PEERS_MAX:
             raise LocalError(f"more than {PEERS_MAX} peers")
+        state = State.REPEATING if self._propagation.settings.uniform else State.UNKNOWN
+        peer = Peer(event.peer, event.address, state)
         self._propagation.add_peer(peer)
-        wait = SILENT_SECONDS if peer.repeats else REVIEW_SECONDS
+        wait = SILENT_SECONDS if peer.state.repeats else REVIEW_SECONDS
         self._configured[peer.address] = _ConfiguredPeer(peer, self._core.now + wait)
         self._alone_at = self._core.now + ALONE_SECONDS
         self._schedule_review()
@@ -180,21 +191,17 @@ class PeerConnections:
     def _close_or_report_link(self, link: _TcpLink) -> None:
         peer, called, now = link.peer, link.called, self._core.now
         heard_at = max(peer.heard_at, link.since, self._core.receiving_at(peer.number))
+        used_until = self._sync.used_until(peer)
         if link.works_since == math.inf and peer.heard_at >= link.since:
             link.works_since = now
             if called is not None:
                 called.pauses.reset()
-                called.peer.takes_requests = peer.takes_requests
-                called.peer.is_earlier_release = not peer.takes_requests
-                self._propagation.mark_repeating(called.peer)
-        elif now >= peer.used_until and self._is_replaced_by_datagrams(link):
+                called.peer.note_call_works(peer, now)
+        elif now >= used_until and self._is_replaced_by_datagrams(link):
             self._core.close(peer.number, "its datagrams arrive again")
         elif now >= max(heard_at, self._core.resumed_at) + QUIET_SECONDS:
             self._core.close(peer.number, f"silent for {QUIET_SECONDS:g} s")
-        elif (
-            not link.is_reported
-            and now >= max(link.works_since, peer.used_until) + REPORTED_SECONDS
-        ):
+        elif not link.is_reported and now >= max(link.works_since, used_until) + REPORTED_SECONDS:
             link.is_reported = self._propagation.tree.tip is not None
             if link.is_reported:
                 self._emit_rate_limited(facts.PeerConnected(peer.address, called is not None))
@@ -204,19 +211,17 @@ class PeerConnections:
         called = link.called
         if called is None or link.works_since == math.inf:
             return False
-        return called.peer.heard_at > link.since and not self._is_silent(called)
-
-    def _is_silent(self, entry: _ConfiguredPeer) -> bool:
-        return entry.peer.is_silent(self._core.now, SILENT_SECONDS)
+        return called.peer.heard_at > link.since and not called.is_silent(self._core.now)
 
     def _request_call(self, peer: Peer) -> None:
         entry = self._configured.get(peer.address)
-        if not self._calls or entry is None or entry.peer is not peer or not peer.repeats:
+        if not self._calls or entry is None or entry.peer is not peer or not peer.state.repeats:
             return
         if entry.call_at < math.inf and not entry.is_wanted:
             entry.is_wanted = True
-            if entry.was_silent:  # The peer is back, so failed calls say nothing about it.
-                entry.call_at, peer.takes_requests = self._core.now, True
+            if entry.was_silent:
+                entry.call_at = self._core.now
+                peer.change_state(RETURNED)
             self._dial_peers()
 
     def _dial_peers(self) -> None:
@@ -226,23 +231,19 @@ class PeerConnections:
         """
         now, entries = self._core.now, self._configured.values()
         count = sum(entry.call_at == math.inf for entry in entries)
-        due = [
-            entry
-            for entry in entries
-            if now >= entry.call_at
-            and (entry.is_wanted or not entry.peer.repeats or self._is_silent(entry))
-        ]
+        due = [entry for entry in entries if now >= entry.call_at and entry.needs_call(now)]
         for entry in sorted(due, key=lambda entry: (not entry.is_wanted, entry.call_at)):
             if count < CALLS_MAX + entry.is_wanted * SYNC_CALLS_MAX:
                 count += 1
-                entry.call_at, entry.was_silent = math.inf, self._is_silent(entry)
+                entry.call_at, entry.was_silent = math.inf, entry.is_silent(now)
                 self._core.do(Dial(entry.peer.address))
         if any(entry.call_at < math.inf for entry in due):
             self._end_oldest_call()
 
     def _end_oldest_call(self) -> None:
         """If all calls are open, give other silent peers a turn: one may be the only bridge."""
-        calls = [link for link in self._links.values() if link.called and not link.peer.is_ahead]
+        links = self._links.values()
+        calls = [link for link in links if link.called and not link.peer.state.is_ahead]
         if len(calls) >= CALLS_MAX and self._core.now >= calls[0].since + TURN_SECONDS:
             self._core.close(calls[0].peer.number, "other silent peers wait for a call")
 
@@ -251,7 +252,7 @@ class PeerConnections:
         peers = (*propagation.peers.values(), propagation.strangers)
         others = (peer for peer in peers if not self._is_mute(peer))
         is_alone = now >= self._alone_at and all(
-            peer.is_silent(now, ALONE_SECONDS) and not is_heard_lately(peer, now) for peer in others
+            peer.is_silent(now, ALONE_SECONDS) and not peer.is_heard_lately(now) for peer in others
         )
         if is_alone != self.is_alone:
             self.is_alone = is_alone
@@ -262,13 +263,13 @@ class PeerConnections:
         if (link := self._links.get(number)) is None:
             return
         peer = link.peer
-        peer.heard_at = self._core.now
+        peer.note_heard(self._core.now)
         if isinstance(message, Hello):
-            peer.takes_requests = True
+            peer.change_state(HELLO)
             if link.called is not None:
-                link.called.peer.takes_requests = True
+                link.called.peer.change_state(HELLO)
             self._propagation.send_heartbeat([peer])
-        elif peer.takes_requests:
+        elif peer.state.takes_requests:
             self._sync.take(peer, message)
 
     def _on_link_opened(self, event: Connected) -> None:
@@ -277,12 +278,12 @@ class PeerConnections:
             self._core.close(event.peer, reason)
             self._emit_rate_limited(facts.PeerDisconnected(event.address, reason))
             return
-        peer = Peer(event.peer, event.address, connected=True)
+        peer = Peer(event.peer, event.address, State.CONNECTED)
         self._links[event.peer] = _TcpLink(peer, self._core.now, called)
         if called is not None:
             called.peer.call = peer
         self._schedule_review()
-        self._propagation.greet(peer)
+        self._propagation.add_peer(peer)
         self._core.send(peer.number, Hello())
 
     def _refusal_reason(self, address: str) -> str:

@@ -29,8 +29,8 @@ from typing import NamedTuple
 from nonsuch.basics.token_buckets import Budget
 from nonsuch.chain.tree import Entry, branch
 from nonsuch.networks.gossip.messages import GossipBlock
-from nonsuch.networks.gossip.propagation import Peer, Propagation, is_heard_lately
-from nonsuch.networks.gossip.settings import GossipSettings
+from nonsuch.networks.gossip.peers import Peer, State
+from nonsuch.networks.gossip.propagation import Propagation, fork_height
 from nonsuch.node import DEADLINE_SECONDS_MAX, LOCAL
 
 REMINDED_EVERY, REMINDED_BLOCKS = 4, 64
@@ -72,18 +72,21 @@ class ThirdPartyMiners:
     Such a peer gets no block of ours while `withholds`, which `GapWatcher` sets, is true for it.
     `_withheld_from` is the height of the first such block (1 for the genesis), or 0. Only one node
     may answer them: `is_ours_to_answer` is false if a peer of our kind has sent us the tip.
-    `payload_block` is our latest block with a payload.
+    `payload_block` is our latest block with a payload. `_built` has the last block of each such
+    peer whose parent we knew.
     """
 
     withholds: Callable[[Peer], bool]
 
-    def __init__(self, propagation: Propagation, settings: GossipSettings) -> None:
+    def __init__(self, propagation: Propagation) -> None:
         self.propagation, self._core, self._tree = propagation, propagation.core, propagation.tree
+        settings = propagation.settings
         # In a study without echoes, the greetings would wake each miner in vain every minute.
         self._greets = not settings.uniform or settings.echo_seconds <= DEADLINE_SECONDS_MAX
         self._withheld_from = 0
         self._unconfirmed_budget = Budget(UNCONFIRMED_RATE, UNCONFIRMED_BURST)
-        self._confirmed = self._stranger_built = b""
+        self._confirmed = b""
+        self._built: dict[Peer, bytes] = {}  # Connections repeat, and other peers never leave.
         self.is_ours_to_answer = True
         self.payload_block: GossipBlock | None = None
         self._is_tip_from_our_kind = False
@@ -102,17 +105,15 @@ class ThirdPartyMiners:
 
     def miners(self) -> list[Peer]:
         """The peers that may be third-party miners."""
-        return [peer for peer in self.propagation.peers.values() if not peer.repeats]
+        return [peer for peer in self.propagation.peers.values() if not peer.state.repeats]
 
     def note_sender(self, peer: Peer, block: GossipBlock) -> None:
         """Note how much of our tree a third-party miner has."""
-        if peer.repeats:
+        if peer.state.repeats:
             return
         self._heard_at = self._core.now
         if block.parent in self._tree or block.parent == self._tree.root:
-            self._confirmed = peer.last_built = block.id
-            if peer.number not in self.propagation.peers:
-                self._stranger_built = block.id
+            self._confirmed = self._built[peer] = block.id
             self._drop_if_overtaken(self._tree.entry(block.parent))
 
     def _drop_if_overtaken(self, their_parent: Entry[GossipBlock] | None) -> None:
@@ -125,21 +126,21 @@ class ThirdPartyMiners:
     def forward(self, entry: Entry[GossipBlock], sender: Peer) -> None:
         """Send a new block to third-party miners, but only if it is our own."""
         if entry is self._tree.tip:
-            self._is_tip_from_our_kind = sender.repeats
-            self.is_ours_to_answer = not sender.repeats or (
-                sender.connected and self._is_outsider(sender)
-            )
+            self._is_tip_from_our_kind = sender.state.repeats
+            self.is_ours_to_answer = self._is_outsider(sender)
         if sender.number == LOCAL:
             self._send_own_block(entry)
 
     def _is_outsider(self, sender: Peer) -> bool:
-        """Whether a connection cannot be that of a miner which knows our third-party miners."""
-        return not (sender.takes_requests and self._hears_our_kind())
+        """Whether the sender cannot be a miner of our kind that knows our third-party miners."""
+        if sender.state.gets_heartbeats:
+            return not self._hears_our_kind()
+        return sender.state not in (State.REPEATING, State.SERVING)
 
     def _hears_our_kind(self) -> bool:
         """Whether datagrams of a configured peer that runs this program arrive."""
         now, peers = self._core.now, self.propagation.repeating_peers()
-        return any(not peer.connected and is_heard_lately(peer, now) for peer in peers)
+        return any(not peer.state.connected and peer.is_heard_lately(now) for peer in peers)
 
     def _has_finder_sent_tip(self) -> bool:
         """Whether a node of our kind sends them the tip. A second copy would end their search."""
@@ -149,8 +150,8 @@ class ThirdPartyMiners:
         """Like `Propagation.answer` for a branch with less work, but also to third-party miners."""
         if blocks := self.propagation.next_batch(peer, entry):
             senders = self.propagation.possible_senders(peer)
-            self.propagation.send_blocks([sender for sender in senders if sender.repeats], blocks)
-            miners = [sender for sender in senders if not sender.repeats]
+            self.propagation.send_blocks(self.propagation.askers(peer), blocks)
+            miners = [sender for sender in senders if not sender.state.repeats]
             for block in blocks:
                 self._queue_block(miners, block, is_answer=True)
             self._send_next_paced()
@@ -158,9 +159,7 @@ class ThirdPartyMiners:
     def _send_tip_to_silent(self) -> None:
         """Send our tip to peers that have never sent a block, if no third-party miner is heard."""
         self.propagation.schedule(GREETED_SECONDS, self._send_tip_to_silent)
-        if self._has_finder_sent_tip():
-            return
-        if self._core.now >= self._heard_at + ABSENT_SECONDS:
+        if not self._has_finder_sent_tip() and self._core.now >= self._heard_at + ABSENT_SECONDS:
             silent = [peer for peer in self.miners() if not peer.last_sent]
             ready = [peer for peer in silent if not self.withholds(peer)]
             self.propagation.send_blocks(ready, self.propagation.tip_blocks())
@@ -181,12 +180,12 @@ class ThirdPartyMiners:
             return
         self.propagation.schedule(GREETED_SECONDS, self._send_tip_to_silent)
         # A stranger's block may come from any peer that has sent nothing.
-        stranger = self._stranger_built if len(miners) == 1 else b""
-        shared_height = {peer: self._fork_height(peer.last_built or stranger) for peer in ready}
+        stranger = self._built.get(self.propagation.strangers, b"") if len(miners) == 1 else b""
+        shared = {peer: fork_height(self._tree, self._built.get(peer, stranger)) for peer in ready}
         reminder_count = self._blocks_due_for_resend(entry)
         old = [*branch(entry.parent, max(reminder_count, self._count_unconfirmed(entry)))][::-1]
         for ancestor in old:
-            lacking = [peer for peer in ready if shared_height[peer] < ancestor.height]
+            lacking = [peer for peer in ready if shared[peer] < ancestor.height]
             self._queue_block(lacking, ancestor.block)
             if reminder_count and ancestor is old[0] and ancestor.parent is not None:
                 # Not first: a third-party miner that starts takes the first one for the genesis.
@@ -217,13 +216,7 @@ class ThirdPartyMiners:
         most = UNCONFIRMED_BLOCKS if self._unconfirmed_budget.spend(self._core.now) else 0
         if self._withheld_from:
             most = min(entry.height - self._withheld_from + REMINDED_BLOCKS, PACED_MAX - 2)
-        return min(entry.height - 1 - self._fork_height(self._confirmed), most)
-
-    def _fork_height(self, block_id: bytes) -> int:
-        """The height up to which a miner with this block has our chain; -1 if that is unknown."""
-        entry = self._tree.entry(block_id)
-        fork = None if entry is None else self._tree.fork(entry)
-        return -1 if fork is None else fork.height
+        return min(entry.height - 1 - fork_height(self._tree, self._confirmed), most)
 
     def _queue_block(self, peers: list[Peer], block: GossipBlock, is_answer: bool = False) -> None:
         if peers:

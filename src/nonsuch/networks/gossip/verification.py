@@ -7,16 +7,10 @@ which blocks were removed would pass.
 
 from __future__ import annotations
 
-from nonsuch.chain.validation import InvalidBlock, WrongParent, check_work
+from nonsuch.chain.validation import InvalidBlock, WrongParent
 from nonsuch.chain.verification import BrokenRule, StoredChain, ValidChain, Verifier
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.gossip.messages import (
-    ROOT,
-    Announcement,
-    GossipBlock,
-    OwnBlock,
-    decode_record,
-)
+from nonsuch.networks.gossip.messages import ROOT, Announcement, GossipBlock, decode_record
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.networks.gossip.wire import GossipWire
@@ -29,14 +23,11 @@ class _VerifyingMiner(Miner):
         wire, earlier = GossipWire(), dict[bytes, GossipBlock]()
         for record in stored.records:
             assert isinstance(record, Announcement)
-            block = GossipBlock.of(record, self._work)
-            if isinstance(record, OwnBlock):  # It wins a tie.
-                self._own[block.id] = 0
             try:
                 wire.feed(wire.encode(record))
-                check_work(block.rank, self._settings.target)
-                self._restore_block(block, earlier)
+                self._restore_block(record, earlier)
             except (InvalidBlock, RemoteProtocolError) as error:
+                block = GossipBlock.of(record, self._work)
                 return self._broken_rule(block, getattr(error, "rule", "size"), str(error))
         return self._best_chain()
 
