@@ -458,23 +458,19 @@ def test_its_own_block_wins_a_tie() -> None:
     assert hand.stands_on(own)
 
 
-class MinerOnOldParents(miner.Miner):
-    """It mines its first two blocks on the blocks 0 and 1, and not on the tip."""
-
-    def _next_parent_id(self):
-        mined = self.counts["mined"]
-        return self.tree.best(mined).block.id if mined < 2 else super()._next_parent_id()
-
-
 def test_on_a_chosen_parent_its_block_wins_a_later_tie_but_loses_against_more_work():
     blocks = chain(3)
-    hand = Hand(records=stored(blocks), make=MinerOnOldParents, mines=True, name="ours")
+    hand = Hand(records=stored(blocks), mines=True, name="ours")
+    hand.mine_on(blocks[0].id)
     hand.mine()
     assert hand.stands_on(blocks[2])
-    assert hand.search.puzzle == gossip(b"ours 00000002", blocks[1].id)
+    assert hand.search.puzzle == gossip(b"ours 00000002", blocks[0].id)
+    hand.mine_on(blocks[1].id)
     hand.mine()
     assert (hand.tip.data, hand.tip.parent) == (b"ours 00000002", blocks[1].id)
-    assert hand.search.puzzle == gossip(b"ours 00000003", hand.tip.id)
+    for unknown in (b"?" * 32, None):
+        hand.mine_on(unknown)
+        assert hand.search.puzzle == gossip(b"ours 00000003", hand.tip.id)
 
 
 def test_a_search_that_ends_without_a_valid_nonce_makes_no_block():

@@ -130,6 +130,7 @@ class Miner(BaseCore):
         self._download_blocks, self._download_until = 0, math.inf
         self._task = 0
         self._template: _BlockTemplate | None = None
+        self._forced_parent: bytes | None = None
         self._offences: Counter[int] = Counter()  # By the number of the peer.
         self._reported_at: dict[Peer, float] = {}  # Never by connection, so this stays small.
         self._check_count = 0
@@ -337,6 +338,8 @@ class Miner(BaseCore):
     # What is mined.
 
     def _next_parent_id(self) -> bytes:
+        if self._forced_parent is not None and self._forced_parent in self.tree:
+            return self._forced_parent
         return ROOT if self.tree.tip is None else self.tree.tip.block.id
 
     def _next_template(self) -> _BlockTemplate | None:
@@ -550,7 +553,17 @@ class Miner(BaseCore):
                 reason += f"; it meets the target only if {mistake.condition}"
             self.emit(facts.PeerMisbehaves(peer.address, reason, self._offences[peer.number]))
 
-    # For statistics and the simulator.
+    # For experiments, statistics and the simulator.
+
+    def mine_on(self, block_id: bytes | None, now: float) -> list[node.Effect]:
+        """Mine on this block of the tree, and not on the tip, until called with None.
+
+        This is for experiments with miners that do not follow the rules.
+        """
+        self.now, self._forced_parent = now, block_id
+        self._mine_on_tip()
+        effects, self._effects = self._effects, []
+        return effects
 
     @property
     def searches(self) -> bool:
