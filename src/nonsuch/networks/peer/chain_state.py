@@ -19,15 +19,7 @@ from nonsuch.chain.orphans import OrphanLimits
 from nonsuch.chain.tree import BlockTree, Entry
 from nonsuch.errors import RecordsRefused
 from nonsuch.networks.peer import messages
-from nonsuch.networks.peer.block import (
-    ROOT,
-    AnyTransaction,
-    Block,
-    Header,
-    key_of,
-    keys_of,
-    size_of,
-)
+from nonsuch.networks.peer.block import AnyTransaction, Block, Header, key_of, keys_of, size_of
 from nonsuch.networks.peer.consensus_rules import WrongTransaction
 from nonsuch.networks.peer.records import PaymentDropped, TransactionPooled
 from nonsuch.networks.peer.settings import PeerSettings
@@ -59,7 +51,7 @@ class ChainState:
         # keeps no orphans, and missing blocks are fetched in order.
         no_orphans = OrphanLimits(count=0, bytes=0, per_source=0)
         self.tree: BlockTree[Block] = BlockTree(
-            ROOT, validate, orphans=no_orphans, forget=self._remove_from_index
+            genesis.parent, validate, orphans=no_orphans, forget=self._remove_from_index
         )
         self.waiting = Mempool[bytes, AnyTransaction](settings.waiting_max, WAITING_BYTES_MAX)
         self.records: dict[bytes, PaymentDropped | TransactionPooled | None] = {}

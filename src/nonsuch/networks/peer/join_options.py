@@ -41,10 +41,8 @@ def objection_to(hello: messages.Hello, terms: Terms, settings: PeerSettings) ->
 
 def parameters_of(settings: PeerSettings) -> messages.Parameters:
     """The parameters of a peer's chain, for a peer that it refuses."""
-    network, target = (
-        settings.network[: messages.TEXT_MAX],
-        settings.chain.target.value.to_bytes(32),
-    )
+    network = settings.network[: messages.TEXT_MAX]
+    target = settings.chain.target.value.to_bytes(32)
     of_coins = settings.block_seconds, settings.retarget, settings.reward
     return messages.Parameters(network, target, settings.coins, *of_coins)
 
