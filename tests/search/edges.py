@@ -4,10 +4,16 @@ import hashlib
 
 from nonsuch import Alphabet, Decimal, Hex, Puzzle, Raw
 from nonsuch.search.generators.hashes import ALGORITHMS, algorithm_of
+from nonsuch.search.generators.layout import require_digits
 from nonsuch.work.hashes import hash_names
 
 LACKING = {"ripemd160"}.difference(hash_names())
 """Some builds of OpenSSL lack it, and then no puzzle can have it."""
+
+
+def nonces_of(puzzle, width):
+    """The nonces whose encoding has this width, in digits or in bytes."""
+    return require_digits(puzzle).nonces(width)
 
 
 def present(names):

@@ -10,13 +10,13 @@ from nonsuch.search.backends import available_backends, first_kernel
 from nonsuch.search.code_loader import general_code
 from nonsuch.search.generators import layout
 from nonsuch.search.generators.hashes import ALGORITHMS
-from nonsuch.search.generators.layout import Field, nonces_of
+from nonsuch.search.generators.layout import Field
 from nonsuch.search.generators.rehash_kernel import ExtremesCode
 from nonsuch.search.scanners import GeneralScanner, KernelScanner
 from nonsuch.search.searcher import Searcher
 from nonsuch.work.shares import hashed_extremes
 from tests.search.conftest import LEVELS
-from tests.search.edges import NAMES, algorithm_named, digest_of, edges, present
+from tests.search.edges import NAMES, algorithm_named, digest_of, edges, nonces_of, present
 from tests.search.test_streams import scanner_of
 
 pytestmark = pytest.mark.skipif(len(LEVELS) == 1, reason="no code is generated here")

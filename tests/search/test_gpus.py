@@ -38,7 +38,7 @@ from nonsuch.cli.commands import run
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.code_loader import CodeLoader
 from nonsuch.search.engines.factory import chosen_gpus, open_engine
-from nonsuch.search.generators.layout import Field, nonces_of
+from nonsuch.search.generators.layout import Field
 from nonsuch.search.gpu import process as gpuprocess
 from nonsuch.search.gpu import webgpu
 from nonsuch.search.gpu.buffers import JobSize
@@ -48,6 +48,7 @@ from nonsuch.search.searcher import Searcher, search
 from nonsuch.work.goals import Goal
 from tests.needs import lacks
 from tests.search import forms
+from tests.search.edges import nonces_of
 
 pytestmark = pytest.mark.usefixtures("_patient_gpus")
 

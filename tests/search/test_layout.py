@@ -6,12 +6,12 @@ from hypothesis import strategies as st
 
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.generators.hashes import ALGORITHMS
-from nonsuch.search.generators.layout import ROW_WORDS, Field, nonces_of
+from nonsuch.search.generators.layout import ROW_WORDS, Field
 from nonsuch.search.generators.midstates import midstate
 from nonsuch.work import presets
 from nonsuch.work.nonce import Decimal, Hex, Raw
 from nonsuch.work.puzzle import Puzzle
-from tests.search.edges import present
+from tests.search.edges import nonces_of, present
 
 NAMES = present(ALGORITHMS)
 

@@ -11,7 +11,7 @@ from nonsuch.errors import KernelUnavailable
 from nonsuch.search.backends import NO_FEATURES, available_backends, compiled_scan, host_processor
 from nonsuch.search.code_loader import general_code
 from nonsuch.search.generators.hashes.sha256 import SHA256
-from nonsuch.search.generators.layout import Field, nonces_of
+from nonsuch.search.generators.layout import Field
 from nonsuch.search.halt import Halt
 from nonsuch.search.scanners import (
     NO_LIMIT,
@@ -24,6 +24,7 @@ from nonsuch.search.scanners import (
 from nonsuch.work import presets
 from nonsuch.work.nonce import Decimal, Hex, Raw
 from nonsuch.work.puzzle import Puzzle
+from tests.search.edges import nonces_of
 from tests.search.test_streams import scanner_of
 
 slow = settings(

@@ -232,11 +232,6 @@ def _row_table(radix: Radix, rows: int, positions: range, offsets: tuple[int, ..
     return words
 
 
-def nonces_of(puzzle: Puzzle, width: int) -> range:
-    """The nonces whose encoding has this width, in digits or in bytes."""
-    return require_digits(puzzle).nonces(width)
-
-
 def width_at(puzzle: Puzzle, nonce: int) -> tuple[int, int]:
     """The width of this nonce's encoding, or 0 without digits, and the first longer nonce."""
     if (digits := digits_of(puzzle.nonce)) is None:
