@@ -1,6 +1,7 @@
 """Ctrl-C may come at any moment: these tests try each point where Python handles a signal."""
 
 import asyncio
+import concurrent.futures
 import contextlib
 import gc
 import inspect
@@ -12,7 +13,7 @@ import pytest
 
 from nonsuch import Halt, Lowest, search
 from nonsuch.search import searcher
-from nonsuch.search.engines.background_loop import BackgroundLoop
+from nonsuch.search.engines.background_loop import BackgroundLoop, LoopHandle
 
 PATIENCE_SECONDS = 30
 
@@ -55,6 +56,35 @@ def test_ctrl_c_at_any_point_between_two_reports_ends_a_search(monkeypatch):
     monkeypatch.setattr(searcher, "PROGRESS_SECONDS", 0.001)
     interrupted = list(itertools.takewhile(is_interrupted_between_reports, itertools.count()))
     assert len(interrupted) > 20
+
+
+def test_work_for_a_loop_that_ends_is_cancelled_also_in_its_last_moment():
+    loop, futures = BackgroundLoop("closing"), []
+    close = loop._loop.close
+
+    def start_and_close():
+        futures.append(loop.start(asyncio.sleep(0)))
+        close()
+
+    loop._loop.close = start_and_close
+    loop.close()
+    futures.append(loop.start(asyncio.sleep(0)))
+    assert not concurrent.futures.wait(futures, 0).not_done
+    for future in futures:
+        with pytest.raises(concurrent.futures.CancelledError):
+            future.result(0)
+    assert len(futures) == 2
+
+
+def test_a_wait_ends_if_the_owner_closes_a_borrowed_loop_that_has_stopped():
+    class Borrowed(LoopHandle):
+        def start(self, work):
+            future = super().start(work)
+            self._loop.close()
+            return future
+
+    with pytest.raises(concurrent.futures.CancelledError):
+        Borrowed(asyncio.new_event_loop()).run(asyncio.sleep(0), PATIENCE_SECONDS)
 
 
 def test_ctrl_c_just_after_the_start_of_a_coroutine_cancels_it():

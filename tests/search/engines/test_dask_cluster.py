@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import logging
+import math
 import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
@@ -29,7 +30,7 @@ if TYPE_CHECKING:
 pytest.importorskip("distributed", reason="the extra `dask` is not installed")
 
 import dask
-from distributed import Client, Security
+from distributed import Client, Security, wait
 
 from nonsuch.search.engines import dask_clusters, pieces
 from nonsuch.search.engines.dask import DaskEngine, open_dask
@@ -482,11 +483,33 @@ def test_a_search_ends_if_its_client_is_closed(cluster):
         solve("closed", ENDLESS, engine=client, progress=lambda _: client.close(), timeout=30)
 
 
+def test_a_client_that_a_timeout_has_broken_is_named_and_the_advice_helps(cluster):
+    """Dask fetches five results at once. Further calls share one request, also a cancelled one."""
+    cluster.scheduler()
+    cluster.worker()
+
+    def keep_busy(client):
+        for _ in range(5):
+            client.sync(client._gather_semaphore.acquire)
+
+    with Client(address := f"tcp://127.0.0.1:{cluster.port}") as client:
+        wait(future := client.submit(abs, -1))
+        keep_busy(client)
+        with pytest.raises(TimeoutError):
+            future.result(timeout=0.1)
+        with pytest.raises(LocalError, match=r"a timeout of the program's own .* make a new Dask"):
+            solve("hello", upto=999, engine=client, timeout=PATIENCE_SECONDS)
+    with Client(address) as client:
+        with pytest.raises(TimeoutError):
+            wait(client.submit(abs, -2, workers=["tcp://127.0.0.1:1"]), 0.1)
+        assert solve("hello", upto=999, engine=client).nonce == 227
+
+
 def test_a_client_of_a_frozen_scheduler_is_not_waited_for(cluster, monkeypatch):
     scheduler = cluster.scheduler()
     with client_of(cluster) as client:
         monkeypatch.setattr(dask_clusters, "CONNECT_SECONDS", 0.2)
-        monkeypatch.setattr(dask_clusters, "OPEN_SECONDS", None)
+        monkeypatch.setattr(dask_clusters, "OPEN_SECONDS", math.inf)
         freeze(scheduler.process.pid)
         with pytest.raises(LocalError, match=r"cannot reach .* Dask client: no answer"):
             solve("frozen", 999, engine=client)

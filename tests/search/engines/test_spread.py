@@ -358,6 +358,15 @@ def test_an_answer_that_cannot_be_is_not_believed(lie: Callable[[Piece], Answer]
         worse.outcome.result(0)
 
 
+def test_an_engine_that_cancels_its_pieces_is_not_said_to_lie() -> None:
+    table = Table(slots=1)
+    running = PieceDispatcher(table).start(PUZZLE, range(FIRST_NONCES), NOT_A_PROOF)
+    for _ in range(FAILURES_MAX + 1):
+        table.pieces.pop(*table.open_pieces()).cancel()
+    with pytest.raises(LocalError, match="fails: CancelledError: keep the executor open"):
+        running.outcome.result(0)
+
+
 @pytest.mark.parametrize("seconds", [float("nan"), float("inf"), 5e-324, -1.0, 0.0])
 def test_an_impossible_time_stops_no_search(seconds: float) -> None:
     table = Table(slots=1)

@@ -15,17 +15,18 @@ import threading
 import weakref
 from collections import deque
 from collections.abc import Callable, Coroutine
-from concurrent.futures import CancelledError, Future
+from concurrent.futures import CancelledError, Future, InvalidStateError
 from functools import partial
 from typing import ParamSpec, TypeVar
 
 from nonsuch.errors import LocalError
 from nonsuch.subprocesses.executor import settle
 from nonsuch.subprocesses.refused_threads import refusals_explained
+from nonsuch.system.clock import Stopwatch
 from nonsuch.system.event_loop import new_loop, run_in_loop
 from nonsuch.system.forks import after_fork
 from nonsuch.system.greenlets import has_green_threads
-from nonsuch.system.interruptible_waits import Latch, result_of
+from nonsuch.system.interruptible_waits import Latch
 from nonsuch.system.signals import blocked
 
 P = ParamSpec("P")
@@ -41,11 +42,15 @@ class LoopHandle:
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
+        self._started = dict[Future[object], Coroutine[object, object, object]]()
 
     def run(self, work: Coroutine[object, object, T], seconds: float) -> T:
         """Run a coroutine and wait for it. Raises `TimeoutError` if it takes longer."""
         try:
-            return result_of(self.start(work), seconds)
+            latch, stopwatch = Latch(future := self.start(work)), Stopwatch()
+            while not latch.wait() and stopwatch.read() < seconds:
+                self._fail_if_closed()  # The owner of a borrowed loop may close it at any time.
+            return future.result(0)
         finally:  # Not by its future: Ctrl-C may come before `start` has returned that.
             with contextlib.suppress(RuntimeError):  # The loop is closed.
                 self.call(_cancel_task_of, work)
@@ -53,15 +58,24 @@ class LoopHandle:
     def attempt(self, work: Coroutine[object, object, object], seconds: float) -> None:
         """Like `run`, but ignore a peer that is gone or silent, and a loop that ends."""
         with contextlib.suppress(OSError, CancelledError):
-            self.run(work, 0 if self._loop.is_closed() else seconds)
+            self.run(work, seconds)
 
     def start(self, work: Coroutine[object, object, T]) -> Future[T]:
-        """Run a coroutine without waiting. It is cancelled if the loop ends first."""
-        try:
-            return asyncio.run_coroutine_threadsafe(work, self._loop)
-        except RuntimeError:  # The loop is closed.
-            work.close()
-            return Future()
+        """Run a coroutine without waiting. If the loop ends first, it raises `CancelledError`."""
+        future = Future[T]()
+        with contextlib.suppress(RuntimeError):  # The loop is closed.
+            future = asyncio.run_coroutine_threadsafe(work, self._loop)
+        self._started[future] = work  # type: ignore[index]  # a dict has one T for all
+        future.add_done_callback(self._started.pop)  # type: ignore[arg-type]
+        self._fail_if_closed()
+        return future
+
+    def _fail_if_closed(self) -> None:
+        """A loop that closes drops the work that has come in its last moment."""
+        for future, work in self._started.copy().items() if self._loop.is_closed() else ():
+            with contextlib.suppress(InvalidStateError, RuntimeError):  # It may await at its end.
+                future.set_exception(CancelledError())
+                work.close()
 
     def call(self, function: Callable[P, object], *args: P.args, **kwargs: P.kwargs) -> None:
         """Call a function soon, without waiting."""
@@ -88,7 +102,10 @@ class BackgroundLoop(LoopHandle):
             # Ctrl-C is for the main thread, whose mask greenlets share. Processes that start here
             # inherit the mask, so their parent ends them. Dask uses SIGTERM, which stays allowed.
             with blocked([] if has_green_threads() else [signal.SIGINT]):
-                run_in_loop(self._closed.wait(), self._made.result)
+                try:
+                    run_in_loop(self._closed.wait(), self._made.result)
+                finally:
+                    self._fail_if_closed()
 
     def close(self) -> None:
         """End the loop and its thread. Safe to call twice."""
@@ -131,11 +148,16 @@ def call_in_thread(work: Callable[[], T]) -> asyncio.Future[T]:
 
     The loop's executor belongs to the program, has few threads, and ends with the main thread.
     """
+    return asyncio.wrap_future(start_call(work))
+
+
+def start_call(work: Callable[[], T]) -> Future[T]:
+    """The same for a caller without an event loop."""
     future: Future[T] = Future()
     call = partial(contextvars.copy_context().run, settle, future, work)
     with refusals_explained():
         threading.Thread(target=call, name="nonsuch-call", daemon=True).start()
-    return asyncio.wrap_future(future)
+    return future
 
 
 def run_beside(

@@ -104,6 +104,10 @@ class WorkersKilled(LocalError):
     """All workers that were given a piece were killed: by a person, or because of the piece."""
 
 
+class FetchCancelled(LocalError):
+    """Dask has cancelled a request for results, which we share with the program's own client."""
+
+
 class DaskEngine:
     """A cluster as an engine. `connect` makes clients in `loop`; `where` names it in the log.
 
@@ -121,7 +125,9 @@ class DaskEngine:
         self._resources = resources
         self._lock = threading.Lock()
         make = functools.partial(_DaskSession, loop, connect, self._halted)
-        self._resilient = ResilientExecutor(make, (SchedulerLost,), where, (WorkersKilled,))
+        self._resilient = ResilientExecutor(
+            make, (SchedulerLost,), where, (WorkersKilled, FetchCancelled)
+        )
         self.executor: Executor = self._resilient
         # Not in later sessions: after a restart of the scheduler, workers join one by one.
         cast(_DaskSession, self._resilient.executor).roster.patience_polls = 0
@@ -191,6 +197,8 @@ class _DaskSession(Executor):
         if job in self._halted:
             future.cancel()
             return future
+        if not self.is_connected:  # The loop of a borrowed client may have ended too.
+            raise SchedulerLost("its scheduler is gone")
         future = self._loop.start(self._call(_pickled_call(functools.partial(fn, *args, **kwargs))))
         with self._lock:
             self._in_flight[future] = job  # type: ignore[index]  # a dict has one T for all
@@ -238,6 +246,12 @@ class _DaskSession(Executor):
             return cast(T, await self.client.gather(theirs))
         except CancelledError as error:
             raise SchedulerLost(getattr(error, "reason", None) or "its scheduler is gone") from None
+        except asyncio.CancelledError:
+            raise FetchCancelled(
+                "the Dask client cannot fetch results: a timeout of the program's own result() or"
+                " gather() has cancelled a request that all its calls share; make a new Dask"
+                " client, and call distributed.wait(futures, timeout) before result()"
+            ) from None
         except KilledWorker:
             raise WorkersKilled(
                 "several workers in a row were killed while they searched the same piece; often a"

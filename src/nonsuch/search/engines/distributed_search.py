@@ -19,7 +19,7 @@ import logging
 import secrets
 import threading
 from collections.abc import Callable
-from concurrent.futures import Future, InvalidStateError
+from concurrent.futures import CancelledError, Future, InvalidStateError
 from concurrent.futures import TimeoutError as NotYet
 from contextlib import suppress
 
@@ -50,6 +50,8 @@ is frozen and not its workers; it must not get more and more pieces."""
 
 FAILURES_MAX = 10
 """A search fails after more failed pieces in a row than this."""
+
+_CANCELLED = "keep the executor open during a search, and do not cancel its futures"
 
 REVIEW_SECONDS = 1.0
 """How often `PieceDispatcher.review` should be called."""
@@ -254,11 +256,11 @@ class PieceDispatcher:
             if flight is None:
                 return  # The search has ended.
             self._free_slot_of(flight)
-        error = None if future.cancelled() else future.exception()
+        error = CancelledError(_CANCELLED) if future.cancelled() else future.exception()
         if isinstance(error, LocalError):
             self._fail_search(search, error)
         else:
-            answer = None if future.cancelled() or error is not None else future.result()
+            answer = None if error is not None else future.result()
             self._merge_answer(search, flight, answer, error)
         self._send_pieces()
 

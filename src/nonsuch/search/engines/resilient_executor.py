@@ -186,7 +186,7 @@ class ResilientExecutor(Executor):
     def _reopen_with_retries(self) -> Executor | None:
         """A new executor, however long that takes; None after `shutdown`."""
         wait_seconds = WAIT_SECONDS_MIN
-        absent: tuple[type[BaseException], ...] = (OSError, *self._lost)
+        absent: tuple[type[BaseException], ...] = (OSError, CancelledError, *self._lost)
         while not self._closing.is_set():
             try:
                 return self._make()
