@@ -42,6 +42,7 @@ class ChainState:
     """A `tree` of blocks, and the transactions that are `waiting`. The tree calls `validate`.
 
     `records` has the new record of each transaction that has left or rejoined the mempool, or None.
+    `rivals` has the keys of a waiting transaction and of the latest one that it has kept out.
     """
 
     def __init__(self, settings: PeerSettings, genesis: Block, validate: _Validate) -> None:
@@ -55,6 +56,7 @@ class ChainState:
         )
         self.waiting = Mempool[bytes, AnyTransaction](settings.waiting_max, WAITING_BYTES_MAX)
         self.records: dict[bytes, PaymentDropped | TransactionPooled | None] = {}
+        self.rivals: tuple[bytes, ...] = ()
         # Entries by the numbers that the index uses; None if the tree has forgotten the entry.
         self._entries: list[Entry[Block] | None] = []
         self._index = CandidateIndex()

@@ -206,7 +206,7 @@ class Peer(SharedState):
         if session.may_ask(self.now, shown_bytes, is_transaction=is_transaction):
             accepted_before = self.counts["accepted"]
             self._answer_request(session.number, message, session.address)
-            # A wallet asks for its account before each payment, and must not meet the limit.
+            # A wallet of 0.4.0 asks for its account before each payment, all on one connection.
             session.questions.refund(self.counts["accepted"] - accepted_before)
         else:
             self.counts["refused"] += is_transaction
@@ -247,7 +247,8 @@ class Peer(SharedState):
     def statistics(self, now: float) -> PeerStatistics:
         """See `BasePeer`."""
         health, digest = self._health.sentence(), self.ledger.digest.hex()
-        return msgspec.structs.replace(super().statistics(now), health=health, digest=digest)
+        statistics, rivals = super().statistics(now), tuple(key.hex() for key in self.ledger.rivals)
+        return msgspec.structs.replace(statistics, health=health, digest=digest, rivals=rivals)
 
     def height_of(self, block: bytes) -> int | None:
         """The height of a block, if it is known."""

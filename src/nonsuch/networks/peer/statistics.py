@@ -81,6 +81,10 @@ class PeerStatistics(Standing, frozen=True):
     digest: str = ""
     """A hash of the mempool in hex, equal for equal mempools. The dialects have none."""
 
+    rivals: tuple[str, ...] = ()
+    """The ids in hex of the latest two rivals: a payment of the mempool, and one that the peer has
+    refused because of it. The peer has not checked the second one's signature."""
+
 
 class NeighbourStatistics(msgspec.Struct, frozen=True):
     """Another peer, as this one knows it."""

@@ -45,6 +45,8 @@ class CoinMempool:
             raise TransactionConfirmed("the payment is already in the chain")
         if key in self.state.waiting:
             raise TransactionKnown("the payment is already in the mempool")
+        if rival := self.queues.with_sequence(payment.payer, payment.sequence):
+            self.state.rivals = rival.id, key
         if not (must_hold := self._is_early_cancellation(payment)):
             self.check_fit(payment)
         if not any(payment.data in entry.block.form.transactions for entry in blocks):

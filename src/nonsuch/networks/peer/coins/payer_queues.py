@@ -27,6 +27,11 @@ class PayerQueues:
         balance, sequence = self._accounts.of(key)
         return balance - self._spent[key], sequence + len(self.by_payer.get(key, ()))
 
+    def with_sequence(self, payer: bytes, sequence: int) -> Payment | None:
+        """The payer's waiting payment with this sequence number."""
+        queue, index = self.by_payer.get(payer, ()), sequence - self._accounts.of(payer)[1]
+        return queue[index] if 0 <= index < len(queue) else None
+
     def append(self, payment: Payment) -> None:
         """Add a payment that fits `account_of` its payer."""
         self.by_payer.setdefault(payment.payer, []).append(payment)
