@@ -29,8 +29,11 @@ def test_a_tie_and_rival_payments_are_named_until_a_block_decides():
         peers.sync()  # A peer that is cut off does not count.
         peers[1].mend()
         peers.wait_for_consensus()
-        with pytest.raises(TimeoutError, match="different mempools; peer-1 has 1, peer-2 has 1"):
-            peers.sync(timeout=3)
+        with pytest.raises(LocalError, match="mempools; peer-1 has 1, peer-2 has 1") as rivals:
+            peers.sync(timeout=None)
+        assert isinstance(rivals.value, TimeoutError)
+        assert first.id in str(rivals.value)
+        assert second.id in str(rivals.value)
         for wait in first.wait, peers[0].wait_for_height:
             with pytest.raises(TimeoutError, match="only a call of mine"):
                 wait(9, timeout=2)
@@ -41,6 +44,25 @@ def test_a_tie_and_rival_payments_are_named_until_a_block_decides():
         peers[1].mine()
         peers.sync()
         assert (first.state, second.state) == ("replaced", "confirmed")
+        peers[1].cut()
+        peers[0].pay(ALICE, BOB, 5)
+        peers[1].mend()
+        peers.sync()  # The peers still know the rivals, but these wait no more.
+
+
+def test_sync_names_rivals_that_come_from_a_folder_and_have_successors(tmp_path):
+    with LocalPeers(3, pay_to=ALICE, mine=False, data=tmp_path) as peers:
+        peers[0].mine()
+        peers.sync()
+        peers[2].cut()
+        first, second = peers[0].pay(ALICE, BOB, 10), peers[2].pay(ALICE, CAROL, 50)
+        peers[0].pay(ALICE, BOB, 40)
+    with LocalPeers(3, pay_to=ALICE, mine=False, data=tmp_path) as peers:
+        with pytest.raises(LocalError, match=f"(?=.*{first.id})(?=.*{second.id}).*mine a block"):
+            peers.sync(timeout=None)
+        peers[2].mine()
+        peers.sync()
+        assert peers[0].balance(CAROL) == 50
 
 
 def test_a_thousand_blocks_are_valid_and_reach_a_peer_that_was_down(tmp_path):

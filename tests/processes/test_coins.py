@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import json
 import signal
@@ -14,9 +13,10 @@ import pytest
 from nonsuch.live.journal import Journal
 from nonsuch.networks.peer import messages, records
 from nonsuch.networks.peer.block import key_of
-from nonsuch.networks.peer.submitting import ask_peer
+from nonsuch.networks.peer.submitting import RemotePeer, run_call
 from nonsuch.networks.peer.wallet_files import create_wallet
 from nonsuch.node import Persist
+from nonsuch.text.addresses import HostPort
 from tests.cli.conftest import run_here
 from tests.networks.peer import coin_verifier
 from tests.networks.peer.coins import ALICE, BOB, CAROL, EASIEST, FUNDED, Chain, pay
@@ -49,8 +49,8 @@ class CoinPeer:
         self.start()
 
     def ask(self, request):
-        answer = ask_peer(request, messages.Answer, "127.0.0.1", self.port, patient=True)
-        return asyncio.run(asyncio.wait_for(answer, EVENT_SECONDS))
+        peer = RemotePeer(HostPort("127.0.0.1", self.port), repr, repr, EVENT_SECONDS)
+        return run_call(peer.ask(request, messages.Answer))
 
     def state(self, data):
         return self.ask(messages.AskPayment(key_of(data))).state

@@ -1,18 +1,21 @@
 """The connections that `PeerClient` keeps, with real peers."""
 
+import gc
+import itertools
 import logging
 import pickle
 import subprocess
 import sys
+import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import psutil
 import pytest
 
-from nonsuch import PeerClient, PeerUnavailable
+from nonsuch import LocalError, PeerClient, PeerUnavailable
 from nonsuch.networks.peer import client
 from nonsuch.networks.peer.submitting import connections
-from tests.networks.peer.coins import ALICE, BOB, FUNDED
+from tests.networks.peer.coins import ALICE, BOB, FUNDED, pay
 from tests.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS
 from tests.processes.test_coins import CoinPeer, wait_until
@@ -55,7 +58,34 @@ def test_a_fast_loop_does_not_notice_the_limits_of_a_connection(node, caplog):
     for _ in range(300):
         peer.pay(ALICE, BOB, 1)
     assert {peer.statistics().waiting for _ in range(500)} == {300}
+    assert {peer.balance(BOB) for _ in range(600)} == {0}
     assert "trying again" not in caplog.text
+    assert peer.statistics().errors == 0
+
+
+def test_a_long_chain_is_read_without_an_error_of_the_client(network):
+    payments = [pay(ALICE, ALICE, 1, sequence, note="x" * 70) for sequence in range(1000)]
+    peer = PeerClient(CoinPeer(network, "A", FUNDED.mine(*payments)).port)
+    assert {next(peer.blocks()).height for _ in range(100)} == {0}  # Each answer has all blocks.
+    assert [len(block.transactions) for block in peer.blocks(1)] == [1, 1001]
+    assert peer.statistics().errors == 0
+
+
+def test_busy_threads_do_not_starve_another_one(node):
+    peer, is_over, counts = PeerClient(node.port, timeout=None), threading.Event(), []
+
+    def keep_asking():
+        while not is_over.is_set():
+            counts.append(peer.height)
+
+    with ThreadPoolExecutor(8) as threads:
+        for _ in range(8):
+            threads.submit(keep_asking)
+        try:
+            assert [peer.balance(BOB) for _ in range(100)] == [0] * 100
+        finally:
+            is_over.set()
+    assert len(counts) < 100 * 100
 
 
 def test_threads_get_their_own_answers_on_few_connections_beside_a_wait(node):
@@ -92,13 +122,131 @@ def test_a_call_that_gives_up_ends_its_connection(node, monkeypatch):
     assert peer.balance(BOB) == 0
 
 
-def test_a_log_handler_can_call_a_client(node, monkeypatch):
-    heights, handler = [], logging.Handler()
-    handler.emit = lambda _: heights.append(PeerClient(node.port).height)
-    monkeypatch.setattr(logging.getLogger("nonsuch"), "handlers", [handler])
+@pytest.fixture
+def handler(monkeypatch):
+    """It gets the warnings of the package, and the records of the logger "shop"."""
+    handler = logging.Handler()
+    for name in "nonsuch", "shop":
+        monkeypatch.setattr(logging.getLogger(name), "handlers", [handler])
+    return handler
+
+
+def test_a_log_handler_runs_in_the_caller_and_can_call_a_client(node, handler):
+    calls = []
+    handler.emit = lambda _: calls.append((threading.get_ident(), PeerClient(node.port).height))
     with pytest.raises(PeerUnavailable):
         PeerClient(free_port(), timeout=1).statistics()
-    assert heights == [PeerClient(node.port).height]
+    assert calls == [(threading.get_ident(), PeerClient(node.port).height)]
+
+
+def test_a_handler_that_sends_each_record_to_an_absent_peer_ends(handler):
+    absent, names = PeerClient(free_port(), timeout=1), []
+
+    def emit(record):
+        names.append(record.name)
+        with pytest.raises(PeerUnavailable):
+            absent.transact("a record")
+
+    handler.emit = emit
+    logging.getLogger("shop").warning("order 7 is paid")
+    assert names == ["shop", "nonsuch"]
+
+
+@pytest.mark.parametrize("error", [SystemExit(7), TimeoutError("mine"), LocalError("mine")])
+def test_what_a_handler_raises_reaches_the_caller_and_costs_no_turn(handler, error):
+    def emit(_record):
+        raise error
+
+    handler.emit, absent = emit, PeerClient(free_port(), timeout=None)
+    for _ in range(2 * connections.CONNECTIONS_MAX):
+        with pytest.raises(type(error)) as raised:
+            absent.statistics()
+        assert raised.value is error
+
+
+def test_a_handler_does_not_wait_for_threads_that_wait_for_it(node, handler):
+    """They have all connections and the payer's turn, and want to log that the peer is down."""
+    peer, waiting = PeerClient(node.port, timeout=None), itertools.count()
+    arrived = threading.Barrier(connections.CONNECTIONS_MAX + 1)
+
+    def before_lock(record):
+        if record.name == "nonsuch" and next(waiting) < connections.CONNECTIONS_MAX:
+            arrived.wait(EVENT_SECONDS)
+        return True
+
+    def emit(record):
+        if record.name == "shop":
+            calls.extend(threads.submit(peer.statistics) for _ in range(arrived.parties - 2))
+            calls.append(threads.submit(peer.pay, ALICE, BOB, 1))
+            arrived.wait(EVENT_SECONDS)
+            node.start()
+            peer.pay(ALICE, BOB, 2)
+
+    handler.addFilter(before_lock)
+    handler.emit, calls = emit, []
+    node.process.kill()
+    with ThreadPoolExecutor(connections.CONNECTIONS_MAX) as threads:
+        logging.getLogger("shop").warning("order 7 is paid")
+    assert all(call.result() for call in calls)
+    assert peer.statistics().waiting == 2
+
+
+def test_without_threads_a_call_works_and_keeps_no_connection(node, monkeypatch):
+    def refuse(_thread):
+        raise RuntimeError("can't start new thread")
+
+    monkeypatch.setattr(connections, "_has_timer", False)
+    monkeypatch.setattr(threading.Thread, "start", refuse)
+    assert PeerClient(node.port).balance(BOB) == 0
+    assert not our_ports(node)
+
+
+@pytest.mark.filterwarnings("ignore::RuntimeWarning", "ignore::ResourceWarning")
+def test_ctrl_c_at_any_step_of_a_call_costs_no_turn_and_mixes_no_answers(node):
+    """Python handles a signal when a function begins, and when a function in C returns."""
+    peer = PeerClient(node.port)
+
+    def is_interrupted(step):
+        steps = itertools.count()
+
+        def interrupt(_frame, event, _function):
+            if event in ("call", "c_return") and next(steps) == step:
+                raise KeyboardInterrupt
+
+        assert peer.balance(BOB) == 0
+        try:
+            sys.setprofile(interrupt)
+            peer.balance(ALICE)
+        except KeyboardInterrupt:
+            assert not connections._calls
+        finally:
+            sys.setprofile(None)
+        return next(steps) > step
+
+    assert len([*itertools.takewhile(is_interrupted, itertools.count())]) > 100
+    gc.collect()
+
+
+CROWD = """
+import sys, threading, nonsuch
+
+peer, start, started = nonsuch.PeerClient(sys.argv[1]), threading.Thread.start, []
+together, counts = threading.Barrier(100), []
+sys.setswitchinterval(1e-5)
+threading.Thread.start = lambda thread: (started.append(thread.name), start(thread))
+
+def ask():
+    together.wait()
+    counts.append(peer.statistics().connections)
+
+threads = [threading.Thread(target=ask) for _ in range(100)]
+[*map(start, threads), *map(threading.Thread.join, threads)]
+print(len(counts), max(counts) <= 4, *started)
+"""
+
+
+def test_a_hundred_first_calls_start_one_timer_and_four_connections(node):
+    assert output_of(CROWD, node.port) == ["100", "True", "nonsuch-idle"]
 
 
 DROPPING = """
@@ -138,6 +286,26 @@ def test_a_fork_connects_anew_and_a_program_ends_silently_during_a_wait(node):
     assert output_of(FORKING, node.port) == ["True", "True"]
 
 
+FORK_STAYS = """
+import os, sys, time, nonsuch
+from nonsuch.networks.peer.submitting import connections
+
+connections.IDLE_SECONDS = 3600
+peer = nonsuch.PeerClient(sys.argv[1])
+peer.statistics()
+if os.fork():
+    os._exit(0)
+while peer.statistics().connections > 1:
+    time.sleep(0.05)
+print("ended")
+"""
+
+
+@pytest.mark.linux
+def test_a_fork_does_not_keep_the_connections_of_its_parent_open(node):
+    assert output_of(FORK_STAYS, node.port) == ["ended"]
+
+
 LATE = """
 import sys, nonsuch
 
@@ -161,40 +329,57 @@ def test_a_call_while_python_shuts_down_raises_an_error(node):
 
 
 INTERRUPTED = """
-import asyncio, os, signal, sys, nonsuch
-from nonsuch.networks.peer.submitting.connections import run_call
+import logging, os, signal, sys, nonsuch
+from nonsuch.networks.peer import messages
+from nonsuch.networks.peer.wire import PeerWire
 
-async def work():
-    try:
-        os.kill(os.getpid(), signal.SIGINT)
-        await asyncio.Event().wait()
-    finally:
-        await asyncio.sleep(0.1)
-        print("ended")
+def interrupt(*_):
+    raise eval(sys.argv[3])
 
-signal.signal(signal.SIGINT, signal.default_int_handler)
-peer = nonsuch.PeerClient(sys.argv[1])
-height = peer.height
+def encode(wire, message, encode=PeerWire.encode):
+    if isinstance(message, messages.SubmitPayment):
+        os.kill(int(sys.argv[2]), signal.SIGSTOP)
+        signal.setitimer(signal.ITIMER_REAL, 0.2)
+    return encode(wire, message)
+
+logging.basicConfig(stream=sys.stdout, format="%(message)s")
+signal.signal(signal.SIGALRM, interrupt)
+PeerWire.encode = encode
+peer, alice = nonsuch.PeerClient(sys.argv[1]), nonsuch.Wallet(bytes([1]) * 32)
 try:
-    run_call(work())
-except KeyboardInterrupt:
-    print("raised", peer.height == height)
+    peer.pay(alice, alice, 1)
+except eval(sys.argv[3]):
+    os.kill(int(sys.argv[2]), signal.SIGCONT)
+    print(peer.balance(alice))
 """
 
 
 @pytest.mark.posix
-def test_ctrl_c_is_raised_when_the_call_can_send_nothing_more(node):
-    assert output_of(INTERRUPTED, node.port) == ["ended", "raised", "True"]
+@pytest.mark.parametrize("error", ["KeyboardInterrupt", "TimeoutError"])
+def test_a_signal_ends_a_payment_with_advice_and_the_next_call_gets_its_own_answer(node, error):
+    *advice, call, balance = output_of(INTERRUPTED, node.port, node.process.process.pid, error)
+    assert "the payment may go on; before you send it again, look it up" in " ".join(advice)
+    assert balance == "350"
+    wait_until(lambda: PeerClient(node.port).transaction(call.split('"')[1]).state == "waiting")
 
 
 GEVENT = """
 import gevent.monkey; gevent.monkey.patch_all()
-import asyncio, sys, nonsuch
+import asyncio, sys, gevent, nonsuch
 
-print(nonsuch.PeerClient(sys.argv[1]).balance(sys.argv[2]), asyncio.run(asyncio.sleep(0, "free")))
+peer, alice = nonsuch.PeerClient(f"localhost:{sys.argv[1]}"), nonsuch.Wallet(bytes([1]) * 32)
+print(peer.balance(sys.argv[2]), asyncio.run(asyncio.sleep(0, "free")))
+waiting = gevent.spawn(peer.wait_for_height, 10**6)
+with nonsuch.Client(sys.argv[3]):
+    calls = [gevent.spawn(peer.pay, alice, alice, 1) for _ in range(10)]
+    calls += [gevent.spawn(peer.statistics) for _ in range(100)]
+    gevent.joinall(calls, raise_error=True)
+waiting.kill()
+print(peer.statistics().waiting, max(call.value.connections for call in calls[10:]) <= 4)
 """
 
 
 @pytest.mark.linux
-def test_under_gevent_a_call_leaves_no_event_loop_running(node):
-    assert output_of(GEVENT, node.port, BOB.address) == ["0", "free"]
+def test_greenlets_share_a_client_beside_that_of_a_pool_and_need_no_event_loop(node, network):
+    network.pool()
+    assert output_of(GEVENT, node.port, BOB.address, network.address) == ["0", "free", "10", "True"]

@@ -13,8 +13,12 @@ import sys
 import threading
 import time
 import traceback
+import weakref
 from collections.abc import Callable
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
+
+if TYPE_CHECKING:
+    import socket
 
 IMPORT_POLL_SECONDS = 0.005
 IMPORT_POLLS_MAX = 1000
@@ -26,6 +30,8 @@ no_fork = threading.RLock()
 """A fork waits for this lock. It is for work that a fork could not repeat, such as that of LLVM."""
 
 _unshared: set[int] = set()
+_unshared_sockets: set[weakref.ref[socket.socket]] = set()
+"""A `WeakSet` has a callback in Python, in which a `KeyboardInterrupt` would get lost."""
 
 
 def after_fork(function: Callable[[], object]) -> None:
@@ -74,6 +80,11 @@ def keep_from_forks(descriptor: int) -> None:
     _unshared.add(descriptor)
 
 
+def keep_socket_from_forks(raw: socket.socket) -> None:
+    """The same for a socket, until it is closed. Or the connection would end only with the fork."""
+    _unshared_sockets.add(weakref.ref(raw, _unshared_sockets.discard))
+
+
 def close_unshared(descriptor: int) -> None:
     """Close a descriptor of `keep_from_forks`."""
     _unshared.discard(descriptor)
@@ -82,6 +93,8 @@ def close_unshared(descriptor: int) -> None:
 
 def _release_fds_in_fork() -> None:
     """The numbers stay in use, because the objects that own them may close them in the fork too."""
+    sockets = (reference() for reference in _unshared_sockets.copy())
+    _unshared.update(raw.fileno() for raw in sockets if raw and raw.fileno() >= 0)
     if _unshared:
         null = os.open(os.devnull, os.O_RDWR)
         while _unshared:

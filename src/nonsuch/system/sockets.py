@@ -19,12 +19,15 @@ import ctypes
 import errno
 import functools
 import os
+import selectors
 import socket
 import struct
 import sys
-from collections.abc import Iterable, Iterator
+import time
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
+from nonsuch.system.forks import keep_socket_from_forks
 from nonsuch.system.network_interfaces import interfaces
 
 Option = tuple[int, int, int]
@@ -272,6 +275,47 @@ def port_taken_advice(port: int) -> str:
 # Connections.
 
 
+def begin_connection(family: int, kind: int, protocol: int, address: Address) -> socket.socket:
+    """A socket that becomes writable when its call has ended. Raises `OSError`."""
+    raw = socket.socket(family, kind, protocol)
+    try:
+        keep_socket_from_forks(raw)
+        raw.setblocking(False)
+        raw.setsockopt(*NO_DELAY)
+        with contextlib.suppress(BlockingIOError):
+            raw.connect(address)
+    except BaseException:
+        raw.close()
+        raise
+    return raw
+
+
+def connect_error(raw: socket.socket) -> OSError | None:
+    """Why the call of `begin_connection` has failed; None if it has succeeded."""
+    number = raw.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+    return _os_error(number) if number else None
+
+
+def ready_sockets(
+    sockets: Sequence[socket.socket], event: int, seconds: float
+) -> list[socket.socket]:
+    """Those that are ready for this event of `selectors`, as soon as one is, or after `seconds`."""
+    if not sockets:  # Windows cannot wait for an empty set.
+        time.sleep(seconds)
+        return []
+    # `poll` needs no descriptor of its own, and takes high ones. gevent may replace it at any time.
+    with getattr(selectors, "PollSelector", selectors.SelectSelector)() as selector:
+        for raw in sockets:
+            selector.register(raw, event, raw)
+        return [key.data for key, _ in selector.select(seconds)]
+
+
+def hang_up(raw: socket.socket) -> None:
+    """End a connection, also if a fork has inherited it just before `keep_socket_from_forks`."""
+    with raw, contextlib.suppress(OSError):
+        raw.shutdown(socket.SHUT_RDWR)
+
+
 @functools.cache
 def _keep_alive_options(seconds: int) -> tuple[tuple[int, int], ...]:
     options = (
@@ -290,7 +334,9 @@ def keep_alive(raw: socket.socket, seconds: int) -> None:
     It asks a peer that is silent for `seconds`, and gives up after as many more.
     """
     # uvloop would make a socket object for each option, and thousands of peers may come at once.
-    own = socket.socket(raw.family, raw.type, raw.proto, raw.fileno())
+    # A real socket gets no second object: after Ctrl-C, both would close the descriptor.
+    is_real = isinstance(raw, socket.socket)
+    own = raw if is_real else socket.socket(raw.family, raw.type, raw.proto, raw.fileno())
     try:
         own.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         for option, value in _keep_alive_options(seconds):
@@ -298,7 +344,8 @@ def keep_alive(raw: socket.socket, seconds: int) -> None:
     except OSError:
         pass  # macOS refuses options after a reset, and an old Windows does not know these.
     finally:
-        own.detach()
+        if not is_real:
+            own.detach()
 
 
 def pending_error(raw: socket.socket) -> str:

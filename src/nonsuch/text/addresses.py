@@ -89,6 +89,13 @@ def _refuse_list(text: str, what: str) -> None:
         raise LocalError(f"{what} must be one address, without commas, not {text[:80]!r}")
 
 
+def address_text(address: object, what: str) -> str:
+    """A program's address as a text. None and False would pass for the names of hosts."""
+    if address is None or isinstance(address, bool):
+        raise LocalError(f'{what} must be "HOST:PORT" or a port, not {address}')
+    return str(address)
+
+
 def parse_host_port(text: str, what: str, default_port: int) -> HostPort:
     """Read `host:port`, `host`, `[ipv6]:port`, `ipv6`, or a port of this machine.
 

@@ -8,10 +8,9 @@ import pytest
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer import facts, messages
-from nonsuch.networks.peer.client import QUESTIONS_MAX, Answer, NextRequest, PeerClient, Request
-from nonsuch.networks.peer.client_requests import refusal_of
+from nonsuch.networks.peer.client import Answer, NextRequest, PeerClient, Request
 from nonsuch.networks.peer.dialects import messages as dialect
-from nonsuch.networks.peer.shared_state import QUESTIONS_BURST
+from nonsuch.networks.peer.shared_state import PeerSession
 from nonsuch.node import (
     LOCAL,
     Close,
@@ -251,7 +250,7 @@ PAY = messages.SubmitPayment(bytes(160))
 
 def keeping_client() -> Bench[PeerClient]:
     """It has sent its first request."""
-    desk = Bench(PeerClient(SUBMIT, random.Random(0), idle_seconds=7.0))
+    desk = Bench(PeerClient(SUBMIT, random.Random(0), keeps_connection=True))
     for event in Started(), Connected(1, "peer:1"), WELCOME:
         desk.happens(event)
     return desk
@@ -265,11 +264,10 @@ def reused_client(request: Request) -> Bench[PeerClient]:
     return desk
 
 
-def test_a_kept_connection_serves_the_next_request_and_ends_when_it_is_idle() -> None:
+def test_a_kept_connection_serves_the_next_request_and_needs_no_timer() -> None:
     desk = reused_client(PAY)
-    desk.now = 3.0
     desk.happens(ACCEPTED)
-    assert (desk.ticks(), desk.now) == (DONE, 10.0)
+    assert (desk.core.is_idle, desk.core.deadline()) == (True, None)
 
 
 @pytest.mark.parametrize(
@@ -300,16 +298,23 @@ def test_a_kept_connection_that_is_silent_is_replaced_and_the_repetition_is_repo
     assert desk.happens(Received(2, messages.Welcome(b"n"))) == [Send(2, PAY)]
 
 
-@pytest.mark.parametrize("request_", [PAY, messages.OfferProof(1, 1), messages.AskStatus()])
-def test_the_rate_limit_of_a_kept_connection_is_no_answer(request_: Request) -> None:
-    desk = reused_client(request_)
-    assert desk.happens(Received(1, refusal_of(request_))) == DONE
-    assert (desk.core.answer, desk.core.failure) == (None, None)
-
-
-def test_a_connection_ends_before_an_early_release_would_ignore_a_request() -> None:
-    desk = keeping_client()
-    while Finish() not in desk.happens(ACCEPTED):
-        desk.happens(Received(LOCAL, NextRequest(SUBMIT)))
-        assert desk.effects.count(Send(1, SUBMIT)) <= QUESTIONS_BURST
-    assert desk.effects.count(Send(1, SUBMIT)) == QUESTIONS_MAX
+@pytest.mark.parametrize(
+    ("request_", "answer", "chain_bytes", "count"),
+    [
+        (SUBMIT, messages.Verdict(True), 0, 200),
+        (PAY, messages.Verdict(False), 0, 200),
+        (messages.AskPayment(bytes(32)), messages.PaymentStatus("unknown"), 0, 200),
+        (messages.AskChain(0, 64), messages.Chain(0, 0, ()), messages.BLOCKS_BYTES_MAX, 16),
+    ],
+)
+def test_a_connection_ends_just_before_a_peer_would_refuse(request_, answer, chain_bytes, count):
+    """The first release counts transactions as questions too."""
+    desk = Bench(PeerClient(request_, random.Random(0), keeps_connection=True))
+    for event in Started(), Connected(1, "peer:1"), WELCOME:
+        desk.happens(event)
+    session = PeerSession(1, "client:1", 0.0)
+    while session.may_ask(0.0, chain_bytes) and Finish() not in desk.happens(Received(1, answer)):
+        desk.happens(Received(LOCAL, NextRequest(request_)))
+    assert desk.core.has_ended
+    assert desk.effects.count(Send(1, request_)) == count
+    assert not session.may_ask(0.0, chain_bytes)

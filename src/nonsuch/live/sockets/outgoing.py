@@ -17,16 +17,21 @@ import ssl
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from ipaddress import IPv4Address
-from itertools import zip_longest
+from itertools import cycle, zip_longest
 from pathlib import Path
+from selectors import EVENT_WRITE
 
 from nonsuch.errors import LocalError
 from nonsuch.live.sockets.pinning import FingerprintCheck, WrongFingerprint
 from nonsuch.node import Wire
 from nonsuch.protocols.service_detection import HTTP_PROBE, Service, service_of
-from nonsuch.search.engines.background_loop import call_in_thread
-from nonsuch.system.sockets import NO_DELAY
+from nonsuch.search.engines.background_loop import call_in_thread, start_call
+from nonsuch.system.clock import monotonic
+from nonsuch.system.interruptible_waits import Latch
+from nonsuch.system.sockets import NO_DELAY, begin_connection, connect_error, ready_sockets
+from nonsuch.system.timers import TimeLimit
 from nonsuch.text.addresses import PORT_MAX, HostPort, is_number, own_host
 
 ATTEMPT_SECONDS = 0.25
@@ -112,12 +117,24 @@ async def resolve_tcp(host: str, port: int) -> Iterable[AddressInfo]:
     """All addresses of a host, as the system orders them. Raises `OSError` if it has no address."""
     if is_number(host):
         raise OSError(f"{host} is a number, not a host")
-    with suppress(ValueError):  # On a busy machine, a thread takes longer than a short request.
+    try:
+        return _without_lookup(host, port) or await call_in_thread(partial(_look_up, host, port))
+    except LocalError as error:  # No thread is left.
+        raise OSError(str(error)) from None
+
+
+def _without_lookup(host: str, port: int) -> list[AddressInfo]:
+    """Empty for a name. On a busy machine, a thread takes longer than a short request."""
+    with suppress(ValueError):
         IPv4Address(host)
         return [(socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP, "", (host, port))]
+    return []
+
+
+def _look_up(host: str, port: int) -> Sequence[AddressInfo]:
     try:
-        return await call_in_thread(lambda: socket.getaddrinfo(host, port, type=socket.SOCK_STREAM))
-    except (LocalError, UnicodeError) as error:  # No thread is left, or two dots stand in a row.
+        return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+    except UnicodeError as error:  # Two dots stand in a row.
         raise OSError(str(error)) from None
 
 
@@ -180,6 +197,56 @@ async def _cancel_attempts(attempts: Sequence[asyncio.Task[socket.socket]]) -> N
     for ended in await asyncio.gather(*attempts, return_exceptions=True):
         if isinstance(ended, socket.socket):
             ended.close()
+
+
+# The same without an event loop.
+
+
+def connect_blocking(address: Address, seconds: float, limit: TimeLimit) -> socket.socket | OSError:
+    """Like `connect_host`, within `seconds`. Its error is returned, since `limit` may raise one."""
+    host, until = own_host(address.host), monotonic() + seconds
+    infos: Sequence[AddressInfo] = _without_lookup(host, address.port)
+    if not infos:
+        try:  # Neither a time limit nor Ctrl-C could end a lookup in this thread.
+            lookup = start_call(partial(_look_up, host, address.port))
+        except LocalError as refusal:
+            return OSError(str(refusal))
+        if not limit.wait(Latch(lookup).wait, seconds):
+            return TimeoutError()
+        if isinstance(error := lookup.exception(), OSError):
+            return error
+        infos = _interleave_families(lookup.result())
+    return _first_connection(infos, until, limit)
+
+
+def _first_connection(
+    infos: Sequence[AddressInfo], until: float, limit: TimeLimit
+) -> socket.socket | OSError:
+    attempts: dict[socket.socket, AddressInfo] = {}
+    errors: dict[AddressInfo, OSError] = {}
+    try:
+        for info in cycle(infos):
+            try:
+                if info not in errors:
+                    attempts[begin_connection(*info[:3], info[4])] = info
+            except OSError as error:
+                errors[info] = error
+            patience = RETRY_SECONDS if info is infos[-1] else ATTEMPT_SECONDS
+            wait = partial(ready_sockets, [*attempts], EVENT_WRITE)
+            for raw in limit.wait(wait, patience if attempts else 0.0):
+                tried = attempts.pop(raw)
+                if (failed := connect_error(raw)) is None:
+                    return raw
+                errors[tried] = failed
+                raw.close()
+            if len(errors) == len({*infos}):
+                return [*errors.values()][-1]
+            if monotonic() >= until:
+                break
+        return TimeoutError()
+    finally:
+        for raw in attempts:
+            raw.close()
 
 
 # What does a server say that waits for another protocol?

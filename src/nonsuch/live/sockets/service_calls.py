@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import asyncio
 import errno
-import logging
 import socket
 import ssl
 from collections.abc import Callable, Coroutine, Iterable, Mapping
@@ -19,6 +18,7 @@ from dataclasses import replace
 from functools import partial
 
 from nonsuch.errors import LocalError
+from nonsuch.live.log_handlers import log_warning
 from nonsuch.live.pool_credentials import PoolCredentials
 from nonsuch.live.sockets import connections
 from nonsuch.live.sockets.connections import DIAL_SECONDS, Connection, ConnectionHandler, reason_of
@@ -44,8 +44,6 @@ REACHED_MAX = 4096
 
 PROBE_SECONDS = 2 * DIAL_SECONDS
 """How long a probe may take, with a second connection if the server is of an earlier release."""
-
-_log = logging.getLogger("nonsuch")
 
 
 class OtherService(LocalError):
@@ -144,7 +142,7 @@ class Dialer:
     async def _connect(self, name: str, address: Address) -> None:
         """Make the connection, or raise `_DialFailed`."""
         typed = address
-        silence = f"no answer from {address}: {_connect_advice(TimeoutError(), address)}"
+        silence = describe_unreachable(TimeoutError(), address)
         try:
             async with timeout(DIAL_SECONDS):
                 raw = await connect_host(address.host, address.port, self._resolve)
@@ -166,7 +164,7 @@ class Dialer:
         except (OSError, OverflowError) as error:
             advice = _tls_advice(error, address)
             if not advice or address is typed:
-                why = advice or _describe_unreachable(error, address)
+                why = advice or describe_unreachable(error, address)
                 raise _DialFailed(why, is_final=bool(advice)) from None
             # The user's own pool runs on another machine with the same home folder.
             await self._connect(name, replace(typed, may_be_own=False))
@@ -231,7 +229,7 @@ class Dialer:
         """A core reports only the first reason of an outage, such as "it hung up"."""
         if text not in (logged := self._warnings.setdefault(name, set())):
             logged.add(text)
-            _log.warning(text)
+            log_warning(text)
 
 
 def _wire_with_token(make_wire: Callable[[], Wire], token: str) -> Wire:
@@ -263,8 +261,11 @@ def _failed_probe_error(answer: bytes, address: Address) -> _DialFailed:
     return _DialFailed(service_detection.unanswered_probe(str(address), fault))
 
 
-def _describe_unreachable(error: BaseException, address: Address) -> str:
+def describe_unreachable(error: BaseException, address: Address) -> str:
+    """Why a call has failed with this error of the system, and what to check."""
     advice = _connect_advice(error, address)
+    if isinstance(error, TimeoutError):
+        return f"no answer from {address}: {advice}"
     return f"cannot reach {address}: {reason_of(error)}{advice and f'; {advice}'}"
 
 

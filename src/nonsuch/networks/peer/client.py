@@ -16,7 +16,7 @@ connects again: if the peer refuses that, it has stopped.
 
 A client may keep its connection for a `NextRequest`. An answer does not name its request, so it
 does that only if it has sent the request once. A peer limits the requests on each connection, so
-only the refusal on a new connection counts.
+the client ends a connection before it could meet a limit.
 """
 
 from __future__ import annotations
@@ -47,12 +47,11 @@ STOP_SECONDS = 0.1
 STOP_ATTEMPTS = 50
 """A peer that takes this many connections after `cc` has not stopped."""
 
-QUESTIONS_MAX = 200
-"""Requests on one connection, apart from those of wallets. Every release answers this many at once.
-Peers from before the coin rule ignore further ones, and later peers refuse them."""
+REQUESTS_MAX = 200
+"""Requests on one connection: every release answers this many at once."""
 
-TOO_MANY = "too many requests"
-"""How each release begins that refusal."""
+CHAIN_REQUESTS_MAX = 16
+"""Those of them that ask for blocks: a peer sends 4 MiB at once, and 260,000 bytes in an answer."""
 
 Request = messages.Request | dialect.Request
 Answer = messages.Answer | dialect.Answer
@@ -103,8 +102,7 @@ class PeerClient(Caller):
     a valid answer. With `patient` it gives up only a transaction of a dialect. Raises `LocalError`
     for a transaction without a timestamp.
 
-    After an answer, it may wait `idle_seconds` for a `NextRequest`. If the peer refuses that one,
-    the client ends with neither an answer nor a failure: ask a new client.
+    If it `keeps_connection`, it may be `is_idle` after an answer, and wait for a `NextRequest`.
     """
 
     def __init__(
@@ -115,11 +113,12 @@ class PeerClient(Caller):
         name: str = "",
         patient: bool = False,
         contact_seconds: float = 0.0,
-        idle_seconds: float = 0.0,
+        keeps_connection: bool = False,
     ) -> None:
         super().__init__()
-        self._name, self._idle_seconds = name, idle_seconds
-        self._question_count, self._is_reused = 0, False
+        self._name, self._keeps_connection = name, keeps_connection
+        self._request_count = self._chain_count = 0
+        self._is_reused = False
         self._begin(request, patient, contact_seconds)
         self._give_up_at = math.inf
         # Nothing is reported when the peer is back: the answer follows.
@@ -138,7 +137,8 @@ class PeerClient(Caller):
         rule = messages.COIN_RULE if isinstance(request, messages.WalletRequest) else messages.RULE
         hello = messages.Hello("client", name=self._name, rule=rule)
         self._first_message = request if isinstance(request, dialect.Request) else hello
-        self._question_count += not isinstance(request, messages.WalletRequest)
+        self._request_count += 1
+        self._chain_count += isinstance(request, messages.AskChain)
         self.answer: Answer | None = None
 
     @property
@@ -149,7 +149,6 @@ class PeerClient(Caller):
     def on_local(self, message: object) -> None:
         """Send the next request."""
         if isinstance(message, NextRequest) and self.is_idle:
-            self.cancel(self._disconnect)
             self._begin(*message)
             self._is_reused = True
             self._send_with_timeout(self._request)
@@ -251,7 +250,7 @@ class PeerClient(Caller):
     def take(self, message: object) -> None:
         """Take the answer."""
         is_proof = self._awaits_proof and isinstance(message, dialect.Proof)
-        if self.is_idle or (self._is_reused and _is_refusal(message)):
+        if self.is_idle:
             self._disconnect()
         elif is_proof or isinstance(message, messages.Welcome):
             self._awaits_proof = False
@@ -275,10 +274,10 @@ class PeerClient(Caller):
             answer = dialect.Verdict(False, self._request.reason)
         self.answer = answer
         self.emit(facts.Answered(type(answer).__name__))
+        has_room = self._request_count < REQUESTS_MAX and self._chain_count < CHAIN_REQUESTS_MAX
         # After any repetition, the link has reported a loss.
-        if self._idle_seconds and not self.link.told and self._question_count < QUESTIONS_MAX:
+        if self._keeps_connection and has_room and not self.link.told:
             self.cancel(self._on_answer_timeout)
-            self.at(self.now + self._idle_seconds, self._disconnect)
         else:
             self._disconnect()
 
@@ -298,12 +297,5 @@ class PeerClient(Caller):
     def check_invariants(self) -> None:
         """Assert every invariant."""
         assert self.answer is None or self.failure is None
-        is_woken = min(map(self.planned_at, (self._on_answer_timeout, self._disconnect))) < math.inf
+        is_woken = self.is_idle or self.planned_at(self._on_answer_timeout) < math.inf
         assert self.has_ended or not self.link.peer or is_woken, "no time to wake up"
-
-
-def _is_refusal(message: object) -> bool:
-    """Whether the peer has not looked at the request."""
-    if isinstance(message, messages.Verdict | messages.Reward | messages.Stopped):
-        return message.reason.startswith(TOO_MANY)
-    return isinstance(message, messages.Refused)

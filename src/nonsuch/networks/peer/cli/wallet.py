@@ -7,9 +7,11 @@ when a payment has failed.
 from __future__ import annotations
 
 import os
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
+from signal import SIGINT
 from typing import Annotated
 
 import click
@@ -20,7 +22,6 @@ from nonsuch.cli.access import parse_address, warn_if_others_can_read
 from nonsuch.cli.options import Declared, argument, option
 from nonsuch.cli.terminal import errors, output, print_result, printable, warn
 from nonsuch.errors import LocalError, TransactionFailed
-from nonsuch.live.run import run_until_signal
 from nonsuch.networks.peer.cli.requests import print_wait_reason
 from nonsuch.networks.peer.client_session import failure_advice
 from nonsuch.networks.peer.coins.keys import ADDRESS_PREFIX, Wallet, address_of, read_address
@@ -30,9 +31,10 @@ from nonsuch.networks.peer.consensus_rules import text_fault
 from nonsuch.networks.peer.facts import PeerAwaited
 from nonsuch.networks.peer.messages import PaymentStatus, SubmitPayment
 from nonsuch.networks.peer.settings import PEER_PORT
-from nonsuch.networks.peer.submitting import RemotePeer, read_id
+from nonsuch.networks.peer.submitting import RemotePeer, read_id, run_call
 from nonsuch.networks.peer.wallet_files import create_wallet, read_wallet, read_wallet_or_key
 from nonsuch.system.quoting import quote
+from nonsuch.system.signals import catch_end_signals
 from nonsuch.text.formatting import plural
 
 PeerAddress = Annotated[str, option("[HOST:]PORT", "Address of a peer that runs with --coins")]
@@ -159,6 +161,10 @@ def _print_answer(fields: dict[str, object], text: str, *, json: bool) -> None:
     print_result(fields, partial(output.print, printable(text, keep="\n")), json=json)
 
 
+def _interrupt() -> None:
+    raise KeyboardInterrupt
+
+
 class _Session:
     """The requests of one command. With `json`, its lines for people go to standard error.
 
@@ -173,22 +179,17 @@ class _Session:
         self._id = ""
         self._shown, self._shown_text = PaymentStatus("unknown"), ""
 
-    def run(self, work: Callable[[], Awaitable[bool]]) -> int:
+    def run(self, work: Callable[[], Coroutine[object, None, bool]]) -> int:
         """The exit code of work that returns whether it has succeeded."""
-        outcomes = []
-
-        async def run() -> None:
-            outcomes.append(await work())
-
-        if signal := run_until_signal(run):
-            self._print_id()
-            if self._id:
-                noun = "cancellation" if self._verb == "cancelled" else "payment"
-                warn(f"the {noun} goes on, so do not repeat it; {self._how_to_follow(self._id)}")
-            elif self._verb:
-                errors.print(f"nonsuch: nothing was {self._verb}")
-            return EXIT_SIGNAL + signal
-        return 0 if outcomes[0] else EXIT_NO
+        with catch_end_signals(_interrupt) as signals, suppress(KeyboardInterrupt):
+            return 0 if run_call(work()) else EXIT_NO
+        self._print_id()
+        if self._id:
+            noun = "cancellation" if self._verb == "cancelled" else "payment"
+            warn(f"the {noun} goes on, so do not repeat it; {self._how_to_follow(self._id)}")
+        elif self._verb:
+            errors.print(f"nonsuch: nothing was {self._verb}")
+        return EXIT_SIGNAL + next(iter(signals), SIGINT)
 
     def _how_to_follow(self, key: str) -> str:
         options = f"--peer {quote(str(self._address))} --wait {self._confirmations or 3}"

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import asyncio
 import atexit
 import contextlib
-import logging
 import os
 import re
 import threading
@@ -21,6 +19,7 @@ from nonsuch.errors import LocalError, PeerUnavailable, validate_text
 from nonsuch.fleets.local_network import LocalNetwork, LocalNode
 from nonsuch.fleets.processes import NODES_MAX, Arguments, Ports, at
 from nonsuch.fleets.program_fleet import START_SECONDS, ProgramFleet, ProgramSetup
+from nonsuch.live.log_handlers import log_warning
 from nonsuch.networks.peer import messages
 from nonsuch.networks.peer.block import ID_BYTES
 from nonsuch.networks.peer.client_session import NO_BLOCKS
@@ -29,16 +28,12 @@ from nonsuch.networks.peer.fleets.processes import PeerProcesses
 from nonsuch.networks.peer.plan import PLAN
 from nonsuch.networks.peer.settings import BLOCK_SECONDS_MAX, PeerSettings
 from nonsuch.networks.peer.statistics import PeerStatistics
-from nonsuch.networks.peer.submitting import RemotePeer
-from nonsuch.networks.peer.submitting.client import (
-    HEIGHT_MAX,
-    PeerClient,
-    public_key_of,
-    wait_while,
-)
+from nonsuch.networks.peer.submitting import RemotePeer, run_call
+from nonsuch.networks.peer.submitting.client import HEIGHT_MAX, PeerClient, Wait, public_key_of
 from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.protocols.tokens import UPSTREAM_TOKEN_VARIABLE
 from nonsuch.scenarios.plans import Interval, Member
+from nonsuch.system.timers import TimeLimit
 from nonsuch.text.invitations import POOL_VARIABLE, read_address, source_of
 from nonsuch.web.observations import Observation, event_name
 from nonsuch.work.target import Target
@@ -55,7 +50,9 @@ transaction learns it from a heartbeat, and `sync` must wait for that."""
 SYNC_SECONDS = 60.0
 """Default limit of `sync`, as in Bitcoin Core's functional tests."""
 
-_log = logging.getLogger("nonsuch")
+
+class RivalPayments(LocalError, TimeoutError):
+    """`sync` cannot end. Programs of earlier releases expect the `TimeoutError`."""
 
 
 @runtime_checkable
@@ -131,7 +128,7 @@ class _Processes(ProgramFleet, PeerProcesses):
     def _on_node_fact(self, name: str, observation: Observation) -> None:
         super()._on_node_fact(name, observation)
         if observation.fact == event_name(WaitingForPool):
-            _log.warning("%s waits for its pool: %r", name, observation.values["why"])
+            log_warning("%s waits for its pool: %r", name, observation.values["why"])
 
 
 class LocalPeers(LocalNetwork[_Processes], Sequence["LocalPeer"]):
@@ -183,17 +180,12 @@ class LocalPeers(LocalNetwork[_Processes], Sequence["LocalPeer"]):
         with contextlib.ExitStack() as stack:
             make = partial(_Processes, count, mining)
             self._start_fleet(stack, make, dashboard, data, threads=1, cuts_links=True)
-            wait_while(self._missing_link, START_SECONDS)
+            self._wait_for_peers(_missing_link, Wait(START_SECONDS))
             self._close = partial(_close_in_owner, stack.pop_all(), self._owner, threading.Lock())
         atexit.register(self._close)
         # The garbage collector may run in the fleet's own thread, which cannot wait for itself.
         self._on_unused = weakref.finalize(self, threading.Thread(target=self._close).start)
         self._on_unused.atexit = False
-
-    async def _missing_link(self) -> str:
-        states = [await peer._remote().statistics() for peer in self]
-        late = [state.name for state in states if state.neighbours_reached < state.neighbours]
-        return f"{late[0]} has not reached all its neighbours" if late else ""
 
     def wait_for_consensus(self, timeout: float | None = None) -> None:
         """Wait until all peers that run and are not cut off have the same tip.
@@ -201,30 +193,46 @@ class LocalPeers(LocalNetwork[_Processes], Sequence["LocalPeer"]):
         Raises `TimeoutError` after `timeout` seconds. With `mine=False`, a tie between two chains
         with coins raises `LocalError`: only another block can end it.
         """
-        self._wait_for_peers(self._tip_difference, timeout)
+        self._wait_for_peers(self._tip_difference, Wait(timeout))
 
     def sync(self, timeout: float | None = SYNC_SECONDS) -> None:
         """Like `wait_for_consensus`, until these peers also have the same mempool.
 
-        Two rival payments keep the mempools apart until a block has one of them.
+        Two rival payments keep the mempools apart until a block has one of them. With
+        `mine=False`, they raise a `LocalError`, which is also a `TimeoutError`.
         """
+        wait = Wait(timeout)
 
         def difference(states: list[PeerStatistics]) -> str:
             if (text := self._tip_difference(states)) or len({one.digest for one in states}) < 2:
                 return text
             sizes = ", ".join(f"{state.name} has {state.waiting:,}" for state in states)
-            return f"the peers have different mempools; {sizes}; for rival payments, mine a block"
+            text = f"the peers have different mempools; {sizes}"
+            if self._fleet._mining.is_on_demand and (rivals := self._waiting_rivals(states, wait)):
+                advice = "mine a block at the peer whose payment should win"
+                raise RivalPayments(f"{text}; {' and '.join(rivals)} are rival payments: {advice}")
+            return text
 
-        self._wait_for_peers(difference, timeout)
+        self._wait_for_peers(difference, wait)
 
     def _wait_for_peers(
-        self, difference: Callable[[list[PeerStatistics]], str], timeout: float | None
+        self, difference: Callable[[list[PeerStatistics]], str], wait: Wait
     ) -> None:
-        async def missing() -> str:
-            peers = [peer for peer in self if peer.state == "running" and not peer.is_cut_off]
-            return difference(await asyncio.gather(*(one._remote().statistics() for one in peers)))
+        wait.repeat(lambda: difference([peer.statistics() for peer in self._connected(wait)]))
 
-        wait_while(missing, timeout)
+    def _connected(self, wait: Wait) -> list[RemotePeer]:
+        return [one._remote(wait) for one in self if one.state == "running" and not one.is_cut_off]
+
+    def _waiting_rivals(self, states: list[PeerStatistics], wait: Wait) -> tuple[str, ...]:
+        """Two rivals that a peer has seen, if both are still in a mempool."""
+
+        def is_waiting(key: str) -> bool:
+            question = messages.AskPayment(bytes.fromhex(key))
+            answers = (peer.ask(question, messages.PaymentStatus) for peer in self._connected(wait))
+            return any(run_call(answer).state == "waiting" for answer in answers)
+
+        pairs = (state.rivals for state in states if state.rivals)
+        return next((pair for pair in pairs if all(map(is_waiting, pair))), ())
 
     def _tip_difference(self, states: list[PeerStatistics]) -> str:
         if len({state.tip for state in states}) < 2:
@@ -285,11 +293,11 @@ class LocalPeer(LocalNode, PeerClient):
         LocalNode.__init__(self, name, peers)
         PeerClient.__init__(self, at(peers._fleet.host.port(name)), timeout=peers._timeout)
 
-    def _remote(self) -> RemotePeer:
+    def _remote(self, limit: TimeLimit | None = None) -> RemotePeer:
         if self.state == "dead":
             advice = "make new LocalPeers" if self._network._is_closed else "call its restart()"
             raise PeerUnavailable(f"{self.name} is not running: {advice}")
-        return super()._remote()
+        return super()._remote(limit)
 
     def _advice(self, text: str) -> str:
         if not self._network._fleet._mining.is_on_demand:
@@ -332,6 +340,11 @@ class LocalPeer(LocalNode, PeerClient):
     def mend(self) -> None:
         """Restore its links after `cut`."""
         self._network._run_if_open(self._network._fleet.mend(self.name))
+
+
+def _missing_link(states: list[PeerStatistics]) -> str:
+    late = [state.name for state in states if state.neighbours_reached < state.neighbours]
+    return f"{late[0]} has not reached all its neighbours" if late else ""
 
 
 def _close_in_owner(resources: contextlib.ExitStack, owner: int, lock: threading.Lock) -> None:

@@ -9,7 +9,6 @@ from nonsuch.fleets.base import refusals_ignored
 from nonsuch.fleets.localhost import HOST
 from nonsuch.fleets.processes import Arguments, Ports, ProcessFleet, at
 from nonsuch.fleets.random_payments import Payment
-from nonsuch.live.run import answered_in_time
 from nonsuch.networks.peer.coins.keys import Wallet
 from nonsuch.networks.peer.fleets.coins import (
     EASIEST_FACTOR,
@@ -146,6 +145,4 @@ class CoinProcesses(CoinFleet, PeerProcesses):
         return f"{name} accepted the payment."
 
     async def _account_at(self, peer: str, wallet: str) -> Account:
-        question = AskAccount(self._key_of(wallet))
-        async with answered_in_time():
-            return await ask_peer(question, Account, HOST, self.host.port(peer))
+        return await ask_peer(AskAccount(self._key_of(wallet)), Account, HOST, self.host.port(peer))

@@ -1,0 +1,154 @@
+"""The driver without an event loop, in front of servers that are no correct peers."""
+
+import contextlib
+import http.server
+import socket
+import socketserver
+import threading
+import time
+
+import pytest
+
+from nonsuch import PeerClient, PeerUnavailable
+from nonsuch.live.sockets import connections, outgoing, service_calls
+from nonsuch.live.tcp import Address
+from nonsuch.networks.peer import client, messages
+from nonsuch.networks.peer.submitting.connections import client_wire
+from nonsuch.protocols.frames import framed
+from nonsuch.system import sockets, timers
+from nonsuch.system.clock import Stopwatch
+from nonsuch.system.timers import TimeLimit
+from tests.live.nodes import HOST, LONG_SECONDS, deaf_socket
+
+ACCEPTED = framed(messages.Verdict(True))
+
+
+@contextlib.contextmanager
+def serving(handler):
+    with socketserver.ThreadingTCPServer((HOST, 0), handler) as server:
+        server.daemon_threads = True
+        threading.Thread(target=server.serve_forever, args=[0.01]).start()
+        try:
+            yield server.server_address[1]
+        finally:
+            server.shutdown()
+
+
+def answering(*parts, pause=0.0):
+    """A server that sends these parts after a hello, and then reads to the end."""
+
+    def handle(raw, *_):
+        with contextlib.suppress(OSError):
+            raw.recv(999)
+            for part in parts:
+                raw.sendall(part)
+                time.sleep(pause)
+            while raw.recv(999):
+                pass
+
+    return serving(handle)
+
+
+def found_at(monkeypatch, *addresses):
+    infos = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", address) for address in addresses]
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: infos)
+
+
+def test_a_name_is_reached_at_its_only_living_address(monkeypatch, caplog):
+    with answering(ACCEPTED) as port, deaf_socket() as deaf, sockets.held_port(HOST) as held:
+        found_at(monkeypatch, deaf.getsockname(), (HOST, held.getsockname()[1]), (HOST, port))
+        assert PeerClient(f"name:{port}").transact("hello")
+    assert not caplog.text
+
+
+def test_an_address_that_does_not_answer_is_tried_again(monkeypatch):
+    attempts, begin = [], outgoing.begin_connection
+    monkeypatch.setattr(outgoing, "RETRY_SECONDS", 0.01)
+    with answering() as port, deaf_socket() as deaf:
+
+        def begin_at_deaf_twice(*info):
+            attempts.append(begin(*info[:3], deaf.getsockname() if len(attempts) < 2 else info[3]))
+            return attempts[-1]
+
+        monkeypatch.setattr(outgoing, "begin_connection", begin_at_deaf_twice)
+        address = Address(HOST, port, client_wire)
+        with outgoing.connect_blocking(address, LONG_SECONDS, TimeLimit()) as raw:
+            assert [attempt for attempt in attempts if attempt.fileno() >= 0] == [raw]
+
+
+def failure_at(address, timeout=1.0):
+    with pytest.raises(PeerUnavailable) as failure:
+        PeerClient(address, timeout=timeout).statistics()
+    return str(failure.value)
+
+
+def test_the_error_says_why_no_connection_was_made(monkeypatch):
+    monkeypatch.setattr(connections, "DIAL_SECONDS", 0.01)
+    monkeypatch.setattr(outgoing, "RETRY_SECONDS", 0.01)
+    with deaf_socket() as deaf:
+        assert "no firewall there blocks port" in failure_at(deaf.getsockname()[1])
+    monkeypatch.undo()
+    with sockets.held_port(HOST) as held:
+        port = held.getsockname()[1]
+        assert failure_at(port, 3).startswith(
+            f"cannot use the peer at {HOST}:{port}: cannot reach {HOST}:{port}: connection refused;"
+            " check that the node runs"
+        )
+
+
+def test_a_name_without_an_address_is_named(monkeypatch):
+    def fail(*_, **__):
+        raise socket.gaierror(socket.EAI_NONAME, "unknown name")
+
+    monkeypatch.setattr(socket, "getaddrinfo", fail)
+    assert "unknown name; type the machine's address" in failure_at("name")
+
+
+def test_a_silent_resolver_does_not_outlast_the_timeout(monkeypatch):
+    is_over = threading.Event()
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: is_over.wait())
+    try:
+        assert failure_at("name", 0.1).endswith("no answer (waited 0.1 s)")
+    finally:
+        is_over.set()
+
+
+def test_another_service_is_named_at_once():
+    with answering(b"SSH-2.0-OpenSSH_9.2\r\n") as port:
+        assert failure_at(port, None).endswith(f"{HOST}:{port} is an SSH server, not a peer")
+
+
+def test_a_web_server_that_waits_for_its_request_is_named(monkeypatch):
+    monkeypatch.setattr(service_calls, "SILENT_SECONDS", 0.05)
+    monkeypatch.setattr(client, "ASK_AGAIN_SECONDS", LONG_SECONDS)
+
+    class Quiet(http.server.BaseHTTPRequestHandler):
+        def handle(self):
+            with contextlib.suppress(OSError):
+                super().handle()
+
+    with serving(Quiet) as port:
+        assert failure_at(port, None).endswith("is a web server, not a peer")
+
+
+def test_invalid_answers_end_the_call():
+    with answering(b"\x00\x00\x00\x01\xc1") as port:
+        assert "5 connections ended without a valid answer (no message" in failure_at(port, None)
+
+
+def test_an_answer_may_come_byte_by_byte():
+    with answering(*(bytes([byte]) for byte in ACCEPTED), pause=0.005) as port:
+        assert PeerClient(port).transact("hello")
+
+
+def test_an_endless_answer_does_not_outlast_the_timeout():
+    with answering(b"\x00\x01\x00\x00", *[b"x"] * 60_000, pause=0.001) as port:
+        assert failure_at(port, 0.2).endswith("no answer (waited 0.2 s)")
+
+
+def test_a_pause_of_the_program_does_not_count_against_a_limit(monkeypatch):
+    times, waits = iter([0, 0, 100, 100.1, 200, 300, 400]), []
+    monkeypatch.setattr(timers, "Stopwatch", lambda look: Stopwatch(look, times.__next__))
+    with pytest.raises(TimeoutError):
+        TimeLimit(1.0).wait(waits.append, LONG_SECONDS)
+    assert len(waits) == 5
