@@ -17,6 +17,7 @@ from types import SimpleNamespace
 import pytest
 
 from nonsuch import (
+    Client,
     LocalError,
     LocalPeers,
     LocalPool,
@@ -245,6 +246,9 @@ def test_a_wallet_shares_its_file_with_the_commands(tmp_path):
     ("call", "words"),
     [
         (lambda _: Wallet("alice.wallet"), "Wallet.load"),
+        (lambda _: PeerClient(None), "the peer's address must be .* not None"),
+        (lambda _: PeerClient(True), "the peer's address must be .* not True"),
+        (lambda _: Client(None), "the pool's address must be .* not None"),
         (lambda _: LocalPeers(0), "count"),
         (lambda _: LocalPeers(block_seconds=0.5), "block_seconds"),
         (lambda _: LocalPeers(pay_to="Alice"), "not an address"),

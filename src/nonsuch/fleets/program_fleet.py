@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import logging
 from collections.abc import Coroutine
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
@@ -17,6 +16,7 @@ from nonsuch.errors import LocalError, options_to_arguments
 from nonsuch.fleets.base import NodeStatus
 from nonsuch.fleets.localhost import HOST, LocalHost
 from nonsuch.fleets.processes import ERROR_PREFIX, ProcessFleet
+from nonsuch.live.log_handlers import log_warning
 from nonsuch.system.processes import describe_exit
 from nonsuch.system.timers import timeout
 
@@ -26,8 +26,6 @@ if TYPE_CHECKING:
 START_SECONDS = 120.0
 """How long a node may take until it works. The first start on a machine compiles, and a miner may
 have to start a Dask cluster."""
-
-_log = logging.getLogger("nonsuch")
 
 
 class ProgramSetup(NamedTuple):
@@ -125,7 +123,7 @@ class ProgramFleet(ProcessFleet):
         if was_starting:
             self._failed_starts[name] = words or how
         elif was_alive:
-            _log.warning("%s exited unexpectedly: %s%s", name, how, words and f" ({words})")
+            log_warning("%s exited unexpectedly: %s%s", name, how, words and f" ({words})")
             self._on_crash(name)
 
     def _on_crash(self, name: str) -> None:

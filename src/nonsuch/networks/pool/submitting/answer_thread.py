@@ -9,9 +9,14 @@ import contextlib
 import threading
 from collections.abc import Callable
 from queue import SimpleQueue
+from typing import TypeVar
 
 IDLE_SECONDS = 0.05
 """How long the thread waits for further work. The end of a program may take this much longer."""
+
+THREAD_NAME = "nonsuch-answers"
+
+T = TypeVar("T")
 
 
 class AnswerThread:
@@ -28,9 +33,7 @@ class AnswerThread:
         with contextlib.suppress(RuntimeError), self._lock:
             if self.thread is None or self.thread.daemon != is_late:
                 self._calls = calls = SimpleQueue[Callable[[], object]]()
-                thread = threading.Thread(
-                    None, self._work, "nonsuch-answers", [calls], daemon=is_late
-                )
+                thread = threading.Thread(None, self._work, THREAD_NAME, [calls], daemon=is_late)
                 thread.start()
                 self.thread = thread
             self._calls.put(call)
@@ -39,7 +42,7 @@ class AnswerThread:
 
     def _work(self, calls: SimpleQueue[Callable[[], object]]) -> None:
         while True:
-            # A callback's `sys.exit` must not leave the other jobs without their answers.
+            # What a callback raises must not leave the other jobs without their answers.
             with contextlib.suppress(BaseException):
                 while True:
                     calls.get(timeout=IDLE_SECONDS)()
@@ -48,3 +51,10 @@ class AnswerThread:
                     if calls is self._calls:
                         self.thread = None
                     return
+
+
+def call_back(callback: Callable[[T], object], job: T) -> None:
+    """In this thread, `sys.exit` ends only its callback. A later one may end an `await`."""
+    is_ours = threading.current_thread().name == THREAD_NAME
+    with contextlib.suppress(SystemExit) if is_ours else contextlib.nullcontext():
+        callback(job)

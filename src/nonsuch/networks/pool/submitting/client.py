@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import atexit
+import contextlib
 import os
 import ssl
 import sys
 import threading
+import weakref
 from collections.abc import Iterable
 from concurrent.futures import wait
 from functools import cached_property, partial
@@ -15,7 +17,7 @@ from typing import Self, Unpack, cast, overload
 
 from nonsuch.basics.plain_numbers import timeout_seconds, whole_number
 from nonsuch.errors import LocalError, shown
-from nonsuch.live.client_thread import ClientThread
+from nonsuch.live.log_handlers import HANDLER_SECONDS
 from nonsuch.networks.pool import messages
 from nonsuch.networks.pool.statistics import JobStatistics, PoolStatistics
 from nonsuch.networks.pool.submitting.job import Job, Ticket, priority_of
@@ -24,6 +26,7 @@ from nonsuch.networks.pool.submitting.session import WITHDRAW_SECONDS_MAX, Clien
 from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.protocols import service_detection
 from nonsuch.search.arguments import QuestionOptions, question_from
+from nonsuch.search.engines.background_loop import BackgroundLoop
 from nonsuch.system.interruptible_waits import result_of
 from nonsuch.work.puzzle import Proof, Puzzle
 
@@ -45,12 +48,19 @@ class JobOptions(QuestionOptions, total=False):
     detach: bool
 
 
-class _Connection(ClientThread):
-    """A session in its thread. It outlives its `client`, and withdraws its jobs at the exit."""
+class _Connection:
+    """A session in the thread of its `loop`, and the `resources` that end with it.
+
+    It outlives its `client`, and withdraws its jobs at the exit. The child of a fork has no such
+    thread, and leaves its parent's connection alone.
+    """
 
     def __init__(self, client: Client, session: ClientSession) -> None:
-        super().__init__(client, "nonsuch-client")
+        self.resources = contextlib.ExitStack()
+        self.closing, self._process = threading.Lock(), os.getpid()
+        self.loop = BackgroundLoop("nonsuch-client")
         self.session, self._running = session, self.loop.start(session.run())
+        weakref.finalize(client, self._on_client_collected).atexit = False
         atexit.register(self._close_at_exit)
         self._closed = threading.Event()
         self.resources.callback(self._closed.set)
@@ -58,20 +68,30 @@ class _Connection(ClientThread):
         if workers := sys.modules.get("multiprocessing.util"):  # Its children skip `atexit`.
             self.resources.callback(workers.Finalize(None, self.close, exitpriority=0).cancel)
 
+    def close(self) -> None:
+        """End the session, the thread, and then the resources. Only the first call does that."""
+        if os.getpid() == self._process and self.closing.acquire(blocking=False):
+            with self.resources, contextlib.closing(self.loop):
+                detached = self.session.cancel_jobs()  # Here: a callback may wait for the loop.
+                result_of(self.loop.start(self.session.close()))
+                result_of(self._running)
+                wait(detached, HANDLER_SECONDS)  # They fail in the thread for answers.
+
+    def _on_client_collected(self) -> None:
+        """The garbage collector calls this in any thread, so it must not wait."""
+        if os.getpid() == self._process and not self.closing.locked():
+            self.loop.start(self._close_when_unused())
+
     async def _close_when_unused(self) -> None:
+        """A thread cannot wait for its own end, so another one calls `close`."""
         await self.session.wait_until_unused()
         if not self.session.is_kept:
-            await super()._close_when_unused()
+            threading.Thread(target=self.close, name="nonsuch-close", daemon=False).start()
 
     def _close_at_exit(self) -> None:
         self.close()
-        if not self.is_inherited:  # Another thread may have begun to close it.
+        if os.getpid() == self._process:  # Another thread may have begun to close it.
             self._closed.wait(WITHDRAW_SECONDS_MAX)
-
-    def _finish_work(self) -> None:
-        self.session.cancel_jobs()  # Here, because a callback may wait for the loop.
-        result_of(self.loop.start(self.session.close()))
-        result_of(self._running)
 
 
 class Client:

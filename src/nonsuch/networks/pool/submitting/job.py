@@ -8,15 +8,18 @@ import math
 from collections.abc import Callable, Generator
 from concurrent.futures import CancelledError, Future
 from dataclasses import dataclass
+from functools import partial
 from typing import Protocol, TypeVar, cast
 
 from msgspec.structs import replace
 
 from nonsuch.basics.plain_numbers import whole_number_within
 from nonsuch.errors import JobCancelled, LocalError, PoolUnavailable
+from nonsuch.live.log_handlers import handler_depth
 from nonsuch.networks.pool import messages
 from nonsuch.networks.pool.client import request_of
 from nonsuch.networks.pool.statistics import JobState, job_state
+from nonsuch.networks.pool.submitting.answer_thread import call_back
 from nonsuch.networks.pool.submitting.requests import new_job_id, validate_name
 from nonsuch.search.progress import Progress, search_observer
 from nonsuch.system.clock import monotonic
@@ -63,7 +66,8 @@ class Ticket:
 
     `status` is the pool's latest report, and `final` the progress at the answer. For a detached
     job, `accepted` is done when the pool has it, and None once its call has returned. `stamp` is
-    the caller's own text of a stamp.
+    the caller's own text of a stamp. `complete` is the call that completes the job, while that
+    waits in the thread for answers.
     """
 
     question: Question
@@ -76,6 +80,7 @@ class Ticket:
     status: messages.Status | None = None
     final: Progress | None = None
     accepted: Future[object] | None = None
+    complete: Callable[[], None] | None = None
     _best: Proof | None = None
 
     @classmethod
@@ -132,7 +137,9 @@ class Ticket:
                 if observe is not None and self.status is not reported:
                     reported = self.status
                     observe(self.progress)
-                latch.wait(seconds)
+                # The thread for answers may run a callback that logs, and so wait for this thread.
+                if not latch.wait(seconds) and (complete := self.complete) and handler_depth():
+                    complete()
             if observe is not None and self.final is not None:
                 observe(self.final)
 
@@ -230,7 +237,8 @@ class Job(Future[T]):
         """Wait for the end, and return what `result` would raise; None for an answer."""
         if not self.done():
             self._session.check_may_wait(blocks=timeout is None)
-        return super().exception(timeout)
+            self._ticket.wait(self._latch, math.inf if timeout is None else timeout, None)
+        return super().exception(0)
 
     def add_done_callback(self, fn: Callable[[Future[T]], object]) -> None:
         """Call `fn` with the job when it has ended; for `asyncio.wait`, in the caller's loop."""
@@ -240,7 +248,7 @@ class Job(Future[T]):
             self._wakers[fn] = asyncio.get_running_loop()
         else:
             self._keep_until_done()
-            super().add_done_callback(fn)
+            super().add_done_callback(partial(call_back, fn))
         if self.done():
             self._wake_loops()
 

@@ -1,7 +1,8 @@
 """The connection of a Python program to a pool: between its jobs and the `JobTracker` core.
 
 The core runs in an event loop, and any thread may send requests. A further thread checks the
-answers and completes the jobs, so neither a slow hash nor a callback delays the connection.
+answers and completes the jobs, so neither a slow hash nor a callback delays the connection. Log
+handlers run in neither thread, and what one raises ends the session: its jobs raise it too.
 """
 
 from __future__ import annotations
@@ -16,14 +17,15 @@ import ssl
 import threading
 import weakref
 from collections import deque
-from collections.abc import Iterable, MutableMapping, Sequence
+from collections.abc import Callable, Iterable, MutableMapping, Sequence
 from concurrent.futures import Future, InvalidStateError
 from dataclasses import replace
 from functools import partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple, TypeVar, cast
 
 from nonsuch.errors import JobCancelled, LocalError, NoProof, PoolUnavailable
 from nonsuch.live.driver import Node
+from nonsuch.live.log_handlers import handler_depth, log_warning
 from nonsuch.live.tcp import STOPPING, Address
 from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.client import described_question
@@ -38,7 +40,7 @@ from nonsuch.protocols import service_detection
 from nonsuch.search.progress import Progress
 from nonsuch.system.clock import monotonic
 from nonsuch.system.interruptible_waits import result_of
-from nonsuch.text.addresses import HostPort, parse_host_port
+from nonsuch.text.addresses import HostPort, address_text, parse_host_port
 from nonsuch.text.invitations import file_to_follow, read_address, refuse_invitation, shown_address
 from nonsuch.work.puzzle import Proof
 
@@ -89,9 +91,10 @@ class ClientSession:
     """
 
     def __init__(self, address: str, token: object, tls: object, patience: Patience) -> None:
-        self._dial, token = _address_and_token(str(address), validate_name(token, "a token"), tls)
+        address = address_text(address, "the pool's address")
+        self._dial, token = _address_and_token(address, validate_name(token, "a token"), tls)
         self.pool = HostPort(self._dial.host, self._dial.port)
-        self._shown = shown_address(str(address)) if self._dial.fingerprint else self.pool
+        self._shown = shown_address(address) if self._dial.fingerprint else self.pool
         hello = user_hello(token, takes_clear=True)
         core = self._core = JobTracker(
             hello, random.Random(), contact_seconds=patience.contact, outage_seconds=patience.outage
@@ -113,6 +116,7 @@ class ClientSession:
         self._ended: Future[object] = Future()
         self._is_called = False
         self._error: BaseException | None = None
+        self._handler_error: BaseException | None = None
         self._is_closed = self.is_kept = False
         self._process = os.getpid()
         self._answers = AnswerThread()
@@ -162,7 +166,7 @@ class ClientSession:
                 "this job was submitted before a fork, and belongs to the parent process: get it"
                 " here with Client.job(job.id)"
             )
-        if blocks and threading.current_thread() is self._answers.thread:
+        if blocks and threading.current_thread() is self._answers.thread and not handler_depth():
             raise LocalError("a callback cannot wait for another job: give that one a callback too")
 
     def wait_for(self, reply: Future[T]) -> T:
@@ -182,12 +186,14 @@ class ClientSession:
         for job in filter(None, map(self._jobs.get, names)):
             job._keep_until_done()
 
-    def cancel_jobs(self) -> None:
-        """Take no further jobs, and cancel those that are not detached. `close` withdraws them."""
+    def cancel_jobs(self) -> list[Job[object]]:
+        """Take no further jobs, return the detached ones, and cancel the others for `close`."""
         self._is_closed = True
-        for job in list(self._jobs.values()):
+        jobs = list(self._jobs.values())
+        for job in jobs:
             if not job._ticket.is_detached:
                 Future.cancel(job)
+        return [job for job in jobs if not job.done()]
 
     def _raise_if_closed(self) -> None:
         if self._is_closed:
@@ -216,10 +222,13 @@ class ClientSession:
             await self._node.run()
             if self._core.failure is not None:
                 error = error_of(self.pool, self._core.failure, "refused")
+            if self._handler_error is not None:
+                error = self._handler_error
+                await self._withdraw_on_new_link()
         except asyncio.CancelledError:
             await self._withdraw_on_new_link()
             raise
-        except Exception as failure:  # noqa: BLE001  # The jobs raise it.
+        except (Exception, SystemExit) as failure:  # noqa: BLE001  # The jobs raise it.
             error = failure
         finally:
             self._error = error
@@ -238,9 +247,8 @@ class ClientSession:
             if names := self._core.attached:
                 ids = " ".join(names) if len(names) <= NAMED_JOBS_MAX else "--all"
                 what = f"its {len(names):,} jobs and all your others" if ids == "--all" else "it"
-                _log.warning(
-                    "work may go on; to end %s: nonsuch cancel %s %s", what, self._shown, ids
-                )
+                text = "work may go on; to end %s: nonsuch cancel %s %s"
+                log_warning(text, what, self._shown, ids, log=_log)
         self._node.stop()
 
     async def withdraw(self, tickets: Sequence[Ticket]) -> None:
@@ -373,7 +381,7 @@ class ClientSession:
     def _on_answer(self, answer: messages.Answer) -> None:
         if (job := self._jobs.pop(answer.job, None)) is not None:
             self._mark_accepted(job)
-            self._answers.run(lambda: _set_future(job, self._result_or_error(job._ticket, answer)))
+            self._complete(job, partial(self._result_or_error, job._ticket, answer))
         self._resolve_requests(answer.job, _CHANGES, result=False)
 
     def _on_ended(self, ended: messages.Ended) -> None:
@@ -395,8 +403,20 @@ class ClientSession:
         job = self._jobs.pop(name, None)
         self._resolve_requests(name, object, error)
         if job is not None and not job.done():
-            cancels = isinstance(error, JobCancelled)
-            self._answers.run(lambda: Future.cancel(job) if cancels else _set_future(job, error))
+            self._complete(job, lambda: error)
+
+    def _complete(self, job: Job[object], outcome: Callable[[], object]) -> None:
+        """Not in this thread, because that runs the job's callbacks."""
+
+        def complete() -> None:
+            job._ticket.complete = None
+            if isinstance(result := outcome(), JobCancelled):
+                Future.cancel(job)
+            else:
+                _set_future(job, result)
+
+        job._ticket.complete = complete
+        self._answers.run(complete)
 
     def _fail_all_futures(self, error: BaseException) -> None:
         """The node has ended. Any thread may call this."""
@@ -409,7 +429,7 @@ class ClientSession:
             self._resolve_requests(name, object, error)
         with contextlib.suppress(KeyError):
             while True:
-                _set_future(self._jobs.popitem()[1], error)
+                self._complete(self._jobs.popitem()[1], lambda: error)
 
     def _on_fact(self, fact: object) -> None:
         if isinstance(fact, facts.ConnectionLost) and fact.why != STOPPING:
@@ -422,14 +442,23 @@ class ClientSession:
         if kind not in self._warned and not self._is_closed:
             self._warned.add(kind)
             # A part of the text can be the pool's, and must not move the cursor.
-            _log.warning("the pool at %s: %s", self.pool, repr(text)[1:-1])
+            self._warn(repr(text)[1:-1], self._on_handler_error)
+
+    def _warn(self, text: str, on_error: Callable[[BaseException], object]) -> None:
+        log_warning("the pool at %s: %s", self.pool, text, log=_log, on_error=on_error)
+
+    def _on_handler_error(self, error: BaseException) -> None:
+        """In the handler's thread, where `sys.exit` would not end the program."""
+        self._handler_error = error
+        with contextlib.suppress(RuntimeError):  # The loop is closed.
+            cast("asyncio.AbstractEventLoop", self._loop).call_soon_threadsafe(self._node.stop)
 
     # In the thread for answers.
 
     def _result_or_error(self, ticket: Ticket, answer: messages.Answer) -> object:
         try:
             proofs = self._verified_proofs(ticket, answer)
-        except Exception as error:  # noqa: BLE001  # The job raises it.
+        except BaseException as error:  # noqa: BLE001  # The job raises it.
             return error
         nonces, best = ticket.question.nonces, proofs[0] if proofs else None
         ticket.final = Progress(answer.hashes, nonces.stop - nonces.start, answer.seconds, best)
@@ -441,7 +470,7 @@ class ClientSession:
         )
 
     def _verified_proofs(self, ticket: Ticket, answer: messages.Answer) -> list[Proof]:
-        """Raises `WrongAnswer`."""
+        """Raises `WrongAnswer`, and what a log handler raises."""
         question, count = ticket.question, ticket.count or 1
         proofs = proofs_of(question, answer.nonces, count, self.pool)
         began = monotonic()
@@ -452,7 +481,9 @@ class ClientSession:
             pause = (monotonic() - began) / OWN_SEARCH_PART
             self._search_from = max(self._search_from, earliest) + pause
         if verdict.warning:
-            _log.warning("the pool at %s: %s", self.pool, verdict.warning)
+            self._warn(verdict.warning, (errors := list[BaseException]()).append)
+            if errors:
+                raise errors[0]
         return proofs
 
 
