@@ -1,4 +1,4 @@
-"""Measure a `LocalPool` beside a `Client` of Dask with as many workers, in turn.
+"""Measure a `LocalPool` beside a `Client` of Dask with as many workers, in turn; and `PeerClient`.
 
     python3 dev.py bench clients                    about ten minutes
     python3 dev.py bench clients start              only the cold start
@@ -6,6 +6,7 @@
     python3 dev.py bench clients short              only short jobs, beside `solve`
     python3 dev.py bench clients batch              only a batch, beside `multiprocessing`
     python3 dev.py bench clients invite             only `pool --invite`, beside loopback
+    python3 dev.py bench clients peer               only `PeerClient`, beside that of 0.4.0
 
 A cold start runs from the start of a new Python to the result of its first job. A first round,
 which is not counted, fills the caches of Python and of the search code. A rate is that of one
@@ -22,18 +23,23 @@ The pool with `--invite`, each of its miners, and the client have a network name
 bridge (`tests/lab/machines.py`); that needs root on Linux. A pool on 127.0.0.1 and its miners run
 beside the client. The nodes have no extras, such as uvloop. Each job goes to both pools in turn.
 
-Processor times are those of all processes together. On a busy machine they vary less.
+The `PeerClient` of 0.4.0, which ran its calls in a thread, comes from git. Both clients have a
+process, and call the same peer in short turns. Only the time of that process counts.
+
+Other processor times are those of all processes together. They vary less on a busy machine.
 """
 
 from __future__ import annotations
 
 import argparse
 import contextlib
+import io
 import os
 import re
 import statistics
 import subprocess
 import sys
+import tarfile
 import tempfile
 import time
 from collections.abc import Callable, Iterator
@@ -55,6 +61,23 @@ RATE_RATIO_MIN = 3.0
 PROCESSES = "multiprocessing"
 BATCHES = (1_000, 16, 1.6), (40, 24, 1.08)
 """Jobs, their zero bits, and the goal as a multiple of the time of `multiprocessing`."""
+
+THREADED_CLIENT = "88a10e0c"
+PEER_CALLS = {"balance": 0.5, "pay": 0.7}
+"""The goals, as multiples of the processor time at that commit."""
+
+PEER_CALLER = """
+import sys, time, nonsuch
+
+peer, payer = nonsuch.PeerClient(sys.argv[1]), nonsuch.Wallet(bytes(32))
+payee = nonsuch.Wallet().address
+calls = {"balance": lambda: peer.balance(payee), "pay": lambda: peer.pay(payer, payee, 1)}
+for line in sys.stdin:
+    began = time.process_time()
+    for _ in range(400):
+        calls[line.strip()]()
+    print((time.process_time() - began) / 400, flush=True)
+"""
 
 SHORT_TEXTS = [f"order {number:02}" for number in range(12)]
 
@@ -329,19 +352,66 @@ def measure_invite(workers: int, rounds: int) -> None:
         compare_pools("submit --upto 999", min(rounds, 3), by_command)
 
 
-def main() -> None:
+def peer_caller(source: Path, address: str) -> subprocess.Popen[str]:
+    """A process that imports the package from `source`, and times the calls that it is sent."""
+    command, pipe = [sys.executable, "-c", PEER_CALLER, address], subprocess.PIPE
+    environment = os.environ | {"PYTHONPATH": str(source)}
+    return subprocess.Popen(command, stdin=pipe, stdout=pipe, env=environment, text=True)
+
+
+def seconds_of_call(caller: subprocess.Popen[str], call: str) -> float:
+    print(call, file=caller.stdin, flush=True)
+    return float(caller.stdout.readline())
+
+
+def measure_peer(rounds: int) -> None:
+    root, payer = Path(__file__).parents[1], nonsuch.Wallet(bytes(32))
+    archive = subprocess.run(
+        ["git", "archive", THREADED_CLIENT, "src"], cwd=root, capture_output=True, check=False
+    )
+    if archive.returncode:
+        raise SystemExit(f"PeerClient is not measured, because git lacks commit {THREADED_CLIENT}")
+    with contextlib.ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        with tarfile.open(fileobj=io.BytesIO(archive.stdout)) as files:
+            files.extractall(folder, filter="data")
+        [peer] = stack.enter_context(nonsuch.LocalPeers(1, pay_to=payer, mine=False))
+        callers = [
+            stack.enter_context(peer_caller(tree / "src", peer.address)) for tree in (root, folder)
+        ]
+        print("Processor time of one call of PeerClient")
+        print(LINE.format("", "now", "0.4.0", "ratio", "all ratios", "goal"))
+        for call, goal in PEER_CALLS.items():
+            rows = []
+            for _ in range(rounds + 1):
+                peer.mine(20)  # These blocks pay for the round, and empty the mempool.
+                now, before = (seconds_of_call(caller, call) for caller in callers)
+                rows.append((now / before, now, before))
+            ordered = sorted(rows[1:])
+            ratio, *times = statistics.median_low(ordered)
+            spread = f"{ordered[0][0]:.2f} to {ordered[-1][0]:.2f}"
+            milliseconds = (f"{1000 * one:.3f} ms" for one in times)
+            print(LINE.format(call, *milliseconds, f"{ratio:.2f}", spread, f"≤ {goal}"))
+
+
+def read_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description="Measure a LocalPool beside a Client of Dask.")
-    parts = ("start", "rate", "short", "batch", "invite")
+    parts = ("start", "rate", "short", "batch", "invite", "peer")
     parser.add_argument("part", nargs="?", choices=parts, help="only this one")
     parser.add_argument("--workers", type=int, default=2, help="miners, and workers of Dask")
     parser.add_argument("--jobs", type=int, default=10_000, help="jobs for the rate")
-    parser.add_argument("--rounds", type=int, help="rounds; 9 for start and invite, otherwise 3")
+    parser.add_argument("--rounds", type=int, help="rounds; 9 for start, invite and peer, or 3")
     options = parser.parse_args()
     for name, least in (("workers", 1), ("jobs", 100), ("rounds", 1)):
         if (value := getattr(options, name)) is not None and value < least:
             parser.error(f"--{name} must be at least {least}, not {value}")
     if find_spec("distributed") is None:
         parser.error("Dask is not installed: run `python3 dev.py setup`")
+    return options
+
+
+def main() -> None:
+    options = read_options()
     if options.part in (None, "start"):
         measure_start(options.workers, options.rounds or 9)
     if options.part in (None, "rate"):
@@ -353,6 +423,8 @@ def main() -> None:
             measure_batch(options.workers, options.rounds or 3, *batch)
     if options.part in (None, "invite"):
         measure_invite(options.workers, options.rounds or 9)
+    if options.part in (None, "peer"):
+        measure_peer(options.rounds or 9)
 
 
 if __name__ == "__main__":

@@ -161,7 +161,10 @@ def mining_peer(folder: Path, payments: list[bytes]) -> dict[str, float]:
 
 
 def paying_client(folder: Path, payments: list[bytes]) -> dict[str, float]:
-    """A program calls `pay` in a loop. No block comes, so the mempool grows."""
+    """A program calls `pay` in a loop. No block comes, so the mempool grows.
+
+    A connection serves 200 requests, which are 100 payments.
+    """
     write_chain(folder / "peer", CLIENT_PAYMENTS, [])
     loop, payee = VerifyLoop(payments), nonsuch.Wallet().address
     usual_heartbeat = f"--heartbeat-seconds={PeerSettings().heartbeat_seconds}"
@@ -204,7 +207,7 @@ def main() -> None:
     times = f"{1000 * paid['client']:.2f} + {1000 * paid['peer']:.2f} ms"
     report("PeerClient.pay, client and peer", times, "≤ 3.4 ms")
     report("… ÷ the time of one verify", f"{paid['ratio']:.1f}", "")
-    report(f"… ports in TIME_WAIT after {CLIENT_PAYMENTS:,} calls", f"{paid['ports']:,}", "0")
+    report(f"… ports in TIME_WAIT after {CLIENT_PAYMENTS:,} calls", f"{paid['ports']:,}", "≤ 15")
     if options.part:
         return
     whole = medians(newcomers, payments)
