@@ -277,3 +277,17 @@ def test_a_bad_argument_is_no_error_of_the_pool(client):
 def test_a_wrong_answer_has_an_error_of_its_own(nonce):
     with pool_that_answers(nonce) as address, pytest.raises(nonsuch.WrongAnswer):
         nonsuch.submit(address, "hello", Target.from_zero_digits(3))
+
+
+def test_a_client_warns_again_if_the_miners_leave_after_a_short_job(network, monkeypatch, caplog):
+    monkeypatch.setattr("nonsuch.networks.pool.submitting.client.QUIET_SECONDS", 0)
+    pool = network.pool()
+    with Client(network.address) as client:
+        job = client.submit("hello", upto=999)
+        until(lambda: caplog.text.count("the job waits for one") == 1)
+        miner = network.miner()
+        job.result()
+        miner.kill()
+        pool.wait_for("miner left")
+        client.submit("other", upto=999)
+        until(lambda: caplog.text.count("the job waits for one") == 2)

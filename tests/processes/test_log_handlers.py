@@ -16,7 +16,7 @@ from tests.processes.test_client import pool_that_answers
 pytestmark = pytest.mark.timeout(300)
 
 BEGINNING = """
-import asyncio, logging, os, signal, sys, threading, nonsuch
+import asyncio, contextlib, logging, os, signal, sys, threading, nonsuch
 from nonsuch.live import log_handlers
 from nonsuch.networks.pool.submitting import client
 
@@ -55,6 +55,23 @@ warned.wait()
 
 def test_a_handler_learns_that_its_pool_is_absent_and_gets_the_warning_afterwards():
     assert outcome_of(ABSENT, free_port()) == (0, ["unavailable"])
+
+
+EACH_RECORD = """
+def emit(record):
+    with contextlib.suppress(nonsuch.PoolUnavailable):
+        nonsuch.Client(address, timeout=1)
+    print(record.name.partition(".")[0])
+
+handle(emit)
+shop.warning("order 7 is paid")
+while handlers := [thread for thread in threading.enumerate() if thread.name == "nonsuch-log"]:
+    handlers[0].join()
+"""
+
+
+def test_a_handler_that_calls_an_absent_pool_for_each_record_ends():
+    assert outcome_of(EACH_RECORD, free_port()) == (0, ["shop", "nonsuch"])
 
 
 CALLS = [

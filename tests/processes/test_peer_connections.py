@@ -14,7 +14,7 @@ import pytest
 
 from nonsuch import LocalError, PeerClient, PeerUnavailable
 from nonsuch.networks.peer import client
-from nonsuch.networks.peer.submitting import connections
+from nonsuch.networks.peer.submitting import connections, turns
 from tests.networks.peer.coins import ALICE, BOB, FUNDED, pay
 from tests.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS
@@ -191,6 +191,20 @@ def test_a_handler_does_not_wait_for_threads_that_wait_for_it(node, handler):
     assert peer.statistics().waiting == 2
 
 
+def test_a_payment_that_waits_for_its_wallet_keeps_its_timeout_and_delays_no_other(node, caplog):
+    with ThreadPoolExecutor(1) as threads:
+        node.process.kill()
+        patient = threads.submit(PeerClient(node.port, timeout=None).pay, ALICE, BOB, 1)
+        wait_until(lambda: "trying again" in caplog.text)
+        try:
+            for payer in ALICE, BOB:
+                with pytest.raises(PeerUnavailable, match=r"connection refused|no answer"):
+                    PeerClient(node.port, timeout=0.2).pay(payer, BOB, 1)
+        finally:
+            node.start()
+        assert patient.result().state == "waiting"
+
+
 def test_without_threads_a_call_works_and_keeps_no_connection(node, monkeypatch):
     def refuse(_thread):
         raise RuntimeError("can't start new thread")
@@ -218,7 +232,7 @@ def test_ctrl_c_at_any_step_of_a_call_costs_no_turn_and_mixes_no_answers(node):
             sys.setprofile(interrupt)
             peer.balance(ALICE)
         except KeyboardInterrupt:
-            assert not connections._calls
+            assert not turns.calls
         finally:
             sys.setprofile(None)
         return next(steps) > step

@@ -13,6 +13,7 @@ import sys
 import threading
 import traceback
 from collections.abc import Callable
+from contextvars import ContextVar
 
 HANDLER_SECONDS = 0.5
 """How long one of our threads waits for the program's code. Usually that keeps the order of a
@@ -21,15 +22,28 @@ warning and what follows it, and the pool does not take so short a pause for sil
 WAITING_MAX = 64
 """Warnings of our threads that may wait for a blocked handler; further ones are dropped."""
 
+is_handling_warning = ContextVar("is_handling_warning", default=False)
+"""Whether a handler runs for a warning of ours. What it starts must not warn: a handler that calls
+a client for each record would never end."""
+
 _THREAD_NAME = "nonsuch-log"
 
 _log = logging.getLogger("nonsuch")
 
 
-def handler_depth() -> int:
-    """The number of log records that the calling thread is handling, one inside the other."""
+def is_in_handler() -> bool:
+    """Whether the calling thread is handling a log record, of any logger."""
     frames = traceback.walk_stack(sys._getframe())
-    return sum(frame.f_code is logging.Logger.callHandlers.__code__ for frame, _ in frames)
+    return any(frame.f_code is logging.Logger.callHandlers.__code__ for frame, _ in frames)
+
+
+def log_here(text: str, *values: object, log: logging.Logger = _log) -> None:
+    """Log a warning in the calling thread."""
+    token = is_handling_warning.set(True)
+    try:
+        log.warning(text, *values)
+    finally:
+        is_handling_warning.reset(token)
 
 
 def log_warning(
@@ -45,7 +59,7 @@ def log_warning(
 
     def handle() -> None:
         try:
-            log.warning(text, *values)
+            log_here(text, *values, log=log)
         except BaseException as error:
             on_error(error)
             raise

@@ -199,7 +199,7 @@ async def _cancel_attempts(attempts: Sequence[asyncio.Task[socket.socket]]) -> N
             ended.close()
 
 
-# The same without an event loop.
+# The same without an event loop: under gevent, a client cannot have one.
 
 
 def connect_blocking(address: Address, seconds: float, limit: TimeLimit) -> socket.socket | OSError:

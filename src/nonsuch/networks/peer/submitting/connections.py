@@ -8,19 +8,17 @@ has nothing to close, and can be pickled. One thread closes idle connections, an
 from __future__ import annotations
 
 import atexit
-import contextlib
 import math
 import random
 import threading
 import time
 from collections.abc import Callable
 from functools import partial
-from itertools import islice
 
 from nonsuch.live.blocking_driver import BlockingNode
-from nonsuch.live.log_handlers import HANDLER_SECONDS, handler_depth
 from nonsuch.live.tcp import Address
 from nonsuch.networks.peer.client import Answer, NextRequest, PeerClient
+from nonsuch.networks.peer.submitting import turns
 from nonsuch.networks.peer.wire import PeerWire
 from nonsuch.node import LOCAL, Event, Received, Started
 from nonsuch.system.clock import LOOK_SECONDS, monotonic
@@ -38,9 +36,6 @@ with many threads stays below the peer's limit."""
 
 client_wire = partial(PeerWire, dialled=True)
 
-_calls: list[tuple[HostPort, threading.Lock]] = []
-"""The calls in the order of their arrival, each with a lock whose release wakes its thread."""
-
 _idle: dict[BlockingNode[PeerClient], tuple[HostPort, float]] = {}
 """The kept connections, each with its peer and its end. The thread that removes one owns it."""
 
@@ -51,27 +46,8 @@ def ask(
     peer: HostPort, asked: NextRequest, observe: Callable[[object], None], limit: TimeLimit
 ) -> Answer | str:
     """The peer's answer, or why it gives none. Raises what `BlockingNode.run` raises."""
-    call = peer, (gate := threading.Lock())
-    try:
-        _calls.append(call)
-        while len(first := _first_gates(peer)) == CONNECTIONS_MAX and gate not in first:
-            is_woken = limit.wait(partial(gate.acquire, True), HANDLER_SECONDS)
-            if not is_woken and handler_depth():
-                break  # The first calls may wait for this thread's handler.
-        return _ask_in_turn(peer, asked, observe, limit)
-    finally:
-        try:  # noqa: SIM105  # Ctrl-C in a call of `suppress` would keep the turn for ever.
-            _calls.remove(call)
-        except ValueError:  # A fork begins without calls.
-            pass
-        for waiting in _first_gates(peer):
-            with contextlib.suppress(RuntimeError):  # It is awake.
-                waiting.release()
-
-
-def _first_gates(peer: HostPort) -> list[threading.Lock]:
-    """Those of the calls whose turn it is. A semaphore would let a fast loop starve the others."""
-    return [*islice((gate for other, gate in _calls.copy() if other == peer), CONNECTIONS_MAX)]
+    work = partial(_ask_in_turn, peer, asked, observe, limit)
+    return turns.in_turn(peer, CONNECTIONS_MAX, work, limit)
 
 
 def _ask_in_turn(
@@ -121,7 +97,7 @@ def _run_timer() -> None:
         time.sleep(LOOK_SECONDS)
         with _timer_lock:
             _close_idle(monotonic())
-            if not (_idle or _calls):
+            if not (_idle or turns.calls):
                 _has_timer = False
                 return
 
@@ -136,7 +112,6 @@ def _forget_parent() -> None:
     """The sockets of a fork are not its parent's any more: see `keep_socket_from_forks`."""
     global _has_timer
     _has_timer = False
-    _calls.clear()
     _close_idle()
 
 

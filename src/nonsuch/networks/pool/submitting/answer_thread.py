@@ -54,7 +54,7 @@ class AnswerThread:
 
 
 def call_back(callback: Callable[[T], object], job: T) -> None:
-    """In this thread, `sys.exit` ends only its callback. A later one may end an `await`."""
+    """In this thread, `sys.exit` must not skip the job's other callbacks: `await` needs one."""
     is_ours = threading.current_thread().name == THREAD_NAME
     with contextlib.suppress(SystemExit) if is_ours else contextlib.nullcontext():
         callback(job)

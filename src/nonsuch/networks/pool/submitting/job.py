@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from nonsuch.basics.plain_numbers import whole_number_within
 from nonsuch.errors import JobCancelled, LocalError, PoolUnavailable
-from nonsuch.live.log_handlers import handler_depth
+from nonsuch.live.log_handlers import is_in_handler
 from nonsuch.networks.pool import messages
 from nonsuch.networks.pool.client import request_of
 from nonsuch.networks.pool.statistics import JobState, job_state
@@ -138,7 +138,7 @@ class Ticket:
                     reported = self.status
                     observe(self.progress)
                 # The thread for answers may run a callback that logs, and so wait for this thread.
-                if not latch.wait(seconds) and (complete := self.complete) and handler_depth():
+                if not latch.wait(seconds) and (complete := self.complete) and is_in_handler():
                     complete()
             if observe is not None and self.final is not None:
                 observe(self.final)

@@ -25,7 +25,7 @@ from typing import NamedTuple, TypeVar, cast
 
 from nonsuch.errors import JobCancelled, LocalError, NoProof, PoolUnavailable
 from nonsuch.live.driver import Node
-from nonsuch.live.log_handlers import handler_depth, log_warning
+from nonsuch.live.log_handlers import is_handling_warning, is_in_handler, log_warning
 from nonsuch.live.tcp import STOPPING, Address
 from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.client import described_question
@@ -124,6 +124,7 @@ class ClientSession:
         """When the client may search a job again."""
         self._why_refused = ""
         self._warned: set[str] = set()
+        self._is_nested = is_handling_warning.get()
         self._silent_since = monotonic()
 
     # For any thread.
@@ -166,7 +167,7 @@ class ClientSession:
                 "this job was submitted before a fork, and belongs to the parent process: get it"
                 " here with Client.job(job.id)"
             )
-        if blocks and threading.current_thread() is self._answers.thread and not handler_depth():
+        if blocks and threading.current_thread() is self._answers.thread and not is_in_handler():
             raise LocalError("a callback cannot wait for another job: give that one a callback too")
 
     def wait_for(self, reply: Future[T]) -> T:
@@ -379,6 +380,7 @@ class ClientSession:
             self._end_job(submit.job, error_of(self.pool, messages.ID_IN_USE, "refused"))
 
     def _on_answer(self, answer: messages.Answer) -> None:
+        self._warned.discard("waits")  # A short job has no status that shows its miners.
         if (job := self._jobs.pop(answer.job, None)) is not None:
             self._mark_accepted(job)
             self._complete(job, partial(self._result_or_error, job._ticket, answer))
@@ -406,7 +408,7 @@ class ClientSession:
             self._complete(job, lambda: error)
 
     def _complete(self, job: Job[object], outcome: Callable[[], object]) -> None:
-        """Not in this thread, because that runs the job's callbacks."""
+        """Use the thread for answers, because the job's callbacks must not block the loop."""
 
         def complete() -> None:
             job._ticket.complete = None
@@ -445,7 +447,8 @@ class ClientSession:
             self._warn(repr(text)[1:-1], self._on_handler_error)
 
     def _warn(self, text: str, on_error: Callable[[BaseException], object]) -> None:
-        log_warning("the pool at %s: %s", self.pool, text, log=_log, on_error=on_error)
+        if not self._is_nested:
+            log_warning("the pool at %s: %s", self.pool, text, log=_log, on_error=on_error)
 
     def _on_handler_error(self, error: BaseException) -> None:
         """In the handler's thread, where `sys.exit` would not end the program."""
