@@ -209,7 +209,7 @@ def test_without_threads_a_call_works_and_keeps_no_connection(node, monkeypatch)
     def refuse(_thread):
         raise RuntimeError("can't start new thread")
 
-    monkeypatch.setattr(connections, "_has_timer", False)
+    monkeypatch.setattr(connections, "_timer_process", 0)
     monkeypatch.setattr(threading.Thread, "start", refuse)
     assert PeerClient(node.port).balance(BOB) == 0
     assert not our_ports(node)
@@ -318,6 +318,22 @@ print("ended")
 @pytest.mark.linux
 def test_a_fork_does_not_keep_the_connections_of_its_parent_open(node):
     assert output_of(FORK_STAYS, node.port) == ["ended"]
+
+
+FORK_IN_C = """
+import os, sys, nonsuch
+from nonsuch.networks.peer.submitting import connections
+
+connections.IDLE_SECONDS = 3600
+peer = nonsuch.PeerClient(sys.argv[1])
+peer.statistics()
+os.getpid = lambda parent=os.getpid(): parent + 1  # After a fork in C, nothing else has changed.
+print(peer.statistics().connections)
+"""
+
+
+def test_a_fork_that_python_does_not_notice_makes_its_own_connection(node):
+    assert output_of(FORK_IN_C, node.port) == ["2"]
 
 
 LATE = """

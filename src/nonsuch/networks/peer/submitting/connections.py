@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import atexit
 import math
+import os
 import random
 import threading
 import time
@@ -36,10 +37,11 @@ with many threads stays below the peer's limit."""
 
 client_wire = partial(PeerWire, dialled=True)
 
-_idle: dict[BlockingNode[PeerClient], tuple[HostPort, float]] = {}
-"""The kept connections, each with its peer and its end. The thread that removes one owns it."""
+_idle: dict[BlockingNode[PeerClient], tuple[HostPort, int, float]] = {}
+"""The kept connections, each with its peer, its process and its end. The thread that removes one
+owns it. The process is for forks in C, as uWSGI makes them: these skip `after_fork`."""
 
-_has_timer, _timer_lock = False, free_in_forks(threading.RLock())
+_timer_process, _timer_lock = 0, free_in_forks(threading.RLock())
 
 
 def ask(
@@ -71,8 +73,8 @@ def _ask_in_turn(
 
 def _take_idle(peer: HostPort) -> BlockingNode[PeerClient] | None:
     """The latest connection that the peer has not ended, so that the others can expire."""
-    for node, (other, _) in reversed(_idle.copy().items()):
-        if other == peer and _idle.pop(node, None) is not None:
+    for node, (other, process, _) in reversed(_idle.copy().items()):
+        if other == peer and process == os.getpid() and _idle.pop(node, None) is not None:
             if node.is_quiet:
                 return node
             node.close()
@@ -80,40 +82,33 @@ def _take_idle(peer: HostPort) -> BlockingNode[PeerClient] | None:
 
 
 def _keep(node: BlockingNode[PeerClient], peer: HostPort) -> None:
-    global _has_timer
+    global _timer_process
     with _timer_lock:
-        _idle[node] = peer, monotonic() + IDLE_SECONDS
+        _idle[node] = peer, os.getpid(), monotonic() + IDLE_SECONDS
         try:
-            if not _has_timer:
+            if _timer_process != os.getpid():
                 threading.Thread(target=_run_timer, name="nonsuch-idle", daemon=True).start()
-                _has_timer = True
+                _timer_process = os.getpid()
         except RuntimeError:  # The system starts no thread.
             _close_idle()
 
 
 def _run_timer() -> None:
-    global _has_timer
+    global _timer_process
     while True:
         time.sleep(LOOK_SECONDS)
         with _timer_lock:
             _close_idle(monotonic())
             if not (_idle or turns.calls):
-                _has_timer = False
+                _timer_process = 0
                 return
 
 
 def _close_idle(now: float = math.inf) -> None:
-    for node, (_, end) in _idle.copy().items():
+    for node, (*_, end) in _idle.copy().items():
         if end <= now and _idle.pop(node, None) is not None:
             node.close()
 
 
-def _forget_parent() -> None:
-    """The sockets of a fork are not its parent's any more: see `keep_socket_from_forks`."""
-    global _has_timer
-    _has_timer = False
-    _close_idle()
-
-
 atexit.register(_close_idle)
-after_fork(_forget_parent)
+after_fork(_close_idle)
