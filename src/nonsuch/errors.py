@@ -77,7 +77,12 @@ class WrongAnswer(PoolError):
 
 
 class PeerUnavailable(LocalError):
-    """A peer gives no answer, or refuses this client."""
+    """A peer gives no answer, or refuses this client.
+
+    If a transaction may have reached the peer, `PeerClient.transaction(error.long_id)` follows it.
+    """
+
+    long_id = ""
 
 
 class TransactionFailed(LocalError):

@@ -206,8 +206,14 @@ def test_no_call_hangs_at_a_frozen_or_absent_peer_even_in_an_event_loop():
             peer.freeze()
             with pytest.raises(TimeoutError, match="does not answer"):
                 peer.wait_for_height(1, timeout=0.2)
-            with pytest.raises(PeerUnavailable, match=r'look it up with transaction\("\w{64}"'):
+            with pytest.raises(PeerUnavailable, match="do not repeat it") as lost:
                 PeerClient(peer.address, timeout=0.2).transact("hello")
+            peer.kill()
+            peer.restart()
+            again = peer.transaction(lost.value.long_id)
+            assert again.state == "unknown"
+            again.wait(0)
+            assert peer.transaction(again.id).state == "waiting"
         with pytest.raises(LocalError, match="is closed"):
             peer.restart()
         with pytest.raises(PeerUnavailable, match="cannot use the peer"):

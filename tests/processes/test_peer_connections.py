@@ -388,7 +388,7 @@ except eval(sys.argv[3]):
 @pytest.mark.parametrize("error", ["KeyboardInterrupt", "TimeoutError"])
 def test_a_signal_ends_a_payment_with_advice_and_the_next_call_gets_its_own_answer(node, error):
     *advice, call, balance = output_of(INTERRUPTED, node.port, node.process.process.pid, error)
-    assert "the payment may go on; before you send it again, look it up" in " ".join(advice)
+    assert "the payment may go on; do not repeat it, but follow it" in " ".join(advice)
     assert balance == "350"
     wait_until(lambda: PeerClient(node.port).transaction(call.split('"')[1]).state == "waiting")
 

@@ -21,25 +21,29 @@ from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options
 from nonsuch.cli.access import parse_address, warn_if_others_can_read
 from nonsuch.cli.options import Declared, argument, option
 from nonsuch.cli.terminal import errors, output, print_result, printable, warn
-from nonsuch.errors import LocalError, TransactionFailed
+from nonsuch.errors import LocalError, PeerUnavailable, TransactionFailed
 from nonsuch.networks.peer.cli.requests import print_wait_reason
-from nonsuch.networks.peer.client_session import failure_advice
+from nonsuch.networks.peer.client_session import POLL_SECONDS, failure_advice
 from nonsuch.networks.peer.coins.keys import ADDRESS_PREFIX, Wallet, address_of, read_address
 from nonsuch.networks.peer.coins.payment import COINS_MAX, Transfer, payment_text
 from nonsuch.networks.peer.coins.payment_output import payment_fields, state_text
 from nonsuch.networks.peer.consensus_rules import text_fault
 from nonsuch.networks.peer.facts import PeerAwaited
+from nonsuch.networks.peer.long_ids import Submission, long_id, read_id
 from nonsuch.networks.peer.messages import PaymentStatus, SubmitPayment
 from nonsuch.networks.peer.settings import PEER_PORT
-from nonsuch.networks.peer.submitting import RemotePeer, read_id, run_call
+from nonsuch.networks.peer.submitting import RemotePeer, run_call
 from nonsuch.networks.peer.wallet_files import create_wallet, read_wallet, read_wallet_or_key
 from nonsuch.system.quoting import quote
 from nonsuch.system.signals import catch_end_signals
 from nonsuch.text.formatting import plural
 
 PeerAddress = Annotated[str, option("[HOST:]PORT", "Address of a peer that runs with --coins")]
-PaymentId = Annotated[str, argument("ID", "Id that `wallet pay` has printed")]
+PaymentId = Annotated[str, argument("ID", "Id or long id that `wallet pay` has printed")]
 Wait = Annotated[int, option("N", "Number of confirmations to wait for", least=0)]
+
+UNKNOWN_SECONDS = 40
+"""How long a command waits for an id that the peer does not know: the id may have a mistake."""
 
 
 def wallet(context: click.Context) -> int:
@@ -109,16 +113,16 @@ def cancel(
     wait: Wait = 0,
     json: options.Json = False,
 ) -> int:
-    """The wallet signs a rival of the held payment: it pays one coin to itself.
+    """The wallet signs a rival of the held or unknown payment: it pays one coin to itself.
 
     The command prints the rival's id. The payment has ended only when that rival is confirmed.
     Of several held payments, cancel the latest first.
 
     Example: nonsuch wallet cancel alice.wallet ID --peer 6000 --wait 3
     """
-    payer, key = _open_wallet(file), read_id(payment_id)
+    payer, (key, request) = _open_wallet(file), read_id(payment_id)
     session = _Session(peer, wait, "cancelled", json=json)
-    return session.run(partial(session.send, partial(session.peer.cancel, payer, key)))
+    return session.run(partial(session.send, partial(session.peer.cancel, payer, key, request)))
 
 
 def payment(
@@ -129,12 +133,13 @@ def payment(
 ) -> int:
     """The exit code is 1 if the payment is neither in the peer's chain nor in its mempool.
 
-    With --wait, the command waits until the payment or a rival has these confirmations.
+    With --wait, the command waits until the payment or a rival has these confirmations. If the
+    peer does not know the payment, a long id sends it again; with an id, the wait ends after 40 s.
 
     Example: nonsuch wallet payment ID --peer 6000
     """
-    key, session = read_id(payment_id), _Session(peer, wait, json=json)
-    return session.run(partial(session.look_up, key))
+    (key, request), session = read_id(payment_id), _Session(peer, wait, json=json)
+    return session.run(partial(session.look_up, key, request))
 
 
 def read_key(text: str) -> bytes:
@@ -176,34 +181,43 @@ class _Session:
         self.peer = RemotePeer(self._address, self._observe, warn)
         self.peer.needs_coins = True
         self._confirmations, self._verb, self._json = confirmations, verb, json
-        self._id = ""
+        self._id = self._long_id = ""
         self._shown, self._shown_text = PaymentStatus("unknown"), ""
 
     def run(self, work: Callable[[], Coroutine[object, None, bool]]) -> int:
         """The exit code of work that returns whether it has succeeded."""
-        with catch_end_signals(_interrupt) as signals, suppress(KeyboardInterrupt):
-            return 0 if run_call(work()) else EXIT_NO
-        self._print_id()
-        if self._id:
-            noun = "cancellation" if self._verb == "cancelled" else "payment"
-            warn(f"the {noun} goes on, so do not repeat it; {self._how_to_follow(self._id)}")
-        elif self._verb:
+        try:
+            with catch_end_signals(_interrupt) as signals, suppress(KeyboardInterrupt):
+                return 0 if run_call(work()) else EXIT_NO
+        except PeerUnavailable:
+            self._hand_over("may go on")
+            raise
+        if not self._hand_over("goes on") and self._verb:
             errors.print(f"nonsuch: nothing was {self._verb}")
         return EXIT_SIGNAL + next(iter(signals), SIGINT)
 
-    def _how_to_follow(self, key: str) -> str:
+    def _hand_over(self, state: str) -> bool:
+        """If a peer may have what the command has signed, say how to follow it."""
+        self._print_id()
+        if self._id:
+            noun = "cancellation" if self._verb == "cancelled" else "payment"
+            warn(f"the {noun} {state}, so do not repeat it; {self._how_to_follow()}")
+        return bool(self._id)
+
+    def _how_to_follow(self) -> str:
         options = f"--peer {quote(str(self._address))} --wait {self._confirmations or 3}"
-        return f"follow it with: nonsuch wallet payment {key} {options}"
+        return f"follow it with: nonsuch wallet payment {self._long_id} {options}"
 
     def _observe(self, fact: object) -> None:
-        if isinstance(fact, PeerAwaited):
-            self._print_id()
         print_wait_reason(fact, self._address)
+        if isinstance(fact, PeerAwaited) and not self._id:
+            self._hand_over("may have arrived")  # The command may be killed while it waits.
 
     def _print_id(self) -> None:
         """Print it once, when the payment is accepted or an answer is late: then it stays."""
         if self.peer.signed and self.peer.is_sent and not self._id:
             self._id = self.peer.signed.id.hex()
+            self._long_id = long_id(SubmitPayment(self.peer.signed.data))
             self._say(self._id)
 
     def _say(self, text: str) -> None:
@@ -238,7 +252,7 @@ class _Session:
         if self._confirmations:
             status = await self.peer.follow(key, request, self._confirmations, self._show)
         elif self._verb == "cancelled" and (status.is_alive or status.is_held):
-            self._say(self._how_to_follow(self._id))
+            self._say(self._how_to_follow())
             self._print_json(key, status)
             return True
         return self._conclude(key, status)
@@ -250,11 +264,13 @@ class _Session:
             _print_answer(fields | {"state": "refused", "reason": reason}, "", json=True)
         return False
 
-    async def look_up(self, key: bytes) -> bool:
+    async def look_up(self, key: bytes, request: Submission | None) -> bool:
+        self._long_id = long_id(request) if request else key.hex()
         if self._confirmations:
-            status = await self.peer.follow(key, None, self._confirmations, self._show)
+            polls = UNKNOWN_SECONDS / POLL_SECONDS
+            status = await self.peer.follow(key, request, self._confirmations, self._show, polls)
         else:
-            self._show(status := await self.peer.look_up(key))
+            self._show(status := await self.peer.look_up(key, request))
         return self._conclude(key, status)
 
     def _show(self, status: PaymentStatus) -> None:
@@ -268,9 +284,11 @@ class _Session:
             self._say(text)
             self._shown_text = text
 
-    def _advice_after(self, key: bytes, status: PaymentStatus) -> str:
+    def _advice_after(self, status: PaymentStatus) -> str:
         """What to do about a payment that is neither confirmed nor in the mempool."""
-        follow = self._how_to_follow(key.hex())
+        follow = self._how_to_follow()
+        if status.state == "unknown" and self._confirmations and not status.payment:
+            follow = "check the id and --peer, or give the long id from the payer's command"
         if status.state != "replaced":
             return f"it may still be paid, so its payer must not repeat it; {follow}"
         if not self._confirmations:
@@ -279,7 +297,7 @@ class _Session:
 
     def _conclude(self, key: bytes, status: PaymentStatus) -> bool:
         if not status.is_alive:
-            warn(self._advice_after(key, status))
+            warn(self._advice_after(status))
         self._print_json(key, status)
         return status.is_alive
 

@@ -26,8 +26,11 @@ def payment_fields(data: bytes) -> dict[str, object]:
 def state_text(status: PaymentStatus) -> str:
     """What has become of a payment."""
     rival = plural(status.rival_confirmations, "confirmation")
+    hint = "" if status.payment else "; check the id"
+    if status.state == "unknown" and status.reason:
+        return f"unknown to this peer, which refuses it for now: {status.reason}"
     return {
-        "unknown": "unknown to this peer, though it may be on its way; check the id",
+        "unknown": "unknown to this peer, though it may be on its way" + hint,
         "waiting": "waits in the mempool",
         "confirmed": f"{plural(status.confirmations, 'confirmation')}, in block {status.height:,}",
         "dropped": f"dropped, and not paid so far: {status.reason}",
