@@ -240,7 +240,7 @@ def test_a_corrected_clock_takes_payments_out_of_blocks_from_the_future():
     desk.core._clock_skew._set_blocks_aside()
     desk.happens(Tick())
     assert desk.states(TO_BOB, TO_CAROL, onward) == ["dropped", "waiting", "dropped"]
-    assert records.PaymentDropped(onward) in desk.disk.read()
+    assert records.PaymentDropped(onward, 1) in desk.disk.read()
 
 
 def test_a_corrected_clock_reports_a_payment_whose_rival_remains():
@@ -301,8 +301,14 @@ def test_a_client_mines_a_lone_payment_with_gp_and_up():
         ),
         (lambda ledger: ledger.rule.mempool.queues.take(ALICE.key), "mempool differ"),
         (
-            lambda ledger: ledger.rule.mempool.held.add(rule.read_payment(TO_BOB)),
+            lambda ledger: ledger.rule.mempool.held.add(rule.read_payment(TO_BOB), 0),
             "held payment waits",
+        ),
+        (
+            lambda ledger: ledger.rule.mempool.held.add(
+                rule.read_payment(pay(ALICE, BOB, 1, 1)), 0
+            ),
+            "held payment fits",
         ),
         (lambda ledger: ledger._entries.pop(), "entries and tree"),
     ],

@@ -10,12 +10,13 @@ from nonsuch.networks.peer import facts, messages, shared_state, sync
 from nonsuch.networks.peer.ledger import Ledger
 from nonsuch.node import LOCAL, Connected, Received, Send
 from tests.networks.peer.coins import ALICE, BOB, CAROL, FUNDED, pay, settings
-from tests.networks.peer.pair import Net
+from tests.networks.peer.pair import UNIX, Net
 from tests.networks.peer.test_coin_sync import sent
 
 PAYMENTS = [pay(ALICE, BOB, 1, sequence) for sequence in range(20)]
 LONG = FUNDED.mine(*PAYMENTS).tip
 COMPACT = messages.CompactBlock.of(LONG)
+ANSWERS = messages.Headers | messages.Blocks
 
 
 def network(*calls, lacking=""):
@@ -52,9 +53,7 @@ def errors(net):
 
 
 def silent(*names):
-    return lambda name, send: (
-        [] if name in names and isinstance(send.message, messages.Headers) else [send]
-    )
+    return lambda name, send: [] if name in names and isinstance(send.message, ANSWERS) else [send]
 
 
 def test_a_long_block_crosses_two_links_in_a_fraction_of_its_size():
@@ -110,6 +109,7 @@ def test_a_peer_that_lacks_a_payment_downloads_the_block_and_passes_it_on_compac
     finds(net, "A", LONG)
     assert (holders(net), errors(net)) == ("ABC", 0)
     assert [len(sent(net, name, messages.Blocks)) for name in "AB"] == [1, 0]
+    assert sent(net, "B", messages.AskHeaders) == []
 
 
 @pytest.mark.parametrize(
@@ -180,4 +180,12 @@ def test_repeated_announcements_cost_a_bounded_number_of_attempts(monkeypatch):
     for _ in range(1000):
         net.happens("B", Received(1, COMPACT))
     assert len(attempts) == shared_state.QUESTIONS_BURST
-    assert len(sent(net, "B", messages.AskHeaders)) == 1
+    assert sent(net, "B", messages.AskHeaders | messages.AskBlocks) == [
+        messages.AskBlocks((LONG.id,))
+    ]
+
+
+def test_a_block_from_the_future_is_not_requested():
+    net, early = network("AB", lacking="B"), FUNDED.mine(*PAYMENTS, timestamp=int(UNIX) + 99).tip
+    net.happens("B", Received(1, messages.CompactBlock.of(early)))
+    assert sent(net, "B", messages.AskBlocks) == []

@@ -9,15 +9,18 @@ import msgspec
 import pytest
 
 from nonsuch import Wallet
-from nonsuch.errors import TransactionFailed
+from nonsuch.errors import LocalError, TransactionFailed
 from nonsuch.networks.peer import client_session, facts, messages, records
 from nonsuch.networks.peer.block import key_of
 from nonsuch.networks.peer.client_session import ClientSession
 from nonsuch.networks.peer.coins import accounts, held_payments
 from nonsuch.networks.peer.coins.payment import Payment, Transfer
+from nonsuch.networks.peer.coins.payment_output import state_text
+from nonsuch.networks.peer.long_ids import long_id, read_id
 from nonsuch.node import LOCAL, Received
 from tests.networks.peer.coins import ALICE, BOB, CAROL, FUNDED, Chain, Desk, pay, settings
 from tests.networks.peer.pair import Net
+from tests.networks.peer.test_coin_sync import sent
 
 TO_BOB, TO_CAROL, CANCEL = pay(ALICE, BOB, 30), pay(ALICE, CAROL, 40), pay(ALICE, ALICE, 1)
 ONWARD = pay(BOB, CAROL, 30)
@@ -31,6 +34,10 @@ def mined(desk, chain):
     return chain
 
 
+def listed(desk, wallet):
+    return [status.payment for status in desk.ask(messages.AskAccount(wallet.key)).payments]
+
+
 # The peer.
 
 
@@ -41,8 +48,7 @@ def test_a_payment_of_fresh_coins_returns_after_the_one_that_brings_them(restart
     if restarts:
         desk.restart()
     assert desk.states(TO_BOB, ONWARD) == ["waiting", "dropped"]
-    for wallet in BOB, CAROL:
-        assert desk.ask(messages.AskAccount(wallet.key)).payments[0] == desk.status(ONWARD)
+    assert (listed(desk, BOB), listed(desk, CAROL)) == ([TO_BOB, ONWARD], [ONWARD])
     chain = mined(desk, chain)
     assert [fact.key for fact in desk.told(facts.PaymentReturned)] == [key_of(ONWARD).hex()]
     assert records.TransactionPooled(ONWARD) in desk.disk.read()
@@ -80,6 +86,7 @@ def test_a_replaced_payment_counts_its_rivals_confirmations_and_returns_without_
 def test_the_bytes_of_an_unknown_payment_find_its_rival():
     desk = Desk(FUNDED.mine(TO_BOB).mine())
     shown = {TO_CAROL: "replaced", TO_BOB: "confirmed", ONWARD: "unknown", b"short": "unknown"}
+    shown[pay(ALICE, CAROL, 40, genesis=bytes(32))] = "unknown"  # Its own network may have it.
     for data, state in shown.items():
         assert desk.ask(messages.AskPayment(key_of(data), data)).state == state
     assert desk.ask(messages.AskPayment(bytes(32), TO_CAROL)).state == "unknown"
@@ -111,8 +118,96 @@ def test_a_payer_without_coins_cancels_at_all_peers_that_hold_the_payment():
     net.settle()
     net.happens("B", Received(1, messages.AnnounceBlock(POOR.mine(miner=ALICE).tip.form)))
     assert [*other.ledger.waiting] == [CANCEL]
-    assert records.PaymentDropped(CANCEL) in net.machines["A"].disk.read()
+    assert records.PaymentDropped(CANCEL, 3) in net.machines["A"].disk.read()
     assert "can spend 0 coins" in Desk(POOR).refusal(CANCEL)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_held_payments_are_listed_by_their_age(restarts):
+    old, new = pay(CAROL, BOB, 1), pay(CAROL, BOB, 2, 1)
+    common, held = Chain().mine(miner=CAROL).mine(old), [pay(ALICE, BOB, 1, at) for at in range(20)]
+    desk = Desk(common.mine(miner=ALICE).mine(*held[:10]), chain := common.grow(3))
+    assert listed(desk, BOB) == [*held[9::-1], old]
+    desk = Desk(common.mine(miner=ALICE).mine(*held), chain, chain := chain.mine(new))
+    desk.accepts(newest := pay(CAROL, BOB, 3, 2))
+    if restarts:
+        desk.restart()
+    assert listed(desk, BOB) == [newest, new, *held[:1:-1]]
+
+
+def test_a_held_payment_of_an_earlier_release_is_listed_last():
+    record = records.decode_record(msgspec.msgpack.encode([4, ONWARD]))
+    net = Net()
+    peer = net.add("A", settings(), *FUNDED.mine(TO_CAROL).records, record)
+    account = peer.ledger.rule.answer(messages.AskAccount(CAROL.key))
+    assert [status.payment for status in account.payments] == [TO_CAROL, ONWARD]
+
+
+def test_a_held_payment_waits_as_soon_as_the_one_before_it_does():
+    second, desk = pay(ALICE, CAROL, 5, 1), Desk(FUNDED)
+    desk.accepts(TO_BOB, second)
+    desk.takes(POOR.mine(miner=BOB).mine(pay(BOB, ALICE, 9)))
+    assert f"first cancel {key_of(second).hex()}" in desk.refusal(pay(ALICE, BOB, 2))
+    desk.accepts(CANCEL)
+    assert desk.states(TO_BOB, CANCEL, second) == ["dropped", "waiting", "waiting"]
+
+
+def away_and_back(chain, payments, cancellations, newer=None):
+    """A and B hold the payments. A gets their cancellations, and only then meets B."""
+    net, held = Net(), [*map(records.PaymentDropped, payments)]
+    net.add("A", settings(), *chain.records, *held)
+    other = net.add("B", settings(neighbours=("A",)), *chain.records, *held)
+    for data in reversed(cancellations):
+        net.happens("A", Received(LOCAL, messages.SubmitPayment(data)))
+    if newer:
+        net.machines["A"].core._propagation.take_block(newer, None)
+    net.connect("B", "A")
+    net.settle()
+    return net, other.ledger
+
+
+@pytest.mark.parametrize("count", [1, 2 * messages.TRANSACTIONS_MAX + 1])
+def test_a_peer_that_was_away_asks_for_cancellations_until_it_has_them(count):
+    payments, ends = ([pay(ALICE, to, 1, at) for at in range(count)] for to in (BOB, ALICE))
+    net, ledger = away_and_back(POOR, payments, ends)
+    assert ledger.rule.mempool.held.by_id.keys() == {*map(key_of, payments + ends)}
+    asked = len(sent(net, "B", messages.AskTransactions))
+    net.waits(60)
+    assert len(sent(net, "B", messages.AskTransactions)) == asked
+
+
+def test_each_held_payment_gets_its_turn_to_be_asked_for(monkeypatch):
+    monkeypatch.setattr(messages, "HELD_NUMBERS_MAX", 2)
+    payments, end = [pay(ALICE, BOB, 1, at) for at in range(9)], pay(ALICE, ALICE, 1, 8)
+    net, ledger = away_and_back(POOR, payments, [end])
+    net.waits(120)
+    assert key_of(end) in ledger.rule.mempool.held.by_id
+
+
+def test_a_peer_that_was_away_gets_a_cancellation_before_the_coins():
+    _, ledger = away_and_back(POOR, [TO_BOB], [CANCEL], POOR.mine(miner=ALICE).tip)
+    assert (ledger.tip.height, [*ledger.waiting]) == (4, [CANCEL])
+
+
+def test_one_message_cancels_a_payment_that_would_fit_after_its_first_part():
+    chain, ends = POOR.mine(miner=BOB).mine(pay(BOB, ALICE, 9)), [CANCEL, pay(ALICE, ALICE, 1, 1)]
+    _, ledger = away_and_back(chain, [TO_BOB, pay(ALICE, CAROL, 5, 1)], ends)
+    assert [*ledger.waiting] == ends
+
+
+def test_a_relayed_payment_does_not_overtake_its_held_cancellation():
+    chain, second = POOR.mine(miner=BOB).mine(pay(BOB, ALICE, 9)), pay(ALICE, CAROL, 5, 1)
+    net, ledger = away_and_back(chain, [TO_BOB, second], [end := pay(ALICE, ALICE, 1, 1)])
+    net.happens("B", Received(1, messages.Transactions((CANCEL, second))))
+    assert [*ledger.waiting] == [CANCEL, end]
+
+
+def test_a_cancellation_that_lacks_room_is_held_in_front_of_its_payment():
+    chain = FUNDED.mine(miner=BOB)
+    desk, flood = Desk(chain, waiting_max=5), [pay(ALICE, BOB, 2, at) for at in range(5)]
+    desk.accepts(*flood, pay(BOB, CAROL, 1), end := pay(ALICE, ALICE, 1, 4))
+    desk.takes(chain.mine(flood[0]))
+    assert desk.states(flood[4], end) == ["dropped", "waiting"]
 
 
 def test_a_full_mempool_takes_room_from_the_longest_queue_and_loses_nothing():
@@ -285,6 +380,7 @@ def test_a_wallet_cancels_only_held_payments_of_its_own():
         return str(error.value)
 
     assert "this one is waiting" in fault(ALICE, TO_BOB)
+    assert "give its long id" in fault(ALICE, TO_CAROL)
     desk.takes(chain := POOR.mine(miner=BOB).mine(pay(BOB, ALICE, 1)))
     with pytest.raises(TransactionFailed, match=key_of(TO_BOB).hex()):
         done((session := Session(desk)).pay(ALICE, Transfer(ALICE.key, BOB.key, 1)))
@@ -297,6 +393,41 @@ def test_a_wallet_cancels_only_held_payments_of_its_own():
     desk.takes(chain := mined(desk, chain).mine(miner=ALICE))
     mined(desk, chain)
     assert desk.states(TO_BOB, second) == ["replaced"] * 2
+
+
+def test_a_wallet_cancels_an_unknown_payment_by_its_bytes():
+    desk, request = Desk(FUNDED), messages.SubmitPayment(TO_BOB)
+    assert done(Session(desk).cancel(ALICE, key_of(TO_BOB), request)).state == "waiting"
+    mined(desk, FUNDED)
+    assert Session(desk).follows(TO_BOB, 1).state == "replaced"
+
+
+def test_a_wait_for_an_unknown_id_may_end_but_one_with_the_bytes_says_why_it_goes_on():
+    session, shown = Session(Desk(POOR), None, None), []
+    assert done(session.follow(key_of(TO_BOB), None, 1, shown.append, 3)).state == "unknown"
+    funded, request = POOR.mine(miner=ALICE), messages.SubmitPayment(TO_BOB)
+    session.steps = [None, None, None, funded, None, funded.mine(TO_BOB)]
+    assert done(session.follow(key_of(TO_BOB), request, 1, shown.append, 3)).state == "confirmed"
+    assert "which refuses it for now: the payer can spend 0 coins" in state_text(shown[5])
+    assert shown[-2].state == "waiting"
+
+
+@pytest.mark.parametrize(
+    "request_",
+    [
+        messages.SubmitPayment(pay(ALICE, BOB, 1, note="\N{COIN}" * 70)),
+        messages.SubmitTransaction("abcd1234", "\N{COIN}" * 70, 2**52),
+        messages.SubmitTransaction("abcd1234", "", 1),
+    ],
+)
+def test_a_long_id_has_its_request_and_no_mistake_gives_another(request_):
+    text = long_id(request_)
+    assert read_id(f" {text.upper()}\n") == (bytes.fromhex(text[:64]), request_)
+    assert read_id(text[:64]) == (bytes.fromhex(text[:64]), None)
+    changed = (text[:at] + "01"[text[at] == "0"] + text[at + 1 :] for at in range(len(text)))
+    for wrong in *changed, *(text[:at] for at in range(65, len(text))), text + "0", text + "00":
+        with pytest.raises(LocalError, match="copy all of it again"):
+            read_id(wrong)
 
 
 def test_a_wallet_can_be_pickled():

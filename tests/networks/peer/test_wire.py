@@ -53,7 +53,10 @@ LONGEST_BLOCK = BlockForm(bytes(HEADER_BYTES), (LONGEST,) * BLOCK_TRANSACTIONS)
         messages.Blocks((LONGEST_BLOCK,) * messages.BLOCKS_MAX),
         messages.Chain(2**63, 2**63, (LONGEST_BLOCK,) * messages.CHAIN_BLOCKS_MAX),
         messages.Transactions((LONGEST,) * messages.TRANSACTIONS_MAX),
-        messages.AskTransactions(bytes(messages.KNOWN_MAX * messages.SHORT_KEY_BYTES)),
+        messages.AskTransactions(
+            bytes(messages.KNOWN_MAX * messages.SHORT_KEY_BYTES),
+            bytes(messages.HELD_NUMBERS_MAX * messages.SHORT_KEY_BYTES),
+        ),
         messages.AskBlocks((bytes(ID_BYTES),) * messages.BLOCKS_MAX),
         messages.AskHeaders((bytes(ID_BYTES),) * messages.LOCATOR_MAX),
     ],
@@ -64,10 +67,10 @@ def test_the_longest_messages_fit_and_one_more_part_does_not(message: messages.M
     data = sender.encode(message)
     assert len(data) <= FRAME_BYTES_MAX
     assert receiver.feed(data) == [message]
-    (field,) = (name for name in message.__struct_fields__ if name not in ("start", "height"))
-    parts = getattr(message, field)
-    longer = type(message)(**{field: parts + parts[:1]}) if not hasattr(message, "start") else None
-    if longer is not None:
+    for field in () if hasattr(message, "start") else message.__struct_fields__:
+        parts = getattr(message, field)
+        longer = type(message)(**msgspec.structs.asdict(message) | {field: parts + parts[:1]})
+        sender, receiver = PeerWire(dialled=False), PeerWire(dialled=True)
         with pytest.raises(RemoteProtocolError):
             receiver.feed(sender.encode(longer))
 

@@ -64,6 +64,9 @@ TRANSACTIONS_MAX = 256
 KNOWN_MAX = 20_000
 """Transactions that one request can name; a mempool holds 5000 by default."""
 
+HELD_NUMBERS_MAX = 1024
+"""Held payments whose cancellations one request can ask for. Their short numbers take 8 KB."""
+
 ADDRESSES_MAX = 32
 """Addresses in one message: enough for a class, and a quarter of those that a peer keeps."""
 
@@ -223,9 +226,13 @@ class CompactBlock(_Message, frozen=True, tag="compact"):
 
 
 class AskTransactions(_Message, frozen=True, tag="transactions?"):
-    """Send me your mempool, except the transactions whose short keys are joined here."""
+    """Send me your mempool, except the transactions whose short keys are joined here.
+
+    First send the cancellations of the payments that I hold: `held` joins their short numbers.
+    """
 
     known: Annotated[bytes, Meta(max_length=KNOWN_MAX * SHORT_KEY_BYTES)]
+    held: Annotated[bytes, Meta(max_length=HELD_NUMBERS_MAX * SHORT_KEY_BYTES)] = b""
 
 
 class Transactions(_Message, frozen=True, tag="transactions"):
@@ -402,7 +409,7 @@ class Account(_Message, frozen=True, tag="account"):
 
     After its waiting payments, it has `spendable` coins and this next `sequence` number. If a
     held payment has that number, `obstacle` says so. `health` says why the answer may mislead, and
-    while the peer `is_behind`, it takes no payments.
+    while the peer `is_behind`, a wallet should wait.
     """
 
     network: Id

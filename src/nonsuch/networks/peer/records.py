@@ -45,7 +45,7 @@ from nonsuch.networks.peer.block import (
     PaymentBytes,
 )
 
-CHAIN_SUBJECT = "chain"
+CHAIN_SUBJECT, MET_SUBJECT = "chain", "met"
 
 
 class BlockKept(msgspec.Struct, frozen=True, gc=False):
@@ -81,9 +81,13 @@ class TransactionPooled(msgspec.Struct, frozen=True, array_like=True, tag=1):
 
 
 class PaymentDropped(msgspec.Struct, frozen=True, array_like=True, tag=4):
-    """A held payment: it has waited, but no longer fits its payer's account or the mempool."""
+    """A held payment: it has waited, but no longer fits its payer's account or the mempool.
+
+    It is older than the blocks above `height`. Records of earlier versions lack that.
+    """
 
     payment: PaymentBytes
+    height: int = 0
 
 
 class AddressKept(msgspec.Struct, frozen=True, array_like=True, tag=3):
@@ -91,6 +95,13 @@ class AddressKept(msgspec.Struct, frozen=True, array_like=True, tag=3):
 
     address: str
     source: str
+
+
+class PeerMet(msgspec.Struct, frozen=True, array_like=True, tag=7):
+    """A peer without configured neighbours has met another peer, so it expects one again.
+
+    With the tag 6, one wrong bit would make this record of a block.
+    """
 
 
 def transaction_subject(key: bytes) -> str:
@@ -118,7 +129,7 @@ _DATA = slice(len(_BEGINS), _KEYS.start - 2)
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder = msgspec.msgpack.Decoder(
-    TransactionPooled | PaymentDropped | AddressKept | BlocksSetAside
+    TransactionPooled | PaymentDropped | AddressKept | BlocksSetAside | PeerMet
 )
 
 

@@ -11,6 +11,7 @@ The original rule (`original.py`) has no headers and no tree, so it has a core o
 from __future__ import annotations
 
 import math
+import random
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
@@ -75,8 +76,29 @@ class Idle(NamedTuple):
     reason: str = ""
 
 
+class Holding:
+    """What the peer does for transactions that a rule holds beside the mempool; here nothing."""
+
+    def try_due(self) -> None:
+        """After all calls of `admit` for one message: let held transactions wait that fit now."""
+
+    def news_of(self, record: object) -> tuple[Iterable[object], Iterable[AnyTransaction]]:
+        """For one of the state's `records`: the facts to emit, and the transactions to pass on."""
+        return (), ()
+
+    def numbers(self, rng: random.Random) -> bytes:
+        """The field `held` for `AskTransactions`."""
+        return b""
+
+    def cancellations(self, numbers: bytes) -> tuple[AnyTransaction, ...]:
+        """The answer to that field."""
+        return ()
+
+
 class Rule(ABC):
     """A rule at one peer, whose blocks and mempool are its `state`."""
+
+    holding = Holding()
 
     def __init__(self, state: ChainState) -> None:
         self.state = state
@@ -154,10 +176,6 @@ class Rule(ABC):
     def tip_facts(self) -> Iterable[object]:
         """Its own facts about a new tip."""
         return ()
-
-    def news_of(self, record: object) -> tuple[Iterable[object], Iterable[AnyTransaction]]:
-        """For one of the state's `records`: the facts to emit, and the transactions to pass on."""
-        return (), ()
 
     # After a restart.
 

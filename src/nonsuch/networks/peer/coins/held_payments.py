@@ -16,16 +16,20 @@ HELD_MAX = 40_000
 
 
 class HeldPayments:
-    """The held payments `by_id`, and `by_payer` and sequence number."""
+    """The held payments `by_id`, and `by_payer` and sequence number.
+
+    `heights` has their ages by id: a held payment is older than the blocks above its height.
+    """
 
     def __init__(self, accounts: Accounts) -> None:
         self._accounts = accounts
         self.by_id: dict[bytes, Payment] = {}
         self.by_payer: dict[bytes, dict[int, list[Payment]]] = {}
+        self.heights: dict[bytes, int] = {}
 
-    def add(self, payment: Payment) -> None:
+    def add(self, payment: Payment, height: int) -> None:
         """Hold a payment. Of rivals, a cancellation comes first, and then the oldest."""
-        self.by_id[payment.id] = payment
+        self.by_id[payment.id], self.heights[payment.id] = payment, height
         rivals = self.by_payer.setdefault(payment.payer, {}).setdefault(payment.sequence, [])
         rivals.insert(0 if payment.is_cancellation else len(rivals), payment)
 
@@ -33,6 +37,7 @@ class HeldPayments:
         """Remove the payment with this id. Returns whether it was held."""
         if (payment := self.by_id.pop(key, None)) is None:
             return False
+        del self.heights[key]
         by_sequence = self.by_payer[payment.payer]
         by_sequence[payment.sequence].remove(payment)
         if not by_sequence[payment.sequence]:
@@ -48,6 +53,11 @@ class HeldPayments:
     def is_replaced(self, payment: Payment) -> bool:
         """Whether the best chain has used its sequence number."""
         return payment.sequence < self._accounts.of(payment.payer)[1]
+
+    def cancellable(self, payer: bytes) -> list[Payment]:
+        """Of each unused sequence number of a payer, its first payment, unless that cancels."""
+        firsts = (rivals[0] for rivals in self.by_payer.get(payer, {}).values())
+        return [one for one in firsts if not one.is_cancellation and not self.is_replaced(one)]
 
     def excess(self) -> list[Payment]:
         """The payments to forget: first replaced ones, then the last of the payers with most."""

@@ -2,22 +2,19 @@
 
 from __future__ import annotations
 
+import heapq
 from collections.abc import Iterator, Reversible
 from itertools import chain, islice
+from operator import itemgetter
 from typing import cast
 
-from nonsuch.chain.mempool import TransactionRefused
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import key_of
+from nonsuch.networks.peer.coins import rule
 from nonsuch.networks.peer.coins.keys import read_address, short_address
 from nonsuch.networks.peer.coins.mempool import CoinMempool
-from nonsuch.networks.peer.coins.payment import (
-    PAYEE,
-    PAYER,
-    PAYMENT_BYTES_MIN,
-    Payment,
-    miner_and_payments,
-)
+from nonsuch.networks.peer.coins.payment import PAYEE, PAYER, Payment, miner_and_payments
+from nonsuch.networks.peer.consensus_rules import WrongTransaction
 from nonsuch.networks.peer.messages import PaymentStatus
 from nonsuch.networks.peer.settings import WATCHED_MAX
 
@@ -36,37 +33,44 @@ class Lookups:
         return self._names.get(key) or short_address(key)
 
     def account(self, key: bytes) -> messages.Account:
-        """The coins of a key, and its latest payments: first the held, then the waiting ones."""
-        own = (one for one in self._held.by_id.values() if key in (one.payer, one.payee))
-        unreplaced = (one for one in own if not self._held.is_replaced(one))
-        held = sorted(unreplaced, key=lambda one: -one.sequence)
+        """The coins of a key, and its latest payments: the waiting ones, then the others by age."""
         waiting = _involving(key, cast("Reversible[bytes]", self._state.waiting))
         confirmed = (
-            self._state.confirmed_status(entry, data)
+            (entry.height, self._state.confirmed_status(entry, data))
             for entry in self._accounts.blocks_of(key)
             for data in _involving(key, miner_and_payments(entry.block)[1])
         )
-        dropped = (self.dropped_status(payment) for payment in held)
-        statuses = chain(dropped, (PaymentStatus("waiting", data) for data in waiting), confirmed)
-        latest = tuple(islice(statuses, messages.LATEST_PAYMENTS_MAX))
+        others = heapq.merge(self._held_of(key), confirmed, key=itemgetter(0), reverse=True)
+        statuses = (PaymentStatus("waiting", data) for data in waiting), map(itemgetter(1), others)
+        latest = tuple(islice(chain(*statuses), messages.LATEST_PAYMENTS_MAX))
         balance, _ = self._accounts.of(key)
         spendable, sequence = self._mempool.queues.account_of(key)
         network, height = self._state.genesis.id, self._state.tip.height
         obstacle = self.obstacle_of(key)
         return messages.Account(network, height, balance, spendable, sequence, latest, obstacle)
 
+    def _held_of(self, key: bytes) -> Iterator[tuple[int, PaymentStatus]]:
+        """The held payments from or to a key, each after its height. The latest is first."""
+        held = self._held
+        own = (one for one in reversed(held.by_id.values()) if key in (one.payer, one.payee))
+        aged = [(held.heights[one.id], one) for one in own if not held.is_replaced(one)]
+        aged.sort(key=lambda pair: (pair[0], pair[1].sequence), reverse=True)
+        return ((height, self.dropped_status(payment)) for height, payment in aged)
+
     def obstacle_of(self, payer: bytes) -> str:
         """Why a new payment must not take the payer's next sequence number; empty if it may."""
         held = self._mempool.held_next(payer)
         if not held:
             return ""
-        if held[0].is_cancellation:
-            return f"the payer's cancellation is held ({self._misfit(held[0])}): wait for coins"
-        first = held[0]
+        first, misfit = held[0], self._misfit(held[0])
+        if first.is_cancellation:
+            return f"the payer's cancellation is held ({misfit}): wait until it fits"
+        latest = max(self._held.cancellable(payer), key=lambda one: one.sequence)
+        later = f"; first cancel {latest.id.hex()}, or it may be paid" * (latest is not first)
         return (
-            f"the payer's earlier payment {first.id.hex()} is held ({self._misfit(first)}), and"
+            f"the payer's earlier payment {first.id.hex()} is held ({misfit}), and"
             f" pays {short_address(first.payee)} {first.amount:,} as soon as it fits, so do not"
-            " repeat it: get coins and wait, or end it with nonsuch wallet cancel"
+            f" repeat it: get coins and wait, or end it with nonsuch wallet cancel{later}"
         )
 
     def payment_status(self, key: bytes, shown: bytes = b"") -> PaymentStatus:
@@ -79,9 +83,18 @@ class Lookups:
                 data = miner_and_payments(entry.block)[1][position - 1]
                 if self._state.tree.on_best(entry):
                     return self._state.confirmed_status(entry, data)
-        if len(shown) >= PAYMENT_BYTES_MIN and key_of(shown) == key:
-            data = shown if self._held.is_replaced(Payment.of(shown)) else data
+        if data is None and key_of(shown) == key and self._has_rival(shown):
+            data = shown
         return PaymentStatus("unknown") if data is None else self.dropped_status(Payment.of(data))
+
+    def _has_rival(self, data: bytes) -> bool:
+        """A payment for another network may be confirmed there, so its payer must not pay again."""
+        try:
+            if is_replaced := self._held.is_replaced(payment := rule.read_payment(data)):
+                rule.check_signature(payment, self._state.genesis.id)
+        except WrongTransaction:
+            return False
+        return is_replaced
 
     def dropped_status(self, payment: Payment) -> PaymentStatus:
         """Why a known payment is neither in the best chain nor in the mempool."""
@@ -100,11 +113,7 @@ class Lookups:
         )
 
     def _misfit(self, payment: Payment) -> str:
-        try:
-            self._mempool.check_fit(payment)
-        except TransactionRefused as error:
-            return str(error)
-        return "it is valid, and can be sent again"
+        return str(self._mempool.misfit(payment) or "it is valid, and can be sent again")
 
     def balances_fact(self) -> facts.Balances:
         """The event with the balances of the watched addresses, and then of the recent ones."""

@@ -18,6 +18,7 @@ import msgspec
 
 from nonsuch.networks.peer.block import Block, key_of
 from nonsuch.networks.peer.coins.keys import KEY_BYTES, SIGNATURE_BYTES, Wallet, short_address
+from nonsuch.networks.peer.messages import join_short_keys
 
 FIELDS = struct.Struct(">32s32sQQQQ")
 PAYER, PAYEE = slice(KEY_BYTES), slice(KEY_BYTES, 2 * KEY_BYTES)
@@ -49,6 +50,11 @@ class Payment(msgspec.Struct, frozen=True, gc=False):
     def id(self) -> bytes:
         """SHA-256 of its bytes."""
         return key_of(self.data)
+
+    @property
+    def short_number(self) -> bytes:
+        """The short key of its payer and its sequence number. Its rivals have the same."""
+        return join_short_keys([key_of(self.payer + self.sequence.to_bytes(8))])
 
     @property
     def cost(self) -> int:

@@ -10,7 +10,8 @@ chain in its headers, before its blocks cost memory or a walk of the accounts.
 **A signature is verified once**: not again if the payment waits or is in any block of the tree, and
 not at a restart.
 
-`mempool.py` has the payments that wait, and `lookups.py` the answers about them.
+`mempool.py` has the payments that wait, and `lookups.py` the answers about them. `holding.py`
+passes on what happens to held ones.
 """
 
 from __future__ import annotations
@@ -29,7 +30,6 @@ from nonsuch.networks.peer.block import (
     Header,
     Template,
     genesis_block,
-    key_of,
     read_body,
     work_of_bits,
 )
@@ -37,11 +37,12 @@ from nonsuch.networks.peer.chain_parameters import ChainParameters
 from nonsuch.networks.peer.chain_state import ChainState
 from nonsuch.networks.peer.coins import rule
 from nonsuch.networks.peer.coins.accounts import Accounts
+from nonsuch.networks.peer.coins.holding import CoinHolding
 from nonsuch.networks.peer.coins.keys import KEY_BYTES, load_cryptography, read_address
 from nonsuch.networks.peer.coins.lookups import Lookups
 from nonsuch.networks.peer.coins.mempool import CoinMempool
 from nonsuch.networks.peer.coins.payment import COINBASE, Payment, miner_and_payments, payment_text
-from nonsuch.networks.peer.records import BlockKept, PaymentDropped, TransactionPooled
+from nonsuch.networks.peer.records import BlockKept
 from nonsuch.networks.peer.rule_interface import NEAR_BLOCKS, Idle, Rule, StoredBlock, Terms
 
 INVALID_MAX = 4096
@@ -60,6 +61,7 @@ class CoinRule(Rule):
         self.miner = read_address(state.settings.pay_to) if state.settings.pay_to else b""
         self.mempool = CoinMempool(state)
         self.lookups = Lookups(self.mempool)
+        self.holding = CoinHolding(self.mempool, self.lookups)
         self._side_accounts = self.mempool.accounts.copy()
         self._invalid = BoundedDict[bytes, str](INVALID_MAX)
 
@@ -203,18 +205,6 @@ class CoinRule(Rule):
     def tip_facts(self) -> Iterable[object]:
         """The balances."""
         return [self.lookups.balances_fact()]
-
-    def news_of(self, record: object) -> tuple[Iterable[object], Iterable[AnyTransaction]]:
-        """A held cancellation is passed on too: other peers may hold the payment that it ends."""
-        if isinstance(record, TransactionPooled):
-            data, waiting = record.transaction, len(self.state.waiting)
-            return [facts.PaymentReturned(key_of(data).hex(), self._line_of(data), waiting)], [data]
-        if isinstance(record, PaymentDropped):
-            payment = Payment.of(record.payment)
-            reason = self.lookups.dropped_status(payment).reason
-            fact = facts.PaymentDropped(payment.id.hex(), self._line_of(payment.data), reason)
-            return [fact], [payment.data] if payment.is_cancellation else []
-        return (), ()
 
     # After a restart.
 
