@@ -4,15 +4,22 @@ from __future__ import annotations
 
 import contextlib
 import json
+import pickle
+import re
+import select
 import signal
+import socket
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from nonsuch import PeerClient, PeerUnavailable
 from nonsuch.live.journal import Journal
 from nonsuch.networks.peer import messages, records
 from nonsuch.networks.peer.block import key_of
+from nonsuch.networks.peer.cli import wallet as wallet_commands
 from nonsuch.networks.peer.submitting import RemotePeer, run_call
 from nonsuch.networks.peer.wallet_files import create_wallet
 from nonsuch.node import Persist
@@ -171,7 +178,94 @@ def test_ctrl_c_says_that_the_payment_goes_on(network):
     assert command.wait() == 130
     key = command.errors.split()[0]
     assert "the payment goes on" in command.errors
+    key += peer.ask(messages.AskPayment(bytes.fromhex(key))).payment.hex()
     assert f"nonsuch wallet payment {key} --peer 127.0.0.1:{peer.port} --wait 2" in command.errors
+
+
+@contextlib.contextmanager
+def port_that_loses_payments(peer):
+    """It leads to the peer, but hangs up when a payment comes."""
+
+    def forward():
+        with door, door.accept()[0] as near, socket.create_connection(target) as far:
+            while data := (ready := select.select([near, far], [], [])[0][0]).recv(2**16):
+                if ready is near and b"\xa3pay" in data:
+                    return
+                (far if ready is near else near).sendall(data)
+
+    target = "127.0.0.1", peer.port
+    with socket.create_server(("127.0.0.1", free_port())) as door:
+        threading.Thread(target=forward, daemon=True).start()
+        yield door.getsockname()[1]
+
+
+@pytest.mark.parametrize("has_rival", [False, True])
+def test_the_advice_of_a_command_decides_a_payment_that_no_peer_has(network, has_rival):
+    owner = create_wallet(file := network.folder / "a.wallet")
+    peer = CoinPeer(network, "A", Chain().mine(miner=owner))
+    with port_that_loses_payments(peer) as port:
+        command = network.start("wallet", "pay", str(file), BOB.address, "5", "--peer", str(port))
+        command.wait_for_complaint("--wait 3")
+        command.kill()
+    [long_id] = {*re.findall(r"nonsuch wallet payment (\w+)", command.errors)}
+    assert "unknown" in run_here(*peer.wallet("payment", long_id)).output
+    if has_rival:
+        assert run_here(*peer.wallet("cancel", file, long_id)).code == 0
+    peer.command += "--pay-to", CAROL.address
+    peer.kill_and_start()
+    answer = run_here(*peer.wallet("payment", long_id, "--wait", 3))
+    assert (answer.code, "can pay again" in answer.errors) == (has_rival, has_rival)
+    assert peer.verified_balances().get(BOB.key, 0) == (0 if has_rival else 5)
+
+
+def test_a_command_that_gives_up_hands_its_payment_over(network, monkeypatch):
+    async def ask(peer, request, kind, ask=RemotePeer.ask):
+        if isinstance(request, messages.SubmitPayment):
+            raise PeerUnavailable("another program has the port")
+        return await ask(peer, request, kind)
+
+    owner = create_wallet(file := network.folder / "a.wallet")
+    peer = CoinPeer(network, "A", Chain().mine(miner=owner))
+    monkeypatch.setattr(RemotePeer, "ask", ask)
+    answer = run_here(*peer.wallet("pay", file, BOB.address, 5))
+    assert answer.code == 2
+    assert re.search(rf"may go on, .* payment {answer.output.strip()}\w{{320}} ", answer.errors)
+
+
+def test_the_exception_of_a_program_decides_a_payment_that_no_peer_has(network):
+    node = CoinPeer(network, "A", FUNDED)
+    with port_that_loses_payments(node) as port, pytest.raises(PeerUnavailable) as lost:
+        PeerClient(port, timeout=2).pay(ALICE, BOB, 5)
+    assert f'transaction("{lost.value.long_id}").wait()' in str(lost.value)
+    payment = PeerClient(node.port).transaction(pickle.loads(pickle.dumps(lost.value)).long_id)
+    with pytest.raises(TimeoutError, match=payment.long_id):  # A note has it.
+        payment.wait(timeout=0.01)
+    node.process.kill()
+    with pytest.raises(PeerUnavailable) as lost:
+        PeerClient(node.port, timeout=0.1).transaction(payment.long_id).wait()
+    assert lost.value.long_id == payment.long_id
+    node.command += "--pay-to", CAROL.address
+    node.start()
+    payment.wait()
+    assert node.verified_balances()[BOB.key] == 5
+
+
+def test_a_wait_for_a_mistyped_id_ends(network, monkeypatch):
+    monkeypatch.setattr(wallet_commands, "UNKNOWN_SECONDS", 0.5)
+    answer = run_here(*CoinPeer(network, "A", FUNDED).wallet("payment", "ab" * 32, "--wait", 1))
+    assert (answer.code, "it may still be paid" in answer.errors) == (1, True)
+    assert "check the id and --peer" in answer.errors
+
+
+def test_the_health_of_a_peer_names_the_present_trouble_of_its_pool(network):
+    options = "--block-seconds", "1", "--pay-to", BOB.address, "--pool", str(network.port)
+    peer = PeerClient(CoinPeer(network, "A", Chain(), *options).port)
+    wait_until(lambda: "is waiting for its pool (cannot reach" in peer.health)
+    network.start("pool", "--port", str(network.port), "--journal", "off")
+    wait_until(lambda: "(the pool has no miners)" in peer.health)
+    network.start("mine", str(network.port), "--threads", "1")
+    peer.wait_for_height(1, timeout=EVENT_SECONDS)
+    assert peer.health == ""
 
 
 def test_kills_during_payments_lose_none_and_pay_none_twice(network):

@@ -1,6 +1,7 @@
 """`Search` effects, carried out by a second core in the same event loop: the client of a pool.
 
 That core gets each `Search` and `Cancel` from `LOCAL`, and sends the events of searches to `LOCAL`.
+The node gets its other messages from `LOCAL`: they say whether the pool searches.
 """
 
 from __future__ import annotations
@@ -55,7 +56,9 @@ class DelegatedSearches:
 
     def on_event(self, event: object) -> None:
         """Pass on what `core` sends to `LOCAL`."""
-        assert isinstance(event, Advanced | Searched)
+        if not isinstance(event, Advanced | Searched):
+            self._deliver([Received(LOCAL, event)])
+            return
         if event.task not in self._running:
             return
         if isinstance(event, Advanced):

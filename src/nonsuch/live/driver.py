@@ -170,6 +170,8 @@ class Node:
             raise self._error
 
     async def _serve_until_stopped(self) -> None:
+        if self._pool is not None:  # Its client may have news before the first search.
+            self._searches = self._searches or self._open_searches()
         for listener in self._listeners:
             await self._run_unless_stopped(self._network.listen(listener))
         if self._datagrams is not None:

@@ -379,8 +379,10 @@ class Machine:
 
     def on_delegated_event(self, event: object) -> None:
         """Take what the delegate sends to `LOCAL`."""
-        assert isinstance(event, node.Advanced | node.Searched)
-        self._call_soon(lambda: self.receive(event) if event.task in self.delegated else None)
+        if isinstance(event, node.Advanced | node.Searched):
+            self._call_soon(lambda: self.receive(event) if event.task in self.delegated else None)
+        else:
+            self._call_soon(partial(self.receive, node.Received(node.LOCAL, event)))
 
     def _call_soon(self, action: Callable[[], None]) -> None:
         """Do this after the present event, unless the process ends before."""

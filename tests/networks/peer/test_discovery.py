@@ -208,7 +208,7 @@ class Desk:
     def stored(self):
         latest = {one.subject: one.record for one in self.effects if isinstance(one, Persist)}
         encoded = map(records.encode_record, filter(None, latest.values()))
-        return list(map(records.decode_record, encoded))
+        return [one for one in map(records.decode_record, encoded) if one != records.PeerMet()]
 
 
 LOOPBACK = ["127.0.0.1:7", "127.9.9.9:7", "[::1]:7", "[::ffff:127.0.0.1]:7", "[::ffff:7f00:1]:7"]

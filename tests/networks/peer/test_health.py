@@ -6,14 +6,17 @@ from functools import partial
 
 import pytest
 
+from nonsuch.chain.facts import PoolSearching, WaitingForPool
+from nonsuch.errors import TransactionFailed
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.cli.requests import format_answer
 from nonsuch.networks.peer.client_session import failure_advice
 from nonsuch.networks.peer.coins.payment import Transfer
+from nonsuch.networks.peer.health import ALONE, AWAITS_HEADERS, COMPARING
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.propagation import work_bytes
 from nonsuch.networks.peer.settings import PeerSettings
-from nonsuch.node import LOCAL, Clock, Connected, Received
+from nonsuch.node import LOCAL, Clock, Connected, Disconnected, Received, Receiving, Stopping, Tick
 from nonsuch.sim.world import World
 from tests.networks.peer.coins import ALICE, BOB, FUNDED, GENESIS, Desk, pay, settings
 from tests.networks.peer.pair import UNIX, Net
@@ -140,6 +143,7 @@ def test_a_peer_is_alone_if_it_hears_none_of_its_neighbours():
     net = Net()
     for name, neighbours in ("A", ("B",)), ("B", ()):
         net.add(name, settings(neighbours=neighbours))
+    net.happens("A", Disconnected(0, "connection refused", "B"))
     net.waits(11)
     assert (logged(net.machines["A"]), logged(net.machines["B"])) == (["this peer is alone"], [])
     net.connect("A", "B")
@@ -147,7 +151,66 @@ def test_a_peer_is_alone_if_it_hears_none_of_its_neighbours():
     net.edit = lambda *_: []  # The link is cut, but stays open.
     net.waits(22)
     assert logged(net.machines["A"]) == ["this peer is alone", "", "this peer is alone"]
+    assert logged(net.machines["B"]) == ["this peer is alone"]
     assert net.machines["A"].core.peers()
+
+
+def test_a_peer_that_was_only_called_expects_peers_until_it_is_stopped_after_a_run_alone():
+    desk = Downloader()
+    desk.restart()
+    assert health(desk) == ""
+    desk.is_shown(FUNDED, None)
+    desk.happens(Disconnected(desk.calls, "it hung up"))
+    assert "is alone" in health(desk)
+    for end in Stopping(), Tick():  # The second is a crash.
+        desk.happens(end)
+        desk.restart()
+        assert (desk.waiting_parts[0], health(desk)) == (True, COMPARING)
+        desk.waits(16)
+        assert (desk.waiting_parts[0], health(desk)) == (False, ALONE)
+    desk.happens(Stopping())
+    desk.restart()
+    assert (desk.waiting_parts[0], health(desk)) == (False, "")
+
+
+def test_after_a_start_wallets_wait_until_each_neighbour_is_compared_or_unreachable():
+    net, richer = Net(), FUNDED.mine(miner=BOB)
+    for name, chain in ("B", FUNDED), ("C", richer):
+        net.add(name, settings(), *chain.records)
+    peer = net.add("A", settings(neighbours=("B", "C", "D")), *FUNDED.records)
+
+    def account():
+        return peer.requests.answer(messages.AskAccount(BOB.key), "local", may_stop=False)
+
+    net.happens("A", Disconnected(0, "connection refused", "D"))
+    net.connect("A", "B")
+    net.settle()
+    net.edit = lambda _, send: [] if isinstance(send.message, messages.Headers) else [send]
+    assert (account().is_behind, account().health) == (True, COMPARING)
+    net.connect("A", "C")
+    net.settle()
+    assert (account().is_behind, account().health) == (True, COMPARING)
+    net.happens("A", Received(2, messages.Headers((richer.tip.header_data,))))
+    net.settle()
+    assert (account().is_behind, account().health, account().balance) == (False, "", 50)
+
+
+def test_headers_that_come_slowly_stop_wallets_only_after_a_start_and_for_two_minutes():
+    desk = Downloader()
+    desk.is_shown(FUNDED, None)
+    desk.restart()
+    desk.is_shown(AHEAD, None)
+    waits = []
+    for _ in range(150):
+        desk.waits(1)
+        desk.happens(Receiving(desk.calls))
+        waits.append(desk.waiting_parts[0])
+    assert (waits.index(False), any(waits[121:]), health(desk)) == (119, False, AWAITS_HEADERS)
+    with pytest.raises(TransactionFailed, match="this peer warns, so try again later"):
+        done(Session(desk).pay(BOB, Transfer(BOB.key, ALICE.key, 1)))
+    desk.happens(Disconnected(desk.calls, "it hung up"))
+    desk.is_shown(AHEAD, None)
+    assert (desk.waiting_parts[0], "behind" in health(desk)) == (False, False)
 
 
 def test_a_wallet_that_waits_hears_of_a_cut_link_within_three_seconds():
@@ -190,6 +253,19 @@ def test_an_outvoted_clock_is_named():
     assert len(logged(net.machines["A"])) == 1
 
 
+def test_a_warning_about_clocks_leaves_with_the_wrong_clock():
+    net = Net()
+    for name, neighbours in ("A", ()), ("B", ("A",)):
+        net.add(name, settings(neighbours=neighbours))
+    net.happens("B", Received(LOCAL, Clock(UNIX + 3600)))
+    net.connect("B", "A")
+    net.waits(2)
+    assert "1 h 0 min apart" in health(net.machines["A"])
+    net._close(("B", 1), "stopped")
+    net.waits(2)
+    assert (health(net.machines["A"]), net.told("A", facts.ClocksAgree)) == ("", [])
+
+
 def test_a_miner_whose_tip_is_ahead_of_its_clock_says_so():
     desk = Desk(FUNDED.mine(timestamp=int(UNIX)), mines=True)
     desk.happens(Received(LOCAL, Clock(UNIX - 3 * 3600)))
@@ -214,6 +290,22 @@ def test_twelve_intervals_without_a_block_cause_one_warning(changed, words):
     plain = Desk(coins=False)
     plain.waits(200)
     assert health(plain) == ""
+
+
+def test_the_target_is_blamed_only_for_a_long_search():
+    desk = Desk(FUNDED, mines=True)
+    desk.happens(Received(LOCAL, WaitingForPool("the pool has no miners" + "!" * 999)))
+    desk.waits(200)
+    assert "is waiting for its pool (the pool has no miners!" in health(desk)
+    assert len(health(desk)) <= messages.REASON_MAX
+    desk.happens(Received(LOCAL, PoolSearching("pool:1")))
+    for pause_seconds in 0, 500:
+        desk.now += pause_seconds
+        desk.happens(Tick())
+        desk.waits(110)
+        assert health(desk) == ""
+        desk.waits(20)
+        assert "far too hard" in health(desk)
 
 
 @pytest.mark.parametrize("centre_discovers", [True, False])

@@ -101,9 +101,9 @@ class ClientRequests:
         return self._verdict_on(Transaction(request.sender, request.content, timestamp), address)
 
     def _verdict_on(self, transaction: AnyTransaction, address: str) -> messages.Verdict:
-        self.refusal, rule, health = "", self._peer.ledger.rule, self._health
+        self.refusal, rule = "", self._peer.ledger.rule
         try:
-            rule.check_submission(transaction, health.sentence() if health.is_behind else "")
+            rule.check_submission(transaction, self._health.refusal)
             self._propagation.take_transaction(transaction, address)
         except TransactionHeld:
             return messages.Verdict(True)

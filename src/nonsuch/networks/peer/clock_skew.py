@@ -64,9 +64,17 @@ class ClockSkew:
         """Take the time from a peer's heartbeat; 0 if it has none."""
         if unix:
             session.clock = unix - self._peer.now
-        differs = abs(self._seconds_ahead(session)) > self._far_seconds
-        if differs or self._reported_at or self._ahead_since < math.inf:
+        if self.differs(session) or self._reported_at or self._ahead_since < math.inf:
             self._compare_soon()
+
+    def on_peer_left(self) -> None:
+        """Its clock no longer counts."""
+        if self.warning:
+            self._compare_soon()
+
+    def differs(self, session: PeerSession) -> bool:
+        """Whether a peer's clock is known to be far from ours."""
+        return abs(self._seconds_ahead(session)) > self._far_seconds
 
     def settle(self) -> None:
         """After each event: notice if our own blocks are ahead of our clock."""
@@ -100,7 +108,8 @@ class ClockSkew:
         clocks = [0.0, *map(self._seconds_ahead, voters)]
         right = _majority_time(clocks, self._far_seconds)
         wrong = list(self._wrong_clock_facts(by_node.values(), right))
-        self._emit_wrong_clocks(wrong, is_sure=right is not None)
+        if by_node:  # Without other clocks, nothing shows that they agree.
+            self._emit_wrong_clocks(wrong, is_sure=right is not None)
         farthest = max(map(self._seconds_ahead, by_node.values()), key=abs, default=0.0)
         self.warning = _clock_warning_for_client(right, farthest, self._far_seconds)
         if self._peer.ledger.is_ahead_of(self._peer.unix):

@@ -25,6 +25,7 @@ import random
 
 import msgspec
 
+from nonsuch.chain.facts import PoolSearching, WaitingForPool
 from nonsuch.core import Unexpected
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.client_requests import TOO_FAST, ClientRequests, is_local, refusal_of
@@ -78,6 +79,7 @@ class Peer(SharedState):
             self.emit(facts.Restored(len(ledger.tree), tip.height, waiting, tip.block.id.hex()))
         self._propagation.start()
         self._discovery.start(stored)
+        self._health.start(stored)
         self.began = self.now
 
     def on_searched(self, event: Searched) -> None:
@@ -87,6 +89,7 @@ class Peer(SharedState):
     def on_stopping(self, event: Stopping) -> None:
         """End the search."""
         self._mining.stop()
+        self._health.stop()
         self.end()
 
     def settle(self) -> None:
@@ -114,6 +117,12 @@ class Peer(SharedState):
             super().met_itself(session)
         else:
             self.release(session, "this peer has connected to itself")
+
+    def left(self, session: PeerSession, why: str) -> None:
+        """See `BasePeer`."""
+        super().left(session, why)
+        if session.role == "peer":
+            self._clock_skew.on_peer_left()
 
     def last_word(self, reason: str, *, final: bool) -> object:
         """Say why the connection ends. It is `final` for a peer with other rules."""
@@ -159,6 +168,7 @@ class Peer(SharedState):
     def _on_peer_joined(self, session: PeerSession) -> None:
         self.reached(session)
         self._id_conflicts.on_peer_joined(session)
+        self._health.on_peer_joined()
         self.send(session.number, self._propagation.heartbeat())
 
     # Messages.
@@ -169,6 +179,7 @@ class Peer(SharedState):
                 self._discovery.on_heartbeat(session, message)
                 self._id_conflicts.on_heartbeat(session)
                 self._clock_skew.on_heartbeat(session, message.clock)
+                self._health.on_heartbeat(session)
                 self._sync.on_heartbeat(session, message)
             case messages.AnnounceBlock(block=announced) | (messages.CompactBlock() as announced):
                 self._sync.on_block_announced(session, announced)
@@ -214,18 +225,24 @@ class Peer(SharedState):
             self.charge(session, REFUSAL_COST, TOO_FAST)
 
     def on_local(self, message: object) -> None:
-        """Answer the node's own user. A `HostPort` is the address at which the node listens."""
+        """Answer the node's own user. A `HostPort` is the address at which the node listens.
+
+        With `--pool`, the pool's client says whether the pool searches.
+        """
         if isinstance(message, messages.Request):
             self._answer_request(LOCAL, message, "local")
         elif isinstance(message, HostPort):
             self.address = str(message)
             self._propagation.send_to(self.peers(), self._propagation.heartbeat())
+        elif isinstance(message, WaitingForPool | PoolSearching):
+            self._health.pool_trouble = message.why if isinstance(message, WaitingForPool) else ""
 
     def _answer_request(self, number: int, request: messages.Request, address: str) -> None:
         may_stop = isinstance(request, messages.Stop) and (number == LOCAL or is_local(address))
         answer = self.requests.answer(request, address, may_stop=may_stop)
         self.send(number, answer)
         if isinstance(answer, messages.Stopped) and not answer.reason:
+            self._health.stop()
             self.do(Finish())
 
     # For users of the peer.
