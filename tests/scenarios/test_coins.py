@@ -3,19 +3,28 @@
 from __future__ import annotations
 
 import functools
+import inspect
+import textwrap
 
 import pytest
 
+from nonsuch.networks.peer.client_requests import ClientRequests
+from nonsuch.networks.peer.client_session import ClientSession
 from nonsuch.networks.peer.clock_skew import ClockSkew
 from nonsuch.networks.peer.coins import rule
+from nonsuch.networks.peer.coins.held_payments import HeldPayments
+from nonsuch.networks.peer.coins.holding import CoinHolding
+from nonsuch.networks.peer.coins.lookups import Lookups
 from nonsuch.networks.peer.coins.mempool import CoinMempool
 from nonsuch.networks.peer.coins.peer_rule import CoinRule
+from nonsuch.networks.peer.health import Health
 from nonsuch.networks.peer.ledger import Ledger
 from nonsuch.networks.peer.messages import PaymentStatus
 from nonsuch.networks.peer.mining import Mining
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.plan import PLAN
 from nonsuch.networks.peer.records import CHAIN_SUBJECT, BlockKept, BlocksSetAside
+from nonsuch.networks.peer.scenarios import judge, users
 from nonsuch.networks.peer.scenarios.coins import BLOCK_SECONDS, CoinScenario
 from nonsuch.networks.peer.scenarios.peer import FORK, ONE_MACHINE
 from nonsuch.networks.peer.sync import Sync
@@ -31,7 +40,7 @@ from tests.networks.peer.coins import ALICE, BOB, FUNDED, pay, settings, verifie
 from tests.scenarios.histories import hashes_elsewhere
 from tests.scenarios.seeds import assert_seeds_pass, first_error, first_step_error
 
-SEEDS = (0, 4, 6, 20)
+SEEDS = (3, 6, 8)
 
 
 def test_the_seeds_end_well():
@@ -109,15 +118,59 @@ def fails_if_dropped(status, confirmations, is_decided=PaymentStatus.is_decided)
 
 
 @pytest.mark.parametrize(
-    ("owner", "name", "bug", "words"),
+    ("owner", "name", "bug", "words", "seed"),
     [
-        (CoinMempool, "_try_held", nothing, "never confirmed"),
-        (PaymentStatus, "is_decided", fails_if_dropped, "a payee has got"),
+        (CoinMempool, "_try_held", nothing, "never confirmed", 12),
+        (PaymentStatus, "is_decided", fails_if_dropped, "a payee has got", 9),
     ],
 )
-def test_a_lost_or_repeated_payment_is_found(monkeypatch, owner, name, bug, words):
+def test_the_outcome_alone_shows_a_lost_or_repeated_payment(
+    monkeypatch, owner, name, bug, words, seed
+):
+    for earlier_check in (CoinMempool, "check"), (judge, "_check_reason"), (users, "require"):
+        monkeypatch.setattr(*earlier_check, nothing)
     monkeypatch.setattr(owner, name, bug)
-    assert words in first_error(CoinScenario, range(9, 100))
+    assert words in first_error(CoinScenario, range(seed, 100))
+
+
+def changed(function, old, new):
+    """The function, with one change in its source."""
+    source = textwrap.dedent(inspect.getsource(function))
+    assert source.count(old) == 1
+    source, made = f"from __future__ import annotations\n{source.replace(old, new)}", {}
+    exec(source, function.__globals__, made)
+    return made[function.__name__]
+
+
+BUGS = [
+    (CoinMempool, "follow_tip", "payment.payee for", "miner for", "a held payment fits", 2),
+    (CoinHolding, "numbers", "for payment in chosen", "for payment in ()", "lacks its cancel", 46),
+    (HeldPayments, "add", "0 if payment.is_cancellation else ", "", "revives a cancelled", 9),
+    (Lookups, "_has_rival", "return is_replaced", "return False", "users who wait: {'", 1),
+    (Lookups, "dropped_status", "height + 1", "height + 2", "the chain contradicts", 0),
+    (ClientSession, "_submit", " or self.is_repeated", "", "a wallet denies", 3),
+    (ClientSession, "cancel", "Payment.of(held.payment)", "account", "ends another payment", 3),
+    (ClientSession, "follow", " and not status.is_behind", "", "a wait ends early", 0),
+    (ClientSession, "_present_account", ".is_behind", ".is_behind < 0", "pays at a peer that", 1),
+    (Health, "_heard_at", "peer.peers()", "peer.sessions.values()", "that it is alone", 7),
+    (Health, "_is_alone", "self._expects_peers", "bool(peer.links)", "that it is alone", 49),
+    (Health, "_begin_comparison", "self._expects_peers", "False", "trusts an outdated chain", 9),
+    (Health, "sentence", "or self._clock_skew.warning", "", "that its clock is wrong", 1),
+    (Health, "sentence", "or self._without_blocks()", "", "that no block comes", 15),
+    (Health, "_without_blocks", "is waiting for its pool", "finds it too hard", "'too hard'", 15),
+    (Health, "settle", 'in (before, "")', '== before != ""', "wrongly says", 1),
+    (ClientRequests, "_verdict_on", 'True, "it was', 'False, "it was', "has another result", 0),
+    (CoinRule, "check_body", "rule.check_body(block)", "pass", "key of small order", 11),
+]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("owner", "name", "old", "new", "words", "seed"), BUGS)
+def test_what_a_peer_or_a_wallet_still_owes_is_found(
+    monkeypatch, owner, name, old, new, words, seed
+):
+    monkeypatch.setattr(owner, name, changed(getattr(owner, name), old, new))
+    assert words in first_error(CoinScenario, range(seed, 100))
 
 
 def error_with_wrong_clocks(features, count, ahead_seconds):

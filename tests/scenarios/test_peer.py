@@ -29,7 +29,7 @@ def test_every_seed_ends_well() -> None:
 
 def test_a_seed_with_visitors_needs_no_package_for_coins(monkeypatch):
     monkeypatch.setitem(sys.modules, "cryptography.exceptions", None)
-    scenario = PeerScenario(3)
+    scenario = PeerScenario(2)
     scenario.run()
     assert "visitors" in scenario.run_report.features
 

@@ -27,6 +27,7 @@ from msgspec.structs import replace
 
 from nonsuch.networks.peer import block, messages, original
 from nonsuch.networks.peer.block import AnyTransaction, BlockForm, Header, Transaction
+from nonsuch.networks.peer.coins.keys import KEY_BYTES
 from nonsuch.networks.peer.dialects import messages as dialect
 from nonsuch.node import Core, Effect, Event, Send, Started
 from nonsuch.scenarios.cores import TamperingCore
@@ -65,7 +66,18 @@ class PeerCheat(TamperingCore):
         return super().handle(event, now)
 
     def edit(self, send: Send) -> Sequence[Effect]:
-        """Change a message."""
+        """Change a message. With coins, each lie in a block also comes in the compact form."""
+        return [self._compact(one) if self._rng.random() < 0.5 else one for one in self._lie(send)]
+
+    def _compact(self, send: Send) -> Send:
+        form = send.message.block if isinstance(send.message, messages.AnnounceBlock) else None
+        if not form or not form.transactions or not isinstance(form.transactions[0], bytes):
+            return send
+        compact = messages.CompactBlock.of(block.Block.of(Header(form.header), form.transactions))
+        is_false = self._kind == "starves" or (self._kind == "tampers" and self._rng.random() < 0.1)
+        return Send(send.peer, replace(compact, keys=compact.keys[::-1]) if is_false else compact)
+
+    def _lie(self, send: Send) -> Sequence[Send]:
         announcement = messages.AnnounceBlock | messages.CompactBlock
         news = announcement | messages.Heartbeat | messages.Headers | messages.Blocks
         match self._kind, send.message:
@@ -73,8 +85,6 @@ class PeerCheat(TamperingCore):
                 return [] if self._now < self._release_at else [send]
             case ("boasts", messages.Headers()) | ("starves", messages.Blocks()):
                 return []
-            case "starves" | "tampers", messages.CompactBlock() as compact:
-                return [Send(send.peer, replace(compact, keys=compact.keys[::-1]))]
             case "boasts", messages.Heartbeat() as beat:
                 tip = self._rng.randbytes(block.ID_BYTES)
                 more = messages.Heartbeat(2**40, b"\xff" * 16, tip, beat.waiting, beat.digest)
@@ -113,6 +123,8 @@ class PeerCheat(TamperingCore):
         wrong = first[:-1] + b"\xff" if isinstance(first, bytes) else Transaction("evil", "", 1)
         earlier, self._earlier = self._earlier[-1:], form.transactions
         bodies = [others, [wrong, *others], [first, *others[1:], *(earlier or others[-1:])]]
+        if isinstance(first, bytes):
+            bodies.append([bytes(KEY_BYTES) + first[KEY_BYTES:], *others])
         again = partial(_mined_again, form)
         lies: list[Callable[[], BlockForm]] = [
             *(partial(again, transactions=body) for body in bodies),

@@ -6,6 +6,9 @@ Few wallets pay at random peers, so each partition brings double spends. In addi
 * in the end, no accepted payment is left that a block could take;
 * each user (`users.py`) has paid exactly what the wallet has said, unless a reorganisation was at
   least as deep as the confirmations that the user has waited for;
+* each user who follows the wallet's advice learns the result, unless the payment lacks coins;
+* no peer has taken a payment of which a wallet has said that it was not sent;
+* a cancellation reaches each neighbour that holds its payment, and that payment never waits again;
 * each honest peer begins a new search every second, whatever a cheat claims. It may pause only for
   a chain that is far ahead, and only while blocks come.
 """
@@ -13,8 +16,10 @@ Few wallets pay at random peers, so each partition brings double spends. In addi
 from __future__ import annotations
 
 import math
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from functools import partial
+from itertools import permutations, product
 
 import msgspec
 
@@ -22,17 +27,20 @@ from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import AnyTransaction
 from nonsuch.networks.peer.coins import rule
 from nonsuch.networks.peer.coins.keys import KEY_BYTES, Wallet
-from nonsuch.networks.peer.coins.payment import COINBASE, Payment, Transfer, payment_text
+from nonsuch.networks.peer.coins.lookups import Lookups
+from nonsuch.networks.peer.coins.payment import COINBASE, Transfer, payment_text
 from nonsuch.networks.peer.coins.peer_rule import CoinRule
 from nonsuch.networks.peer.peer import Peer
+from nonsuch.networks.peer.records import PaymentDropped, transaction_subject
 from nonsuch.networks.peer.scenarios.coin_cheats import COIN_CHEATS, CoinCheat
-from nonsuch.networks.peer.scenarios.judge import CoinJudge, hash_of, require
+from nonsuch.networks.peer.scenarios.judge import CoinJudge, hash_of, number_of, require
 from nonsuch.networks.peer.scenarios.peer import (
     BLOCK_SECONDS,
     DRIFT_SECONDS,
     FORK,
     SET_ASIDE,
     TARGET,
+    WAIT_SECONDS_MAX,
     PeerScenario,
     PeerStory,
 )
@@ -53,6 +61,7 @@ PAUSE_SECONDS_MAX = 32.0
 DROPPED, RETURNED = "a payment is dropped", "a held payment returns to the mempool"
 PAID_AGAIN, CANCELLED = "a user pays again", "a user cancels a payment"
 BEHIND = "a user meets a peer that is behind"
+DEBTOR = "held payments on the disks"
 
 COMPACT_BYTES_MIN = 400
 """Few blocks of a run are long, so two payments are enough for a compact block."""
@@ -61,6 +70,11 @@ COMPACT_BYTES_MIN = 400
 def _wallet(number: int) -> Wallet:
     """The same in all seeds, so that they can share the stored branches."""
     return Wallet(bytes([number % WALLETS]) * KEY_BYTES)
+
+
+def _is_held(lookups: Lookups, key: bytes) -> bool:
+    status = lookups.payment_status(key)
+    return status.is_held and "can spend" in status.reason
 
 
 class CoinScenario(PeerScenario):
@@ -86,26 +100,55 @@ class CoinScenario(PeerScenario):
         self._users: dict[str, User] = {}
         self._cheat_peers: dict[str, Peer] = {}
         self._work_max = 0
+        self._taken: set[bytes] = set()
+        self._known = defaultdict[str, set[bytes]](set)
         super()._add_nodes()
 
     def _add_users(self) -> None:
         """Also add a user for each peer, who pays the next one."""
         super()._add_users()
+        has_debtor = self.feature(DEBTOR)
         for number, peer in enumerate(() if self.case else self._honest):
             wallets, rng = (_wallet(number), _wallet(number + 1)), self.world.new_rng()
-            self._users[peer] = user = User(*wallets, self.trouble_seconds, rng)
+            user = User(*wallets, self.trouble_seconds, rng)
+            self._users[peer] = user = self._new_debtor() if has_debtor and not number else user
             self.world.add(f"user-{number + 1}", partial(lambda one: one, user), dials=peer)
+
+    def _new_debtor(self) -> User:
+        """A user whose payments all peers hold, after an earlier fork. Its coins come late."""
+        rng, payer, payee = self.rng, Wallet(bytes([WALLETS]) * KEY_BYTES), _wallet(0)
+        user = User(payer, payee, 0.0, self.world.new_rng())
+        for sequence in range(3):
+            transfer = Transfer(payer.key, payee.key, rng.choice([2, 40]))
+            data = transfer.sign(payer, self._judge.genesis.id, sequence, rng).data
+            user.orders.append(Order(transfer, 1, [data]))
+            user.sent[data], subject = None, transaction_subject(hash_of(data))
+            for name in self._honest:
+                self.world.write_records(name, subject, [PaymentDropped(data)])
+                self.promises[name][hash_of(data)] = "a user"
+        delay_seconds = rng.choice([0.0, self.trouble_seconds]) * rng.random()
+        self.after(delay_seconds, partial(setattr, user, "is_calm", True))
+        self.after(rng.uniform(0, self.trouble_seconds), partial(self._wallets.append, payer))
+        return user
 
     def play(self) -> PeerStory:
         """See `Scenario`."""
         self.bound_waits(self._paused_peers, PAUSE_SECONDS_MAX)
+        self.bound_waits(self._missed_cancellations, WAIT_SECONDS_MAX / 2)
         return super().play()
+
+    def end_faults(self, names: Iterable[str] = (), leaving: Iterable[str] = ()) -> None:
+        """See `FaultScenario`."""
+        super().end_faults(names, leaving)
+        for user in self._users.values():
+            user.is_calm = True
 
     def restart(self, name: str, *, keep_disk: bool = True) -> None:
         """See `FaultScenario`."""
         if not (keep_disk or self.world.is_up(name)):
             for order in self._orders_at(name):
                 order.undone = math.inf
+            self._known.pop(name, None)
         super().restart(name, keep_disk=keep_disk)
 
     def _orders_at(self, peer: str) -> list[Order]:
@@ -126,6 +169,8 @@ class CoinScenario(PeerScenario):
         return peer
 
     def _create_cheat(self, settings: PeerSettings) -> Core:
+        # It changes whole blocks, and only then makes some of them compact.
+        settings = msgspec.structs.replace(settings, compact_bytes_min=messages.BLOCKS_BYTES_MAX)
         if settings.name not in COIN_CHEATS:
             return super()._create_cheat(settings)
         release = self.rng.uniform(5, self.trouble_seconds)
@@ -135,18 +180,23 @@ class CoinScenario(PeerScenario):
     def _stored_body(height: int, side: int, *, is_own: bool) -> list[AnyTransaction]:
         return [COINBASE.pack(_wallet(height + side).key, height)]
 
-    def _add_client(self, name: str, payment: tuple[str, str] | None = None) -> None:
-        """Add a wallet that pays up to all its coins, or a little more."""
-        rng, peer = self.rng, self.rng.choice(self._honest)
+    def _coins_of(self, peer: str) -> CoinRule:
         coins = self._ledger_of(peer).rule
         assert isinstance(coins, CoinRule)
+        return coins
+
+    def _draw_request(
+        self, name: str, peer: str, payment: tuple[str, str] | None
+    ) -> tuple[messages.Request, AnyTransaction]:
+        """A wallet pays up to all its coins, or a little more."""
+        rng, coins = self.rng, self._coins_of(peer)
         accounts = [coins.lookups.account(wallet.key) for wallet in self._wallets]
         weights = [1 + account.spendable for account in accounts]
         [(payer, account)] = rng.choices([*zip(self._wallets, accounts, strict=True)], weights)
         amount, payee = rng.randint(1, 1 + account.spendable), rng.choice(self._wallets)
         transfer = Transfer(payer.key, payee.key, amount, rng.randrange(3), name)
         data = transfer.sign(payer, account.network, account.sequence, rng).data
-        self._start_client(name, peer, messages.SubmitPayment(data), data)
+        return messages.SubmitPayment(data), data
 
     # Checks.
 
@@ -166,6 +216,26 @@ class CoinScenario(PeerScenario):
         super().hear(emitted)
         if isinstance(fact, facts.PaymentDropped | facts.PaymentReturned):
             self.note_situation(DROPPED if isinstance(fact, facts.PaymentDropped) else RETURNED)
+        if isinstance(fact, facts.TransactionAccepted | facts.PaymentDropped):
+            self._taken.add(key := bytes.fromhex(fact.key))
+            self._known[name].add(key)
+        elif isinstance(fact, facts.PaymentReturned) and name in self._honest:
+            ended = (named for key, named in self._cancellations() if key in self._known[name])
+            require(bytes.fromhex(fact.key) not in ended, f"{name} revives a cancelled payment")
+
+    def _cancellations(self) -> list[tuple[bytes, bytes]]:
+        """The id of each cancellation, and of the payment that its user has named."""
+        return [pair for user in self._users.values() for pair in user.cancellations.items()]
+
+    def _missed_cancellations(self) -> Iterator[str]:
+        pairs = product(self._cancellations(), permutations(self._honest, 2))
+        for (key, named), (name, other) in pairs:
+            ours, theirs = (self._coins_of(one).lookups for one in (name, other))
+            is_due = _is_held(theirs, key) and _is_held(ours, named)
+            is_linked = other in self.world.core_of(name, Peer).links
+            is_unknown = is_due and ours.payment_status(key).state == "unknown"
+            if is_unknown and is_linked and self.world.in_touch(name, other):
+                yield f"{name} holds a payment, and lacks its cancellation"
 
     def _paused_peers(self) -> Iterator[str]:
         for name in self._able_peers():
@@ -188,6 +258,11 @@ class CoinScenario(PeerScenario):
     def _without_search(self, name: str) -> str:
         return f"{name} does not mine after {self._searched_at.get(name, 0):g} s"
 
+    def progress(self) -> str:
+        """See `Scenario`."""
+        waits = {peer: user.latest for peer, user in self._users.items() if not user.has_ended}
+        return f"users who wait: {waits}; {super().progress()}"
+
     def _has_mined_all(self) -> bool:
         have_ended = all(user.has_ended for user in self._users.values())
         return have_ended and not self._ledger_of(self._honest[0]).waiting
@@ -201,15 +276,19 @@ class CoinScenario(PeerScenario):
         for user in self._users.values():
             for order in user.orders:
                 self._check_order(order)
-            if any(Payment.of(data).is_cancellation for data in user.sent):
-                self.note_situation(CANCELLED)
+            require(not user.unsent & self._taken, "a wallet denies what a peer has taken")
             if "this peer is behind" in user.warnings:
                 self.note_situation(BEHIND)
+        numbers = {hash_of(one): number_of(one) for one in self._sent_transactions()}
+        for key, named in self._cancellations():
+            self.note_situation(CANCELLED)
+            require(numbers[key] == numbers[named], "a cancellation ends another payment")
         self.note_held(
             "all balances follow from the chain",
             "each payment is signed",
             "each covered payment without a rival is confirmed",
             "each payee has exactly the intended amount",
+            "each payment of a user is confirmed, has safely failed, or lacks coins",
         )
 
     def _check_none_payable(self, payments: Iterable[AnyTransaction]) -> None:

@@ -56,6 +56,12 @@ def hash_of(item: AnyTransaction) -> bytes:
     return hashlib.sha256(item).digest()
 
 
+def number_of(payment: AnyTransaction) -> tuple[bytes, int]:
+    """The payer and the sequence number, which rivals share."""
+    assert isinstance(payment, bytes)
+    return payment[:32], PAYMENT.unpack_from(payment)[4]
+
+
 def _root(leaves: Sequence[bytes]) -> bytes:
     """RFC 6962, section 2.1."""
     if len(leaves) <= 1:
@@ -173,6 +179,7 @@ class CoinJudge(Judge):
         coinbase, *payments = branch.form.transactions
         assert isinstance(coinbase, bytes)
         require(coinbase[32:] == branch.height.to_bytes(8), "a coinbase has a wrong height")
+        require(any(coinbase[:32]), "a miner has a key of small order")
         fees = sum(self._pay(branch, data) for data in payments)
         branch.balances[coinbase[:32]] += 50 + fees
 
@@ -212,13 +219,29 @@ class CoinJudge(Judge):
         payments = {hash_of(data): data for data in sent if isinstance(data, bytes)}
         states, tip = super().check_answers(ask, payments.values()), self.read_chain(ask)[-1]
         waiting = [data for key, data in payments.items() if states[key] == "waiting"]
+        heights = {number_of(payments[key]): at for key, at in tip.heights.items() if key in states}
         for key, data in payments.items():
-            is_used = PAYMENT.unpack_from(data)[4] < tip.sequences[data[:32]]
+            is_used = number_of(data)[1] < tip.sequences[data[:32]]
             wrong = ("waiting", "dropped") if is_used else ("replaced",)
             require(states[key] not in wrong, f"a payment is wrongly called {states[key]}")
+            if states[key] in ("dropped", "replaced"):
+                _check_reason(ask, data, tip.height + 1 - heights.get(number_of(data), 0))
         for key in sorted({data[at : at + 32] for data in payments.values() for at in (0, 32)}):
             _check_account(ask, key, tip, waiting)
         return states
+
+
+def _check_reason(ask: Ask, data: bytes, rival_confirmations: int) -> None:
+    """An unpaid payment has a true reason. `_check_account` judges the numbers of the account."""
+    payer, _, amount, fee, sequence, _ = PAYMENT.unpack_from(data)
+    account, status = ask(messages.AskAccount(payer)), ask(messages.AskPayment(hash_of(data)))
+    assert isinstance(account, messages.Account)
+    assert isinstance(status, messages.PaymentStatus)
+    due = "can spend" if amount + fee > account.spendable else "no room" * status.is_held
+    if sequence != account.sequence:
+        due = "is missing" if sequence > account.sequence else "sequence number"
+    is_true = due in status.reason and status.rival_confirmations in (0, rival_confirmations)
+    require(is_true, f"the chain contradicts {status}")
 
 
 def _check_account(ask: Ask, key: bytes, tip: Branch, waiting: Collection[bytes]) -> None:

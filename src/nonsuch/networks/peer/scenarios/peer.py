@@ -9,20 +9,22 @@ links, a fork on the disks, a pool, a client that mines, one machine for all pee
 * after a restart it has each transaction and proof that it has accepted, and the same tip;
 * transactions that leave its chain wait again;
 * it does not fetch the same blocks again and again;
-* clients get answers, peers mine and catch up, and blocks return when their time comes.
+* clients get answers, peers mine and catch up, and blocks return when their time comes;
+* each warning comes soon after its cause, and goes when that has gone (`health_judge.py`).
 
 After the faults:
 
 * all honest peers have the best tip, and the same waiting transactions;
 * each accepted transaction is in the chain or waits, exactly once, and each peer says so;
-* no honest peer was treated as a liar, and no correct ID was called wrong.
+* no honest peer was treated as a liar, and no correct ID was called wrong;
+* a request that arrives twice changes a peer once.
 """
 
 from __future__ import annotations
 
 import functools
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from itertools import permutations
 
@@ -36,17 +38,19 @@ from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.plan import PLAN
 from nonsuch.networks.peer.records import CHAIN_SUBJECT, BlockKept, PaymentDropped
 from nonsuch.networks.peer.scenarios.cheats import CHEATS, PeerCheat
+from nonsuch.networks.peer.scenarios.health_judge import WALLET_SECONDS, WARN_SECONDS, HealthJudge
 from nonsuch.networks.peer.scenarios.judge import Ask, Judge, hash_of, require
 from nonsuch.networks.peer.scenarios.mining_client import MiningClient, mined_header
 from nonsuch.networks.peer.scenarios.tips import TipHistory
 from nonsuch.networks.peer.scenarios.visitors import HASTY_PEER, TWIN, VISITORS, Visits
 from nonsuch.networks.peer.settings import PeerSettings
+from nonsuch.networks.peer.statistics import read_status
 from nonsuch.networks.peer.sync import WINDOW_BLOCKS
 from nonsuch.networks.peer.wire import PeerWire
-from nonsuch.node import LOCAL, Core, Effect, Received
+from nonsuch.node import LOCAL, Connected, Core, Effect, Received
 from nonsuch.scenarios.base import WATCH_SECONDS, BaseStory, Broken, random_clock
 from nonsuch.scenarios.cores import NodeCopy
-from nonsuch.scenarios.faults import FaultScenario
+from nonsuch.scenarios.faults import WRONG_SECONDS, Fault, FaultScenario
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.scenarios.splits import BANDWIDTHS, CHECKED_DEPTH_MAX, DELAYS_SECONDS
 from nonsuch.sim.access import AccessLink
@@ -63,6 +67,9 @@ MENDED_SECONDS = 300.0
 WAIT_SECONDS_MAX = 40.0
 """Longest wait without a fault: a call fails after 10 s, the next follows within 5 s, a heartbeat
 within 5 s, and each of two liars can hold up a download for 10 s."""
+
+LONG_SECONDS = 35.0
+"""Added to the time of this network's own faults, so that a missing warning is overdue."""
 
 IDLE_SECONDS_MAX = 2.0
 """Longest time without a search. A peer needs no other node for it, so no lie excuses more."""
@@ -143,6 +150,7 @@ class PeerScenario(FaultScenario[PeerStory]):
         self._tips = {name: TipHistory(name, self._judge) for name in self._honest}
         self._ahead_seconds_max = self._headers_seconds = 0.0
         self._fetches = Counter[tuple[str, str, bytes]]()
+        self._health = HealthJudge(self, self._tips, [*self._honest, *self.cheats])
         self._add_nodes()
         self._add_users()
 
@@ -151,17 +159,23 @@ class PeerScenario(FaultScenario[PeerStory]):
 
     def play(self) -> PeerStory:
         """See `Scenario`."""
-        self.bound_waits(self._stalled_nodes, WAIT_SECONDS_MAX + self._headers_seconds)
+        health, wait_seconds = self._health, WAIT_SECONDS_MAX + self._headers_seconds
+        self.bound_waits(self._stalled_nodes, wait_seconds)
         self.bound_waits(self._idle_peers, IDLE_SECONDS_MAX)
         self.bound_waits(self._overdue_branches, HEARTBEATS_SECONDS)
+        self.bound_waits(health.missing_warnings, WARN_SECONDS)
+        self.bound_waits(health.hidden_cuts, WALLET_SECONDS)
+        self.bound_waits(health.false_warnings, wait_seconds)
         self.run_faults()
         self.end_faults(leaving={"floods"} & {*self.cheats})
         self.world.run(self.world.seconds + (WATCH_SECONDS if self.case else HEARTBEATS_SECONDS))
+        self.wait_until(lambda: not any(health.false_warnings()), MENDED_SECONDS, "a warning stays")
         self.wait_until(self._have_same_ledger, MENDED_SECONDS, "the peers do not agree")
         if not self.case:
             if not (self._is_slow or self.world.network.conditions.cut) and self.feature(VISITS):
                 self._receive_visitors(self._honest[0])
             self._repeat_payment()
+            self._repeat_requests(NodeCopy(self.world, self._honest[0]))
         self._check_outcome()
         reorgs = max(self._ledger_of(name).reorgs for name in self._honest)
         height = self._tips[self._honest[0]].tip.height
@@ -189,6 +203,47 @@ class PeerScenario(FaultScenario[PeerStory]):
             self.world.run(self.world.seconds + 1.0)
         failure = "the peers do not agree on repeated payments"
         self.wait_until(self._have_same_ledger, MENDED_SECONDS, failure)
+
+    def _repeat_requests(self, copy: NodeCopy) -> None:
+        """A copy gets each request that changes a peer twice, as after a lost answer."""
+        copy.handle(Connected(1, "127.0.0.1:1"))
+        copy.ask(messages.Hello("client"), 1)
+
+        def state_after(request: messages.Request) -> tuple[object, ...]:
+            [answer], [status] = copy.ask(request, 1), copy.ask(messages.AskStatus(), 1)
+            assert isinstance(status, messages.Status)
+            statistics = read_status(status.statistics)
+            is_accepted = isinstance(answer, messages.Verdict) and answer.accepted
+            return is_accepted, statistics.tip, statistics.digest
+
+        def repeat(request: messages.Request) -> None:
+            failure = f"a repeated {type(request).__name__} has another result"
+            require(state_after(request) == state_after(request), failure)
+
+        for number in range(REPEATS * block.BLOCK_TRANSACTIONS):
+            payment = "same0000", f"coffee {number}"
+            repeat(self._draw_request("repeater", self._honest[0], payment)[0])
+        repeat(messages.Generate(1, bytes(block.ID_BYTES)))
+        [template] = copy.ask(messages.AskTemplate(), 1)
+        if isinstance(template, messages.Template) and template.number:
+            nonce = mined_header(template.prefix, template.bits).nonce
+            repeat(messages.OfferProof(template.number, nonce))
+
+    def own_faults(self, victim: str, seconds: float) -> Mapping[str, Fault]:
+        """See `FaultScenario`. Clients still reach a peer that is isolated."""
+        rng, seconds = self.fault_rng, seconds + LONG_SECONDS
+        peer = rng.choice([self._honest[0], rng.choice(self._honest)])  # The first may only listen.
+        faults: dict[str, Fault] = {}
+        faults["isolation"] = partial(self.partition, {peer}, self._addresses, seconds)
+        if not self._is_one_machine:
+            jump = partial(self._jump_clocks, rng.choice(WRONG_SECONDS), seconds, [peer])
+            faults["long wrong clock"] = jump
+        return faults
+
+    def _stop_pool_for_long(self) -> None:
+        """A peer warns only after twelve block intervals, so the faults go on for longer."""
+        self._work_ends = max(self._work_ends, self.world.seconds + 3 * LONG_SECONDS)
+        self.crash("pool", 3 * LONG_SECONDS)
 
     def has_work(self) -> bool:
         """See `FaultScenario`. Clients keep coming, except in a tiny case."""
@@ -223,10 +278,11 @@ class PeerScenario(FaultScenario[PeerStory]):
         self._addresses = {name: f"10.0.0.{at}:6000" for at, name in enumerate(names, 1)}
         self._names = {key: name for name, at in self._addresses.items() for key in (name, at)}
         self._discovers, self._is_slow = self.feature(DISCOVERY, 0.3), self.feature(SLOW_LINKS, 0.3)
+        link_chance = rng.choice([0.0, 0.4, 0.4])
         for number, name in enumerate(self._honest):
             # A line through all peers connects them; some further links are drawn.
             sure = set(self._honest[:number][-1:])
-            extra = {other for other in names if other != name and rng.random() < 0.4}
+            extra = {other for other in names if other != name and rng.random() < link_chance}
             self._add_peer(name, sorted(sure if self.case else sure | extra), self._create_peer)
             if not self.case and rng.random() < 0.3:
                 self.world.at(0, partial(self.world.crash, name))
@@ -237,7 +293,10 @@ class PeerScenario(FaultScenario[PeerStory]):
         if self.feature(FORK, 0.4):
             self._store_fork(2 if self.case else rng.choice(self.fork_depths))
         if self.feature(POOL, 0.2):
-            self.add_pool(rng.sample(self._honest, 2))
+            has_outage = self.feature("a long outage of that pool")
+            self.add_pool(self._honest if has_outage else rng.sample(self._honest, 2))
+            if has_outage:
+                self.after(rng.uniform(0, 10), self._stop_pool_for_long)
 
     def _add_peer(
         self, name: str, neighbours: list[str], factory: Callable[[PeerSettings], Core]
@@ -317,22 +376,24 @@ class PeerScenario(FaultScenario[PeerStory]):
             self.world.add("miner", client, dials=self._honest[0])
 
     def _add_client(self, name: str, payment: tuple[str, str] | None = None) -> None:
-        """Add a client that sends a `payment` (sender, content) or a greeting to an honest peer."""
+        """Add a client that sends a transaction to an honest peer."""
+        peer = self.rng.choice(self._honest)
+        request, transaction = self._draw_request(name, peer, payment)
+        self._clients[name] = peer, transaction
+        client = partial(PeerClient, request, patient=True)
+        self.world.add(name, lambda: client(self.world.new_rng()), dials=peer)
+
+    def _draw_request(
+        self, name: str, peer: str, payment: tuple[str, str] | None
+    ) -> tuple[messages.Request, AnyTransaction]:
+        """A `payment` (sender, content) or a greeting of the client `name`, for this peer."""
+        del peer
         rng = self.rng
         sender = "".join(rng.choices("abcXYZ", k=4)) + "".join(rng.choices(DIGITS, k=4))
         timestamp = int(self._true_unix() * MICROSECONDS)
         greeting = f"{name} says hello" + "|" * (not self.case and rng.random() < MISTAKEN_SHARE)
-        sender, content = payment or (sender, greeting)
-        request = messages.SubmitTransaction(sender, content, timestamp)
-        peer = rng.choice(self._honest)
-        self._start_client(name, peer, request, Transaction(sender, content, timestamp))
-
-    def _start_client(
-        self, name: str, peer: str, request: messages.Request, transaction: AnyTransaction
-    ) -> None:
-        self._clients[name] = peer, transaction
-        client = partial(PeerClient, request, patient=True)
-        self.world.add(name, lambda: client(self.world.new_rng()), dials=peer)
+        fields = *(payment or (sender, greeting)), timestamp
+        return messages.SubmitTransaction(*fields), Transaction(*fields)
 
     # What peers store, send and report.
 
@@ -355,6 +416,7 @@ class PeerScenario(FaultScenario[PeerStory]):
 
     def on_send(self, name: str, receiver: str, message: object) -> None:
         """Note what a peer promises, and count the blocks that honest peers fetch."""
+        self._health.on_send(name, receiver, message)
         match message:
             case messages.Verdict(accepted=True) if receiver in self._clients:
                 self.promises[name][hash_of(self._clients[receiver][1])] = receiver
@@ -374,6 +436,7 @@ class PeerScenario(FaultScenario[PeerStory]):
         _, name, fact = emitted
         if name not in self._tips:
             return
+        self._health.hear(name, fact)
         match fact:
             case facts.TipMoved():
                 self._on_tip_moved(self._tips[name], fact)
@@ -411,6 +474,7 @@ class PeerScenario(FaultScenario[PeerStory]):
         """An orderly stop writes records without a step."""
         if name in self._tips:
             self._check_stored(name, self.world.records(name))
+            self._health.on_start(name)
         super().on_start(name)
 
     def check_restart(self, name: str) -> None:
@@ -524,4 +588,5 @@ class PeerScenario(FaultScenario[PeerStory]):
             "each stored block is valid, and only more work changes a tip",
             "no accepted transaction is lost silently, or mined twice",
             "no honest peer is accused",
+            "each warning is true, comes in time, and ends",
         )
