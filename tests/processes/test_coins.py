@@ -169,13 +169,16 @@ def test_a_wallet_cancels_a_held_payment_and_is_warned_of_a_peer_that_is_alone(n
 
 
 @pytest.mark.posix
-def test_ctrl_c_says_that_the_payment_goes_on(network):
+@pytest.mark.parametrize("name", ["SIGINT", "SIGHUP"])
+def test_a_signal_says_that_the_payment_goes_on(network, name):
+    if name == "SIGHUP" and signal.getsignal(signal.SIGHUP) == signal.SIG_IGN:
+        pytest.skip("SIGHUP is ignored, as under nohup")
     owner = create_wallet(file := network.folder / "a.wallet")
     peer = CoinPeer(network, "A", Chain().mine(miner=owner))
     command = network.start(*peer.wallet("pay", file, BOB.address, 5, "--wait", 2, "--json"))
     command.wait_for_complaint("waits in the mempool")
-    command.signal(signal.SIGINT)
-    assert command.wait() == 130
+    command.signal(signal.Signals[name])
+    assert command.wait() == 128 + signal.Signals[name]
     key = command.errors.split()[0]
     assert "the payment goes on" in command.errors
     key += peer.ask(messages.AskPayment(bytes.fromhex(key))).payment.hex()
@@ -227,9 +230,25 @@ def test_a_command_that_gives_up_hands_its_payment_over(network, monkeypatch):
     owner = create_wallet(file := network.folder / "a.wallet")
     peer = CoinPeer(network, "A", Chain().mine(miner=owner))
     monkeypatch.setattr(RemotePeer, "ask", ask)
-    answer = run_here(*peer.wallet("pay", file, BOB.address, 5))
-    assert answer.code == 2
-    assert re.search(rf"may go on, .* payment {answer.output.strip()}\w{{320}} ", answer.errors)
+    answer = run_here(*peer.wallet("pay", file, BOB.address, 5, "--json"))
+    fields = json.loads(answer.output)
+    assert (answer.code, fields["state"], fields["amount"]) == (2, "unknown", 5)
+    assert re.search(f"may go on, .* payment {fields['id']}{fields['payment']} ", answer.errors)
+
+
+def test_the_advice_leads_through_the_cancellation_of_three_payments(network):
+    owner = create_wallet(file := network.folder / "a.wallet")
+    payments = [pay(owner, BOB, coins, sequence) for sequence, coins in enumerate((30, 2, 2))]
+    poorer = FUNDED.mine(pay(ALICE, owner, 9)).grow(2)
+    other = CoinPeer(network, "B", poorer)
+    peer = CoinPeer(network, "A", Chain().mine(miner=owner).mine(*payments), neighbour=other)
+    peer.process.wait_for("synchronised")
+    advice, named = run_here(*peer.wallet("pay", file, BOB.address, 1)).errors, []
+    while keys := re.findall(r"\b[0-9a-f]{64}\b", advice):
+        named.append(keys[-1])
+        advice = run_here(*peer.wallet("cancel", file, keys[-1])).errors
+    assert named == [key_of(data).hex() for data in reversed(payments)]
+    assert peer.ask(messages.AskAccount(owner.key)).spendable == 6
 
 
 def test_the_exception_of_a_program_decides_a_payment_that_no_peer_has(network):

@@ -146,7 +146,7 @@ BUGS = [
     (CoinMempool, "follow_tip", "payment.payee for", "miner for", "a held payment fits", 2),
     (CoinHolding, "numbers", "for payment in chosen", "for payment in ()", "lacks its cancel", 46),
     (HeldPayments, "add", "0 if payment.is_cancellation else ", "", "revives a cancelled", 9),
-    (Lookups, "_has_rival", "return is_replaced", "return False", "users who wait: {'", 1),
+    (Lookups, "payment_status", "data = shown if", "data = data if", "users who wait: {'", 1),
     (Lookups, "dropped_status", "height + 1", "height + 2", "the chain contradicts", 0),
     (ClientSession, "_submit", " or self.is_repeated", "", "a wallet denies", 3),
     (ClientSession, "cancel", "Payment.of(held.payment)", "account", "ends another payment", 3),

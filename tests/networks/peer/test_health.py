@@ -144,7 +144,7 @@ def test_a_peer_is_alone_if_it_hears_none_of_its_neighbours():
     for name, neighbours in ("A", ("B",)), ("B", ()):
         net.add(name, settings(neighbours=neighbours))
     net.happens("A", Disconnected(0, "connection refused", "B"))
-    net.waits(11)
+    net.waits(7.1)
     assert (logged(net.machines["A"]), logged(net.machines["B"])) == (["this peer is alone"], [])
     net.connect("A", "B")
     net.waits(20)
@@ -193,6 +193,22 @@ def test_after_a_start_wallets_wait_until_each_neighbour_is_compared_or_unreacha
     net.happens("A", Received(2, messages.Headers((richer.tip.header_data,))))
     net.settle()
     assert (account().is_behind, account().health, account().balance) == (False, "", 50)
+
+
+def test_a_large_claim_of_a_neighbour_causes_a_warning_until_its_first_lapse():
+    net = Net()
+    for name, neighbours in ("A", ("B",)), ("B", ()):
+        net.add(name, settings(neighbours=neighbours), *FUNDED.records)
+    net.connect("A", "B")
+    net.waits(20)
+    net.edit = lambda _, send: [] if isinstance(send.message, messages.Headers) else [send]
+    for block in AHEAD.blocks[1:9]:
+        net.machines["B"].core._propagation.take_block(block, None, announces=False)
+    net.waits(6)
+    assert health(net.machines["A"]) == AWAITS_HEADERS
+    assert not net.machines["A"].core._health.is_behind
+    net.waits(15)
+    assert health(net.machines["A"]) == ""
 
 
 def test_headers_that_come_slowly_stop_wallets_only_after_a_start_and_for_two_minutes():

@@ -86,7 +86,6 @@ def test_a_replaced_payment_counts_its_rivals_confirmations_and_returns_without_
 def test_the_bytes_of_an_unknown_payment_find_its_rival():
     desk = Desk(FUNDED.mine(TO_BOB).mine())
     shown = {TO_CAROL: "replaced", TO_BOB: "confirmed", ONWARD: "unknown", b"short": "unknown"}
-    shown[pay(ALICE, CAROL, 40, genesis=bytes(32))] = "unknown"  # Its own network may have it.
     for data, state in shown.items():
         assert desk.ask(messages.AskPayment(key_of(data), data)).state == state
     assert desk.ask(messages.AskPayment(bytes(32), TO_CAROL)).state == "unknown"
@@ -147,7 +146,8 @@ def test_a_held_payment_waits_as_soon_as_the_one_before_it_does():
     second, desk = pay(ALICE, CAROL, 5, 1), Desk(FUNDED)
     desk.accepts(TO_BOB, second)
     desk.takes(POOR.mine(miner=BOB).mine(pay(BOB, ALICE, 9)))
-    assert f"first cancel {key_of(second).hex()}" in desk.refusal(pay(ALICE, BOB, 2))
+    advice = f"1 later payment may then be paid, so first cancel {key_of(second).hex()}"
+    assert desk.refusal(pay(ALICE, BOB, 2)).endswith(advice)
     desk.accepts(CANCEL)
     assert desk.states(TO_BOB, CANCEL, second) == ["dropped", "waiting", "waiting"]
 
@@ -400,6 +400,17 @@ def test_a_wallet_cancels_an_unknown_payment_by_its_bytes():
     assert done(Session(desk).cancel(ALICE, key_of(TO_BOB), request)).state == "waiting"
     mined(desk, FUNDED)
     assert Session(desk).follows(TO_BOB, 1).state == "replaced"
+
+
+@pytest.mark.parametrize("chain", [POOR, FUNDED, FUNDED.mine(TO_CAROL)])
+def test_a_peer_of_another_network_decides_nothing(chain):
+    session, data = Session(Desk(chain)), pay(ALICE, BOB, 30, genesis=bytes(32))
+    with pytest.raises(LocalError, match="not valid in this peer's network") as error:
+        session.follows(data, 1)
+    assert not isinstance(error.value, TransactionFailed)
+    with pytest.raises(LocalError, match="not valid in this peer's network"):
+        done(session.cancel(ALICE, key_of(data), messages.SubmitPayment(data)))
+    assert not session.sent
 
 
 def test_a_wait_for_an_unknown_id_may_end_but_one_with_the_bytes_says_why_it_goes_on():

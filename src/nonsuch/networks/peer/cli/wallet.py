@@ -21,11 +21,11 @@ from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options
 from nonsuch.cli.access import parse_address, warn_if_others_can_read
 from nonsuch.cli.options import Declared, argument, option
 from nonsuch.cli.terminal import errors, output, print_result, printable, warn
-from nonsuch.errors import LocalError, PeerUnavailable, TransactionFailed
+from nonsuch.errors import LocalError, TransactionFailed
 from nonsuch.networks.peer.cli.requests import print_wait_reason
 from nonsuch.networks.peer.client_session import POLL_SECONDS, failure_advice
 from nonsuch.networks.peer.coins.keys import ADDRESS_PREFIX, Wallet, address_of, read_address
-from nonsuch.networks.peer.coins.payment import COINS_MAX, Transfer, payment_text
+from nonsuch.networks.peer.coins.payment import COINS_MAX, PAYER, Transfer, payment_text
 from nonsuch.networks.peer.coins.payment_output import payment_fields, state_text
 from nonsuch.networks.peer.consensus_rules import text_fault
 from nonsuch.networks.peer.facts import PeerAwaited
@@ -35,7 +35,7 @@ from nonsuch.networks.peer.settings import PEER_PORT
 from nonsuch.networks.peer.submitting import RemotePeer, run_call
 from nonsuch.networks.peer.wallet_files import create_wallet, read_wallet, read_wallet_or_key
 from nonsuch.system.quoting import quote
-from nonsuch.system.signals import catch_end_signals
+from nonsuch.system.signals import catch_end_signals, catch_hangups
 from nonsuch.text.formatting import plural
 
 PeerAddress = Annotated[str, option("[HOST:]PORT", "Address of a peer that runs with --coins")]
@@ -187,22 +187,31 @@ class _Session:
     def run(self, work: Callable[[], Coroutine[object, None, bool]]) -> int:
         """The exit code of work that returns whether it has succeeded."""
         try:
-            with catch_end_signals(_interrupt) as signals, suppress(KeyboardInterrupt):
+            with (
+                catch_end_signals(_interrupt) as signals,
+                catch_hangups(_interrupt) as hangups,
+                suppress(KeyboardInterrupt),
+            ):
                 return 0 if run_call(work()) else EXIT_NO
-        except PeerUnavailable:
-            self._hand_over("may go on")
+        except LocalError:
+            self._give_up("may go on")
             raise
-        if not self._hand_over("goes on") and self._verb:
+        self._give_up("goes on")
+        if self._verb and not self._id:
             errors.print(f"nonsuch: nothing was {self._verb}")
-        return EXIT_SIGNAL + next(iter(signals), SIGINT)
+        return EXIT_SIGNAL + next(iter(signals + hangups), SIGINT)
 
-    def _hand_over(self, state: str) -> bool:
+    def _give_up(self, state: str) -> None:
+        self._hand_over(state)
+        if self._id and (signed := self.peer.signed):
+            self._print_json(signed.id, msgspec.structs.replace(self._shown, payment=signed.data))
+
+    def _hand_over(self, state: str) -> None:
         """If a peer may have what the command has signed, say how to follow it."""
         self._print_id()
         if self._id:
             noun = "cancellation" if self._verb == "cancelled" else "payment"
             warn(f"the {noun} {state}, so do not repeat it; {self._how_to_follow()}")
-        return bool(self._id)
 
     def _how_to_follow(self) -> str:
         options = f"--peer {quote(str(self._address))} --wait {self._confirmations or 3}"
@@ -248,6 +257,9 @@ class _Session:
         if self._verb == "cancelled":
             self._say("this is the cancellation; the payment ends when it is confirmed")
         self._show(status)
+        payer = status.payment[PAYER]
+        if self._verb == "cancelled" and (obstacle := (await self.peer.account(payer)).obstacle):
+            warn(obstacle)  # It names the next payment to cancel, or what the cancellation lacks.
         key, request = bytes.fromhex(self._id), SubmitPayment(status.payment)
         if self._confirmations:
             status = await self.peer.follow(key, request, self._confirmations, self._show)
@@ -287,8 +299,9 @@ class _Session:
     def _advice_after(self, status: PaymentStatus) -> str:
         """What to do about a payment that is neither confirmed nor in the mempool."""
         follow = self._how_to_follow()
-        if status.state == "unknown" and self._confirmations and not status.payment:
-            follow = "check the id and --peer, or give the long id from the payer's command"
+        if status.state == "unknown" and not status.payment:
+            check = "check the id and --peer, or give the long id from the payer's command"
+            follow = check if self._confirmations else f"{check}, and {follow}"
         if status.state != "replaced":
             return f"it may still be paid, so its payer must not repeat it; {follow}"
         if not self._confirmations:

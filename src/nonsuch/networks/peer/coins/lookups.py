@@ -10,13 +10,18 @@ from typing import cast
 
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import key_of
-from nonsuch.networks.peer.coins import rule
 from nonsuch.networks.peer.coins.keys import read_address, short_address
 from nonsuch.networks.peer.coins.mempool import CoinMempool
-from nonsuch.networks.peer.coins.payment import PAYEE, PAYER, Payment, miner_and_payments
-from nonsuch.networks.peer.consensus_rules import WrongTransaction
+from nonsuch.networks.peer.coins.payment import (
+    PAYEE,
+    PAYER,
+    PAYMENT_BYTES_MIN,
+    Payment,
+    miner_and_payments,
+)
 from nonsuch.networks.peer.messages import PaymentStatus
 from nonsuch.networks.peer.settings import WATCHED_MAX
+from nonsuch.text.formatting import plural
 
 
 class Lookups:
@@ -65,8 +70,9 @@ class Lookups:
         first, misfit = held[0], self._misfit(held[0])
         if first.is_cancellation:
             return f"the payer's cancellation is held ({misfit}): wait until it fits"
-        latest = max(self._held.cancellable(payer), key=lambda one: one.sequence)
-        later = f"; first cancel {latest.id.hex()}, or it may be paid" * (latest is not first)
+        *others, latest = sorted(self._held.cancellable(payer), key=lambda one: one.sequence)
+        later = f"; {plural(len(others), 'later payment')} may then be paid"
+        later = f"{later}, so first cancel {latest.id.hex()}" if others else ""
         return (
             f"the payer's earlier payment {first.id.hex()} is held ({misfit}), and"
             f" pays {short_address(first.payee)} {first.amount:,} as soon as it fits, so do not"
@@ -83,18 +89,9 @@ class Lookups:
                 data = miner_and_payments(entry.block)[1][position - 1]
                 if self._state.tree.on_best(entry):
                     return self._state.confirmed_status(entry, data)
-        if data is None and key_of(shown) == key and self._has_rival(shown):
-            data = shown
+        if len(shown) >= PAYMENT_BYTES_MIN and key_of(shown) == key:
+            data = shown if self._held.is_replaced(Payment.of(shown)) else data
         return PaymentStatus("unknown") if data is None else self.dropped_status(Payment.of(data))
-
-    def _has_rival(self, data: bytes) -> bool:
-        """A payment for another network may be confirmed there, so its payer must not pay again."""
-        try:
-            if is_replaced := self._held.is_replaced(payment := rule.read_payment(data)):
-                rule.check_signature(payment, self._state.genesis.id)
-        except WrongTransaction:
-            return False
-        return is_replaced
 
     def dropped_status(self, payment: Payment) -> PaymentStatus:
         """Why a known payment is neither in the best chain nor in the mempool."""
