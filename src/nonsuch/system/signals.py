@@ -83,11 +83,11 @@ def catch_hangups(stop: Callable[[], object]) -> Iterator[list[int]]:
 
         def note(number: int) -> None:
             received[:] = [number]
-            stop()
             with open(os.devnull, "wb") as null:  # noqa: PTH123  # `pathlib` is slow to import.
                 for stream in terminals:
                     if not os.isatty(stream):
                         os.dup2(null.fileno(), stream)
+            stop()  # It may raise an exception.
 
         with contextlib.ExitStack() as stack:
             if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:
