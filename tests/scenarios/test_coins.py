@@ -40,7 +40,7 @@ from tests.networks.peer.coins import ALICE, BOB, FUNDED, pay, settings, verifie
 from tests.scenarios.histories import hashes_elsewhere
 from tests.scenarios.seeds import assert_seeds_pass, first_error, first_step_error
 
-SEEDS = (3, 6, 8)
+SEEDS = (3, 6, 8, 300)
 
 
 def test_the_seeds_end_well():

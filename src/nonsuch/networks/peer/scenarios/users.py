@@ -79,7 +79,8 @@ class _Session(ClientSession):
         if isinstance(request, messages.SubmitPayment):
             self._user.sent[request.payment] = None
             self.sent.add(key_of(request.payment))
-            require(not (self.signed and self._is_behind), "a wallet pays at a peer that is behind")
+            is_new = self.signed and not self.signed.is_cancellation
+            require(not (is_new and self._is_behind), "a wallet pays at a peer that is behind")
             if self.signed and self._user.rng.random() < INTERRUPTED_SHARE:
                 if self._user.rng.random() < 0.5:
                     await _suspend(request)
