@@ -31,10 +31,11 @@ def read_id(text: str) -> tuple[bytes, Submission | None]:
     """The id, and the request if the text is a long id. Raises `LocalError` if it is invalid."""
     if not re.fullmatch("[0-9a-fA-F]{64,}", text := text.strip()):
         raise LocalError(f"ID must be 64 hex digits or a long id, not {text[:80]!r}: copy it again")
-    key, data = bytes.fromhex(text[: 2 * ID_BYTES]), bytes.fromhex(text[: len(text) // 2 * 2])
-    if len(text) == 2 * ID_BYTES:
+    key, digits = bytes.fromhex(text[: 2 * ID_BYTES]), text[2 * ID_BYTES :]
+    if not digits:
         return key, None
-    if len(text) % 2 or key_of(data := data[ID_BYTES:]) != key or len(data) > PAYMENT_BYTES_MAX:
+    data = None if len(digits) % 2 else bytes.fromhex(digits)
+    if data is None or key_of(data) != key or len(data) > PAYMENT_BYTES_MAX:
         raise LocalError(
             f"ID has {len(text):,} digits, but is not a valid long id: copy all of it again"
         )
