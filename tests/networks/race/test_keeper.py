@@ -12,7 +12,7 @@ from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.race import facts, messages, races
 from nonsuch.networks.race.ledger import Entry, key_of
 from nonsuch.networks.race.ledger_link import KEEPER, WELCOME_SECONDS
-from nonsuch.networks.race.ledger_requests import Overfull
+from nonsuch.networks.race.ledger_requests import Overfull, asker_of
 from nonsuch.networks.race.ledger_server import DIAGNOSED_BYTES_MAX, Keeper, KeeperStatistics
 from nonsuch.networks.race.messages import ACCEPTED, RACES_MAX, TRANSACTION_BYTES_MAX
 from nonsuch.networks.race.node import ANSWER_SECONDS
@@ -509,10 +509,7 @@ def test_a_node_that_asks_without_end_is_disconnected_and_delays_no_other(
     for _ in range(11):
         away.keeper.happens(Received(1, question))
     assert away.keeper.closed[1] == reason
-    assert list(away.keeper.asked) == [
-        messages.Asked(1, question),
-        messages.Asked(1, messages.Leave()),
-    ]
+    assert list(map(asker_of, away.keeper.asked)) == [(1, question), (1, messages.Leave())]
 
 
 def test_a_node_at_its_limit_may_claim_a_race_that_it_has_entered_but_only_once():

@@ -3,7 +3,8 @@
 There may be many races for one text. When a text arrives at a node for the k-th time, the node
 takes part in the race (text, k); it does the races for one text one after the other. So a node that
 gets a text late, or was down, finds that the race is already won. If two nodes get a text one after
-the other, they cannot both win the same race.
+the other, they cannot both win the same race. A node that has missed a text catches up later
+(`catch_up.py`).
 
 The race (text, k) gets the k-th entry of its text: k is its *position*. (`ledger_position.py`
 finds it if the ledger has older entries, or was replaced.) A node that has found the nonce *claims*
@@ -14,7 +15,7 @@ before any node gets the result. It never changes, so all later claims lose. Whi
   claim beside the file at once, and waits `POSTING_SECONDS`. The process that then gets the lock
   writes the earliest posted claim, also if it is another node's. It waits for no other node.
 * **At a keeper, which serves the file to other machines, the claim that arrives first wins.** The
-  clock of another machine may be wrong, and its node may lie, so its times are never compared.
+  clock of another machine may be wrong, and its node may lie, so its times never decide a race.
 
 Existing entries stay unchanged, including keys that this program does not know.
 """
@@ -88,6 +89,10 @@ class Ledger:
             if claim is None:
                 return None
             self.append(min(posted, key=lambda entry: entry.end_time, default=claim).as_dict())
+        return self.entry(text, position)
+
+    def entry(self, text: str, position: int) -> Mapping[str, object]:
+        """The entry of a text at this position, from 1 to `count`."""
         return self.entries[self._indices[text][position - 1]]
 
     def count(self, text: str) -> int:

@@ -13,6 +13,8 @@ import random
 
 from nonsuch.core import BaseCore, Link
 from nonsuch.networks.race import facts, messages
+from nonsuch.networks.race.catch_up import clock_seconds
+from nonsuch.networks.race.ledger import time_text
 from nonsuch.networks.race.settings import RaceSettings
 from nonsuch.node import LOCAL, Connected, Disconnected, Finish
 
@@ -35,6 +37,11 @@ class RaceState(BaseCore):
         self.ledger: int | None = None
         self.outage = ""
         """Why the node refuses all transactions; empty if it accepts them."""
+
+    @property
+    def clock(self) -> float:
+        """The time that this node would write into an entry now, as a number."""
+        return clock_seconds(time_text(self.unix, self.settings.zone))
 
     def ask(self, question: messages.Question) -> None:
         """Ask the ledger, if it is available. No question waits for the disk; see `races.py`."""
@@ -70,6 +77,7 @@ class KeeperLink(Link):
             settings.token,
             person=settings.person,
             known_as=self._node.known_as,
+            clock=self._node.clock,
         )
         self.send(hello)
 

@@ -18,6 +18,9 @@ them, or if the record is from an earlier release, the node counts: (text, k) is
 after the first `since`, the number of entries that the ledger had when the node joined. Then two
 nodes may win the first race after that.
 
+**A node may have missed a text.** Its race then gets a later position, by the rule of
+`catch_up.py`, and the node counts the races between as over.
+
 The `generation`, a hash of the first entry, identifies a ledger. In another ledger a node begins at
 the first entry, because other nodes may already have begun there. The node's `epoch` counts these
 new beginnings.
@@ -39,6 +42,7 @@ from typing import NamedTuple
 
 from nonsuch.errors import RecordsRefused
 from nonsuch.networks.race import messages
+from nonsuch.networks.race.catch_up import ENTRIES_COMPARED_MAX, Clocks
 from nonsuch.networks.race.ledger import Entry, Ledger, key_of
 from nonsuch.networks.race.ledger_link import RaceState
 from nonsuch.networks.race.messages import JOINED_MARKS_MAX, MARK_BYTES, MARKS_MAX
@@ -49,10 +53,15 @@ TEXTS_MAX = 100_000
 
 
 class PastRaces(NamedTuple):
-    """How many races for a text are over, and the marks of the entries that ended the last ones."""
+    """How many races for a text are over, and the marks of the entries that ended the last ones.
+
+    `arrivals` has the time of the arrival that began the first open race, or else the last race,
+    and before it the previous such time. An arrival that had to wait for another has no time.
+    """
 
     finished: int = 0
     seen: bytes = b""
+    arrivals: tuple[float, ...] = ()
 
 
 class RaceHistory:
@@ -84,7 +93,8 @@ class RaceHistory:
             self._epoch = self.joined.epoch
         records = [record for record in restored if isinstance(record, TextKept)]
         for record in records:
-            past = PastRaces(record.finished if record.epoch == self._epoch else 0, record.seen)
+            finished = record.finished if record.epoch == self._epoch else 0
+            past = PastRaces(finished, record.seen, record.arrivals)
             if record.waiting or any(past):
                 (self._open if record.waiting else self.closed)[record.key] = past
             else:  # It belongs to a replaced ledger.
@@ -97,9 +107,12 @@ class RaceHistory:
     def save(self, text: str, waiting: int, claim: Entry | None) -> None:
         """Write to disk how many races for a text are open, and the claim of the first one."""
         key = key_of(text)
-        finished, seen = past = self._open.pop(key, None) or self.closed.pop(key, PastRaces())
+        if (past := self._open.pop(key, None)) is None:  # The text has just arrived.
+            past = self.closed.pop(key, PastRaces())
+            past = past._replace(arrivals=(*past.arrivals[-1:], self._node.clock))
         (self._open if waiting else self.closed)[key] = past
-        record = TextKept(self._epoch, key, finished, waiting, text if waiting else "", claim, seen)
+        open_races = waiting, text if waiting else "", claim
+        record = TextKept(self._epoch, key, past.finished, *open_races, past.seen, past.arrivals)
         self._node.replace(text_subject(key), record)
         self._evict_old_texts()
 
@@ -111,10 +124,11 @@ class RaceHistory:
         """The number of the first open race for a text."""
         return self._open[key_of(text)].finished + 1
 
-    def finish_race(self, result: messages.Won | messages.Lost) -> None:
-        """A race is over."""
-        seen = self._open[result.key].seen + result.mark
-        self._open[result.key] = PastRaces(result.number, newest_marks(seen))
+    def finish_race(self, result: messages.Won | messages.Lost, waiting: int) -> None:
+        """A race is over, and `waiting` arrivals of its text are left."""
+        _, seen, arrivals = self._open[result.key]
+        finished, seen = result.number + result.missed, newest_marks(seen + result.mark)
+        self._open[result.key] = PastRaces(finished, seen, () if waiting else arrivals)
 
     def join_question(self) -> messages.Join:
         """The first question of a new node."""
@@ -125,12 +139,12 @@ class RaceHistory:
         ledger = self.joined
         assert ledger is not None, "races begin after the ledger is known"
         race = self._epoch, ledger.generation, ledger.since, self.race_number(text)
-        seen = self._marks_before(text, ledger)
-        return messages.Claim(*race, claim, seen) if claim else messages.Enter(*race, text, seen)
+        past = self._marks_before(text, ledger), self._open[key_of(text)].arrivals
+        return messages.Claim(*race, claim, *past) if claim else messages.Enter(*race, text, *past)
 
     def _marks_before(self, text: str, ledger: LedgerKnown) -> bytes:
         """The marks of the entries before this race; empty if earlier races left no marks."""
-        finished, seen = self._open[key_of(text)]
+        finished, seen, _ = self._open[key_of(text)]
         return b"" if finished and not seen else ledger.seen + seen
 
     def apply_answer(self, answer: messages.Answer) -> bool:
@@ -163,10 +177,13 @@ class RaceHistory:
 class LedgerIndex(Ledger):
     """A ledger that finds the position of a race. Raises `LocalError` for an invalid entry."""
 
-    def __init__(self, entries: Sequence[Mapping[str, object]] = ()) -> None:
+    def __init__(
+        self, entries: Sequence[Mapping[str, object]] = (), clocks: Clocks | None = None
+    ) -> None:
         super().__init__()
         self._marks: dict[bytes, int] = {}
         self.generation = ""
+        self._clocks = clocks or Clocks()
         self.update(entries)
 
     def append(self, entry: Mapping[str, object]) -> None:
@@ -201,6 +218,22 @@ class LedgerIndex(Ledger):
         None if the node has joined another ledger. If the ledger was empty when it joined, the node
         does not know the generation yet.
         """
+        position = self.position_by_count(race)
+        if position is None or len(race.arrivals) < 2:
+            return position
+        count, claim = self.count(race.text), getattr(race, "entry", None)
+        for later in range(max(position, count + 1 - ENTRIES_COMPARED_MAX), count + 1):
+            entry = self.entry(race.text, later)
+            if claim and claim.is_same_claim(entry):  # It has come again, and keeps its entry.
+                return later
+            if later > 1 and self._clocks.began_together(
+                race.arrivals, entry, before=self.entry(race.text, later - 1)
+            ):
+                position = later + 1
+        return position
+
+    def position_by_count(self, race: messages.Enter | messages.Claim) -> int | None:
+        """The position of the race if its node has missed no race."""
         number, since, seen = race.number, race.since, race.seen
         if not (race.generation == self.generation if race.generation else since == 0):
             return None
@@ -215,7 +248,7 @@ class LedgerIndex(Ledger):
 
     def mark(self, text: str, position: int) -> bytes:
         """The mark of the entry at this position."""
-        return _entry_hash(self.entries[self._indices[text][position - 1]], position)
+        return _entry_hash(self.entry(text, position), position)
 
 
 def _entry_hash(entry: Mapping[str, object], position: int) -> bytes:

@@ -20,6 +20,7 @@ from itertools import islice
 import msgspec
 
 from nonsuch.networks.race import messages
+from nonsuch.networks.race.catch_up import Clocks
 from nonsuch.networks.race.ledger import key_of
 from nonsuch.networks.race.ledger_position import LedgerIndex
 from nonsuch.networks.race.messages import Answer, Asked, Claim, Enter, Leave, Question, Told
@@ -40,7 +41,8 @@ class ServedLedger:
     def __init__(self) -> None:
         self._questions = WaitingQuestions()
         self._watches = self._next_watches = Watches()
-        self._index = LedgerIndex()
+        self.clocks = Clocks()
+        self._index = LedgerIndex(clocks=self.clocks)
         self._serving: list[Question | Asked] | None = None
         self._has_failed = False
         self._answers: Answers = []
@@ -62,8 +64,8 @@ class ServedLedger:
     def begin_turn(self, questions_max: int) -> list[Question | Asked]:
         """Begin a turn with the oldest questions, up to `questions_max`, or with none."""
         self._has_failed = self._serving is not None
-        if self._has_failed:
-            self._index = LedgerIndex()  # The last turn's entries may not be in the file.
+        if self._has_failed:  # The last turn's entries may not be in the file.
+            self._index = LedgerIndex(clocks=self.clocks)
         self._serving = self._questions.take_oldest(questions_max)
         self._next_watches = self._watches.copy()
         return self._serving
@@ -76,6 +78,8 @@ class ServedLedger:
         has_changed = self._index.update(entries) or self._has_failed
         self._answers = self._next_watches.answer_watchers(self._index) if has_changed else []
         for question in self._serving:
+            if isinstance(question, Asked) and isinstance(question.question, Claim):
+                self.clocks.note_error(question.question.entry, question.clock_error)
             self._answers += self._next_watches.handle(question, self._index, posted)
         return [dict(entry) for entry in self._index.entries[len(entries) :]]
 
@@ -191,13 +195,14 @@ def _race_result(
 ) -> Answer:
     """The result of a race that ended with this entry: won if it is this claim's."""
     mark = index.mark(question.text, position)
+    missed = position - (index.position_by_count(question) or position)
     race = question.epoch, index.generation, question.number, key_of(question.text)
     if isinstance(question, Claim) and question.entry.is_same_claim(entry):
-        return messages.Won(*race, mark)
+        return messages.Won(*race, mark, missed)
     # A file may contain any text.
     texts = (str(entry.get(key)).encode(errors="replace").decode() for key in ("node", "end_time"))
     winner, end_time = (text[: messages.NAME_MAX] for text in texts)
-    return messages.Lost(*race, winner, mark, end_time)
+    return messages.Lost(*race, winner, mark, end_time, missed)
 
 
 class Overfull(msgspec.Struct, frozen=True):

@@ -139,23 +139,26 @@ class Races:
         # `Lost` names this node if another process has written its claim, or after a crash.
         own_name = node.known_as or node.settings.name
         names_us = isinstance(result, Lost) and result.winner == own_name
+        number = result.number + result.missed
         if isinstance(result, Won) or (names_us and entry and entry.end_time == result.end_time):
             if entry:
-                self._end_race(text, result, "won", facts.RaceWon(text, result.number))
+                self._end_race(text, result, "won", facts.RaceWon(text, number))
                 node.emit(facts.LedgerUpdated(entry))
         elif names_us and text in self._restored:
-            self._end_race(text, result, "won", facts.RaceWon(text, result.number))
+            self._end_race(text, result, "won", facts.RaceWon(text, number))
         elif entry:
-            self._end_race(text, result, "lost", facts.RaceLost(text, result.number, result.winner))
+            self._end_race(text, result, "lost", facts.RaceLost(text, number, result.winner))
         elif search and node.settings.finishes:
             search.lost = result
         elif search:
             seconds = node.now - search.began
-            stopped = facts.RaceStopped(text, result.number, result.winner, seconds, node.unix)
+            stopped = facts.RaceStopped(text, number, result.winner, seconds, node.unix)
             self._end_race(text, result, "stopped", stopped)
 
     def _end_race(self, text: str, result: Won | Lost, outcome: str, fact: object) -> None:
         """End a race. If the text has arrived again, its next race is queued."""
+        if result.missed:
+            self._node.emit(facts.CaughtUp(text, result.number, result.missed))
         if search := self.searches.pop(text, None):
             self._node.do(Cancel(search.task))
         self.claims.pop(text, None)
@@ -166,7 +169,7 @@ class Races:
             self._queue.append(text)
         else:
             del self.waiting[text]
-        self.history.finish_race(result)
+        self.history.finish_race(result, self.waiting[text])
         self._save_races_of(text)
         self._node.counts[outcome] += 1
         self._node.emit(fact)

@@ -2,7 +2,8 @@
 
 * No invalid transaction is accepted.
 * What a node has accepted is there after each of its restarts, and is raced for in the end.
-* Each race has exactly one entry, so a text has as many as one node has had races for it.
+* Each race has exactly one entry, so a text has as many as one node has had or missed
+  races for it.
 * Each entry has a valid proof and all keys in their order. Without `--pool` its nonce is the first.
 * Each win that a node reports is in the ledger and is reported once, and no node loses to itself.
 * No honest node is taken for a cheat, and no lie wins a race.
@@ -93,10 +94,12 @@ class RaceJudge:
         """How often the node has replied that it has accepted this text."""
         return int(self._run.promises[name].get(text, 0))
 
-    def _accepted_max(self, name: str, text: str) -> int:
+    def _races_max(self, name: str, text: str) -> int:
         """A client without a reply may be accepted: the node crashed after the write."""
+        reports = (fact for node, fact in self._run.facts_of(facts.CaughtUp) if node == name)
+        missed = sum(fact.missed for fact in reports if fact.text == text)
         sent = (s for s in self.submissions.values() if (s.node, s.text) == (name, text))
-        return sum(s.sent_at is not None and s.reply in ("", ACCEPTED) for s in sent)
+        return missed + sum(s.sent_at is not None and s.reply in ("", ACCEPTED) for s in sent)
 
     def _ledger_known(self, name: str) -> LedgerKnown:
         known = (record for record in self._world.records(name) if isinstance(record, LedgerKnown))
@@ -160,7 +163,7 @@ class RaceJudge:
 
     def _check_wins_of_text(self, text: str) -> None:
         if self.is_replaced:
-            races = max(self._accepted_max(name, text) for name in self._nodes)
+            races = max(self._races_max(name, text) for name in self._nodes)
             if self.entry_count(text) - self.entry_count(text, OLD) > races:
                 raise Broken(f"more winners than the {races} races for {text:.40}")
             return
@@ -171,7 +174,7 @@ class RaceJudge:
     def _entries_due(self, name: str, text: str) -> int:
         """The entries of a text from before the node joined, and one for each of its races."""
         finished, accepted = self._kept(name, text).finished, self.accepted(name, text)
-        if not accepted <= finished <= self._accepted_max(name, text):
+        if not accepted <= finished <= self._races_max(name, text):
             what = "an arrival is lost" if finished < accepted else "a race has no arrival"
             raise Broken(
                 f"{what}: {name} has accepted {accepted} of {text:.40}, and run {finished}"

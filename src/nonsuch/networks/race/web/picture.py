@@ -175,6 +175,15 @@ class RacePart(Part):
         if race.nonce is None or race.winner == now.node:
             race.nonce, race.hash = whole(fact.nonce), fact.hash
 
+    def _on_caught_up(self, now: Observation, fact: facts.CaughtUp) -> None:
+        """Move the lane to the race in which the node has really taken part."""
+        before = self._race_row(now, fact.text, fact.number)
+        race = self._race_row(now, fact.text, fact.number + fact.missed)
+        if (lane := before.lanes.pop(now.node, None)) and len(race.lanes) < LANES_MAX:
+            race.lanes[now.node] = lane
+        if race.nonce is None:
+            race.nonce, race.hash = before.nonce, before.hash
+
     def _on_race_won(self, now: Observation, fact: facts.RaceWon) -> None:
         self._lane_of(now, fact.text, fact.number).state = "won"
         self._board.travel(now, now.node, "", "answer")
