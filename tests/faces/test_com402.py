@@ -94,6 +94,8 @@ def test_a_chain_keeps_what_leads_to_its_root() -> None:
     assert kept.append(one) == one
     assert kept.tip == two, "it was waiting"
     assert kept.blocks() == [genesis, one, two]
+    assert kept.append(two) == two, "a program that tries it again, as the handout's would"
+    assert [kept.append(known) for known in (genesis, one, two)] == [None] * 3
     assert kept.append(Block(b"another genesis").mine(EASY)) is None
     assert kept.append(Block(b"no work", two.hash())) is None
     longer = chain(3, genesis, b"longer")

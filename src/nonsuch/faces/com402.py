@@ -28,7 +28,7 @@ from dataclasses import dataclass, replace
 from typing import TypeVar
 
 from nonsuch.chain.orphans import OrphanLimits
-from nonsuch.chain.tree import BlockTree, Entry, Invalid, Orphaned, branch
+from nonsuch.chain.tree import BlockTree, Entry, branch
 from nonsuch.chain.validation import InvalidBlock, check_genesis, check_work
 from nonsuch.cli.access import parse_address
 from nonsuch.errors import LocalError
@@ -203,6 +203,7 @@ class BlockChain:
         genesis = _message_for(genesis_block)
         self._target = Target(target) if genesis.p_o_w else None
         self._appended: dict[bytes, _TreeBlock] = {}
+        self._returned: set[bytes] = set()
         self._tree = self._new_tree()
         if genesis.previous != ROOT:
             raise LocalError("a genesis block must have no parent: its previous hash is all zeros")
@@ -228,8 +229,9 @@ class BlockChain:
     def append(self, block: Block | None = None, *, new_block: Block | None = None) -> Block | None:
         """Add a block. Returns None if its parent is unknown or its proof of work is invalid.
 
-        A block that comes before its parent is added when the parent comes. `new_block` is the
-        handout's name for `block`.
+        Each block is returned only once, so a miner may forward what this returns. A block that
+        comes before its parent is added when the parent comes, and is returned at its next
+        `append`. `new_block` is the handout's name for `block`.
         """
         block = _resolve_alias(new_block, block, "new_block")
         target = self._target
@@ -240,9 +242,11 @@ class BlockChain:
         except InvalidBlock:
             return None
         self._appended.setdefault(linked.id, linked)
-        first, *_ = self._tree.connect(linked)
-        waits = linked.id not in self._tree
-        return None if waits or isinstance(first, Orphaned | Invalid) else block
+        self._tree.connect(linked)
+        if linked.id not in self._tree or linked.id in self._returned:
+            return None
+        self._returned.add(linked.id)
+        return block
 
     def _validate_genesis(self, block: GossipBlock, parent: Entry[GossipBlock] | None) -> None:
         if parent is None:
