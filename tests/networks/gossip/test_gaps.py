@@ -55,8 +55,10 @@ def test_a_fast_miner_that_returns_continues_on_the_branch_of_the_others() -> No
     hand = returned()
     hear_slowly(hand, WHOLE[15:17])
     assert hand.is_idle()
+    assert not hand.told(facts.MiningContinues)
     hear_slowly(hand, WHOLE[17:])
     assert hand.stands_on(WHOLE[-1])
+    assert len(hand.told(facts.MiningContinues)) == 1
     reason = "other miners build on a block that this one has missed"
     assert hand.told(facts.MiningPaused) == [facts.MiningPaused(reason)]
     assert not sent(hand.effects)

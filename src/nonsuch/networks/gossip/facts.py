@@ -81,6 +81,12 @@ class MiningPaused(reporting.Fact, frozen=True):
     reason: str
 
 
+class MiningContinues(reporting.Fact, frozen=True):
+    """After `MiningPaused`, the miner searches again, on a chain of this `height`."""
+
+    height: int
+
+
 class BeginningFound(reporting.Fact, frozen=True):
     """The missing beginning of a branch has come. `tip` and `height` are those of the chain now."""
 

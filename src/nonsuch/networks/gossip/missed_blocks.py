@@ -124,7 +124,6 @@ class _Gap(msgspec.Struct):
     latest: bytes = b""
     at: float = 0.0
     senders: set[int] = set()
-    is_reported: bool = False
 
 
 class GapWatcher:
@@ -152,7 +151,7 @@ class GapWatcher:
         self._lead = 0
         self._helped_at = -math.inf
         self._orphan_at = [-math.inf, -math.inf]  # The latest of a peer, and of a stranger.
-        self._listens = self._was_away = self.is_paused = False
+        self._listens = self._was_away = self.is_paused = self._is_pause_reported = False
         # The work of each tip and when it came. Pairs would take 48 more bytes for each block.
         self._tips: deque[int] = deque(maxlen=TIPS_MAX)
         self._tips_at: deque[float] = deque(maxlen=TIPS_MAX)
@@ -253,15 +252,18 @@ class GapWatcher:
 
     def settle(self) -> None:
         """Pause or continue the search, if that has changed."""
-        gap, gives_way = self._gap, self._must_pause_for_gap()
+        gives_way = self._must_pause_for_gap()
         is_paused = (gives_way or self._is_in_startup_pause()) and bool(self._third_party.miners())
         if is_paused != self.is_paused:
             self.is_paused = is_paused
             self._restart_search()
-        if is_paused and gives_way and self._settings.mines and gap and not gap.is_reported:
-            gap.is_reported = True
+        if is_paused and gives_way and self._settings.mines and not self._is_pause_reported:
+            self._is_pause_reported = True
             reason = "other miners build on a block that this one has missed"
             self._core.emit(facts.MiningPaused(reason))
+        elif self._is_pause_reported and not is_paused:
+            self._is_pause_reported = False
+            self._core.emit(facts.MiningContinues(self._tree.height))
 
     def _is_in_startup_pause(self) -> bool:
         """Whether the miner pauses because it has just started, with a chain that may be old."""
