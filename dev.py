@@ -69,6 +69,9 @@ Each command first makes the environment that it needs, if that is missing:
 5. Replace this process by the command, which so gets all signals and gives the exit code. Windows
    cannot do that, so there this process waits for the command.
 
+A program of the five tasks in examples/ runs this file if its Python lacks Nonsuch. In place of
+step 5, its own process then imports from the environment, so an import at `>>>` works too.
+
 Do not install anything else in these folders: it is lost when they are made again.
 """
 
@@ -840,6 +843,19 @@ def run(arguments: list[str]) -> int:
     return become([python, "-P", "-m", "nonsuch", *arguments])
 
 
+def serve_example(_arguments: list[str]) -> int:
+    """Let this process, which runs a file of examples/, and its children use the environment."""
+    try:
+        typed = os.path.relpath(__file__)
+    except ValueError:  # On Windows, the current folder is on another drive.
+        typed = __file__
+    python = enter(USER)
+    os.environ["NONSUCH_PROGRAM"] = shlex.join([sys.orig_argv[0], typed, "run"])
+    sys.path[1:1] = [str(ROOT / "src"), str(USER.packages)]
+    sys.executable, sys.prefix = python, str(USER.folder)
+    return 0
+
+
 def needs_regtest(arguments: list[str]) -> bool:
     """True for the commands that start the Bitcoin node inside this program."""
     starts_node = r"bitcoin( node| -|$)|up (.* )?--network[ =]bitcoin"
@@ -1194,8 +1210,13 @@ def main(arguments: list[str]) -> int:
         return CANNOT_SET_UP
     # Every process would compile all modules again, and the tests start hundreds.
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+    return attempt(COMMANDS[name], arguments[1:])
+
+
+def attempt(command: Callable[[list[str]], int], arguments: list[str]) -> int:
+    """Run a command, and say why if its set-up fails."""
     try:
-        return COMMANDS[name](arguments[1:])
+        return command(arguments)
     except SetupError as error:
         say(str(error))
     except OSError as error:
@@ -1208,3 +1229,7 @@ def main(arguments: list[str]) -> int:
 
 if __name__ == "__main__":
     sys.exit(main(sys.argv[1:]))
+elif __name__ == "example":
+    failure_code = attempt(serve_example, [])
+    if failure_code:
+        sys.exit(failure_code)

@@ -12,6 +12,7 @@ import json
 import os
 import re
 import runpy
+import shlex
 import shutil
 import signal
 import subprocess
@@ -202,6 +203,67 @@ def test_when_all_is_ready_only_the_command_speaks(checkout: Checkout) -> None:
 
 def test_the_program_knows_what_people_type_to_start_it(checkout: Checkout) -> None:
     assert checkout.dev("run", "name")[1].endswith(" dev.py run\n")
+
+
+TASK_FILES = [
+    path
+    for task in ("pool", "race", "comp3221", "com402", "coordinator")
+    for path in sorted((DEV.parent / "examples" / task).rglob("*.py"))
+]
+
+IN_EXAMPLE = """
+import os, subprocess, nonsuch
+print(os.environ["NONSUCH_PROGRAM"].split()[1:], os.path.basename(os.getcwd()), flush=True)
+subprocess.run([sys.executable, "-P", "-m", "nonsuch", "child"])
+print(sys.executable, flush=True)
+sys.exit(nonsuch.main())
+"""
+
+
+def without_packages(checkout: Checkout, path: Path, *arguments: str) -> tuple[int, str, str]:
+    command = [sys.executable, "-S", path, *arguments]
+    options = {"cwd": checkout.folder / "build", "env": checkout.variables, "encoding": "utf-8"}
+    done = subprocess.run(command, capture_output=True, check=False, **options)
+    return done.returncode, done.stdout, done.stderr
+
+
+def beginning_of(task_file: Path, checkout: Checkout) -> Path:
+    """A copy in the small checkout, which goes on with `IN_EXAMPLE` after it has found Nonsuch."""
+    (checkout.folder / "src" / "nonsuch").mkdir(exist_ok=True)
+    beginning, call, _ = task_file.read_text(encoding="utf-8").partition('run_name="example")')
+    copy = checkout.folder / task_file.relative_to(DEV.parent)
+    copy.parent.mkdir(parents=True, exist_ok=True)
+    copy.write_text(beginning + call + IN_EXAMPLE, encoding="utf-8")
+    return copy
+
+
+@pytest.mark.parametrize("path", TASK_FILES, ids=lambda path: path.name)
+def test_a_file_of_a_task_uses_the_environment_of_its_checkout(checkout: Checkout, path) -> None:
+    code, output, errors = without_packages(checkout, beginning_of(path, checkout), "a", "b c")
+    hints, child, python, arguments = output.splitlines()
+    assert (code, errors, child, arguments) == (7, "", "nonsuch child", "nonsuch a b c")
+    assert hints == f"{[shlex.quote(str(Path('../dev.py'))), 'run']} build"
+    assert Path(python) == checkout.folder / PYTHON
+
+
+@pytest.mark.parametrize("path", TASK_FILES, ids=lambda path: path.name)
+def test_a_copy_of_such_a_file_says_what_to_install(fresh: Checkout, path) -> None:
+    code, output, errors = without_packages(fresh, shutil.copy(path, fresh.folder / "build"))
+    assert (code, output, errors.count("\n")) == (1, "", 1)
+    assert "pip install ." in errors
+
+
+@pytest.mark.slow
+def test_a_file_of_a_task_makes_the_environment_or_says_why_it_cannot(fresh: Checkout) -> None:
+    program, backend = beginning_of(TASK_FILES[0], fresh), fresh.folder / "build" / "backend.py"
+    backend.write_text("raise SystemExit(5)", encoding="utf-8")
+    code, output, errors = without_packages(fresh, program)
+    assert (code, output) == (2, "")
+    assert "dev.py: could not install" in errors
+    backend.write_text(BACKEND, encoding="utf-8")
+    code, output, errors = without_packages(fresh, program)
+    assert (code, output.splitlines()[-1]) == (7, "nonsuch")
+    assert "dev.py: ready after" in errors
 
 
 def test_a_command_needs_no_file_that_the_installer_has_generated(checkout: Checkout) -> None:

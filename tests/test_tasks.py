@@ -31,7 +31,7 @@ def defines(path, dotted_name):
 
 
 def check_command(example, line):
-    program, *words = shlex.split(line)
+    program, *words = shlex.split(line.replace("python3 ../../dev.py run", "nonsuch"))
     if program == "nonsuch":
         test_manual.test_a_command_parses(example, words)
         return

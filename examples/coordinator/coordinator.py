@@ -5,7 +5,16 @@ The program runs `nonsuch coordinator` and takes its options too. Like the task'
 each block's header, and begins a new chain at each start; `--journal` changes that.
 """
 
+import runpy
 import sys
+from importlib.util import find_spec
+from pathlib import Path
+
+if not find_spec("nonsuch"):  # In a checkout, dev.py installs it.
+    checkout = Path(__file__).resolve().parent / "../.."
+    if not (checkout / "src/nonsuch").exists():
+        sys.exit("This file needs Nonsuch: install it with `pip install .` in its checkout.")
+    runpy.run_path(str(checkout / "dev.py"), run_name="example")
 
 from nonsuch.cli import main
 

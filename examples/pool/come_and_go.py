@@ -1,6 +1,16 @@
 """A pool searches for one job while its miners come and go."""
 
+import runpy
+import sys
 import time
+from importlib.util import find_spec
+from pathlib import Path
+
+if not find_spec("nonsuch"):  # In a checkout, dev.py installs it.
+    checkout = Path(__file__).resolve().parent / "../.."
+    if not (checkout / "src/nonsuch").exists():
+        sys.exit("This file needs Nonsuch: install it with `pip install .` in its checkout.")
+    runpy.run_path(str(checkout / "dev.py"), run_name="example")
 
 import nonsuch
 

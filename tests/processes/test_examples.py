@@ -38,7 +38,7 @@ class Example:
         self.folder = Path(shutil.copytree(ROOT / "examples" / name, tmp_path / name))
         self.ports = free_ports(3)
         for path in (*self.folder.glob("*.txt"), self.folder / "README.md"):
-            text = path.read_text(encoding="utf-8")
+            text = path.read_text(encoding="utf-8").replace("python3 ../../dev.py run", "nonsuch")
             for offset, port in enumerate(self.ports):
                 text = re.sub(rf"\b{first_port + offset}\b", str(port), text)
             path.write_text(text, encoding="utf-8")
@@ -103,6 +103,17 @@ def test_the_readme_s_two_commands_make_an_entry_in_the_ledger(tmp_path: Path) -
         nodes.wait(EVENT_SECONDS)
     (entry,) = json.loads((example.folder / "ledger.json").read_text("utf-8"))
     assert (entry["node"], entry["nonce"]) == (winner, 4117)
+
+
+@pytest.mark.skipif(not (shutil.which("nc") and shutil.which("bash")), reason="needs nc and bash")
+def test_the_readme_s_line_with_tee_reaches_all_nodes(tmp_path: Path) -> None:
+    example = Example("race", 5000, tmp_path)
+    (server,), (client,) = example.commands("python3 distributed"), example.commands("echo ")
+    with example.started(f"{server} --port {example.ports[0]}") as nodes:
+        for _ in range(3):
+            read_until(nodes, "started on port")
+        replies = subprocess.check_output(["bash", "-c", client], text=True, timeout=EVENT_SECONDS)
+        assert replies == "Transaction received. Processing POW..." * 3
 
 
 def test_three_peers_of_the_assignment_agree_on_a_block(tmp_path: Path) -> None:

@@ -1,5 +1,16 @@
 """The classes of homework 9: `from miner import Block, BlockChain, Miner`."""
 
+import runpy
+import sys
+from importlib.util import find_spec
+from pathlib import Path
+
+if not find_spec("nonsuch"):  # In a checkout, dev.py installs it.
+    checkout = Path(__file__).resolve().parent / "../../.."
+    if not (checkout / "src/nonsuch").exists():
+        sys.exit("This file needs Nonsuch: install it with `pip install .` in its checkout.")
+    runpy.run_path(str(checkout / "dev.py"), run_name="example")
+
 from nonsuch.faces.com402 import TARGET, Block, BlockChain, Miner
 
 __all__ = ["TARGET", "Block", "BlockChain", "Miner"]

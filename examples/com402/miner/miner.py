@@ -7,7 +7,16 @@ In the folder above this one, `from miner.miner import Miner` gives the class. T
 `nonsuch gossip` and takes its options too: `--print` draws the tree of blocks.
 """
 
+import runpy
 import sys
+from importlib.util import find_spec
+from pathlib import Path
+
+if not find_spec("nonsuch"):  # In a checkout, dev.py installs it.
+    checkout = Path(__file__).resolve().parent / "../../.."
+    if not (checkout / "src/nonsuch").exists():
+        sys.exit("This file needs Nonsuch: install it with `pip install .` in its checkout.")
+    runpy.run_path(str(checkout / "dev.py"), run_name="example")
 
 from nonsuch.cli import main
 from nonsuch.faces.com402 import TARGET, Block, BlockChain, Miner
