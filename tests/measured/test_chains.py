@@ -81,7 +81,7 @@ def with_a_partition(monkeypatch, network: str, alone: str) -> Outside:
     return outside
 
 
-def compare_page(compare: Compared, outside: Outside, disks: Disks) -> None:
+def compare_page(compare: Compared, outside: Outside, disks: Disks, *, downloads=True) -> None:
     [tip] = set(disks.tips.values())
     best, nodes = disks.chain(tip), outside.table("nodes")
     totals = outside.table("block_totals")["totals"]
@@ -101,6 +101,9 @@ def compare_page(compare: Compared, outside: Outside, disks: Disks) -> None:
     for row, (at, *reorg) in zip(outside.table("reorgs").values(), disks.reorgs, strict=True):
         names = ("node", "left", "joined", "fork_height", "height")
         compare(row, at=soon(at), **dict(zip(names, reorg, strict=True)))
+        # The blocks of one download come in one message. Gossip miners have no downloads.
+        together = (disks.heights[block.id] for block in disks.of(row.node) if block.at == at)
+        compare(row, further=max(together) - row.height if downloads else 0)
     found = [block for block in disks.first.values() if disks.heights[block.id] > 0]
     mined = Counter(block.node for block in found)
     kept = Counter(block.node for block in found if block.id in best)
@@ -131,7 +134,7 @@ def test_every_number_of_gossip_miners_is_counted_from_outside_too(monkeypatch) 
     ]
     del outside._searches[0]  # The simulation speeds up the search for block 0.
     disks = Disks(stored, first_height=0, lower_wins=False)
-    compare_page(compare, outside, disks)
+    compare_page(compare, outside, disks, downloads=False)
     for name in disks.tips:
         miner, received = outside.world.core(name), outside.received(Announcement, name)
         now = miner.statistics()

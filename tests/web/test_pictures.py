@@ -541,6 +541,41 @@ def test_a_block_spreads_and_a_branch_wins() -> None:
     )
 
 
+def test_a_reorganisation_counts_the_blocks_of_its_whole_download() -> None:
+    story = Story("peer")
+    story.begins("B", role="peer")
+    story.tells("B", peer.Reorganised(7, 7, 20, "b27", 27, in_download=True))
+    story.tells("B", peer.Synchronised(32, 52, 0.1, "A"))
+    story.tells("B", peer.Synchronised(2, 54, 0.1, "A"))
+    assert story.told[-3:] == [
+        "B reorganised to another branch at height 20: 7 blocks removed.",
+        "B caught up with the others: 7 blocks removed, 32 added.",
+        "B caught up with the others.",
+    ]
+    (reorg,) = story.table("reorgs", rows.Reorg).values()
+    assert (reorg.joined, reorg.height, reorg.further) == (7, 27, 25)
+
+
+def test_the_page_of_one_peer_names_a_payment_that_it_has_not_followed() -> None:
+    story = Story("peer")
+    story.picture = Picture(About("peer", reporter="B"))
+    story.tells("B", peer.PaymentDropped("ab", "Alice pays Bob 30", "a rival has won"))
+    story.tells("B", peer.PaymentReturned("ab", "Alice pays Bob 30", 1))
+    assert story.told == [
+        "B dropped the payment 'Alice pays Bob 30': a rival has won.",
+        "B took back the payment 'Alice pays Bob 30' into its mempool.",
+    ]
+
+
+def test_a_transaction_in_a_stale_block_is_not_announced_as_mined() -> None:
+    story = Story("peer")
+    story.picture = Picture(About("peer", reporter="B"))
+    story.tells("B", peer.TransactionAccepted("anna1234", "tea", 1, "", "ab", from_client=True))
+    for best in (False, True):
+        story.tells("B", peer.BlockContent("b1", 1, "00", 5, "tea", ("ab",), best=best))
+        assert (story.told[-1] == "Your transaction 1 is in block 1 of B.") == best
+
+
 def test_a_dead_node_does_not_decide_which_chain_is_best() -> None:
     story = Story("gossip")
     story.begins("a", "b", "c", role="gossip")

@@ -34,11 +34,11 @@ class BlockAccepted(Fact, frozen=True):
 
 
 class BlockContent(Fact, frozen=True):
-    """What a block of a node's best chain contains, for people that open it on a dashboard.
+    """What a block of a node contains, for people that open it on a dashboard.
 
     If it has transactions, `data` has one on each line, and `keys` names them in the same order.
     `fields` has further values of the block, such as its target. `payments` has the bytes of each
-    line's transaction in hex, if the chain has coins.
+    line's transaction in hex, if the chain has coins. `best` is False for a stale block.
     """
 
     is_frequent = True
@@ -51,6 +51,7 @@ class BlockContent(Fact, frozen=True):
     keys: tuple[str, ...] = ()
     fields: dict[str, int | str] = {}  # noqa: RUF012  # msgspec copies an empty default.
     payments: tuple[str, ...] = ()
+    best: bool = True
 
 
 class Restored(Fact, frozen=True):
@@ -62,13 +63,22 @@ class Restored(Fact, frozen=True):
 
 
 class Reorganised(Fact, frozen=True):
-    """Another branch has more work: `left` blocks left the chain, and `joined` blocks joined it."""
+    """Another branch has more work: `left` blocks left the chain, and `joined` blocks joined it.
+
+    A node switches at the first block with more work. `in_download`, more blocks may follow.
+    """
 
     left: int
     joined: int
     fork_height: int
     tip: str
     height: int
+    in_download: bool = False
+
+    def for_people(self) -> dict[str, object]:
+        """The line at the end of a download has the whole count."""
+        unfinished = ("joined", "tip", "height") if self.in_download else ()
+        return dict.fromkeys(("in_download", *unfinished))
 
 
 class WaitingForPool(Fact, frozen=True):

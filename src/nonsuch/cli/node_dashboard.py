@@ -12,6 +12,7 @@ import asyncio
 import time
 from collections.abc import Callable, Iterable, Iterator
 from importlib import import_module
+from itertools import takewhile
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
@@ -20,7 +21,7 @@ from msgspec import structs
 from nonsuch import LocalError
 from nonsuch.chain.block import Block
 from nonsuch.chain.facts import BlockAccepted, BlockContent
-from nonsuch.chain.tree import BlockTree
+from nonsuch.chain.tree import BlockTree, Entry, branch
 from nonsuch.cli.access import read_token
 from nonsuch.cli.join_instructions import typed_elsewhere
 from nonsuch.cli.logs import Logger
@@ -43,6 +44,9 @@ POLL_SECONDS = 1.0
 
 BLOCKS_SHOWN = 100
 """Blocks of a chain that are compared each second, and with which a dashboard begins."""
+
+FORK_DEPTH_MAX = 1_000
+"""A dashboard shows more blocks if the latest fork is within this many: half of what it keeps."""
 
 Look = Callable[[float], Iterable[object]]
 """Returns what a node knows at a time of the event loop, as facts."""
@@ -186,31 +190,44 @@ class NodeDashboard:
 
 
 class ChainView:
-    """The best chain of a node, for its dashboard.
+    """The latest blocks of a node, also stale ones, for its dashboard.
 
-    A node does not log every block that joins its chain: those from its journal, and those that it
+    A node does not log every block that joins its tree: those from its journal, and those that it
     has fetched from others. `new` reports the blocks since the last call.
     """
 
     def __init__(self) -> None:
-        self._shown: dict[int, bytes] = {}
+        self._shown: dict[bytes, tuple[bool, bool]] = {}
 
     def new(
         self, tree: BlockTree[B], content: Callable[[B, int], BlockContent] | None = None
     ) -> Iterator[object]:
-        """Facts about the new blocks of the best chain, the tip last; of many, only the last.
+        """Facts about the latest blocks that are new, or have joined or left the best chain.
 
-        `content` describes a block at a height.
+        The tip is last. `content` describes a block at a height.
         """
-        first = max(tree.lowest, tree.height + 1 - BLOCKS_SHOWN)
-        best = {height: tree.best(height).block for height in range(first, tree.height + 1)}
-        before, self._shown = self._shown, {height: block.id for height, block in best.items()}
-        for height, block in best.items():
-            if before.get(height) != block.id:
+        before, self._shown = self._shown, {}
+        for entry in _latest_entries(tree):
+            block, state = entry.block, (tree.on_best(entry), entry is tree.tip)
+            self._shown[block.id] = is_best, is_tip = state
+            if before.get(block.id) != state:
                 if content is not None:
-                    yield content(block, height)
-                is_tip = height == tree.height
-                yield BlockAccepted(block.id.hex(), height, block.parent.hex(), best=is_tip)
+                    yield structs.replace(content(block, entry.height), best=is_best)
+                yield BlockAccepted(block.id.hex(), entry.height, block.parent.hex(), best=is_tip)
+
+
+def _latest_entries(tree: BlockTree[B]) -> Iterator[Entry[B]]:
+    """The entries of the last heights, and back to the fork of the newest stale branch."""
+    leaves = [leaf for leaf in tree.leaves()[-BLOCKS_SHOWN:] if leaf is not tree.tip]
+    first = tree.height + 1 - BLOCKS_SHOWN
+    newest = branch(leaves[-1] if leaves else None, FORK_DEPTH_MAX)
+    fork = next(filter(tree.on_best, newest), None)
+    if fork and fork.height > tree.height - FORK_DEPTH_MAX:
+        first = min(first, fork.height)
+    for leaf in leaves:
+        recent = branch(leaf, max(0, min(leaf.height + 1 - first, FORK_DEPTH_MAX)))
+        yield from reversed([*takewhile(lambda entry: not tree.on_best(entry), recent)])
+    yield from map(tree.best, range(max(first, tree.lowest), tree.height + 1))
 
 
 def check_dashboard(

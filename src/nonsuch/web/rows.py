@@ -234,7 +234,7 @@ class BlockTotals(msgspec.Struct):
 
 
 class Reorg(msgspec.Struct):
-    """A node changed to another branch."""
+    """A node changed to another branch. Its download then added `further` blocks."""
 
     at: float
     node: str
@@ -242,3 +242,4 @@ class Reorg(msgspec.Struct):
     joined: int
     fork_height: int
     height: int
+    further: int = 0

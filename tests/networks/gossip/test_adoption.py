@@ -118,7 +118,7 @@ def test_people_see_the_chain_from_its_first_known_block_on() -> None:
         str(height) for height in range(15, 4, -1)
     ]
     assert "16 blocks, 5 stale" in picture
-    assert len([*ChainView().new(tree)]) == 11
+    assert len([*ChainView().new(tree)]) == 16
 
 
 def test_while_others_build_on_our_chain_no_branch_without_a_beginning_is_accepted() -> None:

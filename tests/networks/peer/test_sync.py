@@ -46,6 +46,18 @@ def test_a_newcomer_fetches_the_whole_chain(length: int) -> None:
     assert net.told("new", facts.Synchronised) == [facts.Synchronised(length, length, 0.0, "old:1")]
 
 
+def test_a_reorganisation_during_a_download_leaves_the_count_to_the_end_of_it() -> None:
+    net = Net()
+    net.add("old", settings(), *kept(make_blocks(GENESIS, 13)))
+    net.add("new", settings("old"), *kept(make_blocks(GENESIS, 7, "other")))
+    net.connect("new", "old")
+    net.settle()
+    (switch,), (end,) = net.told("new", facts.Reorganised), net.told("new", facts.Synchronised)
+    assert (switch.left, switch.in_download, end.blocks) == (7, True, 13)
+    assert switch.joined in (7, 8)
+    assert switch.for_people() == dict.fromkeys(("in_download", "joined", "tip", "height"))
+
+
 def test_what_was_kept_is_sent_as_it_came() -> None:
     """From one to the next by the wire, and each time through a disk."""
     blocks = make_blocks(GENESIS, 150)

@@ -204,11 +204,11 @@ class OnlyValidating(reporting.Fact, frozen=True):
     advice: str
 
 
-def reorganisation_of(change: Reorged[Block]) -> Reorganised:
+def reorganisation_of(change: Reorged[Block], *, in_download: bool = False) -> Reorganised:
     """The event for this change of the tip."""
     assert change.fork is not None, "all branches have the same genesis"
     left, joined, fork = len(change.disconnected), len(change.connected), change.fork.height
-    return Reorganised(left, joined, fork, change.block.id.hex(), fork + joined)
+    return Reorganised(left, joined, fork, change.block.id.hex(), fork + joined, in_download)
 
 
 def lines_of(transactions: Iterable[Iterable[str]]) -> str:

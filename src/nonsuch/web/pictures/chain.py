@@ -135,7 +135,8 @@ class ChainPart(Part):
         self._move_tip(now, fact.tip, fact.height)
         reorg = Reorg(now.at, now.node, fact.left, fact.joined, fact.fork_height, fact.height)
         self.reorgs.append(reorg)
-        blocks = f"{plural(fact.left, 'block')} removed, {fact.joined:,} added"
+        added = "" if fact.in_download else f", {fact.joined:,} added"
+        blocks = f"{plural(fact.left, 'block')} removed{added}"
         after = f" reorganised to another branch at height {fact.fork_height:,}: {blocks}."
         self._board.notify_of(now, after, "bad", weight=Weight.NOTABLE)
 

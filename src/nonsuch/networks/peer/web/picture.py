@@ -21,11 +21,12 @@ from nonsuch.networks.peer.plan import VISITOR_WALLETS
 from nonsuch.networks.peer.settings import WATCHED_MAX
 from nonsuch.networks.peer.web.rows import Balances, Mempool, OwnTransaction, PaymentFields
 from nonsuch.networks.peer.web.transaction_trails import MEMPOOL, Trail
+from nonsuch.text.formatting import plural
 from nonsuch.web.fleet import SENDER
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import NODES_MAX, Board
-from nonsuch.web.pictures.chain import ChainPart
-from nonsuch.web.pictures.event_sentences import general
+from nonsuch.web.pictures.chain import HEIGHT_MAX, ChainPart
+from nonsuch.web.pictures.event_sentences import Again, general
 from nonsuch.web.rows import GONE, Kind, NodeState, Weight
 from nonsuch.web.tables import Table
 
@@ -49,6 +50,7 @@ class PeerPart(ChainPart):
         super().__init__(board)
         self._trails = BoundedDict[str, Trail](TRAILS_MAX)
         self._keys = BoundedDict[str, None](KEYS_MAX)
+        self._unfinished_reorgs = BoundedDict[str, str](NODES_MAX)
         self._sent = 0
         self._have_trails_changed = False
         self.mempools = Table("mempools", Mempool, NODES_MAX)
@@ -69,6 +71,24 @@ class PeerPart(ChainPart):
     def _running_peers(self) -> set[str]:
         nodes = self._board.nodes.rows
         return {name for name in self.mempools.rows.keys() & nodes if nodes[name].state not in GONE}
+
+    # Downloads.
+
+    def _on_reorganised(self, now: Observation, fact: facts.Reorganised) -> None:
+        super()._on_reorganised(now, fact)
+        key = next(reversed(self.reorgs.rows))
+        self._unfinished_reorgs[now.node] = key if fact.in_download else ""
+
+    def _on_synchronised(self, now: Observation, fact: facts.Synchronised) -> None:
+        """If the peer has switched branches on the way, only now are the added blocks known."""
+        key = self._unfinished_reorgs.pop(now.node, "")
+        if (reorg := self.reorgs.get(key)) is None:
+            self._board.notify_fact(now, fact)
+            return
+        reorg.further = min(max(0, fact.height - reorg.height), HEIGHT_MAX)
+        self.reorgs.touch(key)
+        blocks = f"{plural(reorg.left, 'block')} removed, {reorg.joined + reorg.further:,} added"
+        self._board.notify_of(now, f" caught up with the others: {blocks}.")
 
     # Mempools, and the user's transactions.
 
@@ -109,6 +129,8 @@ class PeerPart(ChainPart):
             self._have_trails_changed = True
             if trail.drop(now.node, reason := fact.reason[:REASON_MAX]):
                 self._announce_payment(now, trail, f"was dropped by {now.node}: {reason}.", "bad")
+        else:
+            self._announce_other_payment(now, "dropped", fact.content, f": {fact.reason}", "bad")
 
     def _on_payment_returned(self, now: Observation, fact: facts.PaymentReturned) -> None:
         self._set_mempool_size(now.node, fact.waiting)
@@ -116,6 +138,16 @@ class PeerPart(ChainPart):
             self._have_trails_changed = True
             if trail.take_back(now.node):
                 self._announce_payment(now, trail, f"is back in the mempool of {now.node}.")
+        else:
+            self._announce_other_payment(now, "took back", fact.content, " into its mempool")
+
+    def _announce_other_payment(
+        self, now: Observation, verb: str, content: str, rest: str, kind: Kind = "info"
+    ) -> None:
+        """The page of a single peer names each payment, since it may be one from before a start."""
+        if self._board.about.row.reporter:
+            after, again = f" {verb} the payment {content!r}{rest}.", Again(f" {verb} a payment")
+            self._board.notify_of(now, after, kind, again=again, weight=Weight.NOTABLE)
 
     def _on_balances(self, now: Observation, fact: facts.Balances) -> None:
         coins = {name[:TEXT_MAX]: fact.coins[name] for name in islice(fact.coins, WATCHED_MAX)}
@@ -137,7 +169,7 @@ class PeerPart(ChainPart):
         block.payments = keys[: min(len(fact.payments), facts.DESCRIBED_MAX)]
         for key, digits in zip(block.payments, fact.payments, strict=False):
             self._add_payment(key, digits)
-        for trail in filter(None, map(self._trails.get, keys)):
+        for trail in filter(None, map(self._trails.get, keys if fact.best else ())):
             self._have_trails_changed = True
             if trail.include(block):
                 self._announce_payment(

@@ -153,7 +153,8 @@ function reorgList({ store }) {
         rows,
         ([key]) => key,
         ([, row]) => {
-          const numbers = [row.fork_height, row.left, row.joined, row.height].map((value) =>
+          const whole = [row.joined, row.height].map((value) => value + (row.further ?? 0));
+          const numbers = [row.fork_height, row.left, ...whole].map((value) =>
             html("td", { class: "number" }, String(value)),
           );
           return html(
