@@ -43,7 +43,14 @@ class Page:
 
     def blocks(self, *, best):
         rows = self._picture.whole()["blocks"].values()
-        return {row.data: bytes.fromhex(row.parent).decode() for row in rows if row.best == best}
+        return {name_of(row.id): name_of(row.parent) for row in rows if row.best == best}
+
+    def described(self):
+        return {row.data for row in self._picture.whole()["blocks"].values() if row.data}
+
+
+def name_of(digits):
+    return bytes.fromhex(digits).decode()
 
 
 def content_of(block, height):
@@ -65,6 +72,8 @@ def test_a_page_has_both_branches_whenever_it_first_looks(left, joined, looks_be
         assert [shown[child] for child in names[1:]] == names[:-1]
     assert len(page.blocks(best=False)) == left
     assert "common 20" in page.blocks(best=True)
+    assert {"own 0", "other 0", f"other {joined - 1}"} <= page.described()
+    assert len(page.described()) <= 4 * BLOCKS_SHOWN
     assert page.look() == 0
 
 

@@ -204,14 +204,18 @@ class ChainView:
     ) -> Iterator[object]:
         """Facts about the latest blocks that are new, or have joined or left the best chain.
 
-        The tip is last. `content` describes a block at a height.
+        The tip is last. `content` describes a block at a height. That takes milliseconds, so the
+        blocks between an old fork and the last ones get no description.
         """
         before, self._shown = self._shown, {}
-        for entry in _latest_entries(tree):
+        entries = dict.fromkeys(_latest_entries(tree))  # Branches may have blocks in common.
+        first = min((entry.height for entry in entries), default=0)
+        between = range(first + BLOCKS_SHOWN, tree.height + 1 - BLOCKS_SHOWN)
+        for entry in entries:
             block, state = entry.block, (tree.on_best(entry), entry is tree.tip)
             self._shown[block.id] = is_best, is_tip = state
             if before.get(block.id) != state:
-                if content is not None:
+                if content is not None and entry.height not in between:
                     yield structs.replace(content(block, entry.height), best=is_best)
                 yield BlockAccepted(block.id.hex(), entry.height, block.parent.hex(), best=is_tip)
 

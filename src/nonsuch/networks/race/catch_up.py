@@ -25,7 +25,7 @@ from datetime import UTC, datetime
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.networks.race.ledger import Entry
 
-DISTANCE_SECONDS_MIN = 0.1
+JITTER_SECONDS = 0.1
 """Added to each distance, because a busy machine delays an arrival by about this much."""
 
 DISTANCE_SECONDS_MAX = 3.0
@@ -44,7 +44,7 @@ PAUSE_SECONDS_MIN = 0.3
 ENTRIES_COMPARED_MAX = 64
 """The newest entries of a text among which the ledger looks for that race."""
 
-CLAIMS_MAX = 10_000
+CLOCK_ERRORS_MAX = 10_000
 """The latest claims whose clock errors a ledger server remembers. Older ones count as exact."""
 
 
@@ -52,7 +52,7 @@ class Clocks:
     """Compares the times of entries, which may come from machines with different clocks."""
 
     def __init__(self) -> None:
-        self._errors = BoundedDict[tuple[str, str], float](CLAIMS_MAX)
+        self._errors = BoundedDict[tuple[str, str], float](CLOCK_ERRORS_MAX)
 
     def note_error(self, claim: Entry, seconds: float) -> None:
         """The times of this claim are `seconds` ahead. If it comes again, its error stays."""
@@ -67,7 +67,7 @@ class Clocks:
         `before` has won the race before that one. False if a time is NaN.
         """
         (arrival, next_arrival), start = arrivals, self._seconds(entry, "start_time")
-        distance = abs(start - arrival) + DISTANCE_SECONDS_MIN
+        distance = abs(start - arrival) + JITTER_SECONDS
         end = max(self._seconds(entry, "end_time"), arrival)
         return (
             distance <= DISTANCE_SECONDS_MAX
