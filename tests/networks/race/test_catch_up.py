@@ -92,7 +92,7 @@ def test_a_node_catches_up_with_more_races_than_the_ledger_compares(network):
 
 
 @pytest.mark.parametrize("first", [1, 2])
-@pytest.mark.parametrize(("apart", "winner"), [(1.5, 2), (2.8, 2), (3.0, 1)])
+@pytest.mark.parametrize(("apart", "winner"), [(1.5, 2), (2.9, 2), (3.0, 1)])
 def test_a_round_may_take_up_to_three_seconds(network, first, apart, winner):
     race = network(2)
     race.send(0, 1)
@@ -133,12 +133,29 @@ def test_a_node_that_thaws_during_a_round_loses_all_that_has_waited_for_it(netwo
     assert race.winners() == [1] * 5 + [2]
 
 
+@pytest.mark.parametrize(("gap", "pause"), [(3, 1.4), (3, 1), (2, 0.7), (1, 0.34), (60, 3)])
+def test_rounds_in_turn_need_a_pause_of_a_sixth_of_their_length(network, gap, pause):
+    race = network()
+    for turn in range(4):
+        for number in (1, 2, 3):
+            race.send(turn * (2 * gap + pause) + number * gap, number)
+    assert race.winners() == [1] * 4
+
+
+def test_a_node_catches_up_in_a_loop_with_short_pauses(network):
+    race = network(2)
+    race.send(0, 1)
+    for turn in range(3):
+        race.send(2 + turn * 0.15, 2, 1)
+    assert race.winners() == [1, 1, 2, 2]
+
+
 def test_a_round_right_after_a_late_arrival_has_one_winner(network):
     race = network(2)
     race.send(0, 1)
     race.send(4, 2)
     race.send(4.1, 1)
-    race.send(4.3, 2)
+    race.send(4.15, 2)
     assert race.winners() == [1, 1]
 
 

@@ -25,20 +25,21 @@ from datetime import UTC, datetime
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.networks.race.ledger import Entry
 
-JITTER_SECONDS = 0.1
+JITTER_SECONDS = 0.05
 """Added to each distance, because a busy machine delays an arrival by about this much."""
 
 DISTANCE_SECONDS_MAX = 3.0
 """An arrival that is further from the start of a race never belongs to it."""
 
-DISTANCES_BEFORE = 4.0
-"""The pause before the race, in distances. A client that sends to three nodes in turn makes 3."""
+DISTANCES_BEFORE = 7.0
+"""The pause before the race, in distances. A client that sends to three nodes in turn makes 3, and
+a person who types at an uneven speed about twice that."""
 
 DISTANCES_AFTER = 0.5
 """The pause before the node's next arrival, in distances. Without one, the race may be that of the
 next arrival, or both arrivals may have waited for a frozen node."""
 
-PAUSE_SECONDS_MIN = 0.3
+PAUSE_SECONDS_MIN = 0.1
 """That pause in seconds. A round for all nodes may take longer than a search."""
 
 ENTRIES_COMPARED_MAX = 64
