@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
 """The assignment's peer: `python3 BlockchainPeer.py ID PORT CONFIG`.
 
-The program runs `nonsuch peer` and takes its options too. Like the report's peer, it sends pickles
-and begins a new chain at each start; `--dialect` and `--journal` change that.
+Example: python3 BlockchainPeer.py A 6000 config_A.txt
+
+Like the report's peer, it sends pickles and begins a new chain at each start. It runs
+`nonsuch peer` with `--dialect pickle --journal off` in place of that command's defaults, and takes
+its options too; `--help` lists them.
 """
 
 import runpy
@@ -13,10 +16,15 @@ from pathlib import Path
 if not find_spec("nonsuch"):  # In a checkout, dev.py installs it.
     checkout = Path(__file__).resolve().parent / "../.."
     if not (checkout / "src/nonsuch").exists():
-        sys.exit("This file needs Nonsuch: install it with `pip install .` in its checkout.")
+        sys.exit("This file needs Nonsuch: run `pip install .` in a checkout of Nonsuch.")
     runpy.run_path(str(checkout / "dev.py"), run_name="example")
 
-from nonsuch.cli import main
+from nonsuch.cli import EXIT_BAD_INPUT, main
 
 if __name__ == "__main__":
+    if {"-h", "--help"} & set(sys.argv):
+        print(__doc__)
+    elif not sys.argv[2:]:  # The example of `nonsuch peer` would start a peer of another protocol.
+        print(__doc__, end="", file=sys.stderr)
+        sys.exit(EXIT_BAD_INPUT)
     main(["peer", "--dialect", "pickle", "--journal", "off", *sys.argv[1:]])

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 """The task's coordinator with five agents, and a round every 15 s: `python3 coordinator.py`.
 
-The program runs `nonsuch coordinator` and takes its options too. Like the task's program, it logs
-each block's header, and begins a new chain at each start; `--journal` changes that.
+Like the task's program, it logs each block's header, and begins a new chain at each start. It runs
+`nonsuch coordinator` with `--agents 5 --rounds --verbose --journal off` in place of that command's
+defaults, and takes its options too.
 """
 
 import runpy
@@ -13,11 +14,13 @@ from pathlib import Path
 if not find_spec("nonsuch"):  # In a checkout, dev.py installs it.
     checkout = Path(__file__).resolve().parent / "../.."
     if not (checkout / "src/nonsuch").exists():
-        sys.exit("This file needs Nonsuch: install it with `pip install .` in its checkout.")
+        sys.exit("This file needs Nonsuch: run `pip install .` in a checkout of Nonsuch.")
     runpy.run_path(str(checkout / "dev.py"), run_name="example")
 
 from nonsuch.cli import main
 
 if __name__ == "__main__":
+    if {"-h", "--help"} & set(sys.argv):
+        print(__doc__)
     options = ["--agents", "5", "--rounds", "--verbose", "--journal", "off"]
     main(["coordinator", *options, *sys.argv[1:]])

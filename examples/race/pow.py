@@ -10,7 +10,7 @@ from pathlib import Path
 if not find_spec("nonsuch"):  # In a checkout, dev.py installs it.
     checkout = Path(__file__).resolve().parent / "../.."
     if not (checkout / "src/nonsuch").exists():
-        sys.exit("This file needs Nonsuch: install it with `pip install .` in its checkout.")
+        sys.exit("This file needs Nonsuch: run `pip install .` in a checkout of Nonsuch.")
     runpy.run_path(str(checkout / "dev.py"), run_name="example")
 
 import nonsuch
@@ -30,5 +30,8 @@ def proof_of_work(data: str, difficulty: int = 2) -> tuple[int, str, float]:
 
 
 if __name__ == "__main__":
+    if sys.argv[1:] in (["-h"], ["--help"]):
+        print(__doc__)
+        sys.exit()
     nonce, digits, seconds = proof_of_work(" ".join(sys.argv[1:]) or "Your transaction data")
     print(f"nonce  {nonce}\nhash   {digits}\ntime   {seconds} s")

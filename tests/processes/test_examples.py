@@ -80,6 +80,24 @@ def test_the_code_of_a_readme_works_in_its_folder(name: str, tmp_path: Path) -> 
     assert re.search(r"^[1-9]\d* passed", shown, re.MULTILINE)
 
 
+@pytest.mark.parametrize(
+    ("name", "program", "line"),
+    [
+        ("coordinator", "coordinator.py", "`--agents 5 --rounds --verbose --journal off` in place"),
+        ("comp3221", "BlockchainPeer.py", "`--dialect pickle --journal off` in place"),
+        ("race", "pow.py", "`python3 pow.py [TEXT]`"),
+    ],
+)
+def test_the_help_of_a_program_has_its_own_defaults(name, program, line, tmp_path: Path) -> None:
+    assert line in Example(name, 5000, tmp_path).output_of(program, "--help")
+
+
+def test_a_peer_without_a_port_shows_the_assignment_s_command(tmp_path: Path) -> None:
+    with Example("comp3221", 6000, tmp_path).started("python3 BlockchainPeer.py A") as peer:
+        assert read_until(peer, "Example").startswith("Example: python3 BlockchainPeer.py A 6000")
+        assert peer.wait(EVENT_SECONDS) == 2
+
+
 def test_pow_returns_nonce_hash_and_time(tmp_path: Path) -> None:
     example = Example("race", 5000, tmp_path)
     vectors = [each for each in VECTORS if each["difficulty"] <= 2]
