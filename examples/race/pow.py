@@ -10,7 +10,7 @@ from pathlib import Path
 if not find_spec("nonsuch"):  # In a checkout, dev.py installs it.
     checkout = Path(__file__).resolve().parent / "../.."
     if not (checkout / "src/nonsuch").exists():
-        sys.exit("This file needs Nonsuch: run `pip install .` in a checkout of Nonsuch.")
+        sys.exit("Nonsuch is missing: in your environment, run `pip install .` in its checkout.")
     runpy.run_path(str(checkout / "dev.py"), run_name="example")
 
 import nonsuch
