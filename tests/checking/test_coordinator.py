@@ -1,6 +1,7 @@
 """The roles `agent` and `coordinator`: each usual mistake is named, and nothing else is."""
 
 import asyncio
+from hashlib import sha256
 from random import Random
 
 import pytest
@@ -20,9 +21,9 @@ from nonsuch.networks.coordinator.check.coordinator_histories import (
     Solves,
     Waits,
 )
-from nonsuch.networks.coordinator.check.history_player import AgentsPlayer
+from nonsuch.networks.coordinator.check.history_player import AgentsPlayer, _forge_answer
 from nonsuch.networks.coordinator.check.model import misses_a_header
-from nonsuch.networks.coordinator.header import STOCK_TARGET
+from nonsuch.networks.coordinator.header import STOCK_TARGET, Header
 from nonsuch.search.shortcuts import first
 from nonsuch.system.sockets import closed_socket_flags
 from tests.checking.checks import CROWD, NONSUCH, all_checked, assert_named, checked, python, told
@@ -129,6 +130,17 @@ async def test_a_crash_at_an_unknown_parent_costs_no_points():
     report = await checked("coordinator", command, patience=0.2)
     assert_named({0: report}, {0: ("advice", "parent", "has exited with code 1")})
     assert report.points == report.points_max
+
+
+@pytest.mark.parametrize("lie", [Lie.HASHED_ONCE, Lie.REVERSED])
+async def test_a_header_for_one_mistake_is_not_valid_by_the_other_one(lie):
+    target = Target.from_work(4)
+    for time in range(50):
+        answer = await _forge_answer(Header.of(4, bytes(32), bytes(32), time, target, 0), lie)
+        once = sha256(answer.data).digest()
+        digests = once, sha256(once).digest()[::-1], sha256(once).digest()
+        valid = [int.from_bytes(digest) <= target.value for digest in digests]
+        assert valid == [lie is Lie.HASHED_ONCE, lie is Lie.REVERSED, False]
 
 
 async def test_an_agent_that_still_answers_earlier_headers_is_not_idle():

@@ -401,14 +401,14 @@ class _PendingSolution:
 
 
 async def _find_nonce(
-    header: Header, puzzle: Puzzle, target: Target, start: int, suits: Callable[[int], bool]
+    header: Header, puzzle: Puzzle, target: Target, start: int, suits: Callable[[Header], bool]
 ) -> Header:
-    """The header with a nonce that solves this puzzle, and for which its true hash `suits`."""
+    """The header with a nonce that solves this puzzle, and with which it `suits`."""
 
     def search(start: int) -> Header:
         while proof := first(puzzle, target, start=start, threads=1):
             answer, start = header.with_nonce(proof.nonce), proof.nonce + 1
-            if suits(HeaderBlock(answer).rank):
+            if suits(answer):
                 return answer
         raise CannotTell("No nonce solves your header.", came=str(header))
 
@@ -429,24 +429,28 @@ def _searchable_target(header: Header) -> Target:
 async def _solve_header(header: Header, start: int, *, is_narrow: bool = False) -> Header:
     target = _searchable_target(header)
     half = Target(target.value // 2)
-    return await _find_nonce(
-        header, header.puzzle, target, start, lambda rank: half.admits(rank) != is_narrow
-    )
+
+    def suits(answer: Header) -> bool:
+        return half.admits(HeaderBlock(answer).rank) != is_narrow
+
+    return await _find_nonce(header, header.puzzle, target, start, suits)
 
 
 async def _forge_answer(header: Header, lie: Lie) -> Header:
     target, puzzle = _searchable_target(header), header.puzzle
     # A narrow miss also shows a test of too few zeros.
     bound = Target(min(target.value * 3 // 2, TARGET_MAX))
+    mistaken = {
+        Lie.HASHED_ONCE: replace(puzzle, hash="sha256"),
+        Lie.REVERSED: replace(puzzle, order="little"),
+    }
     match lie:
         case Lie.ZEROS:
             return Header(bytes(HEADER_BYTES))
         case Lie.FOREIGN:
             return await _solve_header(_rebuild_header(header, sha256d(b"foreign"), target), 0)
-        case Lie.HASHED_ONCE:
-            puzzle, bound = replace(puzzle, hash="sha256"), target
-        case Lie.REVERSED:
-            puzzle, bound = replace(puzzle, order="little"), target
+        case Lie.HASHED_ONCE | Lie.REVERSED:
+            puzzle, bound = mistaken.pop(lie), target
         case Lie.UNSOLVED:
             bound = Target(TARGET_MAX)
         case Lie.EASIER | Lie.EASIEST:
@@ -455,7 +459,14 @@ async def _forge_answer(header: Header, lie: Lie) -> Header:
             puzzle = header.puzzle
         case _:
             pass
-    return await _find_nonce(header, puzzle, bound, header.nonce, lambda n: not target.admits(n))
+
+    def suits(answer: Header) -> bool:
+        """If two mistakes made it valid, the report could name the wrong one."""
+        others = mistaken.values() if lie in (Lie.HASHED_ONCE, Lie.REVERSED) else ()
+        ranks = HeaderBlock(answer).rank, *(other.prove(answer.nonce).rank for other in others)
+        return not any(map(target.admits, ranks))
+
+    return await _find_nonce(header, puzzle, bound, header.nonce, suits)
 
 
 def _rebuild_header(header: Header, parent: bytes, target: Target) -> Header:
