@@ -109,12 +109,19 @@ def test_pow_returns_nonce_hash_and_time(tmp_path: Path) -> None:
     assert example.output_of("pow.py").startswith("nonce  4117\nhash   0000bf0a")
 
 
-def test_the_readme_s_two_commands_make_an_entry_in_the_ledger(tmp_path: Path) -> None:
-    example = Example("race", 5000, tmp_path)
-    (server,), (client,) = example.commands("python3 distributed"), example.commands("nonsuch ")
+@contextlib.contextmanager
+def race_nodes(example: Example) -> Iterator[subprocess.Popen[str]]:
+    (server,) = example.commands("python3 distributed")
     with example.started(f"{server} --port {example.ports[0]}") as nodes:
         for _ in range(3):
             read_until(nodes, "started on port")
+        yield nodes
+
+
+def test_the_readme_s_two_commands_make_an_entry_in_the_ledger(tmp_path: Path) -> None:
+    example = Example("race", 5000, tmp_path)
+    (client,) = example.commands("nonsuch ")
+    with race_nodes(example) as nodes:
         example.output_of("-m", *shlex.split(client))
         winner = read_until(nodes, "wins the POW competition!").split()[0]
         controls.send(nodes, signal.SIGINT)
@@ -126,10 +133,8 @@ def test_the_readme_s_two_commands_make_an_entry_in_the_ledger(tmp_path: Path) -
 @pytest.mark.skipif(not (shutil.which("nc") and shutil.which("bash")), reason="needs nc and bash")
 def test_the_readme_s_line_with_tee_reaches_all_nodes(tmp_path: Path) -> None:
     example = Example("race", 5000, tmp_path)
-    (server,), (client,) = example.commands("python3 distributed"), example.commands("echo ")
-    with example.started(f"{server} --port {example.ports[0]}") as nodes:
-        for _ in range(3):
-            read_until(nodes, "started on port")
+    (client,) = example.commands("echo ")
+    with race_nodes(example):
         replies = subprocess.check_output(["bash", "-c", client], text=True, timeout=EVENT_SECONDS)
         assert replies == "Transaction received. Processing POW..." * 3
 

@@ -20,10 +20,10 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping, Sequence
-from datetime import UTC, datetime
+from datetime import UTC, datetime, tzinfo
 
 from nonsuch.basics.bounded_dict import BoundedDict
-from nonsuch.networks.race.ledger import Entry
+from nonsuch.networks.race.ledger import Entry, time_text
 
 JITTER_SECONDS = 0.05
 """Added to each distance, because a busy machine delays an arrival by about this much."""
@@ -79,6 +79,11 @@ class Clocks:
     def _seconds(self, entry: Mapping[str, object], key: str) -> float:
         error = self._errors.get((str(entry["node"]), str(entry.get("end_time"))), 0.0)
         return clock_seconds(entry.get(key)) - error
+
+
+def local_clock(unix: float, zone: tzinfo | None) -> float:
+    """The time that a machine in this zone writes into an entry, as a number."""
+    return clock_seconds(time_text(unix, zone))
 
 
 def clock_seconds(time: object) -> float:

@@ -13,8 +13,7 @@ import random
 
 from nonsuch.core import BaseCore, Link
 from nonsuch.networks.race import facts, messages
-from nonsuch.networks.race.catch_up import clock_seconds
-from nonsuch.networks.race.ledger import time_text
+from nonsuch.networks.race.catch_up import local_clock
 from nonsuch.networks.race.settings import RaceSettings
 from nonsuch.node import LOCAL, Connected, Disconnected, Finish
 
@@ -37,11 +36,6 @@ class RaceState(BaseCore):
         self.ledger: int | None = None
         self.outage = ""
         """Why the node refuses all transactions; empty if it accepts them."""
-
-    @property
-    def clock(self) -> float:
-        """The time that this node would write into an entry now, as a number."""
-        return clock_seconds(time_text(self.unix, self.settings.zone))
 
     def ask(self, question: messages.Question) -> None:
         """Ask the ledger, if it is available. No question waits for the disk; see `races.py`."""
@@ -77,7 +71,7 @@ class KeeperLink(Link):
             settings.token,
             person=settings.person,
             known_as=self._node.known_as,
-            clock=self._node.clock,
+            clock=local_clock(self._node.unix, settings.zone),
         )
         self.send(hello)
 

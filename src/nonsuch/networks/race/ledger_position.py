@@ -42,7 +42,7 @@ from typing import NamedTuple
 
 from nonsuch.errors import RecordsRefused
 from nonsuch.networks.race import messages
-from nonsuch.networks.race.catch_up import ENTRIES_COMPARED_MAX, Clocks
+from nonsuch.networks.race.catch_up import ENTRIES_COMPARED_MAX, Clocks, local_clock
 from nonsuch.networks.race.ledger import Entry, Ledger, key_of
 from nonsuch.networks.race.ledger_link import RaceState
 from nonsuch.networks.race.messages import JOINED_MARKS_MAX, MARK_BYTES, MARKS_MAX
@@ -109,7 +109,8 @@ class RaceHistory:
         key = key_of(text)
         if (past := self._open.pop(key, None)) is None:  # The text has just arrived.
             past = self.closed.pop(key, PastRaces())
-            past = past._replace(arrivals=(*past.arrivals[-1:], self._node.clock))
+            now = local_clock(self._node.unix, self._node.settings.zone)
+            past = past._replace(arrivals=(*past.arrivals[-1:], now))
         (self._open if waiting else self.closed)[key] = past
         open_races = waiting, text if waiting else "", claim
         record = TextKept(self._epoch, key, past.finished, *open_races, past.seen, past.arrivals)
@@ -221,11 +222,11 @@ class LedgerIndex(Ledger):
         position = self.position_by_count(race)
         if position is None or len(race.arrivals) < 2:
             return position
-        count, claim = self.count(race.text), getattr(race, "entry", None)
+        count = self.count(race.text)
         for later in range(max(position, count + 1 - ENTRIES_COMPARED_MAX), count + 1):
             entry = self.entry(race.text, later)
-            if claim and claim.is_same_claim(entry):  # It has come again, and keeps its entry.
-                return later
+            if isinstance(race, messages.Claim) and race.entry.is_same_claim(entry):
+                return later  # The claim has come again, and keeps its entry.
             if later > 1 and self._clocks.began_together(
                 race.arrivals, entry, before=self.entry(race.text, later - 1)
             ):

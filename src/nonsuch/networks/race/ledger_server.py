@@ -36,8 +36,8 @@ from nonsuch.basics.person_names import PersonNames
 from nonsuch.core import Server, Unexpected
 from nonsuch.errors import RemoteError
 from nonsuch.networks.race import facts, messages
-from nonsuch.networks.race.catch_up import clock_seconds
-from nonsuch.networks.race.ledger import TIME_FORMAT, Entry, key_of, mistake_in_claim, time_text
+from nonsuch.networks.race.catch_up import local_clock
+from nonsuch.networks.race.ledger import TIME_FORMAT, Entry, key_of, mistake_in_claim
 from nonsuch.networks.race.ledger_requests import Overfull
 from nonsuch.networks.race.settings import KeeperSettings
 from nonsuch.node import LOCAL, Connected
@@ -165,8 +165,7 @@ class Keeper(Server[_NodeSession]):
         else:
             session.name = self._names.take(*session.identity, host, before=hello.known_as)
         if hello.clock is not None:
-            own_clock = clock_seconds(time_text(self.unix, self._settings.zone))
-            session.clock_error = hello.clock - own_clock
+            session.clock_error = hello.clock - local_clock(self.unix, self._settings.zone)
         self.greeted(session, "node")
         known_as = "" if session.name == hello.name else session.name
         self.send(session.number, messages.Welcome(self._settings.name, known_as))

@@ -440,17 +440,16 @@ async def _forge_answer(header: Header, lie: Lie) -> Header:
     target, puzzle = _searchable_target(header), header.puzzle
     # A narrow miss also shows a test of too few zeros.
     bound = Target(min(target.value * 3 // 2, TARGET_MAX))
-    mistaken = {
-        Lie.HASHED_ONCE: replace(puzzle, hash="sha256"),
-        Lie.REVERSED: replace(puzzle, order="little"),
-    }
+    other_mistakes: list[Puzzle] = []
     match lie:
         case Lie.ZEROS:
             return Header(bytes(HEADER_BYTES))
         case Lie.FOREIGN:
             return await _solve_header(_rebuild_header(header, sha256d(b"foreign"), target), 0)
         case Lie.HASHED_ONCE | Lie.REVERSED:
-            puzzle, bound = mistaken.pop(lie), target
+            once, backwards = replace(puzzle, hash="sha256"), replace(puzzle, order="little")
+            puzzle, other = (once, backwards) if lie is Lie.HASHED_ONCE else (backwards, once)
+            bound, other_mistakes = target, [other]
         case Lie.UNSOLVED:
             bound = Target(TARGET_MAX)
         case Lie.EASIER | Lie.EASIEST:
@@ -462,9 +461,8 @@ async def _forge_answer(header: Header, lie: Lie) -> Header:
 
     def suits(answer: Header) -> bool:
         """If two mistakes made it valid, the report could name the wrong one."""
-        others = mistaken.values() if lie in (Lie.HASHED_ONCE, Lie.REVERSED) else ()
-        ranks = HeaderBlock(answer).rank, *(other.prove(answer.nonce).rank for other in others)
-        return not any(map(target.admits, ranks))
+        ranks = (mistake.prove(answer.nonce).rank for mistake in other_mistakes)
+        return not any(map(target.admits, (HeaderBlock(answer).rank, *ranks)))
 
     return await _find_nonce(header, puzzle, bound, header.nonce, suits)
 
