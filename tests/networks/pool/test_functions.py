@@ -39,6 +39,7 @@ from nonsuch.networks.pool.scenarios.hash_functions import HashesScenario
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.submitting.requests import raise_if_failed
 from nonsuch.node import Connected, Received, Search, Started
+from nonsuch.scenarios.base import play_seed
 from nonsuch.scenarios.cores import TamperingCore
 from nonsuch.sim.world import World
 from nonsuch.text.addresses import HostPort
@@ -432,3 +433,11 @@ def test_the_only_miner_for_a_job_does_not_audit_others_for_ever(users):
 @pytest.mark.parametrize("seed", [0, 3, 4, 7])
 def test_the_scenario_ends_well(seed: int) -> None:
     assert HashesScenario(seed).run().seconds < 400
+
+
+@pytest.mark.full
+def test_the_first_hash_of_a_slow_job_counts_as_its_advance() -> None:
+    """Five slow jobs share one relay here, and the first lease of one has a single nonce."""
+    report = play_seed(HashesScenario, 760831683)
+    assert not report.error
+    assert "endless jobs" in report.features

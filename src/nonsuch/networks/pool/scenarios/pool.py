@@ -257,7 +257,7 @@ class PoolScenario(FaultScenario[PoolStory]):
         self._is_shared = False
         self._mended_at = 0.0
         self._nodes = [NODE] * ((seed + 1) % NODE_SEEDS == 0)
-        self._endless: list[str] = []
+        self._endless: dict[str, Puzzle] = {}
         self._answers = defaultdict[str, set[tuple[int, ...]]](set)
         self._unlogged: list[object] = []
         self._progress: Counter[str] = Counter()
@@ -327,7 +327,7 @@ class PoolScenario(FaultScenario[PoolStory]):
         """Add endless jobs for all miners and for some, and later a job of a few nonces."""
         puzzles = [self._draw_puzzle()[0]] * ENDLESS_JOBS
         for number, puzzle in enumerate((*puzzles, liteminer(b"message 0"))):
-            self._endless.append(name := f"client-endless-{number}")
+            self._endless[name := f"client-endless-{number}"] = puzzle
             self._add_client(_Case(name, Submit(name, PuzzleForm.of(puzzle), 0, 2**60), (), GREEDY))
         self.world.run(self.world.seconds + CROWDED_SECONDS)
         puzzle = plain(b"message 0 ")
@@ -343,7 +343,9 @@ class PoolScenario(FaultScenario[PoolStory]):
 
         def steps() -> dict[str, int]:
             blocks = {name: self.world.core_of(name, ChainNode).blocks for name in self._nodes}
-            return blocks | {name: max(1, self._progress[name]) for name in self._endless}
+            # The pool hashes one nonce itself, unless the function is slow.
+            own = {name: int(not puzzle.function.is_slow) for name, puzzle in self._endless.items()}
+            return blocks | {name: max(own[name], self._progress[name]) for name in own}
 
         before = steps()
         if not self.world.run_until(lambda: not steps().items() & before.items(), MENDED_SECONDS):
