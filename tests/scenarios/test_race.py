@@ -39,6 +39,12 @@ def test_every_fault_at_every_step_ends_well(case: str, pairs: int) -> None:
     assert not first_step_error(RaceScenario, case, pairs)
 
 
+def test_the_claim_of_a_lost_race_in_a_replaced_ledger_costs_no_later_race(monkeypatch):
+    assert not first_error(RaceScenario, [2321])
+    monkeypatch.setattr(RaceHistory, "_note_late_win", lambda *_: None)
+    assert "0 winners" in first_error(RaceScenario, [2321])
+
+
 @pytest.mark.quick
 def test_a_seed_is_the_same_history_in_another_process() -> None:
     assert hashes_elsewhere(RaceScenario, [1]) == [RaceScenario(1).run().trace_hash]

@@ -111,11 +111,17 @@ class RaceHistory:
             past = self.closed.pop(key, PastRaces())
             now = local_clock(self._node.unix, self._node.settings.zone)
             past = past._replace(arrivals=(*past.arrivals[-1:], now))
-        (self._open if waiting else self.closed)[key] = past
-        open_races = waiting, text if waiting else "", claim
-        record = TextKept(self._epoch, key, past.finished, *open_races, past.seen, past.arrivals)
-        self._node.replace(text_subject(key), record)
+        self._write(key, past, waiting, text if waiting else "", claim)
         self._evict_old_texts()
+
+    def _write(
+        self, key: bytes, past: PastRaces, waiting: int, text: str, claim: Entry | None
+    ) -> None:
+        (self._open if waiting else self.closed)[key] = past
+        record = TextKept(
+            self._epoch, key, past.finished, waiting, text, claim, past.seen, past.arrivals
+        )
+        self._node.replace(text_subject(key), record)
 
     def _evict_old_texts(self) -> None:
         while len(self.closed) > TEXTS_MAX:
@@ -166,9 +172,21 @@ class RaceHistory:
                     return False
                 if not ledger.generation and answer.generation:  # It has got its first entry.
                     self._save_known_ledger(answer.generation, 0, ledger.seen)
+            case messages.Won() if answer.key in self.closed:
+                self._note_late_win(answer)
+                return False
             case _:
                 return False
         return True
+
+    def _note_late_win(self, won: messages.Won) -> None:
+        """The claim of a lost race was under way, and a person has just replaced the ledger.
+
+        No node counts this entry. Without its mark, all nodes would lose the next race to it.
+        """
+        if won.mark not in (past := self.closed[won.key]).seen:
+            past = past._replace(seen=newest_marks(past.seen + won.mark))
+            self._write(won.key, past, 0, "", None)
 
     def _save_known_ledger(self, generation: str, since: int, seen: bytes) -> None:
         self.joined = LedgerKnown(self._node.settings.name, generation, since, self._epoch, seen)
