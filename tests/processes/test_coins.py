@@ -278,11 +278,13 @@ def test_a_wait_for_a_mistyped_id_ends(network, monkeypatch):
 
 def test_the_health_of_a_peer_names_the_present_trouble_of_its_pool(network):
     options = "--block-seconds", "1", "--pay-to", BOB.address, "--pool", str(network.port)
+    # A pool hashes one nonce of each job itself. With the easiest target, it would need no miner.
+    options += "--target", "2**240"
     peer = PeerClient(CoinPeer(network, "A", Chain(), *options).port)
     wait_until(lambda: "is waiting for its pool (cannot reach" in peer.health)
     network.start("pool", "--port", str(network.port), "--journal", "off")
     wait_until(lambda: "(the pool has no miners)" in peer.health)
-    network.start("mine", str(network.port), "--threads", "1")
+    network.miner()
     peer.wait_for_height(1, timeout=EVENT_SECONDS)
     assert peer.health == ""
 
