@@ -115,15 +115,17 @@ def test_a_miner_that_is_killed_amid_thousands_of_lines_continues_with_the_next(
 
 @pytest.mark.parametrize("again", [["a1", "a2", "a2"], None], ids=["file", "no input"])
 def test_lines_that_a_reorganisation_removes_after_a_restart_are_mined_once_more(pair, again):
-    lines, others = ["a1", "a2", "a2"], [f"b{number}" for number in range(6)]
+    # Ben leads by one block, so Anna switches at his last one. If he had more, she would mine
+    # while they arrive, and might overtake them.
+    lines, others = ["a1", "a2", "a2"], ["b1", "b2", "b3", "b4"]
     first = pair.anna(lines)
     first.wait_for("block mined", height=3)
     first.signal(signal.SIGINT)
     first.wait()
     ben = pair.ben(others)
-    ben.wait_for("block mined", data="b5")
+    ben.wait_for("block mined", data=others[-1])
     second = pair.anna(again)
-    ben.wait_for("block accepted", height=9)
+    ben.wait_for("block accepted", height=len(others) + len(lines))
     second.signal(signal.SIGINT)
     second.wait()
 
