@@ -157,3 +157,4 @@ def test_a_command_that_does_not_mine_needs_no_engine(network: Network) -> None:
         process = run_here("gossip", "127.0.0.1:5000", "--no-mine", *option)
         assert process.code == 2
         assert f"{option[0]} is of no use here: --no-mine searches nothing" in process.errors
+        assert "remove one of the two" in process.errors

@@ -164,7 +164,7 @@ def peer(
             raise LocalError(f"{flag} needs the dialect {OURS}, not {dialect}")
     options.refuse_useless(context, USELESS_WITH_COINS if coins else USELESS_WITHOUT_COINS)
     if not mine or (coins and pay_to is None):
-        why = "add --pay-to" if mine else "--no-mine searches nothing"
+        why = "add --pay-to" if mine else "--no-mine searches nothing; remove one of the two"
         options.refuse_useless(context, {"pool": why})
     search_pool = serving.chosen_pool(context, pool, "threads")
     miner = "" if pay_to is None else address_of(read_key(pay_to))
