@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import random
 import re
+from collections import deque
 from collections.abc import Callable
 from functools import partial
 
@@ -372,3 +373,38 @@ def test_a_pool_that_skips_audits_while_its_queue_is_full_is_found(monkeypatch):
     monkeypatch.setattr(audit_policy.AuditPolicy, "_audit_range", skips)
     monkeypatch.setattr(AuditQueue, "holds_back", lambda *_: False)
     assert "without an audit" in str(_first_failure(monkeypatch, Pool))
+
+
+def test_a_pool_that_keeps_the_unaudited_shards_of_a_cheat_is_found(monkeypatch):
+    def keeps(policy, miner, void=audit_policy.AuditPolicy._void_unaudited_shards):
+        standing = miner.standing
+        standing.unaudited = deque(entry for entry in standing.unaudited if entry.waits)
+        return void(policy, miner)
+
+    monkeypatch.setattr(scenario, "TRUSTING_PART", 1.0)
+    monkeypatch.setattr(audit_policy.AuditPolicy, "_void_unaudited_shards", keeps)
+    assert "only a caught cheat has searched" in str(_first_failure(monkeypatch, Pool))
+
+
+def test_a_pool_whose_miners_audit_themselves_after_a_reconnection_is_found(monkeypatch):
+    monkeypatch.setattr(AuditQueue, "_suspect_now", lambda _, audit: audit.suspect)
+    assert "has audited its own shard" in str(_first_failure(monkeypatch, Pool))
+
+
+def test_a_pool_that_audits_no_job_of_a_node_is_found(monkeypatch):
+    def skips(policy, miner, entry, choose=audit_policy.AuditPolicy._audit_range, **more):
+        return None if entry.job.is_transient else choose(policy, miner, entry, **more)
+
+    monkeypatch.setattr(scenario, "NODE_SEEDS", 1)
+    monkeypatch.setattr(audit_policy.AuditPolicy, "_audit_range", skips)
+    assert "('audits', 0)" in str(_first_failure(monkeypatch, Pool))
+
+
+def test_a_pool_in_which_a_node_has_no_part_of_its_own_is_found(monkeypatch):
+    def as_one_of_its_jobs(job, *details, make=client_jobs.ClientJob.make_transient):
+        make(job, *details)
+        job.user = "anna"
+
+    monkeypatch.setattr(scenario, "NODE_SEEDS", 1)
+    monkeypatch.setattr(client_jobs.ClientJob, "make_transient", as_one_of_its_jobs)
+    assert "beside a node of cleo" in str(_first_failure(monkeypatch, Pool))

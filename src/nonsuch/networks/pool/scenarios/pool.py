@@ -8,7 +8,8 @@ must hold:
 
 * every client has the answer that a plain search gives;
 * no honest miner was accused;
-* if the settings ask for that, every shard was audited;
+* if the settings ask for that, every shard was audited, and also the jobs of a node;
+* no miner has audited itself, and a caught cheat's shards were searched again (`audit_judge.py`);
 * every core's own `check_invariants` held after every event;
 * nothing in the pool refers to a job that has ended.
 
@@ -20,7 +21,8 @@ of which not all miners can search all, and a job of a few nonces. Each endless 
 and the node must find blocks. No job may stand still for `STILL_SECONDS`. Finally that user may add
 up to 200 jobs, and another user's job must still get `FAIR_PART` of the work.
 
-Some runs end with a new pool without faults, whose jobs have a bound on their time (`timing.py`).
+Some runs end with a new pool without faults, whose jobs have a bound on their time. Runs with a
+node end with such a pool in which each user and node must get its part (`timing.py`).
 """
 
 from __future__ import annotations
@@ -63,10 +65,11 @@ from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.plan import PLAN
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.relay import SHARDS_A_LEASE
+from nonsuch.networks.pool.scenarios.audit_judge import AuditJudge
 from nonsuch.networks.pool.scenarios.chain_node import ChainNode
 from nonsuch.networks.pool.scenarios.cheats import CHEATS, PoolCheat
 from nonsuch.networks.pool.scenarios.judge import PoolJudge
-from nonsuch.networks.pool.scenarios.timing import TimedPool, check_further_miner
+from nonsuch.networks.pool.scenarios.timing import TimedPool, check_further_miner, check_parts
 from nonsuch.networks.pool.server.client_jobs import SNAPSHOT_RECORDS
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.settings import PoolSettings
@@ -77,7 +80,6 @@ from nonsuch.sim.network import TORTURE, Conditions, Wires
 from nonsuch.sim.world import Ranks, Told, World
 from nonsuch.work.presets import liteminer, plain
 from nonsuch.work.puzzle import Puzzle
-from nonsuch.work.ranges import RangeSet
 from nonsuch.work.shares import SHARES_EXPECTED
 from nonsuch.work.target import Target
 
@@ -250,7 +252,7 @@ class PoolScenario(FaultScenario[PoolStory]):
 
     def __init__(self, seed: int, case: str = "") -> None:
         super().__init__(seed, self.ranks, case)
-        self._judge = PoolJudge(self)
+        self._judge, self._audits = PoolJudge(self), AuditJudge()
         self._above: dict[str, str] = {"pool": ""}
         self._honest: list[str] = []
         self._clusters: dict[str, list[float]] = {}
@@ -259,7 +261,6 @@ class PoolScenario(FaultScenario[PoolStory]):
         self._nodes = [NODE] * ((seed + 1) % NODE_SEEDS == 0)
         self._endless: dict[str, Puzzle] = {}
         self._answers = defaultdict[str, set[tuple[int, ...]]](set)
-        self._unlogged: list[object] = []
         self._progress: Counter[str] = Counter()
         self._seen_jobs = WeakKeyDictionary[Pool, WeakSet[Job]]()
         self._has_snapshots = self.feature("snapshots")
@@ -320,6 +321,9 @@ class PoolScenario(FaultScenario[PoolStory]):
         self._check_outcome()
         if self.feature("timed jobs", TIMED_PART):
             self._check_job_times()
+        if self._nodes:
+            check_parts(self.seed, self._relay_count)
+            self.note_held("without faults, each user and node gets its part of the hash rate")
         given_up = self.count_facts(facts.SearchGivenUp)
         return PoolStory(*self.story_fields(), tuple(self._clusters), given_up)
 
@@ -339,10 +343,15 @@ class PoolScenario(FaultScenario[PoolStory]):
         self.note_held("a small job finishes beside endless ones")
 
     def _check_advance(self) -> None:
-        """Each endless job reports further hashes to its client, and the node gets a block."""
+        """Each endless job reports further hashes to its client, and the node gets a block.
+
+        If the pool must audit all shards, the node's jobs must have had an audit by then.
+        """
 
         def steps() -> dict[str, int]:
             blocks = {name: self.world.core_of(name, ChainNode).blocks for name in self._nodes}
+            if self._nodes and self._settings.audit_fraction == 1 and not self._audits.of_nodes:
+                blocks["audits"] = 0
             # The pool hashes one nonce itself, unless the function is slow.
             own = {name: int(not puzzle.function.is_slow) for name, puzzle in self._endless.items()}
             return blocks | {name: max(own[name], self._progress[name]) for name in own}
@@ -554,9 +563,13 @@ class PoolScenario(FaultScenario[PoolStory]):
         return next((f"a job at {part:.0%}" for part in parts), "")
 
     def before_end(self, name: str) -> None:
-        """An audit whose shard reaches the disk may still be missing in the log."""
-        self._unlogged += self.world.unreported_facts(name)
-        for job in self.world.core_of(name, Pool).jobs.values() if name == "pool" else ():
+        """The disk may get an audit that the log misses, and miss a cheat that the log has."""
+        if name != "pool":
+            return
+        for fact in self.world.unreported_facts(name):
+            self._audits.hear(fact)
+        self._audits.voided.clear()
+        for job in self.world.core_of(name, Pool).jobs.values():
             found = {HALF_DONE: job.done > 1, OPEN_AUDIT: job.audits, PAUSED: job.paused}
             self.run_report.situations.update(filter(found.get, found))
 
@@ -595,6 +608,7 @@ class PoolScenario(FaultScenario[PoolStory]):
     def on_send(self, name: str, receiver: str, message: object) -> None:
         """See `Watcher`."""
         self._judge.on_send(name, message)
+        self._audits.on_send(name, receiver, message)
         if name == "pool" and isinstance(message, Answer):
             is_known = message.job in self._judge.jobs  # The pool names the jobs of LiteMiner.
             self._answers[message.job if is_known else receiver].add(message.nonces)
@@ -617,6 +631,8 @@ class PoolScenario(FaultScenario[PoolStory]):
     def hear(self, emitted: Told) -> None:
         """Report the answers, and the cheats that are caught."""
         _, node, fact = emitted
+        if node == "pool":
+            self._audits.hear(fact)
         if isinstance(fact, facts.Progressed):
             self._progress[node] = fact.done
         elif isinstance(fact, facts.Cheated) and fact.address in self._liars:
@@ -681,6 +697,7 @@ class PoolScenario(FaultScenario[PoolStory]):
             self.run_report.situations |= {EXACT_BESIDE_CHEAT} if self.cheats else set()
         else:
             self.note_incident("not checked: the best answer, which these cheats may hide")
+        self.note_held("no miner audits itself", "a caught cheat's shards are searched again")
         if self._settings.audit_fraction == 1:
             self.note_held("a pool that must audit all shards skips none")
 
@@ -691,19 +708,17 @@ class PoolScenario(FaultScenario[PoolStory]):
         limit = math.inf if target is None else int.from_bytes(target)
         if not all(first <= nonce <= last and job.ranks[nonce] <= limit for nonce in nonces):
             raise Broken(f"{job.client} got {nonces}, which is not valid: {job.submit}")
-        if self._settings.audit_fraction == 1 and job.client != LITEMINER_CLIENT:
+        if job.client != LITEMINER_CLIENT:
             self._check_audits(job.submit, nonces)
 
     def _check_audits(self, job: Submit, nonces: Sequence[int]) -> None:
         """The pool itself hashes a job's last nonce, and all those of a job with few nonces."""
-        emitted = (*(fact for _, _, fact in self.world.facts), *self._unlogged)
-        audits = [one for one in emitted if isinstance(one, facts.AuditPassed | facts.AuditFailed)]
-        audited = RangeSet(range(a.start, a.stop) for a in audits if a.job == job.job)
+        covered, lack = self._audits.searched(job.job), "that only a caught cheat has searched"
+        if self._settings.audit_fraction == 1:
+            covered, lack = self._audits.audited[job.job], "without an audit"
         stop = nonces[-1] if job.target and len(nonces) == job.count else job.last
-        if job.last - job.first >= SHARES_EXPECTED and not audited.covers(job.first, stop):
-            raise Broken(
-                f"{job.job} has nonces without an audit: {[*audited.gaps(job.first, stop)]}"
-            )
+        if job.last - job.first >= SHARES_EXPECTED and (gaps := [*covered.gaps(job.first, stop)]):
+            raise Broken(f"{job.job} has nonces {lack}: {gaps}")
 
     def _is_honest(self, name: str) -> bool:
         """Whether this miner has done nothing for which it may be accused."""

@@ -1,4 +1,4 @@
-"""A pool without faults, which times its jobs: more miners must find the proof sooner.
+"""A pool without faults: more miners must find a proof sooner, and users get equal parts.
 
 The *ideal* time of a job is the hashes up to its answer, divided by the rate of all miners. The
 *efficiency* is the ideal time divided by the true one.
@@ -15,7 +15,8 @@ from nonsuch.networks.pool.client import Client
 from nonsuch.networks.pool.messages import Hello, PuzzleForm, Submit, target_bytes
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
-from nonsuch.networks.pool.relay import Relay
+from nonsuch.networks.pool.relay import SHARDS_A_LEASE, Relay
+from nonsuch.networks.pool.scenarios.chain_node import ChainNode
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Core
 from nonsuch.scenarios.base import Broken
@@ -46,6 +47,10 @@ work, so one unlucky proof can dominate a few jobs."""
 FURTHER_FACTOR = 1.3
 """With a further miner, these jobs together may take this many times as long, plus one round trip:
 the pool must first measure its line."""
+
+PARTS_SECONDS = 60.0
+PART_ERROR_MAX = 0.06
+"""How long the parts of users are measured, and how far each may be from the promised one."""
 
 
 class TimedPool:
@@ -145,3 +150,23 @@ def check_further_miner(seed: int) -> None:
         f"jobs of {before:.2f} s take {after:.2f} s with a further miner, which has"
         f" {rate:.0f} H/s and is {delay:.3f} s away"
     )
+
+
+def check_parts(seed: int, relays: int) -> None:
+    """Draw users with endless jobs, and a node. Raises `Broken` if one does not get its part."""
+    rng, world = random.Random(seed), World(seed, checks=False)
+    rates = [rng.uniform(100, 400) for _ in range(rng.randint(2, 4))]
+    TimedPool(world, PoolSettings(audit_fraction=0.0), rates, relays)
+    users, owner = ["anna", "ben"][: rng.randint(1, 2)], rng.choice(["anna", "cleo"])
+    for number, user in enumerate(users + users[:1] * rng.choice([0, 5])):
+        job = Submit(name := f"job-{number}", PuzzleForm.of(Puzzle(name)), 0, 2**60)
+        world.add(name, partial(Client, Hello("client", person=user), job, rng), dials="pool")
+    world.add("node", partial(ChainNode, owner, rng.choice([1.0, math.inf]), rng), dials="pool")
+    world.run(seconds := PARTS_SECONDS * (SHARDS_A_LEASE if relays else 1))
+    jobs = world.core_of("pool", Pool).jobs.values()
+    for user in users:
+        hashes = sum(job.tried for job in jobs if job.user == user and not job.is_transient)
+        # The node's jobs have ended, so it has its part if the others have no more than theirs.
+        promised = 1 / len({*users, owner}) / (2 if user == owner else 1)
+        if abs((part := hashes / sum(rates) / seconds) - promised) > PART_ERROR_MAX:
+            raise Broken(f"beside a node of {owner}, {user} gets {part:.0%}, not {promised:.0%}")
