@@ -11,9 +11,12 @@ import pytest
 from nonsuch import Puzzle, Target
 from nonsuch.networks.pool.messages import PuzzleForm, target_bytes
 from nonsuch.networks.pool.records import JobOpened
+from nonsuch.networks.pool.server.connected_miners import ConnectedMiners
 from nonsuch.networks.pool.server.fair_share import FairShare
 from nonsuch.networks.pool.server.job import Job
-from nonsuch.networks.pool.server.miner_record import MinerRecord, Speed
+from nonsuch.networks.pool.server.miner_record import LeaseRecord, MinerRecord, Speed
+from nonsuch.networks.pool.server.shard_size import ShardSize
+from nonsuch.networks.pool.settings import PoolSettings
 from tests.networks.pool.table import PUZZLE, hits, lowest
 
 TARGET = Target.from_work(16)
@@ -132,22 +135,27 @@ class Turns(FairShare):
     """Jobs with one letter as their id."""
 
     def __init__(self, names):
-        super().__init__()
+        super().__init__(ShardSize(PoolSettings(), ConnectedMiners(), len))
         self.jobs, self.miner = {}, new_miner()
         self.submit(names)
 
     def submit(self, names, flow="", **options):
         for name in names:
             job = self.jobs[name] = job_for(name=name, **options)
-            job.order, job.flow = len(self.jobs), flow
+            job.order, job.flow, job.queued = len(self.jobs), flow, True
             self.add(job)
 
     def leases(self, count, **shards):
         """The jobs of the next leases. Each takes one shard time, or the `shards` of its job."""
         names = ""
         while len(names) < count and (job := self.next_job(self.miner)):
-            self.take_turn(job, self.miner, shards.get(job.id, 1.0))
-            self.miner.account.charge(job, shards.get(job.id, 1.0))
+            seconds = shards.get(job.id, 1.0) * PoolSettings().shard_seconds
+            self.miner.speed.slot_rate = 1 / seconds
+            self.take_turn(job, self.miner, 1)
+            lease = LeaseRecord(0, job, None, self.miner, None, 0.0, 0, 1, seconds, searched=1)
+            self.charge(lease)
+            self.settle_charge(lease, 0.0)
+            job.book.done.add(0, 1)
             names += job.id
         return names
 
@@ -156,11 +164,11 @@ def new_miner():
     return MinerRecord(1, "host:1", "nonsuch", "miner", evidence=True, speed=Speed(0.0))
 
 
-def test_new_jobs_go_first_and_then_all_take_turns():
+def test_jobs_take_turns_and_a_new_one_joins_the_present_round():
     turns = Turns("abc")
     assert turns.leases(7) == "abcabca"
     turns.submit("d", last=10**12)
-    assert turns.leases(4) == "dbca"
+    assert sorted(turns.leases(4)) == [*"abcd"]
 
 
 def test_the_oldest_three_of_equally_long_jobs_leave_a_quarter_to_the_others():
@@ -212,7 +220,7 @@ def test_new_miners_begin_with_different_jobs():
 
 
 def test_jobs_get_equal_time_within_the_limits_of_what_a_lease_may_cost():
-    for shards, cycle in [(0.5, "aab"), (0.001, "a" * 8 + "b"), (3, "abbb"), (99, "a" + "b" * 9)]:
+    for shards, cycle in [(0.5, "aab"), (0.001, "a" * 8 + "b"), (3, "abbb"), (99, "a" + "b" * 6)]:
         assert cycle * 3 in Turns("ab").leases(60, a=shards)
 
 

@@ -22,6 +22,7 @@ from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Emit, Send
 from nonsuch.work.presets import liteminer
 from nonsuch.work.shares import share_limit
+from nonsuch.work.target import Target
 from tests.networks.pool.table import (
     FORM,
     HARDLY,
@@ -384,16 +385,18 @@ def test_a_lease_is_an_answer_to_a_beat() -> None:
     assert miner.beats() == []
 
 
-def test_a_user_pays_for_the_expected_time_of_a_lease_and_then_for_its_true_time() -> None:
+def test_a_user_pays_for_the_expected_time_of_a_lease_and_then_for_its_hashes() -> None:
     table = Table(SMALL)
-    table.client().says(submit(100))
+    table.client().says(submit(100, target=Target.from_work(20)))
     table.client().says(submit(10_000, job="of another user"))
     miner = table.miner(rate=200.0)
-    usage = table.pool.roster.miners[miner.number].account.usage("host-1")
-    assert usage.seconds == 0.5
-    table.now += 1.25
+    account = table.pool.roster.miners[miner.number].account.parts["host-1"]
+    lease, shard_seconds = miner.lease, SMALL.shard_seconds
+    assert account.time == lease.count / 200 / shard_seconds
+    hashes = miner.result(lease).stop - lease.start
+    assert 0 < hashes < lease.count
     miner.works()
-    assert usage.seconds == 1.25
+    assert account.time == pytest.approx(hashes / 200 / shard_seconds, abs=1e-9)
 
 
 def test_a_miner_gets_no_lease_in_advance_near_the_end_of_a_job() -> None:

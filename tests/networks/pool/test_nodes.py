@@ -83,15 +83,15 @@ def test_a_node_gets_its_half_beside_an_endless_job(
 
 
 @pytest.mark.slow
-def test_a_node_gets_its_part_of_the_miners_of_a_relay(block_work):
-    """Blocks of 0.3 s need express leases, and these get less than half of a relay."""
+def test_a_node_gets_its_half_of_the_miners_of_a_relay(block_work):
+    """Blocks of 0.3 s need express leases, and these alone get less than half of a relay."""
     block_work(0.3 * 4 * RATE)
     network = pool_of(4, relays=1)
     network.world.checks = False
     User(network, "ben").submits("job")
     node = add_node(network)
     network.runs(30)
-    assert 0.45 <= part_of_others(network, 200) / 4 <= 0.65  # The pool sees only one miner.
+    assert 0.45 <= part_of_others(network, 200) / 4 <= 0.55  # The pool sees only one miner.
     assert node.blocks > 230
 
 
@@ -109,7 +109,7 @@ def test_a_node_finds_blocks_beside_a_batch_of_tiny_jobs(block_work, owner):
 
 @pytest.mark.parametrize("owner", ["anna", "ben"])
 def test_quick_blocks_do_not_pause_for_a_stack_of_tiny_leases(block_work, owner):
-    """A miner with such a stack takes no express lease, so the node would wait for a whole turn."""
+    """The node must get its express leases, although hundreds of jobs are as short."""
     block_work(8)
     network = pool_of(1)
     network.world.checks = False

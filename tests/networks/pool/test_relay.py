@@ -698,8 +698,9 @@ def test_an_idle_miner_takes_over_an_audit_that_another_is_slow_to_do() -> None:
     assert slow.ranges == [(0, 500)]
     fast.works()
     assert not fast.leases
-    table.now = 20.0
+    table.now = 4.0
     suspect.works()
+    table.waits(0.5)
     assert fast.ranges == [(0, 500)]
     assert (0, 500) not in slow.ranges
     table.finish(fast, suspect, slow)

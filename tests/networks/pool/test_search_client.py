@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-from itertools import chain, count
 
 import pytest
 from msgspec.structs import replace
@@ -71,11 +70,10 @@ class Stage:
         self.world.deliver("node", Received(LOCAL, Search(self.task, puzzle, range(stop), goal)))
 
     def expect_proof(self):
-        """The pool hashes the last nonce itself, before all others."""
-        nonces = chain([2**64 - 1], count())
-        digests = ((n, hashlib.sha256(b"block %d %d" % (self.task, n)).digest()) for n in nonces)
-        nonce = next(nonce for nonce, digest in digests if digest[0] < 16)
+        """A node takes any proof, not only the first."""
         assert self.world.run_until(lambda: self.answers, self.world.seconds + 200)
+        (nonce,) = self.answers[0].nonces
+        assert hashlib.sha256(b"block %d %d" % (self.task, nonce)).digest()[0] < 16
         assert self.answers == [Searched(self.task, nonce + 1, (nonce,))]
         self.events.clear()
 

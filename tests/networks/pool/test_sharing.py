@@ -146,7 +146,7 @@ def test_a_miner_forgets_users_that_have_left():
         client.says(Hello("client", person=f"person {number}"))
         client.says(submit(10, job=f"job {number}"))
         miner.works()
-    assert len(table.pool.roster.miners[miner.number].account.usages) < 20
+    assert len(table.pool.roster.miners[miner.number].account.parts) < 20
 
 
 # Jobs of one user.

@@ -51,6 +51,7 @@ from nonsuch.networks.pool.miner import Miner, Reconsider, Unable
 from nonsuch.networks.pool.pool import DESCRIBED_MAX, Pool
 from nonsuch.networks.pool.records import JobOpened
 from nonsuch.networks.pool.server.client_jobs import prepare_job, validate_job
+from nonsuch.networks.pool.server.fair_share import order_of
 from nonsuch.networks.pool.server.job import PROOF_PART, Job
 from nonsuch.networks.pool.server.job_queue import JobQueue
 from nonsuch.networks.pool.server.lease_reports import text_and_preset
@@ -315,7 +316,8 @@ class RelayJobQueue(JobQueue):
 
     def next_job(self, miner: MinerRecord) -> Job | None:
         """The oldest job, but first that of an express lease."""
-        return min(filter(miner.can_search, self.queue), key=self._seconds_to_finish, default=None)
+        jobs = sorted(filter(miner.can_search, self.queue), key=order_of)
+        return min(jobs, key=self._seconds_to_finish, default=None)
 
     def may_prefetch(self, job: Job, speed: Speed, count: int) -> bool:
         """No part of an express lease waits behind a whole shard."""

@@ -39,6 +39,7 @@ from typing import NamedTuple
 import msgspec
 
 from nonsuch.basics.bounded_dict import BoundedDict
+from nonsuch.networks.pool.server.account import Account
 from nonsuch.networks.pool.server.connected_miners import ConnectedMiners
 from nonsuch.networks.pool.server.job import PROOF_PART, Job
 from nonsuch.networks.pool.server.miner_record import KINDS_MAX, MinerRecord, Unaudited
@@ -175,7 +176,7 @@ class AuditQueue:
     def __init__(self, settings: PoolSettings, roster: ConnectedMiners) -> None:
         self._settings, self._roster = settings, roster
         self.waiting: list[Audit] = []
-        self._clock = 0.0
+        self._account = Account()
         self._jobs_of_user = Counter[str]()
         self.leased: dict[int, Audit] = {}
         self.own: Audit | None = None
@@ -202,9 +203,9 @@ class AuditQueue:
     def add(self, audit: Audit, *, is_urgent: bool = False) -> None:
         """Add an audit. The pool does an urgent one if no miner is idle."""
         self._update_counts(audit, 1)
-        job = audit.job
-        cost = audit.count * job.hash_seconds * self._jobs_of_user[job.user]
-        audit.turn = job.audit_turn = max(self._clock, job.audit_turn) + cost
+        job, part = audit.job, self._account.part(audit.job.order)
+        part.time += audit.count * job.hash_seconds * self._jobs_of_user[job.user]
+        audit.turn = part.time
         if is_urgent:
             audit.since = -math.inf
         self._queue(audit)
@@ -214,7 +215,7 @@ class AuditQueue:
 
     def _take(self, audit: Audit | None) -> Audit | None:
         if audit is not None:
-            self._clock = max(self._clock, audit.turn)
+            self._account.clock = max(self._account.clock, audit.turn)
             self.waiting.remove(audit)
         return audit
 

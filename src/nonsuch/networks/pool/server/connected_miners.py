@@ -153,15 +153,13 @@ class ConnectedMiners:
     def miners_for_express(
         self, job: Job, may_take: Callable[[MinerRecord], bool] = lambda _: True
     ) -> Iterator[MinerRecord]:
-        """Miners for an express lease of a job that they do not search now. Each must get one."""
+        """Miners for an express lease of this job. Each must get one."""
         if not self.able_for(job):
             return
         for miner in nearest_first(islice(self.express.values(), EXPRESS_MINERS_MAX)):
             self.express.pop(miner.peer)
             self.update_idle(miner)
-            oldest = next(iter(miner.leases.values()), None)
-            is_free = not (oldest and oldest.job is job)
-            if miner.wants_express and is_free and miner.can_search(job) and may_take(miner):
+            if miner.wants_express and miner.can_search(job) and may_take(miner):
                 del self.express[miner.peer]
                 yield miner
 

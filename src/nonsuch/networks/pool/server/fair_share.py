@@ -1,28 +1,12 @@
-"""Whose turn it is at a miner: first the user, then the priority, the flow and the job.
+"""Whose turn it is at a miner, and what a lease costs. `scheduler.py` has the order in words.
 
-**Users.** Each miner divides its time equally between the users whose jobs it can search, by *fair
-queuing* (Demers, Keshav and Shenker, 1989). Its `Account` has the seconds that it has spent on each
-user, and its next lease is for the user with the fewest. A lease costs its expected time at once,
-and the difference to its true time when it ends. A user that arrives starts at the account's
-`clock`, which is what an equal part would be by now. So a user that was away has saved nothing.
+Each miner has one `Account`, whose unit is the miner's shard time. It has these parts:
 
-**Priorities** order only the jobs of one user: the miner takes the highest that it can search.
+    user ── flow ──┬── True     the express leases
+                   └── False    the other leases ── seat
 
-**Flows** divide a user's time in the same way. Each node with `--pool` is a flow, and all other
-jobs together are one. A node's jobs are too short-lived to wait for a turn of their own.
-
-**Jobs** of one flow take turns by *deficit round robin* (Shreedhar and Varghese, 1996). The miner
-visits *seats*, each with one job. A visit gives the seat a credit of one shard time, and each lease
-costs its expected time. A job that the miner cannot search has no seat, so it earns no credit.
-
-- Of jobs of similar length, only the oldest few have seats, or a batch would get all its answers at
-  its end. A much shorter job is in another *length class*, so it does not wait for them. A job
-  whose proof may lie in its open leases goes behind the others: a further lease could be in vain.
-- If a job has no seat, a quarter of all seats are for the job that has waited longest for a lease.
-  So no job starves. If many jobs are *endless*, they share only these seats, since none ends early.
-
-**A new user or job** gets its first lease out of turn, as new flows do in FQ-CoDel (RFC 8290). The
-next lease is then in turn again, so that a stream of new ones cannot starve the others.
+A *flow* is a node with `--pool`, or all other jobs of the user together. A node's jobs are too
+short-lived to have a part of their own. So are those of a batch, which pay through their *seats*.
 """
 
 from __future__ import annotations
@@ -33,32 +17,45 @@ from collections import Counter, OrderedDict, defaultdict
 from itertools import islice, takewhile
 from operator import attrgetter
 
+from nonsuch.networks.pool.server.account import Account
 from nonsuch.networks.pool.server.job import PROOF_PART, Job
-from nonsuch.networks.pool.server.miner_record import MinerRecord
-from nonsuch.networks.pool.server.user_accounts import Usage
+from nonsuch.networks.pool.server.miner_record import LeaseRecord, MinerRecord
+from nonsuch.networks.pool.server.shard_size import FIRST_SECONDS, ShardSize
 
-FIRST_CREDIT = 0.5
-"""A seat's credit at the first visit, in shard times. With 1, a shard that is a little too short
-would earn a second one."""
+TURN_LEAD = 1.5
+"""Shard times that a part may be ahead of the clock when it has its turn. With 1, a new job of 4 s
+takes longer at miners without express leases."""
 
-COST_MIN = 0.125
-COST_MAX = 8.0
-"""Limits for what a lease costs its seat, in shard times: its expected time may be wrong."""
+EXPRESS_LEAD = 3.0
+"""The same for an express lease. Turns alone put a part ahead by less, so they never prevent one.
+Without a limit, a batch of short jobs would get half of a miner beside any number of users."""
+
+TICK_MAX = 0.5
+"""The most that one lease counts for the clock. Long jobs then stay ahead of it, and a new user
+waits for two of their leases, and not for half of them."""
+
+SEAT_COST_MIN, SEAT_COST_MAX = 0.125, 8.0
+"""Limits for what a lease costs its seat, since its expected time may be wrong. They bound the wait
+for a turn. With a minimum of 0.03, endless jobs get 0.26 beside a batch, and not 0.32."""
 
 JOBS_IN_TURN = 3
-"""Jobs of one length class that have seats. With one, an unlucky search would delay all others."""
+"""Jobs of one length class that have seats. With one, an unlucky search would delay all others.
+With three, 30 equal jobs get their first answer after a ninth of the time."""
 
 CLASS_FACTOR = 4
-"""The factor between the expected times of two length classes."""
+"""The factor between the expected times of two length classes. So a job of 8 s takes 15 s beside
+twelve long ones of its user, and does not wait for their end."""
 
 SECOND_CLASS = 12
 """The length class of a job of one second. That of a single hash must not be negative."""
 
 ENDLESS_CLASS = 24
-"""Jobs from this length class on count as endless: `hashlib` would need half a year for one."""
+"""The class of all *endless* jobs, for which `hashlib` would need half a year or more. None ends
+early, so the oldest need no seats, and five of them get a fifth each."""
 
 AWAITED_ROUNDS = 4
-"""Rounds of half a second in which a node's next job may come: a round trip on a very slow line."""
+"""Rounds of half a second in which a node's next job may come: a round trip on a very slow line.
+Without this wait, blocks of 0.3 s get 0.1 of a cluster beside a long job, and not 0.5."""
 
 order_of = attrgetter("order")
 
@@ -66,62 +63,54 @@ order_of = attrgetter("order")
 def length_class(job: Job) -> int:
     """A number that grows with the expected time of the whole job, and never changes."""
     nonces = min(job.total, job.work * job.opened.count)
-    return max(0, math.floor(math.log(nonces * job.hash_seconds, CLASS_FACTOR)) + SECOND_CLASS)
+    length = math.floor(math.log(nonces * job.hash_seconds, CLASS_FACTOR)) + SECOND_CLASS
+    return max(0, min(length, ENDLESS_CLASS))
 
 
 def _rank_in_class(job: Job) -> tuple[float, int]:
-    """First how likely its open leases have its proofs, and then its age."""
+    """First how likely its open leases have its proofs, and then its age.
+
+    By age alone, a batch would use 68 % of eight miners, and not 96 %.
+    """
     book = job.book
     return 0 if book.returned else book.leased // (PROOF_PART * job.proof_work), job.order
 
 
 class Flow:
-    """The queued jobs of one flow with one priority, and their `ranks`."""
+    """The queued jobs of one flow with one priority, and their `ranks`, the longest waiting first.
+
+    `seat` is that of the latest `next_job`.
+    """
 
     def __init__(self) -> None:
-        self.ranks: dict[Job, tuple[float, int]] = {}
-        self._new = OrderedDict[Job, None]()
-        self._longest_waiting = OrderedDict[Job, None]()
-        self._classes: dict[int, list[Job]] = {}
-        self._latest_turn = 0
+        self.ranks = OrderedDict[Job, tuple[float, int]]()
+        self._classes = defaultdict[int, list[Job]](list)
+        self.seat = 0
 
-    def add(self, job: Job) -> None:
-        """Add a job that has had no turn."""
-        self._new[job] = self._longest_waiting[job] = None
-        self._put_in_class(job)
+    def put(self, job: Job) -> None:
+        """Add a job, or rank it again because its leases have changed."""
+        if (rank := _rank_in_class(job)) != self.ranks.get(job):
+            if job in self.ranks:
+                self._take_from_class(job)
+            self.ranks[job] = rank
+            insort(self._classes[length_class(job)], job, key=self.ranks.__getitem__)
 
     def remove(self, job: Job) -> None:
         """Remove a job."""
-        self._new.pop(job, None)
-        del self._longest_waiting[job]
         self._take_from_class(job)
-
-    def update(self, job: Job) -> None:
-        """The leases of a job have changed."""
-        if self.ranks[job] != _rank_in_class(job):
-            self._take_from_class(job)
-            self._put_in_class(job)
-
-    def _put_in_class(self, job: Job) -> None:
-        self.ranks[job] = _rank_in_class(job)
-        insort(self._classes.setdefault(length_class(job), []), job, key=self.ranks.__getitem__)
+        del self.ranks[job]
 
     def _take_from_class(self, job: Job) -> None:
-        jobs = self._classes[length := length_class(job)]
-        del jobs[bisect_left(jobs, self.ranks[job], key=self.ranks.__getitem__)], self.ranks[job]
-        if not jobs:
-            del self._classes[length]
+        jobs = self._classes[length_class(job)]
+        del jobs[bisect_left(jobs, self.ranks[job], key=self.ranks.__getitem__)]
 
-    def next_job(self, miner: MinerRecord, usage: Usage) -> Job | None:
+    def next_job(self, miner: MinerRecord, account: Account) -> Job | None:
         """The job whose turn it is at this miner; None if it can search none."""
         seats = self._seats(miner)
-        if not usage.was_out_of_turn:
-            new = (seat for seat, job in seats.items() if seat >= 0 and job in self._new)
-            usage.seat = min(new, key=lambda seat: seats[seat].order, default=None)
-            if job := self._new_endless_job(miner) if usage.seat is None else seats[usage.seat]:
-                return job
-        usage.seat = self._seat_in_turn(sorted(seats), usage)
-        return None if usage.seat is None else seats[usage.seat]
+        # New miners begin at different seats: some stay for only one lease.
+        order = seats if account.parts else sorted(seats, key=lambda n: (n <= self.seat, n))
+        self.seat = next(iter(account.in_turn(order)), self.seat)
+        return seats.get(self.seat)
 
     def _seats(self, miner: MinerRecord) -> dict[int, Job]:
         """The jobs by the numbers of their seats, which are negative for the longest waiting."""
@@ -131,38 +120,13 @@ class Flow:
                 first = [*islice(filter(miner.can_search, jobs), JOBS_IN_TURN)]
                 best = (job for job in first if self.ranks[job][0] == self.ranks[first[0]][0])
                 seats.update(enumerate(best, JOBS_IN_TURN * length))
-        waiting = filter(miner.can_search, self._longest_waiting)
+            elif not jobs[-1].book.done and miner.can_search(jobs[-1]):
+                seats[JOBS_IN_TURN * length] = jobs[-1]  # It is new, and its answer may be near.
+        waiting = filter(miner.can_search, self.ranks)
         if len(seats) < len(self.ranks) and (job := next(waiting, None)):
             count = max(1, math.ceil(len(seats) / JOBS_IN_TURN))
             seats.update(dict.fromkeys(range(-count, 0), job))
         return seats
-
-    def _new_endless_job(self, miner: MinerRecord) -> Job | None:
-        """The latest one needs no seat for its first lease: its answer may be near."""
-        job = next(reversed(self._new), None)
-        return job if job and length_class(job) >= ENDLESS_CLASS and miner.can_search(job) else None
-
-    def _seat_in_turn(self, seats: list[int], usage: Usage) -> int | None:
-        # New miners begin with different jobs.
-        index = bisect_left(seats, self._latest_turn + 1 if usage.turn is None else usage.turn)
-        while seats:
-            seat = seats[index % len(seats)]
-            if usage.credits.get(seat, FIRST_CREDIT) > 0:
-                usage.turn = self._latest_turn = seat
-                return seat
-            usage.credits[seat] += 1
-            index += 1
-        return None
-
-    def take_turn(self, job: Job, usage: Usage, shards: float) -> None:
-        """The miner gets a lease of this job, for this many shard times."""
-        self._longest_waiting.move_to_end(job)
-        usage.was_out_of_turn = job in self._new and len(self.ranks) > 1
-        self._new.pop(job, None)
-        seat, usage.seat = usage.seat, None
-        if seat is not None and len(self.ranks) > 1:  # A lone job pays nothing.
-            credit = usage.credits.get(seat, FIRST_CREDIT) - max(COST_MIN, shards)
-            usage.credits[seat] = max(-COST_MAX, credit)
 
 
 class UserQueue:
@@ -173,22 +137,22 @@ class UserQueue:
         self.priorities: list[int] = []
         self.arrivals = OrderedDict[Job, int]()
 
-    def next_job(self, miner: MinerRecord, usage: Usage) -> Job | None:
-        """If the miner can search none, `usage.passed` spares it these jobs the next time."""
-        ability, (before, passed) = (miner.reconsidered, miner.has_much_to_read), usage.passed
+    def next_job(self, miner: MinerRecord, account: Account) -> Job | None:
+        """If the miner can search none, `account.passed` spares it these jobs the next time."""
+        ability, (before, passed) = (miner.reconsidered, miner.has_much_to_read), account.passed
         is_known = ability == before
         later = takewhile(lambda job: self.arrivals[job] > passed, reversed(self.arrivals))
         able = list(islice(filter(miner.can_search, later), 2)) if is_known else []
         if len(able) == 1:
             return able[0]
         if able or not is_known:
-            usage.passed = None, 0
+            account.passed = None, 0
             for flows in map(self.tiers.__getitem__, reversed(self.priorities)):
-                for name, flow_usage in usage.flows.in_turn(flows):
-                    if job := flows[name].next_job(miner, flow_usage):
+                for name in account.in_turn(flows):
+                    if job := flows[name].next_job(miner, account.part(name).part(False)):
                         return job
         if not miner.returned:  # Otherwise the next check of a result may change what it can do.
-            usage.passed = ability, next(reversed(self.arrivals.values()))
+            account.passed = ability, next(reversed(self.arrivals.values()))
         return None
 
 
@@ -198,7 +162,8 @@ class FairShare:
     A node that has no job in the queue is `awaited` for some rounds: its next job may come soon.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, size: ShardSize) -> None:
+        self._size = size
         self.users: dict[str, UserQueue] = {}
         self.awaited = Counter[str]()
         self._arrivals = 0
@@ -214,7 +179,7 @@ class FairShare:
         if job.priority not in queue.tiers:
             queue.tiers[job.priority] = defaultdict(Flow)
             insort(queue.priorities, job.priority)
-        self.flow_of(job).add(job)
+        self.flow_of(job).put(job)
         del self.awaited[job.flow]
 
     def remove(self, job: Job) -> None:
@@ -232,34 +197,74 @@ class FairShare:
         if not queue.tiers:
             del self.users[job.user]
 
-    def end_round(self) -> None:
-        """Give up the nodes that were awaited in vain."""
-        self.awaited -= Counter(self.awaited.keys())
-
     def count_rivals(self, job: Job) -> int:
         """How many other jobs have the flow and the priority of this queued one."""
         return len(self.flow_of(job).ranks) - 1
 
-    def count_other_flows(self, job: Job) -> int:
-        """How many other flows with the user and the priority of this job are queued."""
-        queue = self.users.get(job.user)
-        flows = queue.tiers.get(job.priority, {}) if queue else {}
-        return len(flows) - (job.flow in flows)
-
     def is_outranked(self, job: Job) -> bool:
-        """Whether the user of this queued job has one of a higher priority in the queue."""
-        return self.users[job.user].priorities[-1] > job.priority
+        """Whether the job is queued behind a higher priority of its user."""
+        return job.queued and self.users[job.user].priorities[-1] > job.priority
 
     def next_job(self, miner: MinerRecord) -> Job | None:
         """The job of this miner's next lease; None if it can search none."""
-        for user, usage in miner.account.in_turn(self.users):
-            usage.flows.shard_seconds = miner.account.shard_seconds
-            if job := self.users[user].next_job(miner, usage):
+        for user in miner.account.in_turn(self.users):
+            if job := self.users[user].next_job(miner, miner.account.part(user)):
                 return job
         return None
 
-    def take_turn(self, job: Job, miner: MinerRecord, shards: float) -> None:
-        """The miner gets a lease of its `next_job`, for this many shard times."""
-        flows = miner.account.take_turn(job.user, shards).flows
-        flows.shard_seconds = miner.account.shard_seconds
-        self.flow_of(job).take_turn(job, flows.take_turn(job.flow, shards), shards)
+    def may_express(self, job: Job, miner: MinerRecord) -> bool:
+        """Whether an express lease leaves other users, flows and jobs their part."""
+        if (oldest := next(iter(miner.leases.values()), None)) and _are_alike(oldest.job, job):
+            return False  # Long jobs would get 0.17 beside a batch, and not 0.32.
+        account, flows = miner.account, self.users[job.user].tiers[job.priority]
+        for key, rivals in (job.user, self.users), (job.flow, flows), (True, flows[job.flow].ranks):
+            clock, account = account.clock, account.part(key)
+            if len(rivals) > 1 and account.time > clock + EXPRESS_LEAD:
+                return False
+        return not self.is_outranked(job)
+
+    # What a lease costs.
+
+    def take_turn(self, job: Job, miner: MinerRecord, count: int) -> None:
+        """The miner gets up to `count` nonces of its `next_job`, and the job's seat pays."""
+        flow, speed = self.flow_of(job), miner.speed
+        flow.ranks.move_to_end(job)
+        if len(flow.ranks) > 1:
+            time = speed.slot_seconds(job, min(count, job.book.free)) / self._size.seconds(speed)
+            cost = max(SEAT_COST_MIN, min(time, SEAT_COST_MAX))
+            seats = miner.account.part(job.user).part(job.flow).part(False)
+            seats.charge([flow.seat], cost, TURN_LEAD, cost)
+
+    def charge(self, lease: LeaseRecord) -> None:
+        """A lease is given: its user and its flow pay for its expected time, until it ends."""
+        seconds = min(lease.expected_seconds, self._size.seconds(lease.miner.speed))
+        self._set_cost(lease, seconds, EXPRESS_LEAD if lease.is_express else TURN_LEAD, 0.0)
+
+    def settle_charge(self, lease: LeaseRecord, now: float) -> None:
+        """A lease has ended: it costs its hashes at the miner's rate, or without a result its time.
+
+        It also costs a round trip, if the miner has waited for the line. Beside an express lease a
+        miner is busy, except between the jobs of a node: there, blocks of 0.3 s would leave another
+        user 0.42 of distant miners. An express lease does not move the clock, or three nodes would
+        take more than their part by such leases.
+        """
+        elapsed = 0.0 if lease.began_at is None else (lease.returned_at or now) - lease.began_at
+        expected = lease.expected_seconds or FIRST_SECONDS
+        hashing = expected * lease.searched / (lease.stop - lease.start)
+        line = lease.miner.speed.line_seconds * (lease.job.is_transient or not lease.is_express)
+        seconds = max(hashing, min(elapsed, (hashing or expected) + line))
+        self._set_cost(lease, seconds, math.inf, 0.0 if lease.is_express else TICK_MAX)
+
+    def _set_cost(self, lease: LeaseRecord, seconds: float, lead: float, tick_max: float) -> None:
+        """Audits have their own turns. Those of one job could use all of its user's time."""
+        if not lease.is_audit:
+            job, speed = lease.job, lease.miner.speed
+            time = seconds / max(1, speed.slots) / self._size.seconds(speed)
+            keys = job.user, job.flow, lease.is_express
+            lease.miner.account.charge(keys, time - lease.charged, lead, min(time, tick_max))
+            lease.charged = time
+
+
+def _are_alike(job: Job, other: Job) -> bool:
+    is_rival = (job.user, job.priority, job.flow) == (other.user, other.priority, other.flow)
+    return is_rival and length_class(job) == length_class(other)

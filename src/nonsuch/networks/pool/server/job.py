@@ -117,8 +117,6 @@ class Job:
         """The first known nonces that meet the target, ascending; as many as the job wants."""
         self.audits = 0
         """Open audits of its shards."""
-        self.audit_turn = 0.0
-        """The `Audit.turn` of the latest one."""
         self.ended = ""
         """Why the job ends without an answer. It then gets no further lease."""
         self.order = 0

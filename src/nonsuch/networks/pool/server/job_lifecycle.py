@@ -84,6 +84,7 @@ class JobLifecycle(Server[PoolSession]):
         self.checks = SlowHashQueue(self.roster, self.search)
         self.shard_size = ShardSize(settings, self.roster, self.checks.spacing)
         self.dispatcher = self._create_job_queue()
+        self.fair_share = self.dispatcher.fair_share
         self.jobs: dict[str, Job] = {}
         self.active: dict[str, Job] = {}
         self.audited: dict[str, Job] = {}
@@ -92,7 +93,7 @@ class JobLifecycle(Server[PoolSession]):
         self._unvisited: list[str] = []
         self.leases: dict[int, LeaseRecord] = {}
         self.reports = LeaseReports(
-            self, self.roster, self.dispatcher, self.leases, is_watched=settings.watched
+            self, self.roster, self.fair_share, self.leases, is_watched=settings.watched
         )
         self.number = self._task = self._order = 0
         self.requeues: Counter[str] = Counter()
@@ -156,7 +157,7 @@ class JobLifecycle(Server[PoolSession]):
         count = self.shard_size.nonces(job, miner, dispatcher.nonces_to_divide(job, miner.speed))
         if not miner.has_room and not dispatcher.may_prefetch(job, miner.speed, count):
             return False
-        dispatcher.take_turn(job, miner, count)
+        self.fair_share.take_turn(job, miner, count)
         self._send_lease(job, self._allocate_shard(job, count), miner)
         return True
 
@@ -211,6 +212,8 @@ class JobLifecycle(Server[PoolSession]):
         self.number += 1
         self.desk.leased[self.number] = audit
         self._send_lease(audit.job, Shard(audit.start, audit.stop, []), miner, audit)
+        miner.audited = True
+        self.roster.update_idle(miner)
 
     def _send_lease(
         self,
@@ -240,7 +243,7 @@ class JobLifecycle(Server[PoolSession]):
         lease.likely_seconds = (seconds or math.inf) * min(1, work / count)
         self.active[job.id] = job
         miner.hold(lease)
-        self.dispatcher.charge(lease)
+        self.fair_share.charge(lease)
         miner.spoken_at = now
         bits = 0 if quota is None else quota.bits
         puzzle = job.opened.puzzle if miner.note_puzzle(job, number, now) else None
@@ -349,6 +352,7 @@ class JobLifecycle(Server[PoolSession]):
 
     def merge(self, lease: LeaseRecord, scan: Scan) -> Audit | None:
         """End a lease with its checked result. Returns the audit that it was for, if any."""
+        lease.searched = scan.stop - lease.start
         job, audit = lease.job, self.close_lease(lease)
         if audit is None:
             job.progressed_at = self.now
@@ -408,7 +412,7 @@ class JobLifecycle(Server[PoolSession]):
         if lease.returned_at is not None:
             self.checks.remove(lease.number)
         lease.miner.release(lease)
-        self.dispatcher.settle_charge(lease, self.now)
+        self.fair_share.settle_charge(lease, self.now)
         if lease.is_express:
             self.dispatcher.note_if_short(lease.job)
         if lease.job.ended:

@@ -17,8 +17,8 @@ from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import CAUSES, COUNT_MAX, Status, target_of
 from nonsuch.networks.pool.records import JobClosed
 from nonsuch.networks.pool.server.connected_miners import ConnectedMiners
+from nonsuch.networks.pool.server.fair_share import FairShare
 from nonsuch.networks.pool.server.job import Job
-from nonsuch.networks.pool.server.job_queue import JobQueue
 from nonsuch.networks.pool.server.miner_record import LeaseRecord
 from nonsuch.networks.pool.statistics import JobStatistics
 from nonsuch.reporting import Fact
@@ -134,14 +134,14 @@ class LeaseReports:
         self,
         pool: BaseCore,
         roster: ConnectedMiners,
-        dispatcher: JobQueue,
+        fair_share: FairShare,
         leases: Mapping[int, LeaseRecord],
         *,
         is_watched: bool,
     ) -> None:
         self._pool = pool
         self._roster = roster
-        self._dispatcher = dispatcher
+        self._fair_share = fair_share
         self._leases = leases
         self._is_watched = is_watched
         self._budget = Budget(LEASES_A_SECOND_MAX, LEASES_AT_ONCE_MAX)
@@ -220,7 +220,7 @@ class LeaseReports:
             return facts.CHECKS
         if job.complete:
             return ""
-        if self._dispatcher.is_outranked(job):
+        if self._fair_share.is_outranked(job):
             return facts.OUTRANKED
         if job.renews:
             return ""  # The miners may still search the jobs before it.

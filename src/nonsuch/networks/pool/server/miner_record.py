@@ -17,9 +17,9 @@ from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.core import SLOWEST_RATE
 from nonsuch.networks.pool.heartbeats import DELAY_SECONDS_MAX
 from nonsuch.networks.pool.messages import Capacity
+from nonsuch.networks.pool.server.account import Account
 from nonsuch.networks.pool.server.job import Job, Shard
 from nonsuch.networks.pool.server.result_validation import Quota
-from nonsuch.networks.pool.server.user_accounts import Account
 from nonsuch.work.shares import Drift
 
 PUZZLE_BYTES_UNREAD_MAX = 2**19
@@ -66,8 +66,8 @@ class LeaseRecord(msgspec.Struct, eq=False):
     `expected_seconds` is how long it should take, estimated when it was given. `tried` is how many
     of its nonces count in `Job.under_way`. `copied_at` is when another miner last got a copy of it
     because it was late. `returned_at` is when its result came, if that waits for its check.
-    `charged` is what it has cost its user in the miner's account. A proof may end it early, so its
-    `likely_seconds` may be fewer than expected; without a rate they are infinite.
+    `charged` is what it has cost in the miner's account. A proof may end it early, so it may have
+    `searched` fewer nonces, in fewer `likely_seconds`; without a rate these are infinite.
     """
 
     number: int
@@ -87,6 +87,7 @@ class LeaseRecord(msgspec.Struct, eq=False):
     is_reported: bool = False
     returned_at: float | None = None
     charged: float = 0.0
+    searched: int = 0
     likely_seconds: float = math.inf
 
     @property
@@ -242,6 +243,11 @@ class Speed(msgspec.Struct, eq=False):
     def distance(self) -> float:
         """Its lag, rounded down: miners that are about as near have the same distance."""
         return self.lag_seconds // TINY_SECONDS * TINY_SECONDS
+
+    @property
+    def line_seconds(self) -> float:
+        """A round trip. One pause can raise the lag, but no line is slower than a result."""
+        return max(self.delay_seconds, min(self.lag_seconds, self.quickest_seconds))
 
     @property
     def granted_seconds(self) -> float:
@@ -463,9 +469,7 @@ class MinerRecord(msgspec.Struct, eq=False):
 
     @property
     def wants_express(self) -> bool:
-        """Whether it may get an express lease now. Beside many tiny leases, that gains nothing."""
-        if self.load > self.leases_max:
-            return False
+        """Whether it may get an express lease now."""
         is_well = self.state == "ready" and self.speed.slots > 0 and not self.standing.doubted
         return self.takes_express and self.express is None and is_well
 

@@ -1,14 +1,37 @@
-"""Which miner gets which work now.
+"""Which miner gets which work now: the whole order of turns.
 
-A miner gets work after each of its results (`refill`), and idle miners at the end of each event
-(`serve_idle`). They get shards of jobs (`job_queue.py`), audits, and at the end of a job copies of
-slow miners' shards (`stragglers.py`). Then busy miners get express leases of short jobs. If no
-miner can do an audit, the pool does it itself.
+A miner asks by each of its results (`refill`), and idle miners ask at the end of each event
+(`serve_idle`). A miner holds one lease for each slot, and a second one in advance. It gets:
+
+1. **A copy of a late lease**, if a job waits for one (`stragglers.py`).
+2. **An audit or a shard**, in turn. Users get equal parts of the auditors' time, and so do the jobs
+   of a user (`audit_queue.py`). If no miner can do an audit, the pool does it itself.
+3. **A slow miner's shard or audit**, if it would otherwise be idle (`stragglers.py`).
+
+**Which job gets the shard** (`fair_share.py`). Each miner has one `Account` of its time. Among the
+jobs that it can search, it takes:
+
+1. the **user** who has had the least of its time. A new user begins with about an equal part;
+2. that user's highest **priority**;
+3. the **flow** that has had the least: each node with `--pool` is one, and all other jobs another;
+4. the **seat** that has had the least. Of the jobs of similar length, the oldest three have seats,
+   so a batch gets early answers. A job whose open leases probably have its proof comes last. A
+   quarter of the seats go to the job that has waited longest, so no job starves. If more than
+   three jobs are endless, they share these seats; the newest has its own until its first result.
+
+If the miner is so far away that this job would end sooner without it, it takes another job
+(`job_queue.py`). `shard_size.py` then cuts the shard.
+
+**Short jobs** do not wait for a turn. If all miners could finish a job in one shard time, each busy
+miner gets one small *express* lease of it, and searches that beside its other leases. Jobs of nodes
+go first, then the shortest. A job gets none while it is outranked, while the miner searches a
+similar job of its flow, or while its user, its flow or the flow's express leases are far ahead.
+
+**Each lease costs** its user and its flow the time of the hashes that it has done.
 """
 
 from __future__ import annotations
 
-import heapq
 from functools import partial
 from itertools import chain, islice
 
@@ -17,8 +40,7 @@ from nonsuch.networks.pool.server.connected_miners import nearest_first
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.job_lifecycle import WAKE_SECONDS, JobLifecycle
 from nonsuch.networks.pool.server.miner_record import MinerRecord
-from nonsuch.networks.pool.server.shard_size import TAIL_SECONDS
-from nonsuch.networks.pool.server.stragglers import COPY_GAIN, Stragglers
+from nonsuch.networks.pool.server.stragglers import Stragglers
 from nonsuch.work.goals import Shares
 
 SERVED_AT_ONCE = 500
@@ -28,7 +50,7 @@ STACK_SECONDS = 0.25
 """While many jobs wait, a miner gets leases for this time at least, however many that are."""
 
 AUDITORS_MAX = 8
-"""Idle miners that are considered for an audit that another miner, or the pool, is doing."""
+"""Idle miners that are considered for an audit that the pool is doing."""
 
 MISSES_MAX = 16
 """Idle miners without suitable work, or short jobs without a miner, after which serving stops."""
@@ -47,8 +69,6 @@ class Scheduler:
         desk, has_idle = pool.desk, pool.roster.has_idle
         if has_idle and desk.own is not None:
             self._delegate_own_audit(desk.own)
-        if has_idle and desk.leased:
-            self._reassign_slow_audits()
         if has_idle and (pool.dispatcher.queue or desk.waiting):
             self._refill_idle_miners()
         if pool.dispatcher.short:
@@ -83,8 +103,7 @@ class Scheduler:
         """Give express leases. If all miners have one, the jobs stay for the next free miner."""
         dispatcher, roster, misses = self._pool.dispatcher, self._pool.roster, 0
         while (short := dispatcher.short) and roster.express:
-            if (job := dispatcher.queued_job(heapq.heappop(short)[1])) is None:
-                continue
+            del short[job := min(short, key=short.__getitem__)]
             miners = roster.miners_for_express(job, partial(self._may_express, job))
             while job.queued and (miner := next(miners, None)):
                 self._pool.lease_express(job, miner)
@@ -94,9 +113,8 @@ class Scheduler:
 
     def _may_express(self, job: Job, miner: MinerRecord) -> bool:
         pool = self._pool
-        if pool.is_too_far(miner, job):
-            return False
-        return pool.dispatcher.may_express(job, miner) and not pool.desk.holds_back(miner)
+        is_kept_away = pool.is_too_far(miner, job) or pool.desk.holds_back(miner)
+        return not is_kept_away and pool.fair_share.may_express(job, miner)
 
     # One miner.
 
@@ -108,29 +126,21 @@ class Scheduler:
         if miner.state in ("gone", "silent") or miner.draining or miner.standing.doubted:
             return 0
         miner.begin_next(self._pool.now)
-        pool, sent, most = self._pool, 0, min(SERVED_AT_ONCE, miner.leases_max - miner.load)
-        if self.stragglers.late and most > 0:
-            sent += self.stragglers.copy_late_lease(miner)
-        while sent < most and self._lease_work(miner):
+        sent = int(miner.load < miner.leases_max and self.stragglers.copy_late_lease(miner))
+        while sent < SERVED_AT_ONCE and self._wants_lease(miner) and self._lease_work(miner):
             sent += 1
-        if sent >= most and pool.dispatcher.wants_tiny_leases:
-            sent += self._add_tiny_leases(miner)
         if miner.has_room and sent < SERVED_AT_ONCE:
             sent += self.stragglers.copy_slow_lease(miner)
         self._pool.roster.update_idle(miner)
         return sent
 
-    def _add_tiny_leases(self, miner: MinerRecord) -> int:
-        """Give it further leases while all are tiny: otherwise it would mostly wait for them."""
-        if miner.load >= miner.stack_max or not (miner.speed.measured and miner.is_able):
-            return 0
+    def _wants_lease(self, miner: MinerRecord) -> bool:
+        """It may stack further leases while all are tiny, or it would mostly wait for them."""
+        may_stack = miner.load < miner.stack_max and miner.speed.measured and miner.is_able
+        if miner.load < miner.leases_max or not (may_stack and self._pool.dispatcher.is_long):
+            return miner.load < miner.leases_max
         seconds = sum(lease.likely_seconds for lease in miner.leases.values())
-        before = miner.load
-        while seconds < STACK_SECONDS and miner.load < miner.stack_max:
-            if miner.has_much_to_read or not self._lease_work(miner):
-                break
-            seconds += miner.leases[self._pool.number].likely_seconds
-        return miner.load - before
+        return seconds < STACK_SECONDS and not miner.has_much_to_read
 
     def _lease_work(self, miner: MinerRecord) -> bool:
         if miner.must_finish_one:
@@ -172,13 +182,8 @@ class Scheduler:
         if audit is not None:
             if not desk.is_fast_enough(miner, audit):
                 desk.shorten_to_rate(audit, miner.speed.rate_for(audit.job), self._pool.rng)
-            self._lease_audit(audit, miner)
+            self._pool.lease_audit(audit, miner)
         return audit is not None
-
-    def _lease_audit(self, audit: Audit, miner: MinerRecord) -> None:
-        miner.audited = True
-        self._pool.lease_audit(audit, miner)
-        self._pool.roster.update_idle(miner)
 
     def _delegate_own_audit(self, own: Audit) -> None:
         """Give the pool's own audit to an idle miner: the pool has other work."""
@@ -186,32 +191,8 @@ class Scheduler:
         for miner in self._pool.roster.first_idle(AUDITORS_MAX):
             is_near = not self._pool.is_too_far(miner, own.job)
             if is_near and desk.can_audit(miner, own) and desk.is_fast_enough(miner, own):
-                self._lease_audit(self._pool.stop_own_audit(own), miner)
+                self._pool.lease_audit(self._pool.stop_own_audit(own), miner)
                 return
-
-    def _reassign_slow_audits(self) -> None:
-        pool = self._pool
-        for number, audit in list(islice(pool.desk.leased.items(), AUDITORS_MAX)):
-            lease = pool.leases[number]
-            remaining = lease.miner.remaining_seconds(lease, pool.now)
-            for miner in pool.roster.first_idle(AUDITORS_MAX):
-                if miner is not lease.miner and self._is_faster_auditor(miner, audit, remaining):
-                    audit.losses += 1  # This limits how often the audit changes hands.
-                    began_at = pool.now if lease.began_at is None else lease.began_at
-                    expected = lease.expected_seconds + lease.miner.speed.lag_seconds
-                    is_late = pool.now - began_at > expected
-                    if is_late and lease.returned_at is None:  # Or the miner would win it back.
-                        pool.roster.slow_down(lease, pool.now)
-                    pool.revoke(number)
-                    self._lease_audit(audit, miner)
-                    break
-
-    def _is_faster_auditor(self, miner: MinerRecord, audit: Audit, seconds_left: float) -> bool:
-        if miner.draining or not self._pool.desk.can_audit(miner, audit):
-            return False
-        rate = miner.speed.rate_for(audit.job) if miner.speed.measured else 0.0
-        start_seconds = TAIL_SECONDS + COPY_GAIN * miner.speed.lag_seconds
-        return audit.count * COPY_GAIN < rate * (seconds_left - start_seconds)
 
     def _start_own_audit(self) -> None:
         """Do an audit in the pool if no miner can, or none has in time; one at a time."""

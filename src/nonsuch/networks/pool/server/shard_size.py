@@ -148,12 +148,10 @@ class ShardSize:
         single = RELAY_TAIL_SECONDS if speed.workers else TAIL_SECONDS
         own = CLUSTER_TAIL_SECONDS if speed.slots > 1 else single
         miner = max(own, speed.slots / SHARDS_A_SECOND_MAX, seconds_min(job) / 2)
-        # One pause can raise the lag, but no line is slower than the quickest result.
-        line = max(speed.delay_seconds, min(speed.lag_seconds, speed.quickest_seconds))
         # A short job is over before the pool has given a lease to each of many slots.
         work_seconds = min(job.total, job.proof_work) / usual if usual else math.inf
         pool = min(self.round_seconds(speed), math.sqrt(work_seconds * POOL_SECONDS))
-        return max(miner, line, pool)
+        return max(miner, speed.line_seconds, pool)
 
     def round_seconds(self, speed: Speed) -> float:
         """The pool's time for one shard of each slot, or a relay's for one of each worker."""

@@ -105,12 +105,28 @@ class Stragglers:
         """Give this idle miner the shard where a copy gains the most time, if there is one."""
         jobs = self._pool.active.values()
         ending = (job for job in jobs if not job.queued and job.book.open and miner.can_search(job))
-        leases = self._oldest_leases(islice(ending, COPY_JOBS_MAX))
+        leases = [*self._oldest_leases(islice(ending, COPY_JOBS_MAX))]
+        for number, audit in islice(self._pool.desk.leased.items(), COPY_LEASES_MAX):
+            if miner.speed.measured and self._pool.desk.can_audit(miner, audit):
+                leases.append(self._pool.leases[number])
         best = max(leases, key=lambda lease: self._seconds_a_copy_saves(lease, miner), default=None)
         if best is None or not self._seconds_a_copy_saves(best, miner):
             return False
-        self._pool.lease_copy(best, miner)
+        if best.is_audit:
+            self._move_audit(best, miner)
+        else:
+            self._pool.lease_copy(best, miner)
         return True
+
+    def _move_audit(self, lease: LeaseRecord, miner: MinerRecord) -> None:
+        """An audit has no copies. With a slow auditor, a job would take 13 s and not 10 s."""
+        pool, audit = self._pool, self._pool.desk.leased[lease.number]
+        audit.losses += 1  # This limits how often the audit changes hands.
+        is_late = pool.now - lease.since > lease.expected_seconds + lease.miner.speed.lag_seconds
+        if is_late and lease.began_at is not None and lease.returned_at is None:
+            pool.roster.slow_down(lease, pool.now)  # Or its miner would win it back.
+        pool.revoke(lease.number)
+        pool.lease_audit(audit, miner)
 
     def _oldest_leases(self, jobs: Iterator[Job]) -> Iterator[LeaseRecord]:
         for job in jobs:
