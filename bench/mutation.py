@@ -52,7 +52,7 @@ class Area(NamedTuple):
 AREAS = {
     "pool": Area(
         "networks/pool",
-        "server/job server/job_lifecycle server/fair_share server/audit_policy"
+        "server/job server/job_lifecycle server/account server/fair_share server/audit_policy"
         " server/result_validation records submitting/verification",
         "networks/pool",
     ),

@@ -152,12 +152,13 @@ def test_a_miner_forgets_users_that_have_left():
 # Jobs of one user.
 
 
+@pytest.mark.parametrize("shortest", [2**50, 2**60])
 @pytest.mark.parametrize("kind", MINERS)
-def test_five_endless_jobs_get_equal_parts(kind):
+def test_five_endless_jobs_get_equal_parts(kind, shortest):
     network = pool_of(kind=kind)
     anna = User(network, "anna")
     for name in "abcde":
-        anna.submits(name)
+        anna.submits(name, shortest if name == "c" else 2**60)
     counts = hashes(network, 100)
     assert [part(counts, name) for name in "abcde"] == pytest.approx([0.2] * 5, abs=0.03)
 

@@ -1,7 +1,7 @@
 """The pool: clients submit jobs, a pool leases them in shards, and miners search these.
 
 Read three files first. `server/job_lifecycle.py` has the life of a job: cut, lease, give back,
-merge. `server/job.py` has its nonces and its answer, and `server/fair_share.py` whose turn it is.
+merge. `server/job.py` has its nonces and its answer, and `server/scheduler.py` whose turn it is.
 Then `server/shard_size.py` has the size of a shard, and `server/audit_policy.py` the audits.
 
 `pool.py`, `miner.py` and `job_tracker.py` are the three cores. `liteminer/` adapts the pool to

@@ -15,7 +15,7 @@ K = TypeVar("K", bound=Hashable)
 
 LAG_MAX = 0.5
 """How far a part may be behind the clock. With 0, a user would lose time while it waits for a long
-lease: a node behind a relay would get 0.40 of the first minutes, and not 0.50."""
+lease: a node behind a relay would get 0.44 of the first minutes, and not 0.49."""
 
 GRAIN = 0.25
 """Times are compared in steps of this size, so small shards follow each other. Otherwise a job of

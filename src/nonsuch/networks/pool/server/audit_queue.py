@@ -8,8 +8,8 @@ gets the audit only if no faster one took it in time. After `LOSSES_MAX` lost au
 the audit itself.
 
 **Whose turn it is.** Users get equal parts of the auditors' time, and a user's jobs equal parts of
-that, by *self-clocked fair queuing* (Golestani, 1994). An audit's `turn` is the virtual time at
-which it would end if all jobs were audited at once, and the audit with the lowest goes first.
+that. A job pays into its `Account` when an audit is added, and the sum is that audit's `turn`. The
+audit with the lowest goes first (*self-clocked fair queuing*, Golestani, 1994).
 
 **Pieces.** An audit should take its auditor as long as a shard. If the suspect was faster, or its
 lease was as long as many shards (a relay's is), the auditor searches only a piece. Audits are then

@@ -24,11 +24,11 @@ from nonsuch.networks.pool.server.shard_size import FIRST_SECONDS, ShardSize
 
 TURN_LEAD = 1.5
 """Shard times that a part may be ahead of the clock when it has its turn. With 1, a new job of 4 s
-takes longer at miners without express leases."""
+takes 9.3 s and not 7.5 s at miners without express leases."""
 
 EXPRESS_LEAD = 3.0
 """The same for an express lease. Turns alone put a part ahead by less, so they never prevent one.
-Without a limit, a batch of short jobs would get half of a miner beside any number of users."""
+Without a limit, a batch of short jobs would get half of a miner beside two other users."""
 
 TICK_MAX = 0.5
 """The most that one lease counts for the clock. Long jobs then stay ahead of it, and a new user
@@ -36,15 +36,15 @@ waits for two of their leases, and not for half of them."""
 
 SEAT_COST_MIN, SEAT_COST_MAX = 0.125, 8.0
 """Limits for what a lease costs its seat, since its expected time may be wrong. They bound the wait
-for a turn. With a minimum of 0.03, endless jobs get 0.26 beside a batch, and not 0.32."""
+for a turn. With a minimum of 0.03, endless jobs get 0.23 beside a batch, and not 0.32."""
 
 JOBS_IN_TURN = 3
 """Jobs of one length class that have seats. With one, an unlucky search would delay all others.
-With three, 30 equal jobs get their first answer after a ninth of the time."""
+With three, 30 equal jobs get their first answer after 0.11 of the time; with 30, after 0.65."""
 
 CLASS_FACTOR = 4
-"""The factor between the expected times of two length classes. So a job of 8 s takes 15 s beside
-twelve long ones of its user, and does not wait for their end."""
+"""The factor between the expected times of two length classes. Without classes, a job of 8 s
+takes 215 s beside twelve long ones of its user, and not 14 s."""
 
 SECOND_CLASS = 12
 """The length class of a job of one second. That of a single hash must not be negative."""
@@ -245,15 +245,14 @@ class FairShare:
 
         It also costs a round trip, if the miner has waited for the line. Beside an express lease a
         miner is busy, except between the jobs of a node: there, blocks of 0.3 s would leave another
-        user 0.42 of distant miners. An express lease does not move the clock, or three nodes would
-        take more than their part by such leases.
+        user 0.42 of distant miners.
         """
         elapsed = 0.0 if lease.began_at is None else (lease.returned_at or now) - lease.began_at
         expected = lease.expected_seconds or FIRST_SECONDS
         hashing = expected * lease.searched / (lease.stop - lease.start)
         line = lease.miner.speed.line_seconds * (lease.job.is_transient or not lease.is_express)
         seconds = max(hashing, min(elapsed, (hashing or expected) + line))
-        self._set_cost(lease, seconds, math.inf, 0.0 if lease.is_express else TICK_MAX)
+        self._set_cost(lease, seconds, math.inf, TICK_MAX)
 
     def _set_cost(self, lease: LeaseRecord, seconds: float, lead: float, tick_max: float) -> None:
         """Audits have their own turns. Those of one job could use all of its user's time."""

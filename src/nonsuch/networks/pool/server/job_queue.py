@@ -64,7 +64,7 @@ class JobQueue:
 
     @property
     def is_long(self) -> bool:
-        """Whether miners may stack leases. If they always did, a batch would use 66 % of a relay."""
+        """Whether miners may stack leases. If they always did, a batch would use 66 % of relays."""
         return len(self.queue) > PREFETCH_SHARDS * self._roster.slots
 
     def next_job(self, miner: MinerRecord) -> Job | None:

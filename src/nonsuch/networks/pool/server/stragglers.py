@@ -1,7 +1,8 @@
 """The last shards of a job: idle miners get copies of what slow miners hold.
 
 When a job has nothing left to lease, an idle miner gets a copy of a shard if it can finish the
-shard well before the holder. Only a few of the oldest leases are compared.
+shard well before the holder. It takes over an audit in the same way. Only a few of the oldest
+leases are compared.
 
 A lease is *late* if it takes far too long, whatever rate its holder claims, or if its job has made
 no progress for that time. The next miner with a measured rate gets a copy of it, busy or not. So no
@@ -102,7 +103,7 @@ class Stragglers:
         return False
 
     def copy_slow_lease(self, miner: MinerRecord) -> bool:
-        """Give this idle miner the shard where a copy gains the most time, if there is one."""
+        """Give this idle miner the shard or audit with which it gains the most time, if any."""
         jobs = self._pool.active.values()
         ending = (job for job in jobs if not job.queued and job.book.open and miner.can_search(job))
         leases = [*self._oldest_leases(islice(ending, COPY_JOBS_MAX))]
