@@ -22,7 +22,7 @@ from nonsuch.live.search_effects import Searching, send_capacity
 from nonsuch.live.sockets.service_calls import OtherService
 from nonsuch.live.user_identity import own_name, own_user_secret
 from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.cli.options import LiteMiner, OptionalPool, Verbose, default_pool
+from nonsuch.networks.pool.cli.options import LiteMiner, OptionalPool, default_pool
 from nonsuch.networks.pool.cli.progress import format_silence
 from nonsuch.networks.pool.liteminer import LiteMinerMinerWire
 from nonsuch.networks.pool.messages import WORKERS_MAX, Hello
@@ -62,7 +62,7 @@ def miner(
     hash_memory: int = LIMITS.mebibytes_max,
     hash_seconds: float = LIMITS.seconds_max,
     insecure: options.InsecureEngine = False,
-    verbose: Verbose = False,
+    verbose: Annotated[bool, options.verbose("every shard and audit")] = False,
     json: options.JsonLines = False,
 ) -> int:
     """The miner searches what the pool gives it, until Ctrl-C.

@@ -4,7 +4,7 @@ import os
 from typing import Annotated
 
 from nonsuch.cli.access import POOL_PORT
-from nonsuch.cli.options import argument, flag, option, verbose
+from nonsuch.cli.options import argument, flag, option
 from nonsuch.networks.pool.messages import PRIORITY_MAX
 from nonsuch.text.invitations import POOL_VARIABLE
 
@@ -17,7 +17,6 @@ OptionalPool = Annotated[str | None, argument("POOL", _POOL_HELP, usual=_USUAL_P
 """Without an address it holds the next argument: see `address_argument.py`."""
 
 LiteMiner = Annotated[bool, flag("LiteMiner's protocol, for a pool of that program", "--liteminer")]
-Verbose = Annotated[bool, verbose("every shard and audit")]
 
 
 def default_pool() -> str:
