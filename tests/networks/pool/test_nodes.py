@@ -124,6 +124,18 @@ def test_quick_blocks_do_not_pause_for_a_stack_of_tiny_leases(block_work, owner)
     assert len(user.ends) > 200
 
 
+def test_a_tiny_job_does_not_wait_for_the_express_leases_of_a_node(block_work):
+    block_work(1.5 * RATE)
+    network = pool_of(1)
+    User(network, "ben").submits("job")
+    add_node(network)
+    cleo = User(network, "cleo")
+    for number in range(20):
+        network.runs(3.3)
+        cleo.submits(name := f"tiny {number}", 40)
+        cleo.waits_for(name, seconds=1)
+
+
 def test_the_nodes_of_one_user_take_nothing_from_another_user():
     network = pool_of(1)
     User(network, "ben").submits("job")

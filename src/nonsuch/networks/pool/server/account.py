@@ -60,7 +60,8 @@ class Account(msgspec.Struct, eq=False):
 
         Each clock first moves to at most `lead_max` behind that part, so time that nobody else
         wanted is soon forgotten. It then advances by an equal part of `tick`, or a stream of new
-        parts would always go first. A lone part counts as one of two: a newcomer is then next.
+        parts would always go first. A lone part counts as one of two, so it stays ahead of the
+        clock, at which a newcomer begins.
         """
         account = self
         for key in keys:

@@ -7,6 +7,8 @@ Each miner has one `Account`, whose unit is the miner's shard time. It has these
 
 A *flow* is a node with `--pool`, or all other jobs of the user together. A node's jobs are too
 short-lived to have a part of their own. So are those of a batch, which pay through their *seats*.
+
+A figure such as 0.32 is a part of all miners' time, measured in the simulator.
 """
 
 from __future__ import annotations
@@ -31,8 +33,8 @@ EXPRESS_LEAD = 3.0
 Without a limit, a batch of short jobs would get half of a miner beside two other users."""
 
 TICK_MAX = 0.5
-"""The most that one lease counts for the clock. Long jobs then stay ahead of it, and a new user
-waits for two of their leases, and not for half of them."""
+"""The most that one lease counts for the clock. Users with long jobs then stay ahead of it, so a new
+user waits for two leases, and not until half of all users have had one."""
 
 SEAT_COST_MIN, SEAT_COST_MAX = 0.125, 8.0
 """Limits for what a lease costs its seat, since its expected time may be wrong. They bound the wait
@@ -50,8 +52,8 @@ SECOND_CLASS = 12
 """The length class of a job of one second. That of a single hash must not be negative."""
 
 ENDLESS_CLASS = 24
-"""The class of all *endless* jobs, for which `hashlib` would need half a year or more. None ends
-early, so the oldest need no seats, and five of them get a fifth each."""
+"""The class of all *endless* jobs, for which `hashlib` would need half a year or more. Nobody waits
+for their end, so the oldest need no seats. Five of them alone then get a fifth each."""
 
 AWAITED_ROUNDS = 4
 """Rounds of half a second in which a node's next job may come: a round trip on a very slow line.
@@ -138,7 +140,11 @@ class UserQueue:
         self.arrivals = OrderedDict[Job, int]()
 
     def next_job(self, miner: MinerRecord, account: Account) -> Job | None:
-        """If the miner can search none, `account.passed` spares it these jobs the next time."""
+        """The job of this user whose turn it is at this miner; None if it can search none.
+
+        `account.passed` then has the miner's ability and the number of the latest job. While that
+        ability stays, only later jobs are tried, and a single suitable one needs no further search.
+        """
         ability, (before, passed) = (miner.reconsidered, miner.has_much_to_read), account.passed
         is_known = ability == before
         later = takewhile(lambda job: self.arrivals[job] > passed, reversed(self.arrivals))
@@ -243,9 +249,9 @@ class FairShare:
     def settle_charge(self, lease: LeaseRecord, now: float) -> None:
         """A lease has ended: it costs its hashes at the miner's rate, or without a result its time.
 
-        It also costs a round trip, if the miner has waited for the line. Beside an express lease a
-        miner is busy, except between the jobs of a node: there, blocks of 0.3 s would leave another
-        user 0.42 of distant miners.
+        It also costs a round trip, if the miner has waited for the line. An express lease does not,
+        because the miner has other work meanwhile. But that of a node does, or blocks of 0.3 s
+        would leave another user 0.42 of distant miners.
         """
         elapsed = 0.0 if lease.began_at is None else (lease.returned_at or now) - lease.began_at
         expected = lease.expected_seconds or FIRST_SECONDS

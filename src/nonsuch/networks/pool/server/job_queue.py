@@ -87,12 +87,9 @@ class JobQueue:
             self.note_if_short(job)
 
     def note_if_short(self, job: Job) -> None:
-        """A job is *short* if all miners together could finish it in one shard time.
-
-        A node's job goes first, or a batch of tiny jobs would hide it for a whole round.
-        """
+        """A job is *short* if all miners together could finish it in one shard time."""
         if job.queued and (seconds := self._seconds_to_finish(job)) <= self._settings.shard_seconds:
-            self.short[job] = 0.0 if job.is_transient else seconds
+            self.short[job] = seconds
 
     def _seconds_to_finish(self, job: Job) -> float:
         """How long all miners together would probably search the job's free nonces."""
@@ -106,6 +103,8 @@ class JobQueue:
         """The job ends soonest with the miners up to this distance. One of them has this `speed`.
 
         All miners count, not this one alone: many distant ones may together be worth the wait.
+        There is no limit beside many jobs, whose waits overlap, or for a node, which takes any
+        proof. Nor is there one if some miners cannot search the job: these may be the near ones.
         """
         roster, jobs = self._roster, max(1, len(self.queue))
         if jobs > JOBS_IN_TURN or job.is_transient or roster.able_for(job) < roster.able:
@@ -149,8 +148,8 @@ class JobQueue:
         """The nonces that all miners should finish together: with a target, only the next few.
 
         Only the other miners of a job search behind its proof. So it gets larger shards in a small
-        pool or beside other jobs, and whole ones from a single slot. Between two jobs of a node,
-        other jobs get only short shards.
+        pool or beside other jobs, and whole ones from a single slot. While a node's next job is
+        awaited, other jobs get only short shards.
         """
         nonces: float = self.nonces_left(job)
         jobs, others = len(self.queue), self._near_slots(job, speed) - 1

@@ -1,7 +1,8 @@
 """Which miner gets which work now: the whole order of turns.
 
 A miner asks by each of its results (`refill`), and idle miners ask at the end of each event
-(`serve_idle`). A miner holds one lease for each slot, and a second one in advance. It gets:
+(`serve_idle`). A miner holds one lease for each slot. If its rate is measured and enough work is
+left, it holds a second one in advance, or a stack of tiny ones. It gets:
 
 1. **A copy of a late lease**, if a job waits for one (`stragglers.py`).
 2. **An audit or a shard**, in turn. Users get equal parts of the auditors' time, and so do the jobs
@@ -13,21 +14,23 @@ jobs that it can search, it takes:
 
 1. the **user** who has had the least of its time. A new user begins with about an equal part;
 2. that user's highest **priority**;
-3. the **flow** that has had the least: each node with `--pool` is one, and all other jobs another;
+3. the **flow** that has had the least. Each node with `--pool` is one; its jobs are *transient*.
+   All other jobs of the user are one more;
 4. the **seat** that has had the least. Of the jobs of similar length, the oldest three have seats,
-   so a batch gets early answers. A job whose open leases probably have its proof comes last. A
-   quarter of the seats go to the job that has waited longest, so no job starves. If more than
-   three jobs are endless, they share these seats; the newest has its own until its first result.
+   so a batch gets early answers; one whose open leases probably have its proof comes last. Of four
+   or more *endless* jobs, only the newest has a seat, until its first result. If any job has none,
+   a quarter of the seats or more go to the job that has waited longest, so no job starves.
 
-If the miner is so far away that this job would end sooner without it, it takes another job
-(`job_queue.py`). `shard_size.py` then cuts the shard.
+If the miner is so far away that this job would end sooner without it, it takes the oldest other job
+of the user who has had the least (`job_queue.py`). `shard_size.py` then cuts the shard.
 
 **Short jobs** do not wait for a turn. If all miners could finish a job in one shard time, each busy
-miner gets one small *express* lease of it, and searches that beside its other leases. Jobs of nodes
-go first, then the shortest. A job gets none while it is outranked, while the miner searches a
+miner gets one small *express* lease of it, and searches that beside its other leases. The shortest
+job goes first. A job gets none while it is outranked, while the miner's oldest lease is of a
 similar job of its flow, or while its user, its flow or the flow's express leases are far ahead.
 
-**Each lease costs** its user and its flow the time of the hashes that it has done.
+**A lease costs** its user and its flow the time of the hashes that it has done, and of the miner's
+wait for the line. Its seat pays the expected time. Audits cost nothing here.
 """
 
 from __future__ import annotations
@@ -82,7 +85,7 @@ class Scheduler:
         pool = self._pool
         roster, dispatcher, desk = pool.roster, pool.dispatcher, pool.desk
         sent = misses = 0
-        blind = dispatcher.versions[0] or desk.waiting
+        blind = dispatcher.versions[0] or desk.waiting  # LiteMiner's miners can do nothing else.
         idle = chain(roster.idle.values(), roster.idle_blind.values() if blind else ())
         for miner in nearest_first(islice(idle, SERVED_AT_ONCE + MISSES_MAX)):
             if not dispatcher.queue and not desk.waiting:
@@ -109,7 +112,9 @@ class Scheduler:
                 self._pool.lease_express(job, miner)
             misses += job.queued and roster.able_for(job) > 0
             if misses >= MISSES_MAX:
-                short.clear()  # Later rounds find them again.
+                # The next round finds the others again. A node with quick blocks would pause.
+                nodes = islice((job for job in short if job.is_transient), 2 * MISSES_MAX - misses)
+                dispatcher.short = {job: short[job] for job in nodes}
 
     def _may_express(self, job: Job, miner: MinerRecord) -> bool:
         pool = self._pool
