@@ -339,7 +339,11 @@ class PoolScenario(FaultScenario[PoolStory]):
         self._jobs.append(quick)
         self._add_client(quick)
         seconds = QUICK_SECONDS if self._is_fast_and_honest else STILL_SECONDS
-        self.wait_until(lambda: not self.progress(), seconds, f"11 nonces take over {seconds:g} s")
+        if not self.world.run_until(lambda: not self.progress(), seconds):
+            # A full queue of audits holds back all miners. Only tiny limits lead to that.
+            waiting = len(self.world.core_of("pool", Pool).desk.waiting)
+            more = STILL_SECONDS if waiting >= self._settings.audits_max else 0.0
+            self.wait_until(lambda: not self.progress(), more, f"11 nonces take over {seconds:g} s")
         self.note_held("a small job finishes beside endless ones")
 
     def _check_advance(self) -> None:
@@ -382,7 +386,7 @@ class PoolScenario(FaultScenario[PoolStory]):
         pool, hashes = world.core_of("pool", Pool), Counter[str]()
         work = pool.roster.rate_of("").rate * FAIR_SECONDS * (SHARDS_A_LEASE if has_relays else 1)
         before = {job: job.tried for job in pool.jobs.values()}
-        while hashes.total() < work:  # `bound_waits` ends this loop if the jobs stand still.
+        while hashes.total() <= work:  # `bound_waits` ends this loop if the jobs stand still.
             world.run(world.seconds + 1.0)
             hashes = Counter({job.id: job.tried - tried for job, tried in before.items()})
         if (part := hashes["modest"] / hashes.total()) < FAIR_PART:
