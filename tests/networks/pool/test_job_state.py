@@ -219,6 +219,22 @@ def test_new_miners_begin_with_different_jobs():
         assert turns.leases(1) == expected
 
 
+def test_the_lease_of_a_miner_that_may_decline_it_is_no_turn():
+    turns = Turns("")
+    turns.submit("abcdef", last=2**60)
+    turns.leases(12)
+    served = ""
+    for _ in range(6):
+        stranger = new_miner()
+        while job := turns.next_job(stranger):
+            turns.take_turn(job, stranger, 1)
+            stranger.declined.add(job.id)
+            if job.id == "f":
+                break  # It reconnects.
+        served += turns.leases(1)
+    assert sorted(served) == [*"abcdef"]
+
+
 def test_jobs_get_equal_time_within_the_limits_of_what_a_lease_may_cost():
     for shards, cycle in [(0.5, "aab"), (0.001, "a" * 8 + "b"), (3, "abbb"), (99, "a" + "b" * 6)]:
         assert cycle * 3 in Turns("ab").leases(60, a=shards)

@@ -33,8 +33,8 @@ EXPRESS_LEAD = 3.0
 Without a limit, a batch of short jobs would get half of a miner beside two other users."""
 
 TICK_MAX = 0.5
-"""The most that one lease counts for the clock. Users with long jobs then stay ahead of it, so a new
-user waits for two leases, and not until half of all users have had one."""
+"""The most that one lease counts for the clock. Users with long jobs then stay ahead of it, so a
+new user waits for two leases, and not until half of all users have had one."""
 
 SEAT_COST_MIN, SEAT_COST_MAX = 0.125, 8.0
 """Limits for what a lease costs its seat, since its expected time may be wrong. They bound the wait
@@ -234,7 +234,8 @@ class FairShare:
     def take_turn(self, job: Job, miner: MinerRecord, count: int) -> None:
         """The miner gets up to `count` nonces of its `next_job`, and the job's seat pays."""
         flow, speed = self.flow_of(job), miner.speed
-        flow.ranks.move_to_end(job)
+        if speed.rate_for(job):  # Otherwise it may decline the job, each time that it reconnects.
+            flow.ranks.move_to_end(job)
         if len(flow.ranks) > 1:
             time = speed.slot_seconds(job, min(count, job.book.free)) / self._size.seconds(speed)
             cost = max(SEAT_COST_MIN, min(time, SEAT_COST_MAX))
