@@ -1,4 +1,4 @@
-"""Who has searched which nonces, as the pool's messages and facts show it."""
+"""Which miner has searched which nonces, as the pool's messages and facts show it."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Equal time for all who wait, by *fair queuing* (Demers, Keshav and Shenker, 1989).
 
-Whoever has had the least time goes next. `fair_share.py` divides a miner's time in this way, and
-`audit_queue.py` the time of the auditors.
+The part that has had the least time goes next. `fair_share.py` divides a miner's time in this way,
+and `audit_queue.py` the time of the auditors.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ class Account(msgspec.Struct, eq=False):
     def charge(self, keys: Iterable[Hashable], time: float, lead_max: float, tick: float) -> None:
         """Add `time` to the part with the first key, to its part with the second key, and so on.
 
-        Each clock first moves to at most `lead_max` behind that part, so time that nobody else
+        Each clock first moves to at most `lead_max` behind that part, so time that no other part
         wanted is soon forgotten. It then advances by an equal part of `tick`, or a stream of new
         parts would always go first. A lone part counts as one of two, so it stays ahead of the
         clock, at which a newcomer begins.

@@ -52,8 +52,8 @@ SECOND_CLASS = 12
 """The length class of a job of one second. That of a single hash must not be negative."""
 
 ENDLESS_CLASS = 24
-"""The class of all *endless* jobs, for which `hashlib` would need half a year or more. Nobody waits
-for their end, so the oldest need no seats. Five of them alone then get a fifth each."""
+"""The class of all *endless* jobs, for which `hashlib` would need half a year or more. Their users
+expect no early end, so the oldest need no seats. Five of them alone then get a fifth each."""
 
 AWAITED_ROUNDS = 4
 """Rounds of half a second in which a node's next job may come: a round trip on a very slow line.
