@@ -30,7 +30,7 @@ def test_the_seeds_end_well_and_cross_each_limit(monkeypatch):
         return refusal(self, peer, request, reason, *cause)
 
     monkeypatch.setattr(ClientJobs, "refusal", note)
-    assert_seeds_pass(batches.BatchScenario, range(13))
+    assert_seeds_pass(batches.BatchScenario, [*range(13), 21])  # Few seeds send too many requests.
     assert reasons >= {
         "job limit reached ()",
         "job limit reached ( bytes)",
@@ -65,4 +65,4 @@ def forget_at_the_end(self, ending, end_job=JobTracker._end_job):
 def test_the_scenario_finds_a_mistake(monkeypatch, kind, name, mistake, finding):
     monkeypatch.setattr(kind, name, mistake)
     with pytest.raises(Broken, match=finding):
-        run(range(21 if name == "is_abandoned" else 0, 40))  # Few seeds notice that one.
+        run(range(40))
