@@ -103,6 +103,7 @@ def solve(
     least: int | str | None = None,
     equals: str | None = None,
     highest: bool = False,
+    fastest: bool = False,
     template: bytes | str | None = None,
     preset: str = "plain",
     hash: str | OwnFunction | None = None,  # noqa: A002  # as the command names it
@@ -129,7 +130,8 @@ def solve(
     one, the target is that of the `preset`. With `upto` alone, the answer is the nonce with the
     lowest hash, or with `highest=True` the highest; on a tie, the smallest nonce. The range is from
     `start` to `upto`, inclusive. With `count`, the answer is a list of the first proofs, which is
-    shorter if the range has too few.
+    shorter if the range has too few. If any proof will do, `fastest=True` chooses `start` for the
+    highest hash rate; the nonce may then exceed 2**53.
     `hash` is a name such as "sha1" or "scrypt:n=1024", or a function from bytes to bytes.
 
     **What searches.** `threads` defaults to the processors that this process may use. `engine` is a
@@ -165,6 +167,7 @@ def solve(
         least=least,
         equals=equals,
         highest=highest,
+        fastest=fastest,
         template=template,
         preset=preset,
         hash=hash,

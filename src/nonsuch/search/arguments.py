@@ -51,6 +51,7 @@ class OptionsBesideUpto(TypedDict, total=False):
     least: int | str | None
     equals: str | None
     highest: bool
+    fastest: bool
     template: bytes | str | None
     preset: str
     hash: str | OwnFunction | None

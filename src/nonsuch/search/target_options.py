@@ -58,6 +58,7 @@ class TargetOptions(NamedTuple):
     equals: str | None = None
     ends: str | None = None
     highest: bool | None = None
+    fastest: bool | None = None
 
     def ask(
         self,
@@ -69,6 +70,8 @@ class TargetOptions(NamedTuple):
         has_count: bool = False,
     ) -> Question:
         """The first proof; with only a `stop`, the lowest or highest hash. Raises `LocalError`."""
+        if self.fastest:
+            self._validate_fastest(subject, start, stop, wording)
         if self.highest:
             self._validate_highest(subject, stop, wording, has_count=has_count)
         needs_target = stop is None or has_count
@@ -79,12 +82,27 @@ class TargetOptions(NamedTuple):
         if self.highest:
             question = question._replace(puzzle=replace(question.puzzle, highest=self.highest))
         question.check()
+        if self.fastest:
+            from nonsuch.search.fastest_start import fastest_start  # It imports the generators.
+
+            return question._replace(nonces=range(fastest_start(question), question.nonces.stop))
         return question
 
     @property
     def _targets_given(self) -> list[str]:
         options = zip(self._fields, self, strict=True)
         return [option for option, value in options if value is not None and option in _TARGETS]
+
+    def _validate_fastest(
+        self, subject: Subject, start: int | None, stop: int | None, wording: Wording
+    ) -> None:
+        fastest, name = wording.name("fastest"), wording.name
+        others = {"start": start, "upto": stop, "highest": self.highest or None}
+        if unusable := [name(option) for option, value in others.items() if value is not None]:
+            why = "chooses its own range, and finds any proof of a target"
+            raise LocalError(f"{fastest} {why}: remove {join_with_and(unusable)}, or {fastest}")
+        if not (self._targets_given or subject.target or subject.missing_preset):
+            raise LocalError(f"{fastest} needs a target: {', '.join(map(name, _TARGETS))}")
 
     def _validate_highest(
         self, subject: Subject, stop: int | None, wording: Wording, *, has_count: bool

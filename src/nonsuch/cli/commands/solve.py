@@ -55,6 +55,7 @@ def solve(
     start: options.Start = None,
     count: options.Count = None,
     highest: options.Highest = False,
+    fastest: options.Fastest = False,
     zeros: options.Zeros = None,
     zero_bits: options.ZeroBits = None,
     bits: options.Bits = None,
@@ -119,9 +120,8 @@ def solve(
         subject = read_subject(
             message, template, preset, file, function, hexadecimal=hexadecimal, binary=binary
         )
-        wanted = TargetOptions(
-            zeros, zero_bits, bits, target, difficulty, begins, least, equals, ends, highest or None
-        )
+        targets = zeros, zero_bits, bits, target, difficulty, begins, least, equals, ends
+        wanted = TargetOptions(*targets, highest or None, fastest or None)
         typed = TypedQuestion(subject, wanted, start, upto, count)
     if pool is not None and typed is not None:
         from nonsuch import registry

@@ -41,6 +41,7 @@ def submit(
     start: options.Start = None,
     count: options.Count = None,
     highest: options.Highest = False,
+    fastest: options.Fastest = False,
     zeros: options.Zeros = None,
     zero_bits: options.ZeroBits = None,
     bits: options.Bits = None,
@@ -90,8 +91,9 @@ def submit(
 
     has_source = template is not None or file is not None
     pool, subject = split_submit(pool, message, read, has_source=has_source)
-    wanted = TargetOptions(zeros, zero_bits, bits, target, difficulty, begins, least, equals, ends)
-    task = PuzzleTask.to_search(subject, wanted._replace(highest=highest), start, upto, count)
+    targets = zeros, zero_bits, bits, target, difficulty, begins, least, equals, ends
+    wanted = TargetOptions(*targets, highest, fastest)
+    task = PuzzleTask.to_search(subject, wanted, start, upto, count)
     access = Access.found(pool, token_file, key=key, tls=tls, authority=tls_ca)
     if liteminer:
         _validate_for_liteminer(task.question, detach=detach, priority=priority)

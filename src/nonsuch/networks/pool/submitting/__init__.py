@@ -47,6 +47,7 @@ def submit(
     upto: int | None = None,
     start: int | None = None,
     highest: bool = False,
+    fastest: bool = False,
     preset: str = "plain",
     hash: str | OwnFunction | None = None,  # noqa: A002  # as in `Puzzle`
     token: str = "",
@@ -59,7 +60,7 @@ def submit(
     With a `target`, the answer is the first nonce that meets it, or None if no nonce does. With
     `upto` alone it is the lowest hash, or with `highest=True` the highest. With neither, the
     preset's target counts. `hash` replaces the puzzle's function by the one of this name; a pool
-    takes no function of your own.
+    takes no function of your own. `fastest=True` chooses `start`, as in `solve`.
 
     The call checks that the answer meets the target. If that takes only a moment, it also searches
     the range itself. Otherwise it trusts the pool that no nonce is better, and logs a warning if
@@ -88,6 +89,7 @@ def submit(
             upto=upto,
             start=start,
             highest=highest,
+            fastest=fastest,
             preset=preset,
             hash=hash,
             token=token,
@@ -107,6 +109,7 @@ async def submit_async(
     upto: int | None = None,
     start: int | None = None,
     highest: bool = False,
+    fastest: bool = False,
     preset: str = "plain",
     hash: str | OwnFunction | None = None,  # noqa: A002  # as in `Puzzle`
     token: str = "",
@@ -123,9 +126,9 @@ async def submit_async(
     """
     validate_progress(progress)
     session = ClientSession(pool, token, tls, Patience(FIRST_CONTACT_SECONDS, math.inf))
-    if highest:
+    if highest or fastest:
         options = QuestionOptions(target=target, start=start, upto=upto, preset=preset, hash=hash)
-        question = question_from(subject, {**options, "highest": highest})
+        question = question_from(subject, {**options, "highest": highest, "fastest": fastest})
     else:
         question = _validated_question(subject_of(subject, preset, hash), target, start, upto)
     ticket = Ticket.of(question)

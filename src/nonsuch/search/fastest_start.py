@@ -1,0 +1,50 @@
+"""Where a search for any proof starts: behind the nonces whose length costs an extra block.
+
+Generated code hashes the blocks from a nonce's lowest digits on. If the padding or the suffix needs
+another block, a longer nonce moves those digits there too, and saves the block before it. The start
+is a part of a saved search's key, so it must stay the same on all machines and in later releases.
+"""
+
+from __future__ import annotations
+
+import contextlib
+
+from nonsuch.errors import KernelUnavailable
+from nonsuch.search.generators.endings import stems_of
+from nonsuch.search.generators.layout import Field, padded_end
+from nonsuch.work.nonce import digits_of
+from nonsuch.work.questions import Question, expected_work
+
+WORK_MIN = 2**16
+"""The code for easier targets is equally fast at all lengths."""
+SLOW_FACTOR = 1.125
+"""A length is slow if it costs more than this times the cheapest one. Less is within the noise."""
+REACH_FACTOR = 2
+"""Six of seven searches end within this many times their expected work."""
+ROOM_FACTOR = 32
+"""With this many times the expected work behind the start, one search in 10**14 has no proof."""
+
+
+def fastest_start(question: Question) -> int:
+    """The first nonce from which the search is unlikely to meet a slow length."""
+    _, puzzle, target, nonces = question
+    digits, work = digits_of(puzzle.nonce), expected_work(puzzle, target)
+    if digits is None or work is None or work < WORK_MIN:
+        return nonces.start
+    costs, start = {}, nonces.start
+    for width, _ in enumerate(digits.stops, digits.width):
+        with contextlib.suppress(KernelUnavailable):  # A library gains nothing from a length.
+            costs[digits.nonces(width)] = _blocks_per_hash(Field(puzzle, width), work)
+    for part, cost in costs.items():
+        if cost > SLOW_FACTOR * min(costs.values()) and part.start < start + REACH_FACTOR * work:
+            start = part.stop
+    return start if nonces.stop - start >= ROOM_FACTOR * work else nonces.start
+
+
+def _blocks_per_hash(field: Field, work: int) -> float:
+    if stems := stems_of(field, work):
+        return 1 + 1 / stems.endings
+    size, puzzle = field.algorithm.block_size, field.puzzle
+    lanes_start = len(puzzle.prefix) % size + field.width - field.radix.lane_digits
+    blocks = padded_end(field.algorithm, puzzle, bytes(field.width)).blocks
+    return len(blocks) // size - lanes_start // size
