@@ -30,6 +30,9 @@ gc.set_threshold(50_000, 10, 10)
 if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     # So a shell begins what it runs in the background, and what the tests begin would inherit it.
     signal.signal(signal.SIGINT, signal.default_int_handler)
+if sys.platform != "win32" and signal.getsignal(signal.SIGHUP) == signal.SIG_IGN:
+    # The same under `nohup`. A handler protects this process too, and no child inherits it.
+    signal.signal(signal.SIGHUP, lambda *_: None)
 
 SLOW = (
     *("browser", "checking", "engines", "fleets", "lab"),

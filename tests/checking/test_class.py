@@ -256,16 +256,7 @@ def test_a_killed_checker_leaves_no_process(tmp_path):
         until(lambda: not programs(tmp_path))
 
 
-@pytest.fixture
-def _children_hear_hangups():
-    """Under `nohup` they would inherit that SIGHUP is ignored. They do not inherit a handler."""
-    before = signal.signal(signal.SIGHUP, lambda *_: None)
-    yield
-    signal.signal(signal.SIGHUP, before)
-
-
 @pytest.mark.posix
-@pytest.mark.usefixtures("_children_hear_hangups")
 @pytest.mark.parametrize("name", ["SIGINT", "SIGTERM", "SIGHUP", "SIGKILL"])
 def test_any_end_keeps_what_is_finished_and_leaves_no_process(tmp_path, name):
     hand_in(tmp_path, {"a": "right", "b": "children starves", "c": "right"})

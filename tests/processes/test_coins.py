@@ -171,8 +171,6 @@ def test_a_wallet_cancels_a_held_payment_and_is_warned_of_a_peer_that_is_alone(n
 @pytest.mark.posix
 @pytest.mark.parametrize("name", ["SIGINT", "SIGHUP"])
 def test_a_signal_says_that_the_payment_goes_on(network, name):
-    if name == "SIGHUP" and signal.getsignal(signal.SIGHUP) == signal.SIG_IGN:
-        pytest.skip("SIGHUP is ignored, as under nohup")
     owner = create_wallet(file := network.folder / "a.wallet")
     peer = CoinPeer(network, "A", Chain().mine(miner=owner))
     command = network.start(*peer.wallet("pay", file, BOB.address, 5, "--wait", 2, "--json"))
