@@ -450,3 +450,13 @@ def test_a_new_miner_measures_one_kernel_once(monkeypatch, tmp_path):
     assert load_kernel() is None
     assert _expected_rate(2) == 2 * _expected_rate(1) > 0
     assert len(timed) == 1
+
+
+@pytest.mark.parametrize(
+    ("model", "usual"),
+    [("znver4", "sha+avx512"), ("znver5", "avx512-32"), ("sapphirerapids", "avx512-32")],
+)
+def test_without_a_calibration_only_zen_4_gets_the_assembly_loop(model, usual):
+    """On Zen 5 it has less than half the rate of vectors, and short searches never calibrate."""
+    chosen = backends._choose_backend(BACKENDS["x86_64"], TEXT, None, jit.Processor(model, ""))
+    assert chosen.name == usual

@@ -363,8 +363,8 @@ def _choose_backend(
     if calibrated:
         rates = {name: calibrated.rates.get(name, 0) for name in named}
         return named[Calibration(rates, calibrated.bits).best]
-    # Only AMD's processors are known to be fastest with the assembly loop.
-    usual = ("sha+avx512", *_USUAL) if processor.model.startswith("znver") else _USUAL
+    # Only Zen 4 is known to be fastest with the assembly loop. LLVM 15 takes it for Zen 3.
+    usual = ("sha+avx512", *_USUAL) if processor.model in ("znver3", "znver4") else _USUAL
     return next(named[name] for name in (*usual, *named) if name in named)
 
 
