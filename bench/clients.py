@@ -59,8 +59,8 @@ RATE_RATIO_MIN = 3.0
 """The goals, as multiples of Dask's figures."""
 
 PROCESSES = "multiprocessing"
-BATCHES = (1_000, 16, 1.6), (40, 24, 1.08)
-"""Jobs, their zero bits, and the goal as a multiple of the time of `multiprocessing`."""
+BATCHES = (1_000, 16, None), (40, 24, 1.08)
+"""Jobs, their zero bits, and the goal as a multiple of the time of `multiprocessing`, if any."""
 
 THREADED_CLIENT = "88a10e0c"
 PEER_CALLS = {"balance": 0.5, "pay": 0.7}
@@ -211,7 +211,7 @@ def measure_start(workers: int, rounds: int) -> None:
     print_times(times, DASK)
 
 
-def measure_batch(workers: int, rounds: int, jobs: int, bits: int, ratio_max: float) -> None:
+def measure_batch(workers: int, rounds: int, jobs: int, bits: int, ratio_max: float | None) -> None:
     chunk = None if jobs > 100 else 1  # With few jobs, chunks would leave a worker idle at the end.
     ways = {
         "LocalPool": (
@@ -226,8 +226,8 @@ def measure_batch(workers: int, rounds: int, jobs: int, bits: int, ratio_max: fl
         for name, (pool, proofs) in ways.items()
     }
     times = in_turn(programs, rounds)
-    goal = f"{ratio_max} times the time of {PROCESSES}"
-    print(f"{jobs:,} puzzles of {bits} zero bits; the goal is {goal}")
+    goal = f"; the goal is {ratio_max} times the time of {PROCESSES}" if ratio_max else ""
+    print(f"{jobs:,} puzzles of {bits} zero bits{goal}")
     print_times(times, PROCESSES)
 
 

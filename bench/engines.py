@@ -167,7 +167,8 @@ def _compare_proofs(what: str, engine: PieceEngine | Client, rounds: int) -> Non
     del pairs[0]  # The first round has loaded the code.
     seconds = statistics.median(own for _, own in pairs)
     ratio = statistics.median(own / threads for threads, own in pairs)
-    report(f"{what}: twelve proofs", f"{seconds:.2f} s", f"{ratio:.2f} times threads  ≤ 1.3")
+    wanted = "  ≤ 1.3" if what == "processes" else ""  # Dask is not for such short searches.
+    report(f"{what}: twelve proofs", f"{seconds:.2f} s", f"{ratio:.2f} times threads{wanted}")
 
 
 def _proofs_seconds(engine: PieceEngine | Client) -> tuple[float, float]:
