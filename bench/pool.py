@@ -2,7 +2,7 @@
 
     python3 dev.py bench pool                all of it, about half an hour
     python3 dev.py bench pool crowd          one part: crowd, tls, results, beats, rate, relay,
-                                             requeue, restart, slow, fair, users
+                                             requeue, restart, slow, fair, users, nice
 
 The pool is a separate process, started like any other. This process has the connections to it,
 which use the real wire and search only as much as the measurement needs. Times of the pool are its
@@ -14,6 +14,7 @@ from __future__ import annotations
 import argparse
 import asyncio
 import contextlib
+import itertools
 import os
 import random
 import select
@@ -28,6 +29,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import msgspec
+import psutil
 from logs import wait_for_port
 
 from nonsuch import Client, Lowest, Puzzle, presets, search
@@ -67,6 +69,8 @@ FAIR_SECONDS = 12.0
 USER_JOBS = 200
 USER_SECONDS = 40.0
 USER_ROUNDS = 3
+NICE_SECONDS = 20.0
+NICE_LOOPS = 8
 QUICK_PAUSE_SECONDS = 0.5
 QUICK_SECONDS_MAX = 60.0
 ASK_PAUSE_SECONDS = 0.1
@@ -735,6 +739,62 @@ async def _ask_status(client: Peer, job: str) -> messages.Status:
     return message
 
 
+async def nice() -> None:
+    """A miner with one thread beside endless loops, all on one processor."""
+    for options in ((), ("--nice",)):
+        part, _ = await _beside_loops(1, options)
+        report(f"the part of one loop beside `{' '.join(['miner', *options])}`", f"{part:.0%}", "")
+    _, silence = await _beside_loops(NICE_LOOPS, ("--nice",))
+    what = f"the longest silence of `miner --nice` beside {NICE_LOOPS} loops"
+    report(what, f"{silence:.1f} s", "< 3 s, after which the pool ends its lease")
+
+
+async def _beside_loops(count: int, options: tuple[str, ...]) -> tuple[float, float]:
+    """The loops' part of the processor time, and the longest gap between the miner's messages."""
+    heard: list[float] = []
+    with pool() as running, contextlib.ExitStack() as stack:
+
+        def start(*arguments: str) -> psutil.Process:
+            command = ["taskset", "-c", str(max(os.sched_getaffinity(0))), sys.executable]
+            quiet = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
+            process = psutil.Popen([*command, *arguments], start_new_session=True, **quiet)
+            stack.enter_context(process)
+            stack.callback(process.kill)
+            return process
+
+        port = await _listening_proxy(running.port, heard)
+        miner = start("-m", "nonsuch", "miner", f"127.0.0.1:{port}", "-t", "1", *options)
+        submit(await connect(running.port, "client"), 2**60)
+        await asyncio.sleep(MINERS_START_SECONDS)
+        loops = [start("-c", "while True: pass") for _ in range(count)]
+        before, heard[:] = sum(miner.cpu_times()[:2]), [time.perf_counter()]
+        await asyncio.sleep(NICE_SECONDS)
+        mined = sum(miner.cpu_times()[:2]) - before
+        looped = sum(sum(loop.cpu_times()[:2]) for loop in loops)
+        gaps = (b - a for a, b in itertools.pairwise([*heard, time.perf_counter()]))
+        return looped / (looped + mined), max(gaps)
+
+
+async def _listening_proxy(port: int, heard: list[float]) -> int:
+    """Its port. It passes a miner's connection on to the pool, and notes when the miner sends."""
+
+    async def copy(
+        reader: asyncio.StreamReader, writer: asyncio.StreamWriter, moments: list[float]
+    ) -> None:
+        with contextlib.suppress(OSError), contextlib.closing(writer):
+            while data := await reader.read(2**16):
+                moments.append(time.perf_counter())
+                writer.write(data)
+
+    async def serve(from_miner: asyncio.StreamReader, to_miner: asyncio.StreamWriter) -> None:
+        from_pool, to_pool = await asyncio.open_connection("127.0.0.1", port)
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.gather(copy(from_miner, to_pool, heard), copy(from_pool, to_miner, []))
+
+    server = await asyncio.start_server(serve, "127.0.0.1", 0)
+    return int(server.sockets[0].getsockname()[1])
+
+
 def _milliseconds(times: list[float]) -> str:
     return f"{statistics.median(times) * 1000:.1f} ms"
 
@@ -751,6 +811,7 @@ PARTS = {
     "slow": slow,
     "fair": fair,
     "users": users,
+    "nice": nice,
 }
 
 
