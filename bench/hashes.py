@@ -4,7 +4,7 @@
     python3 dev.py bench hashes --beside ../old/src             also another checkout, in turn
     python3 dev.py bench hashes --lengths                       SHA-256 of 0 to 130 bytes of text
     python3 dev.py bench hashes --lengths 17 57                 only these lengths
-    python3 dev.py bench hashes --write                         the tables of the documentation
+    python3 dev.py bench hashes --write                         this kind of processor in the manual
 
 Everything runs on one processor, in turn, and is measured in processor time. A row shows one round:
 that with the median ratio to the fastest other program. A ratio is above 1 if Nonsuch is faster.
@@ -15,6 +15,8 @@ We search the message of the other programs: 52 bytes for SHA-256, an 80-byte he
 has the function, and otherwise a text of 30 bytes. hashcat always hashes 7 bytes, and looks for one
 given hash, so it may skip the last steps. Its first run compiles each function, which takes
 minutes. cpuminer-opt and XKCP get their features when they are built, so AVX2 needs a second build.
+
+With `--lengths`, the nonce has nine digits. If `--fastest` chooses a longer one, both are measured.
 """
 
 from __future__ import annotations
@@ -34,8 +36,9 @@ from statistics import median
 import pages
 import programs
 from programs import Features, ProgramFailed, Rate
-from searches import SHALLENGE_TEXT_BYTES, Searches, case_of
+from searches import NINE_DIGITS, SHALLENGE_TEXT_BYTES, Searches, case_of
 
+from nonsuch.search.arguments import question_from
 from nonsuch.search.backends import FEATURES_VARIABLE, feature_groups
 from nonsuch.search.measure import (
     Case,
@@ -112,6 +115,10 @@ LENGTH_EDGES = 0, 47, 53, 56, 59, 111, 117, 120, 123, 131
 USUAL_LENGTH, SPLIT_LENGTH = 17, 57
 """After the second text, the lowest digits of the nonce span two blocks."""
 
+FASTEST = "--fastest"
+FASTEST_ZERO_BITS = 28
+"""The hardest target whose search is likely to end within nine digits."""
+
 
 def main() -> None:
     """Measure, and print the table."""
@@ -135,7 +142,12 @@ def compare_functions(options: argparse.Namespace) -> None:
     print("", *(f"- {name}: {reason}" for name, reason in failures.items()), sep="\n")
     if options.write:
         lacking = ["", f"Not measured: {', '.join(failures)}."] if failures else []
-        pages.write("hashes", [*lines, *lacking], f"--rounds {options.rounds}")
+        pages.write("hashes", [*lines, *lacking], f"--rounds {options.rounds}", own_kind())
+
+
+def own_kind() -> str:
+    """The kind of processor whose tables `--write` replaces."""
+    return pages.WITH_SHA if "sha" in feature_groups() else pages.WITHOUT_SHA
 
 
 def parse() -> argparse.Namespace:
@@ -157,8 +169,11 @@ def parse() -> argparse.Namespace:
     options = parser.parse_args()
     if options.features:
         os.environ[FEATURES_VARIABLE] = options.features
-    if options.write and (options.only or options.features or options.lengths):
-        parser.error("--write replaces the whole table; leave out --only, --features and BYTES")
+    if options.write and (options.only or options.lengths or os.environ.get(FEATURES_VARIABLE)):
+        parser.error(
+            "--write replaces this processor's whole table; leave out --only, --features, BYTES"
+            f" and {FEATURES_VARIABLE}"
+        )
     absent = [peer for peer in PEERS if not getattr(options, peer)]
     absent += [
         f"{peer}-avx2" for peer in BUILT_FOR_FEATURES if not getattr(options, f"{peer} avx2")
@@ -289,15 +304,22 @@ def compare_lengths(options: argparse.Namespace) -> None:
     with Searches() as own, Searches(source=options.beside) as other:
         for length in options.lengths or range(LENGTH_EDGES[-1]):
             rates = found[length] = measure_length(length, own, other, options)
-            ours = rates["search"]
-            ratios = [f"{n} {ratio_cell(ratio(ours, rates[n]))}" for n in rates if n != "search"]
-            print(f"{length} bytes: {format_rate(median(ours))}", *ratios, sep=", ", flush=True)
+            line = f"{length} bytes: {rate_and_ratios('search', rates)}"
+            if FASTEST in rates:
+                line += f"; with {FASTEST}: {rate_and_ratios(FASTEST, rates)}"
+            print(line, flush=True)
         print(sentence := split_sentence(own, options))
     if options.write:
         columns = "Bytes of text", "Nonsuch", "pow-buster", "Ratio", "Lowest ratio of one length"
-        groups = itertools.starmap(range, itertools.pairwise(LENGTH_EDGES))
-        lines = pages.printed(pages.table(columns, (length_cells(g, found) for g in groups)))
-        pages.write("hashes --lengths", [*lines, "", sentence], f"--rounds {options.rounds}")
+        lines = [*pages.printed(pages.table(columns, length_rows(found))), "", sentence]
+        pages.write("hashes --lengths", lines, f"--rounds {options.rounds}", own_kind())
+
+
+def rate_and_ratios(way: str, rates: Rates) -> str:
+    """The median rate of one of our two ways, and its ratios to the other programs."""
+    others = (name for name in rates if name not in {"search", FASTEST})
+    ratios = [f"{name} {ratio_cell(ratio(rates[way], rates[name]))}" for name in others]
+    return ", ".join([format_rate(median(rates[way])), *ratios])
 
 
 def measure_length(
@@ -306,6 +328,9 @@ def measure_length(
     """Our search in turn with pow-buster and the other checkout, if they are given."""
     search = length, "sha256", options.seconds
     runs: dict[str, Rate] = {"search": partial(own.rate, *search)}
+    question = question_from(b"x" * length, {"zero_bits": FASTEST_ZERO_BITS, "fastest": True})
+    if question.nonces.start > NINE_DIGITS:
+        runs[FASTEST] = partial(own.rate, *search, question.nonces.start)
     if options.beside:
         runs[options.beside] = partial(other.rate, *search)
     if not (program := getattr(options, "pow-buster")):
@@ -324,15 +349,23 @@ def split_sentence(own: Searches, options: argparse.Namespace) -> str:
     )
 
 
-def length_cells(lengths: range, found: Mapping[int, Rates]) -> list[str]:
+def length_rows(found: Mapping[int, Rates]) -> Iterator[list[str]]:
+    """A row for each group of lengths, and a second one if `--fastest` changes all of them."""
+    for lengths in itertools.starmap(range, itertools.pairwise(LENGTH_EDGES)):
+        name = f"{lengths[0]} to {lengths[-1]}"
+        yield [name, *length_cells("search", lengths, found)]
+        if all(FASTEST in found[length] for length in lengths):
+            yield [f"{name}, with `{FASTEST}`", *length_cells(FASTEST, lengths, found)]
+
+
+def length_cells(way: str, lengths: range, found: Mapping[int, Rates]) -> list[str]:
     """The round with the median ratio among the rounds of all these lengths."""
-    ours = [rate for length in lengths for rate in found[length]["search"]]
+    ours = [rate for length in lengths for rate in found[length][way]]
     theirs = [rate for length in lengths for rate in found[length]["pow-buster"]]
     middle = pages.middle_round(ours, theirs)
     own, other = (float(f"{rates[middle]:.3g}") for rates in (ours, theirs))
-    lowest = min(ratio(found[length]["search"], found[length]["pow-buster"]) for length in lengths)
-    cells = format_rate(own), format_rate(other), ratio_cell(own / other), ratio_cell(lowest)
-    return [f"{lengths[0]} to {lengths[-1]}", *cells]
+    lowest = min(ratio(found[length][way], found[length]["pow-buster"]) for length in lengths)
+    return [format_rate(own), format_rate(other), ratio_cell(own / other), ratio_cell(lowest)]
 
 
 if __name__ == "__main__":

@@ -1,8 +1,9 @@
 """Tables in Markdown, and their places in `docs/measurements.md` and the README.
 
-A benchmark with `--write` replaces the text between `<!-- bench NAME -->` and `<!-- end -->`. The
-README's table has no figures of its own: it is copied from that page. After you edit a figure of
-the page by hand, run `python3 bench/pages.py`.
+A benchmark with `--write` replaces the text between `<!-- bench NAME -->` and `<!-- end -->`.
+`hashes` has such a place for each kind of processor: `<!-- bench NAME, KIND -->`. The README's
+table has no figures of its own: it is copied from that page. After you edit a figure of the page by
+hand, run `python3 bench/pages.py`.
 """
 
 from __future__ import annotations
@@ -17,14 +18,18 @@ ROOT = Path(__file__).parents[1]
 MEASUREMENTS = ROOT / "docs" / "measurements.md"
 README = ROOT / "README.md"
 
+KINDS = WITH_SHA, WITHOUT_SHA = "with SHA instructions", "without SHA instructions"
+
 IN_README = {
-    "`sha256` beside a loop": "SHA-256",
-    "a text of 0 to 46 bytes": "SHA-256, texts of up to 46 bytes",
-    "a text of 53 to 55 bytes": "SHA-256, texts of 53 to 55 bytes",
-    "`sha256d`": "Bitcoin's block headers",
-    "`scrypt`": "Litecoin's scrypt",
+    "SHA-256, beside Python": ["`sha256` beside a loop"],
+    "SHA-256, a short text": ["`sha256`", "0 to 46"],
+    "SHA-256, a text of 53 to 55 bytes": ["53 to 55"],
+    "The same, with `--fastest`": ["53 to 55, with `--fastest`"],
+    "Bitcoin's block headers": ["`sha256d`"],
 }
-"""The comparisons that the README shows, and their names there."""
+"""The rows of the README. Each shows the lowest ratio of these comparisons."""
+
+NOT_MEASURED = "not measured"
 
 NOISE_FACTOR = 1.15
 """Two runs of a benchmark give ratios that differ by up to this factor."""
@@ -63,12 +68,12 @@ def marked(ratio: str) -> str:
 
 
 def verdict(ratio: float) -> str:
-    """A ratio in words. One within the noise is neither a win nor a loss."""
+    """The words before the other program. A ratio within the noise is neither win nor loss."""
     if _is_level(ratio):
-        return "about as fast"
+        return "about as fast as"
     if ratio < 1:
-        return f"{100 * (1 - ratio):.0f} % slower"
-    return f"{ratio:.{0 if ratio >= 10 else 1}f} times as fast"
+        return f"{100 * (1 - ratio):.0f} % slower than"
+    return f"{ratio:.{0 if ratio >= 10 else 1}f} times as fast as"
 
 
 def _is_level(ratio: float) -> bool:
@@ -81,13 +86,13 @@ def middle_round(own: Sequence[float], other: Sequence[float]) -> int:
     return ratios.index(median_low(ratios))
 
 
-def write(name: str, lines: Iterable[str], options: str) -> None:
+def write(name: str, lines: Iterable[str], options: str, kind: str = "") -> None:
     """Put the lines of a benchmark into the page, with its command and this machine."""
     import machine  # The rest of this file needs no package.
 
     command = f"bench {name} {options}".rstrip()
     origin = f"Measured by `{command} --write` on {machine.described()}."
-    _replace(MEASUREMENTS, name, [*lines, "", origin])
+    _replace(MEASUREMENTS, f"{name}, {kind}" if kind else name, [*lines, "", origin])
     write_readme()
 
 
@@ -107,10 +112,24 @@ def _replace(page: Path, name: str, lines: Iterable[str]) -> None:
 
 def summary(page: str) -> Iterator[str]:
     """The README's table."""
-    found = dict(comparisons(page))
-    shown = {title: found[name] for name, title in IN_README.items()}
-    rows = ([title, row.own, row.other, verdict(float(row.ratio))] for title, row in shown.items())
-    return table(("Search on one thread", "Nonsuch", "Compared with", "Nonsuch is"), rows)
+    found = [dict(comparisons(tables_of(page, kind))) for kind in KINDS]
+    rows = (
+        [title, *(_summary_cell(names, of_kind) for of_kind in found)]
+        for title, names in IN_README.items()
+    )
+    return table(("Search on one thread", *(f"Processor {kind}" for kind in KINDS)), rows)
+
+
+def _summary_cell(names: Sequence[str], found: Mapping[str, Comparison]) -> str:
+    if not (measured := [found[name] for name in names if name in found]):
+        return NOT_MEASURED
+    own, other, ratio = min(measured, key=lambda row: float(row.ratio))
+    return f"{own}, {verdict(float(ratio))} {other.rpartition(', ')[0]}"
+
+
+def tables_of(page: str, kind: str) -> str:
+    """The parts of the page that belong to one kind of processor."""
+    return "".join(re.findall(f"(?s), {kind} -->.*?<!-- end -->", page))
 
 
 def comparisons(page: str) -> Iterator[tuple[str, Comparison]]:
@@ -119,16 +138,15 @@ def comparisons(page: str) -> Iterator[tuple[str, Comparison]]:
         column, name = next(iter(row.items()))
         if column == "Function":
             yield from _of_function(name, row)
-        elif "pow-buster" in row:
-            other = f"pow-buster, {row['pow-buster']}"
-            yield f"a text of {name} bytes", Comparison(row["Nonsuch"], other, row["Ratio"])
+        elif "pow-buster" in row and row["Nonsuch"] != NOT_MEASURED:
+            yield name, Comparison(row["Nonsuch"], f"pow-buster, {row['pow-buster']}", row["Ratio"])
         elif "ckpool" in row:
             shares = Comparison(row["Nonsuch"], f"ckpool, {row['ckpool']}", row["Ratio"].split()[0])
             yield f"Bitcoin shares, {name} at once", shares
 
 
 def _of_function(name: str, row: Mapping[str, str]) -> Iterator[tuple[str, Comparison]]:
-    own, loop = row["Nonsuch"], f"a plain `hashlib` loop, {row['Loop']}"
+    own, loop = row["Nonsuch"], f"a `hashlib` loop, {row['Loop']}"
     yield f"{name} beside a loop", Comparison(own, loop, row["Speed-up"])
     if row["Ratio"]:
         yield name, Comparison(own, row["Fastest other program"], row["Ratio"])
