@@ -37,6 +37,8 @@ def test_it_needs_a_target_and_no_range(run, command, words, remedy):
 def test_the_functions_name_their_arguments():
     with pytest.raises(nonsuch.LocalError, match="remove start, or fastest"):
         nonsuch.solve(TEXT, zeros=5, start=7, fastest=True)
+    with pytest.raises(nonsuch.LocalError, match="fastest must be True or False, not 'no'"):
+        nonsuch.solve(TEXT, zeros=5, fastest="no")
     with pytest.raises(nonsuch.LocalError, match="fastest needs a target"):
         nonsuch.submit(f"127.0.0.1:{free_port()}", TEXT, fastest=True)
 

@@ -199,8 +199,8 @@ class Checkpoint:
         search, runs, position = contents
         if search.key != key:
             raise LocalError(
-                f"{self.path} has the search for another question: give the same message, target,"
-                " range and count as before, or name another file"
+                f"{self.path} has the search for another question: give the same message and"
+                " options as before, or name another file"
             )
         _, puzzle, _, nonces = self.question
         if search.stamp:

@@ -97,6 +97,8 @@ class TargetOptions(NamedTuple):
         self, subject: Subject, start: int | None, stop: int | None, wording: Wording
     ) -> None:
         fastest, name = wording.name("fastest"), wording.name
+        if self.fastest is not True:
+            raise LocalError(f"{fastest} must be True or False, not {self.fastest!r:.40}")
         others = {"start": start, "upto": stop, "highest": self.highest or None}
         if unusable := [name(option) for option, value in others.items() if value is not None]:
             why = "chooses its own range, and finds any proof of a target"
