@@ -21,7 +21,7 @@ README = ROOT / "README.md"
 KINDS = WITH_SHA, WITHOUT_SHA = "with SHA instructions", "without SHA instructions"
 
 IN_README = {
-    "SHA-256, beside Python": ["`sha256` beside a loop"],
+    "SHA-256, compared with Python": ["`sha256` beside a loop"],
     "SHA-256, a short text": ["`sha256`", "0 to 46"],
     "SHA-256, a text of 53 to 55 bytes": ["53 to 55"],
     "The same, with `--fastest`": ["53 to 55, with `--fastest`"],
