@@ -41,7 +41,7 @@ def test_thirty_people_fit_on_a_projector(stage: Stage, visit: Visit) -> None:
     assert len(NAMES) == 30
     page = opened(stage, visit, 1920)
     page.set_viewport_size({"width": 1920, "height": 1080})
-    page.wait_for_function("document.documentElement.scrollHeight === innerHeight")
+    page.wait_for_function("() => document.documentElement.scrollHeight === innerHeight")
     last = page.locator("tbody tr").last.bounding_box()
     assert last is not None
     assert last["y"] + last["height"] <= 1080

@@ -33,7 +33,7 @@ def test_blocks_and_messages_travel_on_their_links(stage: Stage, visit: Visit) -
     page.evaluate(COUNT_MARKS)
     travels = _travel("", "miner-1", "work") | _travel("miner-2", "", "answer")
     stage.tell(STARTED + 34, {"travels": travels | _travel("nobody", "miner-1", "message")})
-    page.wait_for_function("new Set(window.seen).size === 2")
+    page.wait_for_function("() => new Set(window.seen).size === 2")
     assert _kinds(page) == {"work", "answer"}
     expect(page.locator("#links .mark")).to_have_count(2)  # those of the legend are left
 
@@ -67,4 +67,4 @@ def test_a_crowd_is_drawn_as_groups(stage: Stage, visit: Visit) -> None:
     expect(page.locator("#links")).to_contain_text("A ring shows how many of a group are up.")
     page.evaluate(COUNT_MARKS)
     stage.tell(STARTED + 34, {"travels": _travel("node-7", "node-150", "block")})
-    page.wait_for_function("window.seen.length > 0")
+    page.wait_for_function("() => window.seen.length > 0")

@@ -500,7 +500,7 @@ def test_the_editor_warns_while_the_storage_is_full(writer):
     assert student.is_warned()
     student.play.evaluate("addEventListener('storage', event => window.last = event.newValue)")
     other.box.fill("old")
-    student.play.wait_for_function("window.last === 'old'", polling=100)
+    student.play.wait_for_function("() => window.last === 'old'", polling=100)
     student.play.evaluate("localStorage.removeItem('other')")
     student.go("Your node")
     assert (student.box.input_value(), student.is_warned()) == ("much longer", True)
