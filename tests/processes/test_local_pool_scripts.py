@@ -133,6 +133,11 @@ def test_its_nodes_start_without_what_a_short_job_does_not_need(monkeypatch):
         imported[name].add(line.rpartition("|")[2].strip())
         hear(fleet, name, line)
 
+    def without_audits(fleet, member, ports, usual=LocalProcesses.arguments):
+        """The pool would search one shard in 100 again, and import the searcher for that."""
+        return *usual(fleet, member, ports), *["--audit", "0"] * (member.name == "pool")
+
+    monkeypatch.setattr(LocalProcesses, "arguments", without_audits)
     monkeypatch.setenv("PYTHONPROFILEIMPORTTIME", "1")
     monkeypatch.setattr(LocalProcesses, "_on_output_line", note)
     with nonsuch.LocalPool(1) as pool:
