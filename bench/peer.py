@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import argparse
 import asyncio
-import contextlib
 import os
 import random
 import statistics
@@ -21,6 +20,7 @@ from pathlib import Path
 
 import msgspec
 from logs import wait_for, wait_for_port
+from proxy import start_proxy
 
 from nonsuch import LocalPeers, Wallet
 from nonsuch.live.journal import Journal
@@ -206,35 +206,18 @@ async def heartbeat() -> None:
         journal = folder / "full.journal"
         write_journal(journal, 100)
         full = PeerProcess(folder, "full", journal, None)
-        passed = 0
-
-        async def pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            nonlocal passed
-            while data := await reader.read(2**16):
-                passed += len(data)
-                writer.write(data)
-                await writer.drain()
-            writer.close()
-
-        async def relay(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            there = await asyncio.open_connection("127.0.0.1", full.port)
-            with contextlib.suppress(ConnectionError):
-                await asyncio.gather(pump(reader, there[1]), pump(there[0], writer))
-
-        server = await asyncio.start_server(relay, "127.0.0.1", 0)
-        port = server.sockets[0].getsockname()[1]
+        passed = bytearray()
+        port = await start_proxy(full.port, passed.extend, passed.extend)
         other = await asyncio.to_thread(
             PeerProcess, folder, "other", folder / "other.journal", port
         )
         await asyncio.to_thread(other.wait_for, "synchronised")
         await asyncio.sleep(2)
-        before = passed
+        before = len(passed)
         await asyncio.sleep(BEATS * BEAT_SECONDS)
-        each = (passed - before) / BEATS
+        each = (len(passed) - before) / BEATS
         other.stop()
         full.stop()
-        await asyncio.sleep(0.5)  # Until the relay has passed it on.
-        server.close()
     report("heartbeat of a pair in step, both directions", f"{each:.0f} bytes", "≤ 1,024")
 
 

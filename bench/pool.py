@@ -31,6 +31,7 @@ from pathlib import Path
 import msgspec
 import psutil
 from logs import wait_for_port
+from proxy import start_proxy
 
 from nonsuch import Client, Lowest, Puzzle, presets, search
 from nonsuch.live.journal import Journal
@@ -762,7 +763,9 @@ async def _beside_loops(count: int, options: tuple[str, ...]) -> tuple[float, fl
             stack.callback(process.kill)
             return process
 
-        port = await _listening_proxy(running.port, heard)
+        port = await start_proxy(
+            running.port, lambda _: heard.append(time.perf_counter()), lambda _: None
+        )
         miner = start("-m", "nonsuch", "miner", f"127.0.0.1:{port}", "-t", "1", *options)
         submit(await connect(running.port, "client"), 2**60)
         await asyncio.sleep(MINERS_START_SECONDS)
@@ -773,26 +776,6 @@ async def _beside_loops(count: int, options: tuple[str, ...]) -> tuple[float, fl
         looped = sum(sum(loop.cpu_times()[:2]) for loop in loops)
         gaps = (b - a for a, b in itertools.pairwise([*heard, time.perf_counter()]))
         return looped / (looped + mined), max(gaps)
-
-
-async def _listening_proxy(port: int, heard: list[float]) -> int:
-    """Its port. It passes a miner's connection on to the pool, and notes when the miner sends."""
-
-    async def copy(
-        reader: asyncio.StreamReader, writer: asyncio.StreamWriter, moments: list[float]
-    ) -> None:
-        with contextlib.suppress(OSError), contextlib.closing(writer):
-            while data := await reader.read(2**16):
-                moments.append(time.perf_counter())
-                writer.write(data)
-
-    async def serve(from_miner: asyncio.StreamReader, to_miner: asyncio.StreamWriter) -> None:
-        from_pool, to_pool = await asyncio.open_connection("127.0.0.1", port)
-        with contextlib.suppress(asyncio.CancelledError):
-            await asyncio.gather(copy(from_miner, to_pool, heard), copy(from_pool, to_miner, []))
-
-    server = await asyncio.start_server(serve, "127.0.0.1", 0)
-    return int(server.sockets[0].getsockname()[1])
 
 
 def _milliseconds(times: list[float]) -> str:
