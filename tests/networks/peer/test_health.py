@@ -324,6 +324,20 @@ def test_the_target_is_blamed_only_for_a_long_search():
         assert "far too hard" in health(desk)
 
 
+@pytest.mark.parametrize(
+    ("pay_to", "words"), [({}, "is waiting for its pool"), ({"pay_to": ""}, "is not mining")]
+)
+def test_a_pause_does_not_hide_that_nobody_mines(pay_to, words):
+    desk = Desk(FUNDED, mines=True, **pay_to)
+    desk.happens(Received(LOCAL, WaitingForPool("the pool has no miners")))
+    desk.waits(100)
+    desk.now += 15  # As after Ctrl-Z.
+    desk.happens(Tick())
+    assert health(desk) == ""
+    desk.waits(10)
+    assert words in health(desk)
+
+
 @pytest.mark.parametrize("centre_discovers", [True, False])
 def test_peers_that_cannot_be_called_back_say_so(centre_discovers):
     world, names = World(0), [f"10.0.0.{number}:6000" for number in (1, 2, 3)]
