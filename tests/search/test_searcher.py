@@ -29,7 +29,7 @@ from nonsuch import (
     solve,
 )
 from nonsuch.basics import once_log
-from nonsuch.search import scanner_choice
+from nonsuch.search import code_loader, scanner_choice
 from nonsuch.search.backends import NO_FEATURES
 from nonsuch.search.generators import layout
 from nonsuch.search.scanner_choice import SHORT_NONCES
@@ -374,7 +374,7 @@ def test_an_error_in_the_calling_thread_stops_the_others() -> None:
 
 @pytest.mark.slow
 @pytest.mark.skipif(not VECTORS, reason="there is no compiler")
-def test_an_interpreter_waits_for_the_compiler_before_it_exits() -> None:
+def test_an_interpreter_waits_for_the_compiler_before_it_exits(monkeypatch) -> None:
     """LLVM clears up when a process ends, and crashes where it is still in the middle of it."""
     waited_for: dict[str, bool] = {}
 
@@ -384,9 +384,10 @@ def test_an_interpreter_waits_for_the_compiler_before_it_exits() -> None:
         waited_for[thread.name] = not thread.daemon
 
     finish_loading()  # One thread compiles at a time.
+    # An earlier test may have loaded the same kernel.
+    monkeypatch.setattr(scanner_choice, "kernels", code_loader._KernelLoader())
     threading.setprofile(note)
     try:
-        # A message of a length that no other test has: its code is not in memory yet.
         search(presets.plain(bytes(59)), range(10**7, 11 * 10**6), Lowest(), threads=1)
         finish_loading()  # The search may be over before the compiler's thread has begun.
     finally:
