@@ -134,18 +134,18 @@ class _KernelLoader(CodeLoader[Layout, Kernel]):
 
     def __init__(self) -> None:
         super().__init__(backends.best_kernel, CALIBRATION_WORTH_NONCES)
-        self._first = CodeLoader(backends.first_kernel, FIRST_KERNEL_WORTH_NONCES)
+        self.first = CodeLoader(backends.first_kernel, FIRST_KERNEL_WORTH_NONCES)
 
     def get(self, key: Layout) -> Kernel | None:
-        return super().get(key) or self._first.get(key)
+        return super().get(key) or self.first.get(key)
 
     @property
     def is_loading(self) -> bool:
-        return super().is_loading or self._first.is_loading
+        return super().is_loading or self.first.is_loading
 
     def missed(self, key: Layout, nonces: int, ahead: int) -> None:
         if self.get(key) is None:
-            self._first.missed(key, nonces, ahead)
+            self.first.missed(key, nonces, ahead)
         else:
             super().missed(key, nonces, ahead)
 

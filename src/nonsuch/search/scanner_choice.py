@@ -21,7 +21,13 @@ from collections.abc import Iterator
 from nonsuch.errors import KernelUnavailable, LocalError, shown
 from nonsuch.search import hash_workers, scanners
 from nonsuch.search.backends import Kernel, feature_groups
-from nonsuch.search.code_loader import CODE_WORTH_NONCES, general_code, kernels
+from nonsuch.search.code_loader import (
+    CALIBRATION_WORTH_NONCES,
+    CODE_WORTH_NONCES,
+    FIRST_KERNEL_WORTH_NONCES,
+    general_code,
+    kernels,
+)
 from nonsuch.search.generators.generic_kernel import GeneralCode
 from nonsuch.search.generators.scrypt import ScryptCode
 from nonsuch.search.generators.trace import Layout
@@ -74,6 +80,7 @@ class ScannerChoice:
 
     `share_word` is the highest leading word of a share, or 0. Easy shares get no kernel, unless
     GPUs should search alone, or `kernel_worth_nonces` says from how many nonces on one is used.
+    A search that `stands_for` more nonces waits for their code, and uses it however short it is.
 
     `segments` and `missed` are for one thread at a time. Raises `LocalError` for a number of
     threads that makes no sense, and if the memory is too small for one hash.
@@ -89,12 +96,17 @@ class ScannerChoice:
         threads: int | None,
         gpus: Gpus | None,
         kernel_worth_nonces: int | None = None,
+        stands_for: int = 0,
     ) -> None:
         self._puzzle = puzzle
         self._start, self._stop = nonces.start, nonces.stop
         self._until = until
         self._algorithm = GeneralCode.serving(puzzle.versions[0])
         likely = self._likely_stop(self._start) - self._start
+        if stands_for:
+            has_kernel = stands_for >= FIRST_KERNEL_WORTH_NONCES
+            kernel_worth_nonces = 1 if has_kernel else NONCE_COUNT_MAX + 1
+        self._nonces = max(self._stop - self._start, GENERAL_WORTH_NONCES * stands_for)
         if kernel_worth_nonces is None and threads != 0 and not is_worth_midstate(puzzle, likely):
             self._algorithm, kernel_worth_nonces = None, NONCE_COUNT_MAX + 1
         self._weight = weight_of(puzzle)
@@ -122,6 +134,12 @@ class ScannerChoice:
         is_parallel = has_code or self.wants_hashers or self._is_costly
         self.threads = self._useful_threads(wanted if is_parallel else min(wanted, 1))
         """How many threads without a GPU are useful."""
+        self._is_trial_of_gpus = False
+        if stands_for:
+            is_long = stands_for >= CALIBRATION_WORTH_NONCES
+            self.load_code(is_long=is_long or threads == 0)
+            if (is_long or threads == 0) and self.open_gpus():
+                self.threads, self._is_trial_of_gpus = 0, True
 
     # The scanner of a stripe.
 
@@ -133,7 +151,7 @@ class ScannerChoice:
                 return gpu
             if (kernel := kernels.get(segment.shared(layout))) is not None:
                 return kernel
-        if self._stop - self._start >= GENERAL_WORTH_NONCES and (code := self._general_code()):
+        if self._nonces >= GENERAL_WORTH_NONCES and (code := self._general_code()):
             return code
         return self._scrypt_code() or (HasherScanner if self._uses_hashers else HashlibScanner)
 
@@ -189,7 +207,7 @@ class ScannerChoice:
 
     def short_nonces(self) -> int:
         """How many nonces take so little time that the calling thread searches them alone."""
-        if self._is_costly:
+        if self._is_costly or self._is_trial_of_gpus:
             return 0
         has_help = self.wants_hashers and self.threads > 1 and len(hashers) > 1
         return (_FIRST_HASHLIB_STRIPE if has_help else SHORT_NONCES) // self._weight
@@ -236,8 +254,8 @@ class ScannerChoice:
 
     # Code that is not in memory yet.
 
-    def load_code(self) -> None:
-        """Have all generated code in memory that can serve this search.
+    def load_code(self, *, is_long: bool = True) -> None:
+        """Have the generated code for this search in memory; if it `is_long`, the best, and GPUs.
 
         Raises `LocalError` for processor features that make no sense.
         """
@@ -248,8 +266,8 @@ class ScannerChoice:
             if self._algorithm:
                 general_code.load(self._algorithm)
             for layout, segment in layouts.items():
-                kernels.load(segment.shared(layout))
-        if self._gpus is not None and layouts:
+                (kernels if is_long else kernels.first).load(segment.shared(layout))
+        if self._gpus is not None and layouts and is_long:
             with contextlib.suppress(KernelUnavailable):
                 self._gpus.load(None)
             for gpu, layout in itertools.product(self.open_gpus(), layouts):

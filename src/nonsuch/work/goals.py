@@ -57,5 +57,15 @@ class Shares:
             check_target(self.until)
 
 
+@dataclass(frozen=True, slots=True)
+class TrialShares(Shares):
+    """`Shares` of a few nonces, found by the code that a search of `stands_for` nonces would use.
+
+    The search waits for that code. A pool tests a new miner in this way.
+    """
+
+    stands_for: int = 1
+
+
 Goal = First | Lowest | Shares
 """What `search` is asked for: `First`, `Lowest` or `Shares`."""
