@@ -7,7 +7,9 @@ hash rate saves. So a further miner does not make a job slower.
 from __future__ import annotations
 
 import math
+from bisect import bisect_left, insort
 from collections import Counter
+from collections.abc import Iterable
 
 from nonsuch.networks.pool.server.connected_miners import ConnectedMiners
 from nonsuch.networks.pool.server.fair_share import JOBS_IN_TURN, FairShare
@@ -33,7 +35,7 @@ class JobQueue:
     """The keys of `queue` are the jobs that want leases. Their `fair_share` has whose turn it is.
 
     `versions` counts them by the `puzzle_version` that they need. The `short` ones wait for express
-    leases, the lowest value first.
+    leases, the shortest last.
     """
 
     def __init__(self, settings: PoolSettings, roster: ConnectedMiners, size: ShardSize) -> None:
@@ -41,7 +43,8 @@ class JobQueue:
         self.fair_share = FairShare(size)
         self.queue: dict[Job, None] = {}
         self.versions = Counter[int]()
-        self.short: dict[Job, float] = {}
+        self.short: list[Job] = []
+        self._ranks: dict[Job, tuple[float, int]] = {}
 
     def update(self, job: Job) -> None:
         """The job may want leases now, or none any more. A job that returns counts as new."""
@@ -58,7 +61,7 @@ class JobQueue:
         else:
             del self.queue[job]
             self.fair_share.remove(job)
-            self.short.pop(job, None)
+            self.remove_short(job)
 
     # Whose turn it is.
 
@@ -89,7 +92,20 @@ class JobQueue:
     def note_if_short(self, job: Job) -> None:
         """A job is *short* if all miners together could finish it in one shard time."""
         if job.queued and (seconds := self._seconds_to_finish(job)) <= self._settings.shard_seconds:
-            self.short[job] = seconds
+            self.remove_short(job)
+            self._ranks[job] = -seconds, -job.order
+            insort(self.short, job, key=self._ranks.__getitem__)
+
+    def remove_short(self, job: Job) -> None:
+        """The job waits for no express lease now."""
+        if job in self._ranks:
+            del self.short[bisect_left(self.short, self._ranks[job], key=self._ranks.__getitem__)]
+            del self._ranks[job]
+
+    def keep_short(self, jobs: Iterable[Job]) -> None:
+        """Only these short jobs still wait for express leases. The shortest comes first."""
+        self._ranks = {job: self._ranks[job] for job in jobs}
+        self.short = [*reversed(self._ranks)]
 
     def _seconds_to_finish(self, job: Job) -> float:
         """How long all miners together would probably search the job's free nonces."""

@@ -105,16 +105,16 @@ class Scheduler:
     def _lease_short_jobs(self) -> None:
         """Give express leases. If all miners have one, the jobs stay for the next free miner."""
         dispatcher, roster, misses = self._pool.dispatcher, self._pool.roster, 0
-        while (short := dispatcher.short) and roster.express:
-            del short[job := min(short, key=short.__getitem__)]
+        while dispatcher.short and roster.express:
+            dispatcher.remove_short(job := dispatcher.short[-1])
             miners = roster.miners_for_express(job, partial(self._may_express, job))
             while job.queued and (miner := next(miners, None)):
                 self._pool.lease_express(job, miner)
             misses += job.queued and roster.able_for(job) > 0
             if misses >= MISSES_MAX:
                 # The next round finds the others again. A node with quick blocks would pause.
-                nodes = islice((job for job in short if job.is_transient), 2 * MISSES_MAX - misses)
-                dispatcher.short = {job: short[job] for job in nodes}
+                nodes = (job for job in reversed(dispatcher.short) if job.is_transient)
+                dispatcher.keep_short(islice(nodes, 2 * MISSES_MAX - misses))
 
     def _may_express(self, job: Job, miner: MinerRecord) -> bool:
         pool = self._pool
