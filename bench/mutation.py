@@ -53,7 +53,7 @@ AREAS = {
     "pool": Area(
         "networks/pool",
         "server/job server/job_lifecycle server/account server/fair_share server/audit_policy"
-        " server/result_validation records submitting/verification",
+        " server/trial server/result_validation records submitting/verification",
         "networks/pool",
     ),
     "race": Area("networks/race", "ledger races ledger_requests ledger_position", "networks/race"),

@@ -93,6 +93,7 @@ from nonsuch.networks.pool.server.finished_jobs import (
 )
 from nonsuch.networks.pool.server.job_lifecycle import OVERDUE_FACTOR
 from nonsuch.networks.pool.server.job_limits import RESERVE_PART
+from nonsuch.networks.pool.server.trial import KINDS_TRIED_MAX
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.submitting.client import MAPPED_MAX
 from nonsuch.networks.pool.wire import FRAME_BYTES_MAX, HELLO_BYTES_MAX, MINER_BYTES_MAX
@@ -157,6 +158,7 @@ ROWS = {
         "Shares in a result": (SHARES_MAX, "shares"),
         "Audits": (PoolSettings.audit_fraction, "of the shards"),
         "Audits for LiteMiner": (PoolSettings.blind_audit_fraction, "of the shards"),
+        "Kinds of puzzles with a trial": (KINDS_TRIED_MAX, "kinds"),
         "Waiting audits": (PoolSettings.audits_max, "audits"),
         "Open audits of a miner": (AHEAD_MAX, "audits"),
         "Open leases": (PoolSettings.leases_max, "leases"),

@@ -60,8 +60,8 @@ class Leases:
 def test_every_number_of_a_pool_is_counted_from_outside_too(monkeypatch) -> None:
     outside, compare = pool(monkeypatch), Compared()
     outside.network.submit("first", upto=LAST)
-    outside.network.run(60)
-    # The moment of a report to the client: no other message is on its way.
+    outside.network.run(58)
+    # The moment of a report to the client: no other message is on its way, and no audit waits.
     reports = len(outside.received(Status))
     outside.run_until(lambda: len(outside.received(Status)) > reports)
     leases, now = Leases(outside), outside.world.core("pool").statistics(outside.now)
@@ -106,13 +106,19 @@ def compare_job(compare: Compared, outside: Outside, leases: Leases, now) -> Non
 
 def compare_shards(compare: Compared, outside: Outside, leases: Leases) -> None:
     drawn, results = RangeSet(), list(leases.results.values())
+    pieces = [leases.given[number].what for number in leases.audits]
+    cuts = {end for piece in pieces for end in (piece.start, piece.start + piece.count)}
     for row in outside.table("shards").values():
         mine = [
             search
             for search in outside.searches(row.node)
-            if search.effect.nonces.start >= row.start and search.effect.nonces.stop <= row.stop
+            if search.effect.nonces.stop > row.start and search.effect.nonces.start < row.stop
         ]
-        compare(row, start=mine[0].effect.nonces.start, stop=mine[-1].effect.nonces.stop)
+        # An audit may have only a piece of a shard, and then divides its row.
+        start, stop = mine[0].effect.nonces.start, mine[-1].effect.nonces.stop
+        start = max(cut for cut in (start, *cuts) if start <= cut <= row.start)
+        stop = min(cut for cut in (stop, *cuts) if row.stop <= cut <= stop)
+        compare(row, start=start, stop=stop)
         if row.state != "audited":
             compare(row, at=soon(mine[-1].ended or mine[-1].began))
         if row.state != "leased":

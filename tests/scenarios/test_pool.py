@@ -25,9 +25,17 @@ from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.records import JobOpened, OpenJob
 from nonsuch.networks.pool.scenarios import pool as scenario
 from nonsuch.networks.pool.scenarios.cheats import CHEATS, PoolCheat
+from nonsuch.networks.pool.scenarios.hash_functions import HashesScenario
 from nonsuch.networks.pool.scenarios.pool import Broken, PoolScenario
+from nonsuch.networks.pool.scenarios.relay import RelayScenario
 from nonsuch.networks.pool.search_client import SearchClient
-from nonsuch.networks.pool.server import audit_policy, client_jobs, fair_share, result_validation
+from nonsuch.networks.pool.server import (
+    audit_policy,
+    client_jobs,
+    fair_share,
+    result_validation,
+    trial,
+)
 from nonsuch.networks.pool.server.audit_queue import AuditQueue
 from nonsuch.networks.pool.server.fair_share import Flow
 from nonsuch.networks.pool.server.job_queue import JobQueue
@@ -353,9 +361,38 @@ def test_a_pool_whose_shards_ignore_the_target_is_found(monkeypatch):
         PoolScenario(0).run()
 
 
+def test_a_pool_without_a_trial_is_found_by_an_answer(monkeypatch):
+    monkeypatch.setattr(trial, "STAGES", ())
+    monkeypatch.setattr(scenario, "CHEATS", ("skips", "withholds"))
+    monkeypatch.setattr(scenario, "TRUSTING_PART", 1.0)
+    assert re.search(
+        ", but the answer is |reports the proofs", first_error(PoolScenario, range(300))
+    )
+
+
+@pytest.mark.parametrize(
+    ("kind", "seed"),
+    [
+        (HashesScenario, 928),
+        (HashesScenario, 1070),
+        (HashesScenario, 552193269),
+        (RelayScenario, 453),
+    ],
+)
+@pytest.mark.parametrize("has_trial", [True, False])
+@pytest.mark.full
+def test_slow_auditors_stall_no_job(monkeypatch, kind, seed, has_trial):
+    """Without the trial, these seeds keep the stories in which they have found stalls."""
+    monkeypatch.setattr(trial, "STAGES", trial.STAGES * has_trial)
+    run = kind(seed)
+    run.run()
+    assert run._settings.audit_fraction == 1
+
+
 def test_a_pool_without_audits_is_found_by_an_answer(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    monkeypatch.setattr(trial, "STAGES", ())
     monkeypatch.setattr(scenario, "CHEATS", ("sleeps", "invents", "guesses"))
     monkeypatch.setattr(PoolScenario, "_check_audits", lambda *_: None)
     assert not first_error(PoolScenario, [35])  # Few seeds notice it.
@@ -387,7 +424,12 @@ def test_a_pool_that_keeps_the_unaudited_shards_of_a_cheat_is_found(monkeypatch)
 
 
 def test_a_pool_whose_miners_audit_themselves_after_a_reconnection_is_found(monkeypatch):
-    monkeypatch.setattr(AuditQueue, "_suspect_now", lambda _, audit: audit.suspect)
+    def forgets(queue, miner, audit, can_audit=AuditQueue.can_audit):
+        with monkeypatch.context() as patch:
+            patch.setattr(queue._roster, "lives", {})
+            return can_audit(queue, miner, audit)
+
+    monkeypatch.setattr(AuditQueue, "can_audit", forgets)
     assert "has audited its own shard" in str(_first_failure(monkeypatch, Pool))
 
 
@@ -395,6 +437,7 @@ def test_a_pool_that_audits_no_job_of_a_node_is_found(monkeypatch):
     def skips(policy, miner, entry, choose=audit_policy.AuditPolicy._audit_range, **more):
         return None if entry.job.is_transient else choose(policy, miner, entry, **more)
 
+    monkeypatch.setattr(trial, "STAGES", ())
     monkeypatch.setattr(scenario, "NODE_SEEDS", 1)
     monkeypatch.setattr(audit_policy.AuditPolicy, "_audit_range", skips)
     assert "('audits', 0)" in str(_first_failure(monkeypatch, Pool))

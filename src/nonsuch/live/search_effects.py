@@ -30,7 +30,7 @@ from nonsuch.search.hash_cost import is_costly, weight_of
 from nonsuch.search.searcher import run_search
 from nonsuch.system.clock import monotonic
 from nonsuch.tally import Tally
-from nonsuch.work.goals import Shares
+from nonsuch.work.goals import Shares, TrialShares
 from nonsuch.work.puzzle import Proof
 from nonsuch.work.shares import SHARES_MAX, expected_shares
 from nonsuch.work.target import Target
@@ -195,6 +195,8 @@ class Searches:
 def _tiny_search(effect: Search) -> Callable[[], Searched] | None:
     """A function that does the search, if that is short enough for the event loop."""
     puzzle, goal, start, stop = effect.puzzle, effect.goal, effect.nonces.start, effect.nonces.stop
+    if isinstance(goal, TrialShares):
+        return None
     if not is_costly(puzzle) and (stop - start) * weight_of(puzzle) <= TINY_NONCES:
         return partial(_search_inline, effect)
     if not isinstance(goal, Shares) or goal.until is None:

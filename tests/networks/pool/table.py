@@ -23,6 +23,7 @@ from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.records import Replay
 from nonsuch.networks.pool.relay import RelayPool
 from nonsuch.networks.pool.scenarios.cheats import PoolCheat
+from nonsuch.networks.pool.server.audit_queue import AuditQueue
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.node import (
@@ -124,8 +125,15 @@ def submit(
 # A pool, and who sits around it.
 
 
+def skip_trials(audits: AuditQueue) -> None:
+    audits.trial_due = lambda _miner, _job: 0
+
+
 class Table(Bench[Pool]):
-    """A pool with a clock that moves on request, and `check_invariants` after every event."""
+    """A pool with a clock that moves on request, and `check_invariants` after every event.
+
+    Unless it `has_trials`, its story begins when all miners have passed theirs.
+    """
 
     def __init__(
         self,
@@ -136,9 +144,12 @@ class Table(Bench[Pool]):
         seed: int = 0,
         rehash: Rehash = hashed_extremes,
         kind: type[Pool] = Pool,
+        has_trials: bool = False,
     ) -> None:
         super().__init__(kind(chosen, random.Random(seed), rehash), begin)
         self.pool = self.core
+        if not has_trials:
+            skip_trials(self.pool.desk)
         self.seats: dict[int, Seat] = {}
         self.persisted: list[Persist] = []
         self.puzzles: dict[str, Puzzle] = {}

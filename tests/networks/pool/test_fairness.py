@@ -19,7 +19,7 @@ from nonsuch.sim.conditions import PERFECT, Conditions
 from nonsuch.sim.world import World
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target
-from tests.networks.pool.table import PUZZLE, THOROUGH, TRUSTING, Table, lowest, submit
+from tests.networks.pool.table import PUZZLE, THOROUGH, TRUSTING, Table, lowest, skip_trials, submit
 
 RANKS = StandIns()
 RATE = 500.0
@@ -149,6 +149,7 @@ def test_a_job_of_a_second_or_two_shares_the_processor(relays, job):
 
 def test_an_idle_miner_audits_at_once_although_its_slots_were_never_all_busy():
     network = Network(settings=PoolSettings(audit_fraction=1, audits_max=2))
+    skip_trials(network.world.core("pool").desk)
     network.miner("measured", only=PUZZLE)
     assert network.answers(network.submits("first", 1000), 10)
     for name in "ab":

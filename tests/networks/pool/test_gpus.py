@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Mapping
+from statistics import median
 
 import pytest
 
@@ -74,6 +75,7 @@ def test_a_gpu_without_other_miners_is_checked_by_the_pool_and_does_not_wait_for
     # Until its first audit, a pool takes itself for a real processor.
     monkeypatch.setattr(audit_queue, "OWN_RATE", SLOW)
     alone = {"gpu": FAST}
-    world = play(1, alone, relayed=relayed)
-    assert auditors(world)["the pool"] > 5
-    assert used_part([world], alone) > part
+    worlds = [play(seed, alone, relayed=relayed) for seed in range(3)]
+    assert all(auditors(world)["the pool"] > 5 for world in worlds)
+    # In one run of ten, the relay audits one of the first shards, before it knows any rate.
+    assert median(used_part([world], alone) for world in worlds) > part

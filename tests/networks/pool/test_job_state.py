@@ -11,6 +11,7 @@ import pytest
 from nonsuch import Puzzle, Target
 from nonsuch.networks.pool.messages import PuzzleForm, target_bytes
 from nonsuch.networks.pool.records import JobOpened
+from nonsuch.networks.pool.server.audit_queue import AuditQueue
 from nonsuch.networks.pool.server.connected_miners import ConnectedMiners
 from nonsuch.networks.pool.server.fair_share import FairShare
 from nonsuch.networks.pool.server.job import Job
@@ -135,7 +136,8 @@ class Turns(FairShare):
     """Jobs with one letter as their id."""
 
     def __init__(self, names):
-        super().__init__(ShardSize(PoolSettings(), ConnectedMiners(), len))
+        settings, roster = PoolSettings(), ConnectedMiners()
+        super().__init__(ShardSize(settings, roster, AuditQueue(settings, roster), len))
         self.jobs, self.miner = {}, new_miner()
         self.submit(names)
 

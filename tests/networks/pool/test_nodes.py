@@ -361,7 +361,7 @@ def test_bytes_that_are_no_text_are_shown_in_hex(prefix, text):
 
 def test_status_has_one_job_for_a_peer_and_the_log_one_line_for_its_block():
     world = World(1)
-    world.add("pool", lambda: Pool(PoolSettings(), world.new_rng()), listens=True)
+    world.add("pool", lambda: Pool(PoolSettings(), world.new_rng()), listens=True, hash_rate=5000)
     world.add("miner", lambda: Miner(Hello("miner"), world.new_rng()), dials="pool", hash_rate=500)
     PooledPeer(world, coins.settings(name="A", mines=True, target=Target.from_work(2**60)))
     for step in range(1, 100):

@@ -79,6 +79,7 @@ from tests.networks.pool.table import (
     lowest,
     scanned,
     searched,
+    skip_trials,
     submit,
 )
 
@@ -504,6 +505,7 @@ def test_a_pool_without_one_above_is_no_relay() -> None:
 
 def test_its_own_audits_are_searched_by_its_driver_and_nothing_goes_up_before() -> None:
     level = Level(THOROUGH)
+    skip_trials(level.relay._pool.desk)
     level.reaches()
     level.miner(2)
     lease = level.leased(1, 0, 400)
@@ -641,6 +643,7 @@ def audit_of(suspect: MinerRecord, count: int) -> Audit:
 def test_an_audit_waits_a_while_for_an_auditor_who_is_not_slow() -> None:
     roster = ConnectedMiners()
     desk = AuditQueue(PIECES, roster)
+    skip_trials(desk)
     suspect, slow, fast = (seated(roster, *each) for each in ((1, 1000), (2, 10), (3, 1000)))
     for now, asks, gets in ((0.0, slow, False), (0.0, fast, True), (3.0, slow, True)):
         audit = audit_of(suspect, 1000)

@@ -20,6 +20,11 @@ BRIEF_WAITS = CHECKS, TURN, AUDITS = (
 OUTRANKED = "its owner has a job with a higher priority"
 """A reason that may last."""
 
+CAUGHT = (
+    "the pool catches each of its miners with wrong results, again and again (its log says how)"
+)
+"""A reason that lasts, although the miners come and go."""
+
 HIGHEST = "the highest hash"
 """The only value of `wanted` that is not a target."""
 
@@ -486,6 +491,8 @@ class Progressed(_OfJob, frozen=True):
     def why_waiting(self) -> str:
         """Why no miner can work for the job; empty if one can, or if the job needs none."""
         needs_none = self.finished or self.paused or self.done >= self.total
+        if self.why == CAUGHT:
+            return CAUGHT
         if needs_none or self.silent + self.unable < self.miners:
             return ""
         if not self.miners:

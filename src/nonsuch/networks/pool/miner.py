@@ -38,7 +38,7 @@ from nonsuch.networks.pool.link import PoolLink
 from nonsuch.networks.pool.liteminer import LITEMINER
 from nonsuch.networks.pool.settings import HashLimits
 from nonsuch.node import Advanced, Cancel, Capacity, Connected, Finish, Search, Searched, Started
-from nonsuch.work.goals import Goal, Lowest, Shares
+from nonsuch.work.goals import Goal, Lowest, Shares, TrialShares
 from nonsuch.work.hashes import hash_function
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.shares import SHARES_MAX, expected_shares, limit_of_bits
@@ -128,7 +128,7 @@ class SlowestSearch:
 
     def add(self, task: HeldLease, nonces: int, slots: int, now: float) -> None:
         """A search has ended, or was given up, after `nonces` nonces."""
-        if nonces > 0 and not task.is_express:
+        if nonces > 0 and not (task.is_express or task.lease.stands_for):
             seconds = (now - task.since) / (nonces * task.rounds)
             before = self._seconds.get(task.puzzle.hash, 0.0)
             remembered = before * SLOWEST_MEMORY ** (1 / max(1, slots))
@@ -506,5 +506,5 @@ def _goal_of_lease(lease: messages.Lease, puzzle: Puzzle) -> Goal:
     limit = limit_of_bits(lease.share_bits)
     if lease.count > SHARES_MAX and expected_shares(lease.count, limit) > SHARES_ASKED_MAX:
         raise RemoteProtocolError("the lease asks for more shares than a result can carry")
-    target = lease.target
-    return Shares(limit, None if target is None else messages.target_of(target, puzzle.origin))
+    until = None if lease.target is None else messages.target_of(lease.target, puzzle.origin)
+    return TrialShares(limit, until, lease.stands_for) if lease.stands_for else Shares(limit, until)

@@ -218,7 +218,7 @@ class Pool(JobLifecycle):
         peer.right = peer.right or right_of(hello.token, self.settings.token)
         if not peer.right:
             reason = "the token is wrong" if hello.token else "this pool wants a token"
-            self.drop(peer, reason, final=True)
+            self.drop(peer, reason + self.settings.token_advice, final=True)
             return
         host = host_of(peer.address)
         peer.person, peer.owner, peer.name = hello.person, hello.name or host, hello.name
@@ -426,7 +426,7 @@ class Pool(JobLifecycle):
             requeues=dict(self.requeues),
             audits_passed=counts["audits"],
             audits_failed=counts["audits failed"],
-            audits_waiting=len(self.desk.waiting) + (self.desk.own is not None),
+            audits_waiting=sum(1 for _ in self.desk) - len(self.desk.leased),
             cheats=counts["cheats"],
             errors=counts["errors"],
             dropped=counts["dropped"],

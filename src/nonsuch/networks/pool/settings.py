@@ -62,6 +62,9 @@ class PoolSettings(Settings, frozen=True):
     token: str = ""
     """The token that a peer must send in its hello; if it is empty, every peer may join."""
 
+    token_advice: str = ""
+    """What follows the reason in the refusal of a peer without that token."""
+
     shard_seconds: Annotated[
         float, SECONDS.with_help("Seconds that a miner should need for a shard")
     ] = 2.0

@@ -31,18 +31,24 @@ COOLDOWN_SECONDS = 30.0
 
 
 class PoolCheat(TamperingCore):
-    """One of `CHEATS`."""
+    """One of `CHEATS`. It lies from its start, or after its first `honest_results`."""
 
-    def __init__(self, honest: Core, kind: str, rng: random.Random) -> None:
+    def __init__(
+        self, honest: Core, kind: str, rng: random.Random, honest_results: int = 0
+    ) -> None:
         super().__init__(honest)
         self._kind = kind
         self._rng = rng
+        self._honest_results = honest_results
         self._previous: tuple[int, ...] = ()
 
     def edit(self, send: Send) -> Sequence[Effect]:
         """Change a result."""
         result = send.message
-        return [Send(send.peer, self.changed(result)) if isinstance(result, Result) else send]
+        self._honest_results -= isinstance(result, Result)
+        if isinstance(result, Result) and self._honest_results < 0:
+            return [Send(send.peer, self.changed(result))]
+        return [send]
 
     def changed(self, result: Result) -> Result:
         """What it sends instead of this result."""

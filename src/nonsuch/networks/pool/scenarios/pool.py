@@ -13,8 +13,9 @@ must hold:
 * every core's own `check_invariants` held after every event;
 * nothing in the pool refers to a job that has ended.
 
-If there are liars and only some shards are audited, the answer must be valid, but need not be the
-best: random audits cannot guarantee more.
+Liars that lie from their start fail their trial, however often they return, so they spoil no
+answer. Other liars begin later, use LiteMiner's wire, or search a slow function. If only some
+shards are audited, an answer beside these must be valid, but need not be the best.
 
 Some runs have a node with `--pool` from the start. Some then get endless jobs of the node's user,
 of which not all miners can search all, and a job of a few nonces. Each endless job must advance,
@@ -170,8 +171,12 @@ LAST_MAX = 20_000
 LONG_LAST_MIN = 5000
 """Each seed has a job of at least this many nonces, so that its faults meet open work."""
 
-TRUSTING_PART = 0.12
-"""Share of the pools with liars that audit only some shards. Their answers need not be the best."""
+TRUSTING_PART = 0.4
+"""Share of the pools with liars that audit only some shards."""
+
+LATE_SEEDS = 5
+HONEST_RESULTS = 12
+"""In the second of this many seeds in a row, each liar begins with this many honest results."""
 
 PAUSE_SECONDS = 3.0
 """How often a person pauses or resumes jobs."""
@@ -263,6 +268,7 @@ class PoolScenario(FaultScenario[PoolStory]):
         self._answers = defaultdict[str, set[tuple[int, ...]]](set)
         self._progress: Counter[str] = Counter()
         self._seen_jobs = WeakKeyDictionary[Pool, WeakSet[Job]]()
+        self._honest_results = HONEST_RESULTS * (not case and seed % LATE_SEEDS == 1)
         self._has_snapshots = self.feature("snapshots")
         self._has_liteminer = self.feature("LiteMiner", LITEMINER_PART)
         if case:
@@ -546,7 +552,7 @@ class PoolScenario(FaultScenario[PoolStory]):
     def _cheat_factory(self, kind: str) -> Callable[[], Core]:
         hello = Hello("miner", name=kind)
         new_rng = self.world.new_rng
-        return lambda: PoolCheat(Miner(hello, new_rng()), kind, new_rng())
+        return lambda: PoolCheat(Miner(hello, new_rng()), kind, new_rng(), self._honest_results)
 
     def _add_client(self, job: _Case, *, stays: bool = True) -> None:
         wires = self._gob_wires(LiteMinerClientWire) if job.client == LITEMINER_CLIENT else None
@@ -627,9 +633,9 @@ class PoolScenario(FaultScenario[PoolStory]):
         self._judge.check_restart()
 
     def _check_first_proofs(self, status: Status) -> None:
-        answer = next(job.answer for job in self._jobs if job.submit.job == status.job)
-        expected = answer[status.proofs_from :][: len(status.proofs)]
-        if not self.cheats and status.proofs != expected:
+        job = next(job for job in self._jobs if job.submit.job == status.job)
+        expected = job.answer[status.proofs_from :][: len(status.proofs)]
+        if not self._may_meet_liar(job) and status.proofs != expected:
             raise Broken(f"{status.job} reports the proofs {status.proofs}, and not {expected}")
 
     def hear(self, emitted: Told) -> None:
@@ -687,16 +693,16 @@ class PoolScenario(FaultScenario[PoolStory]):
         for _, cheated in self.facts_of(facts.Cheated):
             if self._is_honest(cheated.address):
                 raise Broken(f"{cheated.address} is honest, and was accused: {cheated}")
-        exact = self._thorough or not self.cheats
+        inexact = [] if self._thorough else [*filter(self._may_meet_liar, self._jobs)]
         for job in self._jobs:
             answers = self._answers[job.submit.job] | self._answers[job.client]
             if answer := self._client_of(job).answer:  # A client that restarts asks again.
                 answers.add(answer.nonces)
             for nonces in sorted(answers):
-                self._check_answer(job, nonces, is_exact=exact)
+                self._check_answer(job, nonces, is_exact=job not in inexact)
         self.note_held("each answer is valid", "no honest miner is accused")
         self.note_held("nothing refers to a job that has ended")
-        if exact:
+        if not inexact:
             self.note_held("each answer equals that of a plain search")
             self.run_report.situations |= {EXACT_BESIDE_CHEAT} if self.cheats else set()
         else:
@@ -704,6 +710,13 @@ class PoolScenario(FaultScenario[PoolStory]):
         self.note_held("no miner audits itself", "a caught cheat's shards are searched again")
         if self._settings.audit_fraction == 1:
             self.note_held("a pool that must audit all shards skips none")
+
+    def _may_meet_liar(self, job: _Case) -> bool:
+        """Whether a liar may search this job that no trial has stopped."""
+        if job.client == LITEMINER_CLIENT and "liteminer-liar" in self._liars:
+            return True
+        is_slow = job.submit.puzzle.puzzle().function.is_slow
+        return bool(self.cheats) and (self._honest_results > 0 or is_slow)
 
     def _check_answer(self, job: _Case, nonces: tuple[int, ...], *, is_exact: bool) -> None:
         if is_exact and nonces != job.answer:

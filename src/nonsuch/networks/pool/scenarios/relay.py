@@ -3,7 +3,7 @@
 This is the pool's scenario with one or two more levels. Relays crash, freeze and are cut off like
 miners; some of their miners lie, and some relays lie themselves. The same must hold, with one
 difference. A relay answers for its miners, so an honest relay with a lying miner may be accused,
-unless it audits every shard.
+unless it audits every shard, or that miner lies in its trial.
 """
 
 from __future__ import annotations
@@ -67,8 +67,8 @@ class RelayScenario(pool.PoolScenario):
 
     def _lying_relay_factory(self, kind: str) -> Callable[[], Core]:
         honest = self._relay_factory(kind)
-        return lambda: PoolCheat(honest(), kind, self.world.new_rng())
+        return lambda: PoolCheat(honest(), kind, self.world.new_rng(), self._honest_results)
 
     def _is_honest(self, name: str) -> bool:
-        trusting = bool(self.cheats) and not self._thorough
+        trusting = not self._thorough and any(map(self._may_meet_liar, self._jobs))
         return super()._is_honest(name) and not (trusting and name in self._relays)

@@ -3,7 +3,7 @@
 Each result is judged in three steps. *Is it possible?* If `result_validation.py` finds a false
 share, the miner has lied and is disconnected. *Is it likely?* If there are far fewer shares than
 expected (`work/shares.py`), the shard is audited. *Is it true?* Some shards are audited in any
-case: at least one of `UNAUDITED_MAX` in a row.
+case: all those of a miner's trial (`trial.py`), and later one of `UNAUDITED_MAX` in a row.
 
 **What proves a lie.** The pool has hashed every share that the suspect and the auditor name, so
 both lists are correct. If one list lacks a share of the other, that miner has left it out. A miner
@@ -111,7 +111,8 @@ class AuditPolicy:
         else:
             miner.standing.drift_of(job).add(scan.expected, len(scan.shares))
             entry = Unaudited(job, lease.start, scan.stop)
-            self._accept_or_audit(miner, entry, scan, lease.quota, is_urgent=lease.is_express)
+            miner.standing.trial_of(job).nonces += lease.searched
+            self._accept_or_audit(miner, entry, scan, lease.quota, lease)
 
     def _update_miner_rate(self, lease: LeaseRecord, count: int) -> None:
         pool = self._pool
@@ -149,26 +150,39 @@ class AuditPolicy:
         entry: Unaudited,
         scan: Scan,
         quota: Quota | None,
-        *,
-        is_urgent: bool = False,
+        lease: LeaseRecord | None = None,
     ) -> None:
         """Record a shard as done, on disk too unless it will be audited."""
         miner.standing.unaudited.append(entry)
         self._pool.searchers[entry.job].add(miner.standing)
-        count = entry.stop - entry.start
+        count, stands_for = entry.stop - entry.start, lease.stands_for if lease else 0
         # If all nonces are shares, the pool has hashed them all.
-        is_proved = entry.job.total <= SHARES_EXPECTED and len(scan.shares) == count
-        nonces = None if is_proved else self._audit_range(miner, entry, doubtful=scan.doubtful)
+        is_optional = stands_for and self._pool.desk.fraction(miner) < 1
+        is_tiny = entry.job.total <= SHARES_EXPECTED or is_optional
+        if is_tiny and len(scan.shares) == count:
+            nonces = None
+            self._confirm_trial(miner, entry, stands_for, count)
+        elif stands_for:
+            nonces = range(entry.start, entry.stop)
+        else:
+            nonces = self._audit_range(miner, entry, doubtful=scan.doubtful)
         if nonces is not None:
             entry.waits = True
             quota = quota or quota_for(count)
             audit = Audit(entry, miner, scan, quota, entry.start, entry.stop, self._pool.now)
             audit.narrow(nonces)
             is_suspect = entry.job.is_slow and miner.standing.slow_drift.suspicious
-            audit.holds = scan.doubtful or is_suspect
-            self._pool.desk.add(audit, is_urgent=is_urgent)
+            audit.holds = scan.doubtful or is_suspect or stands_for > 0
+            audit.stands_for = stands_for
+            self._pool.desk.add(audit, is_urgent=lease is not None and lease.is_express)
         else:
             self._save_done_shard(entry)
+
+    def _confirm_trial(
+        self, miner: MinerRecord, entry: Unaudited, stands_for: int, shares: float
+    ) -> None:
+        trial, cheats = miner.standing.trial_of(entry.job), self._pool.counts["cheats"]
+        trial.confirm(stands_for, entry.start, shares, miner.speed.slots, cheats)
 
     def _audit_range(self, miner: MinerRecord, entry: Unaudited, *, doubtful: bool) -> range | None:
         """Which nonces of a shard are searched again: none, all, or a piece."""
@@ -254,7 +268,11 @@ class AuditPolicy:
         # Two miners that search nothing of a slow job agree, and neither result is doubtful.
         drift = auditor.standing.slow_drift
         is_stranger = drift.suspicious or drift.observed < WORTH_SHARES
-        if scan.doubtful or audit.scan.doubtful or (audit.holds and is_stranger):
+        if (
+            scan.doubtful
+            or audit.scan.doubtful
+            or (audit.holds and audit.job.is_slow and is_stranger)
+        ):
             self._pool.desk.repeat_in_pool(audit, auditor, scan)
             return False
         return True
@@ -269,6 +287,7 @@ class AuditPolicy:
             self._save_done_shard(entry)
         if (audit.is_whole or entry.is_worth_one) and not audit.job.is_slow:
             standing.drift.clear()
+        self._confirm_trial(audit.suspect, entry, audit.stands_for, audit.quota.expected)
         name, job = audit.suspect.name, audit.job.id
         passed = facts.AuditPassed(name, _name_of(auditor), job, audit.start, audit.stop)
         self._pool.emit(passed)
@@ -305,6 +324,7 @@ class AuditPolicy:
             return
         standing.caught = True
         pool.counts["cheats"] += 1
+        pool.reports.catches.append((pool.now, miner.peer))
         pool.changes += [(audit.job, None) for audit in pool.desk.drop(suspect=miner)]
         redone = self._void_unaudited_shards(miner)
         shares, expected = standing.shares

@@ -3,13 +3,14 @@
 An audit searches a shard, or a piece of one, again under the same limit. `audit_policy.py` decides
 which shards are audited and what the outcome means.
 
-**Who audits.** Another miner whose results carry enough evidence. A miner that would need minutes
-gets the audit only if no faster one took it in time. After `LOSSES_MAX` lost auditors the pool does
-the audit itself.
+**Who audits.** Another miner that has passed its trial, and whose results carry enough evidence. A
+miner that would need minutes gets the audit only if no faster one took it in time. After
+`LOSSES_MAX` lost auditors the pool does the audit itself.
 
 **Whose turn it is.** Users get equal parts of the auditors' time, and a user's jobs equal parts of
 that. A job pays into its `Account` when an audit is added, and the sum is that audit's `turn`. The
-audit with the lowest goes first (*self-clocked fair queuing*, Golestani, 1994).
+audit with the lowest goes first (*self-clocked fair queuing*, Golestani, 1994). The audits of
+trials wait for no turn. Those of the oldest connection go first, so that it can soon audit others.
 
 **Pieces.** An audit should take its auditor as long as a shard. If the suspect was faster, or its
 lease was as long as many shards (a relay's is), the auditor searches only a piece. Audits are then
@@ -22,7 +23,7 @@ auditors together need that long for the open audits of a miner, it gets no furt
 
 **No audit is skipped for lack of room.** If the audits are fixed by the settings, a miner that is
 ahead of its auditors gets no new shard. A full queue holds back all miners. The results of open
-leases still get their audits.
+leases still get their audits. A shard that is sure to be audited is cut for its auditors too.
 """
 
 from __future__ import annotations
@@ -44,16 +45,18 @@ from nonsuch.networks.pool.server.connected_miners import ConnectedMiners
 from nonsuch.networks.pool.server.job import PROOF_PART, Job
 from nonsuch.networks.pool.server.miner_record import KINDS_MAX, MinerRecord, Unaudited
 from nonsuch.networks.pool.server.result_validation import Quota, Scan
+from nonsuch.networks.pool.server.trial import TRIAL_SECONDS
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.work.puzzle import Merit
-from nonsuch.work.shares import expected_shares
+from nonsuch.work.shares import SHARES_EXPECTED, expected_shares
 
 AHEAD_MAX = 16
 """With `--audit 1` or `--shard-nonces`, a miner gets no shard while it has this many open audits,
 beside one for each lease that it may hold. An urgent job would wait behind further ones."""
 
 CANDIDATES_MAX = 64
-"""How many waiting audits the pool considers for itself, or for a miner that asks for work."""
+"""How many waiting audits the pool considers for itself, or for a miner that asks for work; and how
+many miners it considers for one of them."""
 
 LOSSES_MAX = 3
 """Auditors that an audit may lose before the pool does it itself."""
@@ -63,6 +66,9 @@ SHARDS_AN_AUDIT_MAX = 3
 
 OWN_RATE = 1.5e6
 """The pool's assumed hash rate until it has done an audit: the rate of `hashlib`."""
+
+LAG_FACTOR_MAX = 20
+"""A tiny audit may take the pool this many times as long as its hashes do."""
 
 WORTH_SHARES = 16
 """With a slow function a shard has few shares or none, and an audit that finds none says nothing.
@@ -88,7 +94,8 @@ class Audit(msgspec.Struct, eq=False):
 
     `scan` is what the suspect reported for them. `testimony` is an auditor that found nothing
     wrong, and its result; if one of the two results is doubtful, the pool repeats the audit. If
-    the audit `holds` the suspect, that gets no work until the audit has ended.
+    the audit `holds` the suspect, that gets no work until the audit has ended. For `stands_for`
+    see `trial.py`.
     """
 
     entry: Unaudited
@@ -102,6 +109,7 @@ class Audit(msgspec.Struct, eq=False):
     losses: int = 0
     testimony: tuple[MinerRecord, Scan] | None = None
     holds: bool = False
+    stands_for: int = 0
 
     @property
     def job(self) -> Job:
@@ -167,7 +175,9 @@ class Audit(msgspec.Struct, eq=False):
 
 
 class AuditQueue:
-    """The audits that wait, in order; those `leased` to miners, by lease; and the pool's `own`.
+    """The audits that are `waiting`, in order; those `leased` to miners; and the pool's `own`.
+
+    Those `of_trials` wait in a list of their own.
 
     The pool does its `own` audit as the search `task`, since `own_began_at`. `own_rates` has the
     rate of its latest one in hashes a second, by `Job.function`.
@@ -176,6 +186,7 @@ class AuditQueue:
     def __init__(self, settings: PoolSettings, roster: ConnectedMiners) -> None:
         self._settings, self._roster = settings, roster
         self.waiting: list[Audit] = []
+        self.of_trials: list[Audit] = []
         self._account = Account()
         self._jobs_of_user = Counter[str]()
         self.leased: dict[int, Audit] = {}
@@ -186,7 +197,7 @@ class AuditQueue:
 
     def __iter__(self) -> Iterator[Audit]:
         """All open audits."""
-        yield from self.waiting
+        yield from self.of_trials + self.waiting
         yield from self.leased.values()
         if self.own is not None:
             yield self.own
@@ -198,7 +209,24 @@ class AuditQueue:
         """
         if miner.standing.audits >= AHEAD_MAX + miner.leases_max and self.is_fixed(miner):
             return True
-        return len(self.waiting) >= self._settings.audits_max * (2 if miner.audited else 1)
+        waiting = len(self.waiting) + len(self.of_trials)
+        return waiting >= self._settings.audits_max * (2 if miner.shard_credit > 0 else 1)
+
+    def trial_due(self, miner: MinerRecord, job: Job) -> int:
+        """What the miner's next lease of this job stands for; 0 if it needs no trial."""
+        has_trial = self._settings.audit_fraction and miner.evidence and not job.is_slow
+        return miner.standing.trial_of(job).stands_for(job) if has_trial else 0
+
+    def nonces_max(self, miner: MinerRecord, job: Job) -> float:
+        """The longest shard for this miner whose audit takes no longer than it should."""
+        if self.trial_due(miner, job):
+            # A busy pool measures too low a rate with tiny audits, and would cut ever smaller ones.
+            rate = max(self.own_rate(job), min(OWN_RATE, LAG_FACTOR_MAX * self.own_rate(job)))
+            return max(SHARES_EXPECTED, TRIAL_SECONDS * rate)
+        if self.fraction(miner) < 1 or self._settings.shard_nonces is not None:
+            return math.inf
+        rate = self._others_slot_rate(miner, job) or self.own_rate(job)
+        return rate * self._settings.shard_seconds
 
     def add(self, audit: Audit, *, is_urgent: bool = False) -> None:
         """Add an audit. The pool does an urgent one if no miner is idle."""
@@ -206,16 +234,20 @@ class AuditQueue:
         job, part = audit.job, self._account.part(audit.job.order)
         part.time += audit.count * job.hash_seconds * self._jobs_of_user[job.user]
         audit.turn = part.time
-        if is_urgent:
+        if is_urgent or audit.stands_for:
             audit.since = -math.inf
         self._queue(audit)
 
     def _queue(self, audit: Audit) -> None:
-        insort(self.waiting, audit, key=attrgetter("turn"))
+        if audit.stands_for:
+            insort(self.of_trials, audit, key=attrgetter("suspect.peer"))
+        else:
+            insort(self.waiting, audit, key=attrgetter("turn"))
 
     def _take(self, audit: Audit | None) -> Audit | None:
         if audit is not None:
-            self._account.clock = max(self._account.clock, audit.turn)
+            # Not its own turn: a fast miner takes late audits, while those of its shards wait.
+            self._account.clock = max(self._account.clock, self.waiting[0].turn)
             self.waiting.remove(audit)
         return audit
 
@@ -253,9 +285,10 @@ class AuditQueue:
 
     def drop(self, job: Job | None = None, suspect: MinerRecord | None = None) -> list[Audit]:
         """Drop the waiting audits of a job that is over, or of a miner that is already caught."""
-        dropped = [audit for audit in self.waiting if audit.job is job or audit.suspect is suspect]
+        waiting = self.of_trials + self.waiting
+        dropped = [audit for audit in waiting if audit.job is job or audit.suspect is suspect]
         for audit in dropped:
-            self.waiting.remove(audit)
+            (self.of_trials if audit.stands_for else self.waiting).remove(audit)
             self.finish(audit)
         return dropped
 
@@ -272,13 +305,16 @@ class AuditQueue:
 
     def pop_for_pool(self, now: float) -> Audit | None:
         """The next audit that the pool must do itself."""
+        if self.of_trials:
+            return self.of_trials.pop(0)
         candidates = islice(self.waiting, CANDIDATES_MAX)
         return self._take(next((a for a in candidates if self._needs_the_pool(a, now)), None))
 
     def _needs_the_pool(self, audit: Audit, now: float) -> bool:
         """Whether no miner can do the audit, or none has taken it in time."""
-        others = self._roster.has_other_auditor(self._suspect_now(audit), audit.job)
-        return not others or audit.losses >= LOSSES_MAX or now >= self.deadline_of(audit)
+        miners = islice(self._roster.miners.values(), CANDIDATES_MAX)
+        auditors = (miner for miner in miners if miner.is_able and self.can_audit(miner, audit))
+        return now >= self.deadline_of(audit) or not any(auditors)
 
     def deadline_of(self, audit: Audit) -> float:
         """From this time on, any miner may do the audit, however slow it is."""
@@ -307,7 +343,7 @@ class AuditQueue:
         Not if everything is to be searched again, or if a miner has done this audit before.
         """
         count = max(1, int(rate * SHARDS_AN_AUDIT_MAX * self._settings.shard_seconds))
-        is_fixed = self.is_fixed(audit.suspect)
+        is_fixed = self.is_fixed(audit.suspect) or audit.stands_for
         if rate and count < audit.count and not is_fixed and audit.testimony is None:
             audit.shorten(count, rng)
 
@@ -321,15 +357,14 @@ class AuditQueue:
         is_usual = suspect.evidence or settings.audit_fraction >= 1  # That promises all shards.
         return settings.audit_fraction if is_usual else settings.blind_audit_fraction
 
-    def _suspect_now(self, audit: Audit) -> MinerRecord:
-        """A miner that has connected again has a new record, and must not audit itself."""
-        return self._roster.lives.get(audit.suspect.life, audit.suspect)
-
     def can_audit(self, miner: MinerRecord, audit: Audit) -> bool:
-        """Whether this is another miner, with enough evidence, that can search the job."""
-        has_evidence = miner.evidence or not audit.suspect.evidence
-        is_other = miner is not self._suspect_now(audit) and audit.losses < LOSSES_MAX
-        return is_other and has_evidence and miner.can_search(audit.job)
+        """Whether this is another miner that has passed, has the evidence, and can search it."""
+        suspect, job = audit.suspect, audit.job
+        # A miner that has connected again has a new record, and must not audit itself.
+        if miner is self._roster.lives.get(suspect.life, suspect) or audit.losses >= LOSSES_MAX:
+            return False
+        has_evidence = miner.evidence or not suspect.evidence
+        return has_evidence and miner.can_search(job) and not self.trial_due(miner, job)
 
     def piece_count(self, suspect: MinerRecord, job: Job, count: int, fraction: float) -> int:
         """Into how many pieces to cut `count` nonces of a job; an auditor searches one of them.

@@ -25,6 +25,7 @@ from nonsuch.networks.pool.heartbeats import DELAY_SECONDS_MAX
 from nonsuch.networks.pool.messages import WORDS_MAX, Capacity, Hello
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.miner_record import KINDS_MAX, LeaseRecord, MinerRecord, Speed
+from nonsuch.networks.pool.server.trial import TRIAL_SECONDS
 from nonsuch.protocols.tokens import Right
 from nonsuch.text.addresses import host_of
 
@@ -298,7 +299,12 @@ class ConnectedMiners:
         self.measure_lag(lease, now, count)
         if miner.state == "overdue":
             miner.state = "ready"
-        if lease.is_express:
+        if lease.stands_for and lease.expected_seconds < 2 * TRIAL_SECONDS:
+            # Its time is that of the line, or of a compiler.
+            trial = miner.standing.trial_of(lease.job)
+            trial.rate = max(trial.rate, count / max(TRIAL_SECONDS, now - lease.since))
+            miner.speed.skip(now)
+        elif lease.is_express:
             miner.speed.measure_express(lease.job, count, now - lease.leased_at)
         elif shows_rate or lease.is_tiny:
             self._measure_rate(lease, count, now)
@@ -319,6 +325,8 @@ class ConnectedMiners:
         seconds = (count or lease.stop - lease.start) / rate if rate else math.inf
         if seconds < SMALL_SECONDS:
             lag = now - lease.leased_at - seconds
+            if lease.stands_for and lease.miner.results > 1:
+                lag = min(lag, speed.lag_seconds)  # A wait for a compiler is no distance.
             self.set_lag(lease.miner, lag if count else max(lag, speed.lag_seconds))
 
     def set_lag(self, miner: MinerRecord, seconds: float) -> None:
@@ -373,12 +381,6 @@ class ConnectedMiners:
 
     def _idle_list_of(self, miner: MinerRecord) -> dict[int, MinerRecord]:
         return self.idle if miner.evidence else self.idle_blind
-
-    def has_other_auditor(self, miner: MinerRecord, job: Job) -> bool:
-        """Whether there is another miner that could audit this one's shards of the job."""
-        counts = miner.is_able and miner.peer in self.miners
-        has_evidence = not miner.evidence or self.with_shares > counts
-        return has_evidence and self.able_for(job) > (counts and job.id not in miner.declined)
 
     def check_invariants(self) -> None:
         """Assert every invariant."""

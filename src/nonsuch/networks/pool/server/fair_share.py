@@ -170,7 +170,7 @@ class FairShare:
 
     def __init__(self, size: ShardSize) -> None:
         self._size = size
-        self.users: dict[str, UserQueue] = {}
+        self.users = OrderedDict[str, UserQueue]()
         self.awaited = Counter[str]()
         self._arrivals = 0
 
@@ -213,7 +213,10 @@ class FairShare:
 
     def next_job(self, miner: MinerRecord) -> Job | None:
         """The job of this miner's next lease; None if it can search none."""
-        for user in miner.account.in_turn(self.users):
+        is_new, users = not miner.account.parts, miner.account.in_turn(self.users)
+        if is_new and users:  # New miners begin at different users: some stay for only one lease.
+            self.users.move_to_end(users[0])
+        for user in users:
             if job := self.users[user].next_job(miner, miner.account.part(user)):
                 return job
         return None
@@ -234,7 +237,8 @@ class FairShare:
     def take_turn(self, job: Job, miner: MinerRecord, count: int) -> None:
         """The miner gets up to `count` nonces of its `next_job`, and the job's seat pays."""
         flow, speed = self.flow_of(job), miner.speed
-        if speed.rate_for(job):  # Otherwise it may decline the job, each time that it reconnects.
+        # Without a result, it may decline the job or cheat, each time that it reconnects.
+        if speed.rate_for(job) or miner.standing.trial_of(job).nonces:
             flow.ranks.move_to_end(job)
         if len(flow.ranks) > 1:
             time = speed.slot_seconds(job, min(count, job.book.free)) / self._size.seconds(speed)

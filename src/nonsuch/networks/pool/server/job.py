@@ -323,11 +323,17 @@ class LeaseBook:
         """Whether every nonce is done. O(log n)."""
         return not self.free and not self.open and self.done.covers(self.start, self.stop)
 
-    def lease(self, number: int, count: int) -> Shard | None:
-        """Cut a shard of at most `count` (1 or more) free nonces. None if no nonce is free."""
+    def lease(self, number: int, count: int, lowest: int = 0) -> Shard | None:
+        """Cut a shard of at most `count` (1 or more) free nonces. None if no nonce is free.
+
+        It begins below `lowest` only if all nonces from there on have been leased.
+        """
         if not self.free:
             return None
-        if self._returned:
+        if self.frontier < lowest < self.stop:
+            self._returned.append((self.frontier, lowest))
+            self.frontier = lowest
+        if self._returned and (self._returned[0][0] >= lowest or self.frontier == self.stop):
             start, end = self._returned.popleft()
             stop = min(end, start + count)
             if stop < end:

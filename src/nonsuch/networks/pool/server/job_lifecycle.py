@@ -45,6 +45,7 @@ from nonsuch.networks.pool.server.miner_record import LeaseRecord, MinerRecord, 
 from nonsuch.networks.pool.server.result_validation import Scan
 from nonsuch.networks.pool.server.shard_size import ShardSize, seconds_min
 from nonsuch.networks.pool.server.slow_hashes import OWN, SlowHashQueue
+from nonsuch.networks.pool.server.trial import lowest_nonce
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Cancel, Search
 from nonsuch.work.goals import Goal
@@ -82,7 +83,7 @@ class JobLifecycle(Server[PoolSession]):
         self.roster = ConnectedMiners(settings.name)
         self.desk = AuditQueue(settings, self.roster)
         self.checks = SlowHashQueue(self.roster, self.search)
-        self.shard_size = ShardSize(settings, self.roster, self.checks.spacing)
+        self.shard_size = ShardSize(settings, self.roster, self.desk, self.checks.spacing)
         self.dispatcher = self._create_job_queue()
         self.fair_share = self.dispatcher.fair_share
         self.jobs: dict[str, Job] = {}
@@ -93,7 +94,7 @@ class JobLifecycle(Server[PoolSession]):
         self._unvisited: list[str] = []
         self.leases: dict[int, LeaseRecord] = {}
         self.reports = LeaseReports(
-            self, self.roster, self.fair_share, self.leases, is_watched=settings.watched
+            self, self.roster, self.fair_share, self.desk, self.leases, is_watched=settings.watched
         )
         self.number = self._task = self._order = 0
         self.requeues: Counter[str] = Counter()
@@ -152,14 +153,23 @@ class JobLifecycle(Server[PoolSession]):
             self._ping(miner, job)
             others = dispatcher.other_jobs(miner)
             job = next((other for other in others if not self.is_too_far(miner, other)), None)
-        if job is None:
+        if job is None or self.has_whole_trial(miner, job):
             return False
         count = self.shard_size.nonces(job, miner, dispatcher.nonces_to_divide(job, miner.speed))
         if not miner.has_room and not dispatcher.may_prefetch(job, miner.speed, count):
             return False
         self.fair_share.take_turn(job, miner, count)
-        self._send_lease(job, self._allocate_shard(job, count), miner)
+        miner.shard_credit -= miner.speed.slot_seconds(job, count) or math.inf
+        self._send_lease(job, self._allocate_shard(job, count, miner), miner)
         return True
+
+    def has_whole_trial(self, miner: MinerRecord, job: Job) -> bool:
+        """Whether the miner holds all the leases that it needs for its trial's stage."""
+        if not self.desk.trial_due(miner, job):
+            return False
+        held = sum(lease.stands_for > 0 for lease in miner.leases.values())
+        left = miner.standing.trial_of(job).leases_left(miner.speed.slots, self.counts["cheats"])
+        return held >= max(1, left)
 
     def is_too_far(self, miner: MinerRecord, job: Job) -> bool:
         """Whether the job should do without it. An old job takes all: near miners may pretend."""
@@ -186,13 +196,13 @@ class JobLifecycle(Server[PoolSession]):
         """Lease a small shard of a short job. The miner searches it at once, even if it is busy."""
         left = self.dispatcher.nonces_to_divide(job, miner.speed)
         count = self.shard_size.express_nonces(job, miner, left)
-        self._send_lease(job, self._allocate_shard(job, count), miner, is_express=True)
+        self._send_lease(job, self._allocate_shard(job, count, miner), miner, is_express=True)
 
-    def _allocate_shard(self, job: Job, count: int) -> Shard:
+    def _allocate_shard(self, job: Job, count: int, miner: MinerRecord) -> Shard:
         if not job.book.returned:
             job.progressed_at = self.now
         self.number += 1
-        shard = job.book.lease(self.number, count)
+        shard = job.book.lease(self.number, count, lowest_nonce(self.desk.trial_due(miner, job)))
         assert shard is not None, "a job in the queue has free nonces"
         self.dispatcher.update(job)
         return shard
@@ -207,12 +217,15 @@ class JobLifecycle(Server[PoolSession]):
         self.dispatcher.update(lease.job)
         self._send_lease(lease.job, shard, miner, is_express=is_express)
 
-    def lease_audit(self, audit: Audit, miner: MinerRecord) -> None:
+    def lease_audit(self, audit: Audit, miner: MinerRecord, *, is_express: bool = False) -> None:
         """Let a miner search nonces again. They stay done meanwhile."""
         self.number += 1
         self.desk.leased[self.number] = audit
-        self._send_lease(audit.job, Shard(audit.start, audit.stop, []), miner, audit)
-        miner.audited = True
+        shard = Shard(audit.start, audit.stop, [])
+        self._send_lease(audit.job, shard, miner, audit, is_express=is_express)
+        if not is_express:
+            seconds = miner.speed.slot_seconds(audit.job, audit.count) or math.inf
+            miner.shard_credit = min(seconds, self.settings.shard_seconds)
         self.roster.update_idle(miner)
 
     def _send_lease(
@@ -238,7 +251,7 @@ class JobLifecycle(Server[PoolSession]):
         lease = self.leases[number] = LeaseRecord(
             number, job, shard, miner, quota, now, start, shard.stop, seconds, audit is not None
         )
-        lease.is_express = is_express
+        lease.is_express, lease.stands_for = is_express, self.desk.trial_due(miner, job)
         work = count if job.until is None else job.work
         lease.likely_seconds = (seconds or math.inf) * min(1, work / count)
         self.active[job.id] = job
@@ -249,7 +262,9 @@ class JobLifecycle(Server[PoolSession]):
         puzzle = job.opened.puzzle if miner.note_puzzle(job, number, now) else None
         kind = messages.Express if is_express else messages.Lease
         until = None if job.until is None else job.opened.target
-        self.send(miner.peer, kind(number, job.id, start, count, bits, until, puzzle))
+        self.send(
+            miner.peer, kind(number, job.id, start, count, bits, until, puzzle, lease.stands_for)
+        )
         self.reports.leased(lease)
 
     # 2. Give back.

@@ -7,6 +7,8 @@ leases, the pool also reports from time to time which of its nonces are done, wi
 
 from __future__ import annotations
 
+import math
+from collections import deque
 from collections.abc import Iterable, Mapping
 from itertools import islice
 
@@ -16,6 +18,7 @@ from nonsuch.errors import LocalError
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import CAUSES, COUNT_MAX, Status, target_of
 from nonsuch.networks.pool.records import JobClosed
+from nonsuch.networks.pool.server.audit_queue import AuditQueue
 from nonsuch.networks.pool.server.connected_miners import ConnectedMiners
 from nonsuch.networks.pool.server.fair_share import FairShare
 from nonsuch.networks.pool.server.job import Job
@@ -45,6 +48,11 @@ that was open when the pool stopped."""
 
 LEASES_SAMPLED_MAX = 64
 """The oldest leases of a job that show whether a miner searches it."""
+
+CATCHES_MIN = 3
+CATCHES_SECONDS = 30.0
+"""Miners are caught *again and again* if the pool catches this many in this time. Our miner waits
+at most 5 s before it reconnects."""
 
 MESSAGE_CHARACTERS_MAX = 200
 """How much of a job's message is shown to people."""
@@ -135,6 +143,7 @@ class LeaseReports:
         pool: BaseCore,
         roster: ConnectedMiners,
         fair_share: FairShare,
+        audits: AuditQueue,
         leases: Mapping[int, LeaseRecord],
         *,
         is_watched: bool,
@@ -142,7 +151,10 @@ class LeaseReports:
         self._pool = pool
         self._roster = roster
         self._fair_share = fair_share
+        self._audits = audits
         self._leases = leases
+        self.catches = deque([(-math.inf, 0)] * CATCHES_MIN, CATCHES_MIN)
+        """When the latest cheats were caught, and the numbers of their connections."""
         self._is_watched = is_watched
         self._budget = Budget(LEASES_A_SECOND_MAX, LEASES_AT_ONCE_MAX)
 
@@ -211,6 +223,8 @@ class LeaseReports:
         if job.paused:
             return "the job is paused"
         roster = self._roster
+        if self._are_all_caught(job):
+            return facts.CAUGHT
         leases = [self._leases[number] for number in islice(job.book.open, LEASES_SAMPLED_MAX)]
         if not roster.able_for(job):
             return CAUSES.get(roster.why_none_able(job), "").format(job.puzzle.function.family)
@@ -218,13 +232,23 @@ class LeaseReports:
             return ""
         if any(lease.returned_at is not None for lease in leases):
             return facts.CHECKS
-        if job.complete:
+        own = self._audits.own
+        if job.complete or (own is not None and own.job is job and own.stands_for):
             return ""
         if self._fair_share.is_outranked(job):
             return facts.OUTRANKED
         if job.renews:
             return ""  # The miners may still search the jobs before it.
         return facts.TURN if leases or job.book.free else facts.AUDITS
+
+    def _are_all_caught(self, job: Job) -> bool:
+        """Whether miners are caught again and again, and no other has passed or stayed longer."""
+        caught_at, connection = self.catches[0]
+        return self._pool.now < caught_at + CATCHES_SECONDS and not any(
+            miner.peer < connection or (miner.results and not self._audits.trial_due(miner, job))
+            for miner in self._roster.miners.values()
+            if miner.is_able and miner.can_search(job)
+        )
 
     def statistics(self, job: Job, watchers: int, now: float, user: str | None) -> JobStatistics:
         """The job's entry in the pool's statistics, for the `user` that asks."""

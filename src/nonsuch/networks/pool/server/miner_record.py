@@ -20,6 +20,7 @@ from nonsuch.networks.pool.messages import Capacity
 from nonsuch.networks.pool.server.account import Account
 from nonsuch.networks.pool.server.job import Job, Shard
 from nonsuch.networks.pool.server.result_validation import Quota
+from nonsuch.networks.pool.server.trial import KINDS_TRIED_MAX, Trial
 from nonsuch.work.shares import Drift
 
 PUZZLE_BYTES_UNREAD_MAX = 2**19
@@ -68,6 +69,7 @@ class LeaseRecord(msgspec.Struct, eq=False):
     because it was late. `returned_at` is when its result came, if that waits for its check.
     `charged` is what it has cost in the miner's account. A proof may end it early, so it may have
     `searched` fewer nonces, in fewer `likely_seconds`; without a rate these are infinite.
+    A lease of its miner's trial `stands_for` more nonces (`trial.py`).
     """
 
     number: int
@@ -81,6 +83,7 @@ class LeaseRecord(msgspec.Struct, eq=False):
     expected_seconds: float
     is_audit: bool = False
     is_express: bool = False
+    stands_for: int = 0
     began_at: float | None = None
     tried: int = 0
     copied_at: float = -math.inf
@@ -137,7 +140,7 @@ class Standing(msgspec.Struct, eq=False, weakref=True):
 
     `drift` compares the number of its shares with the expected number. Slow functions give few
     shares, which would be lost among the others, so they have a `slow_drift`. Of its open `audits`,
-    `doubted` are of results that look unsearched. `since_audit` counts shards since the last audit.
+    it must wait for the `doubted` ones. `since_audit` counts shards since the last audit.
     """
 
     drift: Drift = msgspec.field(default_factory=Drift)
@@ -147,6 +150,13 @@ class Standing(msgspec.Struct, eq=False, weakref=True):
     audits: int = 0
     doubted: int = 0
     caught: bool = False
+    _trials: dict[str, Trial] = msgspec.field(default_factory=lambda: BoundedDict(KINDS_TRIED_MAX))
+
+    def trial_of(self, job: Job) -> Trial:
+        """Its trial for the job's kind of puzzle."""
+        if job.kind not in self._trials:
+            self._trials[job.kind] = Trial()
+        return self._trials[job.kind]
 
     def drift_of(self, job: Job) -> Drift:
         """The drift in which the shares of this job count."""
@@ -378,8 +388,8 @@ class Speed(msgspec.Struct, eq=False):
 class MinerRecord(msgspec.Struct, eq=False):
     """A miner. It holds `leases`, oldest first; those `ahead` wait for a free slot.
 
-    The pool has taken `owed` leases from it whose results may still arrive. `audited` says that the
-    last thing it was given was an audit. It is silent since `silent_since`, if that is its `state`.
+    The pool has taken `owed` leases from it whose results may still arrive. After an audit, it gets
+    shards for `shard_credit` seconds. It is silent since `silent_since`, if that is its `state`.
     `puzzle_version`, `answer_seconds` and `life` are those of its hello and its welcome. `whose`
     has its person, if the pool knows that, and the name that it wants. `spoken_at` is when the pool
     last sent it a lease or an answer. It has `declined` the open jobs with these ids, since its
@@ -424,7 +434,7 @@ class MinerRecord(msgspec.Struct, eq=False):
     emitted_slots: tuple[int, int] = (1, 0)
     emitted_at: float = -math.inf
     owed: int = 0
-    audited: bool = False
+    shard_credit: float = 0.0
     silent_since: float = 0.0
     has_timed_out: bool = False
     answer_seconds: float = 0.0

@@ -5,8 +5,8 @@ A miner asks by each of its results (`refill`), and idle miners ask at the end o
 left, it holds a second one in advance, or a stack of tiny ones. It gets:
 
 1. **A copy of a late lease**, if a job waits for one (`stragglers.py`).
-2. **An audit or a shard**, in turn. Users get equal parts of the auditors' time, and so do the jobs
-   of a user (`audit_queue.py`). If no miner can do an audit, the pool does it itself.
+2. **An audit, and then shards** for as long. Users get equal parts of the auditors' time, and so do
+   the jobs of a user (`audit_queue.py`). If no miner can do an audit, the pool does it itself.
 3. **A slow miner's shard or audit**, if it would otherwise be idle (`stragglers.py`).
 
 **Which job gets the shard** (`fair_share.py`). Each miner has one `Account` of its time. Among the
@@ -76,8 +76,10 @@ class Scheduler:
             self._refill_idle_miners()
         if pool.dispatcher.short:
             self._lease_short_jobs()
-        if desk.waiting and desk.own is None:
+        if (desk.waiting or desk.of_trials) and desk.own is None:
             self._start_own_audit()
+        if desk.of_trials:
+            self._lease_trial_audits()
         if pool.leases:
             pool.wake()
 
@@ -141,9 +143,11 @@ class Scheduler:
 
     def _wants_lease(self, miner: MinerRecord) -> bool:
         """It may stack further leases while all are tiny, or it would mostly wait for them."""
-        may_stack = miner.load < miner.stack_max and miner.speed.measured and miner.is_able
-        if miner.load < miner.leases_max or not (may_stack and self._pool.dispatcher.is_long):
+        if miner.load < miner.leases_max or miner.load >= miner.stack_max or not miner.is_able:
             return miner.load < miner.leases_max
+        is_on_trial = next(reversed(miner.leases.values())).stands_for
+        if not (is_on_trial or (miner.speed.measured and self._pool.dispatcher.is_long)):
+            return False
         seconds = sum(lease.likely_seconds for lease in miner.leases.values())
         return seconds < STACK_SECONDS and not miner.has_much_to_read
 
@@ -153,7 +157,7 @@ class Scheduler:
         if not self._pool.desk.waiting:
             return self._lease_shard(miner)
         # A miner gets shards and audits in turn: cheaters can cause more audits than others can do.
-        if not miner.audited:
+        if miner.shard_credit <= 0:
             return self._lease_next_audit(miner) or self._lease_shard(miner)
         if self._lease_shard(miner):
             return True
@@ -164,9 +168,7 @@ class Scheduler:
     def _lease_shard(self, miner: MinerRecord) -> bool:
         if self._pool.desk.holds_back(miner) or not self._may_hold_more_leases(miner):
             return False
-        is_leased = self._pool.lease_next(miner)
-        miner.audited &= not is_leased
-        return is_leased
+        return self._pool.lease_next(miner)
 
     def _may_hold_more_leases(self, miner: MinerRecord) -> bool:
         """Above half of the limit, it may hold only its part of the second half, or one lease."""
@@ -189,6 +191,15 @@ class Scheduler:
                 desk.shorten_to_rate(audit, miner.speed.rate_for(audit.job), self._pool.rng)
             self._pool.lease_audit(audit, miner)
         return audit is not None
+
+    def _lease_trial_audits(self) -> None:
+        """The pool is busy with an audit. Behind a shard, these would keep new miners waiting."""
+        pool, audits = self._pool, self._pool.desk.of_trials
+        while audits:
+            may_audit = partial(pool.desk.can_audit, audit=audits[0])
+            if not (miner := next(pool.roster.miners_for_express(audits[0].job, may_audit), None)):
+                return
+            pool.lease_audit(audits.pop(0), miner, is_express=True)
 
     def _delegate_own_audit(self, own: Audit) -> None:
         """Give the pool's own audit to an idle miner: the pool has other work."""

@@ -5,9 +5,11 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 
+from nonsuch.networks.pool.server.audit_queue import AuditQueue
 from nonsuch.networks.pool.server.connected_miners import ConnectedMiners
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.miner_record import LeaseRecord, MinerRecord, Speed
+from nonsuch.networks.pool.server.trial import TRIAL_SECONDS
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.work.shares import SHARES_EXPECTED
 
@@ -73,9 +75,14 @@ class ShardSize:
     """Computes sizes. `spacing` gives the nonces for each share of a job with a slow function."""
 
     def __init__(
-        self, settings: PoolSettings, roster: ConnectedMiners, spacing: Callable[[Job], int]
+        self,
+        settings: PoolSettings,
+        roster: ConnectedMiners,
+        audits: AuditQueue,
+        spacing: Callable[[Job], int],
     ) -> None:
         self._settings, self._roster, self._spacing = settings, roster, spacing
+        self._audits = audits
 
     def nonces(self, job: Job, miner: MinerRecord, left: float) -> int:
         """The size of this miner's next shard, if all miners should divide `left` nonces.
@@ -106,7 +113,7 @@ class ShardSize:
             count = _round_shard_size(min(whole, part, job.reach, COUNT_MAX))
         else:
             count = self._size_without_rate(job, left)
-        return self._cap_size_by_shares(job, miner, min(count, fixed or count))
+        return self._cap_size(job, miner, min(count, fixed or count))
 
     def express_nonces(self, job: Job, miner: MinerRecord, left: float) -> int:
         """The size of an express lease. One round of these may have all `left` nonces."""
@@ -116,7 +123,7 @@ class ShardSize:
         else:
             count = min(FIRST_NONCES, FIRST_SECONDS / job.hash_seconds)
         most = self._settings.shard_nonces or COUNT_MAX
-        return self._cap_size_by_shares(job, miner, _round_shard_size(min(count, job.reach, most)))
+        return self._cap_size(job, miner, _round_shard_size(min(count, job.reach, most)))
 
     def seconds(self, speed: Speed) -> float:
         """The shard time: how long one slot of this miner should search a shard."""
@@ -179,7 +186,17 @@ class ShardSize:
             first = min(first, max(left * TAIL_PART / self._roster.slots, usual * TAIL_SECONDS))
         return max(1, int(min(first, job.reach)))
 
-    def _cap_size_by_shares(self, job: Job, miner: MinerRecord, count: int) -> int:
+    def _cap_size(self, job: Job, miner: MinerRecord, count: int) -> int:
+        """Limit a size to what auditors can repeat and shares can prove. A trial has its own."""
+        most = self._audits.nonces_max(miner, job)
+        if self._audits.trial_due(miner, job):
+            # A trial's own rate includes the round trip, so it gets more time.
+            shown = FIRST_SECONDS * miner.standing.trial_of(job).rate
+            own = TRIAL_SECONDS * self._estimated_slot_rate(job, miner.speed) or shown
+            fixed = self._settings.shard_nonces or COUNT_MAX
+            count = int(min(max(own, SHARES_EXPECTED), most, job.reach, fixed))
+        elif count > most:
+            count = _round_shard_size(most)
         if job.target is not None and job.until is None:
             # The result names all proofs as shares, and has room for only some.
             count = min(count, SHARES_EXPECTED * job.target.work)

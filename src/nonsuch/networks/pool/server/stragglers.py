@@ -16,6 +16,7 @@ import heapq
 import math
 from collections import deque
 from collections.abc import Iterator
+from functools import partial
 from itertools import islice
 
 from nonsuch.networks.pool.server.job import Job
@@ -81,7 +82,8 @@ class Stragglers:
             return
         seconds = max(JITTER_SECONDS, lease.expected_seconds, seconds_min(job))
         is_late = pool.now - lease.leased_at > LATE_FACTOR * seconds * copies
-        if is_late and (miner := next(pool.roster.miners_for_express(job), None)):
+        may_copy = partial(self._may_copy, lease)
+        if is_late and (miner := next(pool.roster.miners_for_express(job, may_copy), None)):
             pool.lease_copy(lease, miner, is_express=True)
 
     def copy_late_lease(self, miner: MinerRecord) -> bool:
@@ -95,7 +97,11 @@ class Stragglers:
             if (lease := pool.leases.get(late.popleft())) is None:
                 continue
             holders = (pool.leases[number].miner for number in lease.shard.leases)
-            if miner.can_search(lease.job) and miner not in holders:
+            if (
+                miner.can_search(lease.job)
+                and miner not in holders
+                and self._may_copy(lease, miner)
+            ):
                 lease.copied_at = pool.now
                 self._pool.lease_copy(lease, miner)
                 return True
@@ -119,6 +125,11 @@ class Stragglers:
             self._pool.lease_copy(best, miner)
         return True
 
+    def _may_copy(self, lease: LeaseRecord, miner: MinerRecord) -> bool:
+        """A miner on trial gets only tiny shards, because all its results are audited."""
+        desk, job = self._pool.desk, lease.job
+        return not desk.trial_due(miner, job) or lease.shard.count <= desk.nonces_max(miner, job)
+
     def _move_audit(self, lease: LeaseRecord, miner: MinerRecord) -> None:
         """An audit has no copies. With a slow auditor, a job would take 13 s and not 10 s."""
         pool, audit = self._pool, self._pool.desk.leased[lease.number]
@@ -137,7 +148,11 @@ class Stragglers:
     def _seconds_a_copy_saves(self, lease: LeaseRecord, miner: MinerRecord) -> float:
         """Seconds that a copy would save; 0 if it is not worth it."""
         holder = lease.miner
-        if holder is miner or len(lease.shard.leases) >= COPIES_MAX:
+        if (
+            holder is miner
+            or len(lease.shard.leases) >= COPIES_MAX
+            or not self._may_copy(lease, miner)
+        ):
             return 0.0
         remaining = holder.remaining_seconds(lease, self._pool.now)
         rate = miner.speed.rate_for(lease.job)
