@@ -142,7 +142,7 @@ SERVICES = {
         dialect.Proof,
     ),
     "pool": Service(
-        lambda folder: ["pool", "--port", "0", "--journal", str(folder / "journal")],
+        lambda folder: ["pool", "--insecure", "--port", "0", "--journal", str(folder / "journal")],
         lambda: PoolWire(accepts_puzzles=True),
         (pool.Hello("client"),),
         pool.Ask(),

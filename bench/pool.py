@@ -92,7 +92,7 @@ def report(what: str, measured: str, wanted: str) -> None:
 class PoolProcess:
     """`nonsuch pool` on a free port, with its memory and processor time. A relay has no journal."""
 
-    name: tuple[str, ...] = ("pool",)
+    name: tuple[str, ...] = ("pool", "--insecure")  # The mock miners send no token.
 
     def __init__(self, folder: Path, *options: str) -> None:
         self.journal = folder / "pool.journal"

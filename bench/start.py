@@ -105,10 +105,10 @@ def bare() -> float:
 
 def up(source: Path, *, pipe: bool) -> Iterator[tuple[str, float]]:
     with contextlib.closing(Running(source, "up", "--port", "0", pipe=pipe)) as network:
-        address = network.wait_for(r"dashboard +http://(\S+)/")[1]
+        address, token = network.wait_for(r"dashboard +http://(\S+)/(?:\?token=(\w+))?\s").groups()
         yield "up shows its address", network.seconds
         with contextlib.closing(http.client.HTTPConnection(address)) as browser:
-            browser.request("GET", "/")
+            browser.request("GET", "/", headers={"Authorization": f"Bearer {token}"})
             answer = browser.getresponse()
             assert answer.status == HTTPStatus.OK
             answer.read()

@@ -201,6 +201,7 @@ async def play(browser: Browser, name: str, scene: Scene) -> None:
     process = await asyncio.create_subprocess_exec(
         *(sys.executable, "-m", "nonsuch", *scene.command, scene.port, str(PORT)),
         *scene.arguments,
+        *["--insecure"] * (scene.command[0] == "up" and "--sim" not in scene.arguments),
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.STDOUT,
         env=os.environ | {PROGRAM_VARIABLE: "nonsuch"},

@@ -169,6 +169,28 @@ def test_two_browsers_mine_and_one_is_closed_in_the_middle(context: BrowserConte
     assert complaints == []
 
 
+DROP_FINDS = """() => {
+    const ask = window.fetch;
+    const sparse = (key, value) => key === 'found' ? value.filter(([, at]) => at % 8) : value;
+    window.fetch = (path, options) => {
+        if (!path.startsWith('/api/mining/') || !options?.body) return ask(path, options);
+        return ask(path, {...options, body: JSON.stringify(JSON.parse(options.body), sparse)});
+    };
+}"""
+
+
+def test_a_browser_with_a_defect_fails_its_trial(context: BrowserContext) -> None:
+    with a_class() as each:
+        page = opened(context, f"{each.url}mine", [])
+        page.evaluate(DROP_FINDS)
+        page.get_by_role("button", name="Start").click()
+        answer = each.ask(each.pool.answer(UPTO))
+        each.ask(each.pool.told(facts.Cheated)).result(60)
+        failed = each.ask(each.pool.told(facts.AuditFailed)).result(60)
+        assert failed.stop < SHARD_NONCES
+        assert answer.cancel()
+
+
 def test_a_page_stays_for_other_jobs_if_one_has_too_many_blocks(context: BrowserContext) -> None:
     complaints: list[str] = []
     with a_class() as each:

@@ -11,12 +11,14 @@ import pytest
 from playwright.sync_api import Browser, FrameLocator, Locator, Page, expect
 
 import nonsuch
+from nonsuch.networks.pool.facts import CAUGHT
 from tests.browser.conftest import Visit
 from tests.browser.pictures import STARTED, about, pool
 from tests.browser.stage import Stage
 from tests.browser.test_server import _visit
 from tests.ports import free_port
 from tests.processes.conftest import Network
+from tests.processes.test_trial import faulty_miner
 from tests.processes.test_up import Command
 
 MARKUP = "<img src=x onerror=alert(1)>"
@@ -65,7 +67,7 @@ def up(chromium: Browser, folder: Path, *options: str) -> Iterator[tuple[Command
     arguments = "up", "--control", "--nodes", "1", "--no-traffic", "--port", "0", *options
     with contextlib.closing(Command(folder, *arguments)) as command:
         command.open()
-        with _visit(chromium, f"http://127.0.0.1:{command.port}/") as page:
+        with _visit(chromium, f"http://127.0.0.1:{command.port}/?token={command.token}") as page:
             page.on("dialog", lambda dialog: dialog.accept())
             yield command, page
 
@@ -102,6 +104,22 @@ def test_each_node_has_one_row_with_its_block(chromium, network) -> None:
             expect(line_of(page, f"block 1 for peer {name}")).to_contain_text("running")
         expect(page.locator(".jobs tbody tr")).to_have_count(2)
         expect(page.locator("#hero h2")).to_contain_text("block 1 for peer")
+
+
+@pytest.mark.parametrize("is_up", [False, True])
+def test_the_page_says_that_the_pool_catches_its_only_miner(chromium, network, tmp_path, is_up):
+    with contextlib.ExitStack() as stack:
+        if is_up:
+            command, page = stack.enter_context(up(chromium, tmp_path, "--threads", "1"))
+            command.do("nodes/miner-1/kill")
+            network.port = int(command.see().nodes["pool"].address.rpartition(":")[2])
+            submit_endless(page, "stands still")
+        else:
+            link = network.pool("--dashboard", "0").first("dashboard served")["url"]
+            page = stack.enter_context(_visit(chromium, link))
+            network.start("submit", network.address, "stands still", "--zeros", "15")
+        faulty_miner(network, "KernelScanner")
+        expect(page.locator("#hero")).to_contain_text(CAUGHT, timeout=40_000)
 
 
 def test_a_simulation_changes_its_jobs(chromium, tmp_path) -> None:

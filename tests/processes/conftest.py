@@ -358,6 +358,21 @@ def hash_count(monkeypatch: pytest.MonkeyPatch) -> Callable[[float], int]:
     return lambda seconds: int(2 * hashlib_rate() * seconds)
 
 
+def state_in(folder):
+    return dict.fromkeys(("XDG_STATE_HOME", "WIN_PD_OVERRIDE_LOCAL_APPDATA"), str(folder))
+
+
+@pytest.fixture
+def own_state(tmp_path, monkeypatch):
+    for name, value in state_in(tmp_path / "mine").items():
+        monkeypatch.setenv(name, value)
+
+
+@pytest.fixture
+def other_user(tmp_path):
+    return state_in(tmp_path / "other")
+
+
 def exact(message: str, upto: int) -> nonsuch.Proof:
     """The answer of a job, by the fastest search of this machine."""
     with pytest.MonkeyPatch.context() as patch:

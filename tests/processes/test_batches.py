@@ -59,7 +59,7 @@ def test_a_client_that_closes_during_a_detached_map_leaves_no_job(network):
 
 
 def test_detached_answers_are_listed_until_they_are_read(network):
-    network.pool()
+    network.pool("--insecure")
     network.miner()
     with Client(network.address) as client:
         jobs = client.map(TEXTS, zeros=1, detach=True)

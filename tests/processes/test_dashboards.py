@@ -36,7 +36,8 @@ class Browser:
     """A browser that keeps the picture of a dashboard, and reads its changes as they come."""
 
     def __init__(self, node: Process, token: str = "") -> None:
-        self.url = node.first("dashboard served")["url"]
+        self.url, _, made = node.first("dashboard served")["url"].partition("?token=")
+        token = token or made
         self.tables: Tables = {}
         self._headers = {"Authorization": f"Bearer {token}"} if token else {}
         request = urllib.request.Request(f"{self.url}api/stream", headers=self._headers)
@@ -141,7 +142,7 @@ def test_a_page_cannot_stop_the_nodes_of_others(network: Network, browse: Browse
 def test_a_job_goes_on_in_the_picture_after_a_restart_of_the_pool(
     network: Network, browse: Browse
 ) -> None:
-    options = "--dashboard", "0", "--shard-nonces", "20000", "--audit", "0"
+    options = "--dashboard", "0", "--shard-nonces", "20000", "--audit", "0", "--insecure"
     pool = network.pool(*options)
     client = network.submit("twice", SMALL)
     pool.wait_for("job accepted")

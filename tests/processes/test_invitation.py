@@ -19,26 +19,13 @@ from nonsuch.system.locks import is_locked, try_lock
 from nonsuch.system.permissions import hiding_commands
 from tests.cli.conftest import run_here
 from tests.ports import free_port
-from tests.processes.conftest import EVENT_SECONDS
+from tests.processes.conftest import EVENT_SECONDS, state_in
 
 pytest.importorskip("cryptography")
 
+pytestmark = pytest.mark.usefixtures("own_state")
+
 HELLO = ("hello", "--upto", "999", "--json")
-
-
-def state_in(folder):
-    return dict.fromkeys(("XDG_STATE_HOME", "WIN_PD_OVERRIDE_LOCAL_APPDATA"), str(folder))
-
-
-@pytest.fixture(autouse=True)
-def _own_state(tmp_path, monkeypatch):
-    for name, value in state_in(tmp_path / "mine").items():
-        monkeypatch.setenv(name, value)
-
-
-@pytest.fixture
-def other_user(tmp_path):
-    return state_in(tmp_path / "other")
 
 
 def invite(network, *options, **variables):
@@ -229,7 +216,9 @@ def test_a_server_gets_bytes_only_with_the_fingerprint_that_openssl_prints(netwo
 def test_the_page_of_a_relay_does_not_show_it(network):
     upstream = ("--upstream", invite(network)[1])
     relay = network.start("pool", *upstream, "--port", "0", "--dashboard", "0", "--json")
-    with urlopen(f"{relay.first('dashboard served')['url']}api/link", None, EVENT_SECONDS) as page:
+    url, _, token = relay.first("dashboard served")["url"].partition("?token=")
+    request = Request(f"{url}api/link", headers={"Authorization": f"Bearer {token}"})
+    with urlopen(request, None, EVENT_SECONDS) as page:
         assert "--upstream INVITATION " in json.load(page)["command"]
 
 

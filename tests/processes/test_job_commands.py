@@ -61,7 +61,7 @@ def first_nonces(message, zeros, count):
 
 
 def test_a_user_lists_pauses_and_cancels_more_jobs_than_a_page_has(network):
-    network.pool()
+    network.pool("--insecure")
     own = [detached(f"block {number}") for number in range(120)]
     other = detached("of ben", XDG_STATE_HOME=str(network.folder / "ben"))
     assert [(job, shown["mine"]) for job, shown in listed().items()] == [

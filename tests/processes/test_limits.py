@@ -44,7 +44,7 @@ def first_word(peer: socket.socket) -> object:
 
 
 def test_a_pool_has_the_system_raise_its_limit_of_files(network: Network) -> None:
-    pool = network.pool("--connections", "150", before=open_files("-Sn 64"))
+    pool = network.pool("--connections", "150", "--insecure", before=open_files("-Sn 64"))
     with crowd(network, 100) as miners:
         assert all(isinstance(first_word(miner), Welcome) for miner in miners)
         client = run_here("status", network.address, "--json")
@@ -55,7 +55,7 @@ def test_a_pool_has_the_system_raise_its_limit_of_files(network: Network) -> Non
 
 
 def test_a_pool_with_few_files_says_so_and_refuses_strangers_politely(network: Network) -> None:
-    pool = network.pool(before=open_files("-n 128"))
+    pool = network.pool("--insecure", before=open_files("-n 128"))
     (limited,) = pool.has_seen("connections limited")
     assert (limited["connections"], limited["wanted"]) == (64, 20_000)
     assert "raise that limit (ulimit -n)" in limited["why"]

@@ -98,7 +98,8 @@ def test_a_pool_mines_plain_transactions_and_a_wait_says_what_is_missing(monkeyp
         assert "still waiting" in caplog.text
         with pytest.raises(PeerUnavailable, match="has no coins"):
             peers[0].balance(BOB)
-        with urllib.request.urlopen(peers.dashboard) as page:
+        browser = urllib.request.build_opener(urllib.request.HTTPCookieProcessor())
+        with browser.open(peers.dashboard) as page:
             assert page.status == 200
         caplog.clear()
     assert not caplog.text

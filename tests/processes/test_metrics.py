@@ -23,11 +23,11 @@ READ_BYTES = 2**16
 class Stranger:
     """A miner that does what the test has it do."""
 
-    def __init__(self, port: int, name: str) -> None:
+    def __init__(self, port: int, name: str, rate: float = 0.0) -> None:
         self.socket = socket.create_connection(("127.0.0.1", port), EVENT_SECONDS)
         self._wire = PoolWire(accepts_puzzles=True)
         self._unread: deque[Message] = deque()
-        self.say(Hello("miner", name=name))
+        self.say(Hello("miner", name=name, rate=rate))
 
     def say(self, message: Message) -> None:
         self.socket.sendall(self._wire.encode(message))
@@ -66,14 +66,14 @@ def metrics(url: str) -> dict[str, float]:
 
 def test_metrics_count_lost_leases_waiting_jobs_and_caught_miners(network: Network) -> None:
     # No lease ends by itself, however slow this test is.
-    patient = ("--lease-seconds", "100")
+    patient = ("--lease-seconds", "100", "--insecure")
     pool = network.pool("--metrics", "0", "--audit", "1", "--shard-nonces", "3000", *patient)
     url = pool.first("metrics served")["url"]
     client = network.submit("told in numbers", UPTO)
     pool.wait_for("job accepted")
     assert metrics(url)["jobs"] == 1
 
-    leaver = Stranger(network.port, "leaver")
+    leaver = Stranger(network.port, "leaver", 1e6)
     leaver.lease()
     assert metrics(url)["leases"] == 1
     leaver.socket.close()
@@ -82,7 +82,7 @@ def test_metrics_count_lost_leases_waiting_jobs_and_caught_miners(network: Netwo
     assert now['requeues_total{cause="left"}'] == 1
     assert (now["queue"], now["leases"], now["miners"]) == (1, 0, 0)
 
-    cheat = Stranger(network.port, "cheat")
+    cheat = Stranger(network.port, "cheat", 1e6)  # In a smaller lease, all nonces are shares.
     lease = cheat.lease()
     assert lease.puzzle is not None
     nonces = range(lease.start, lease.start + lease.count)

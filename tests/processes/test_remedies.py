@@ -71,7 +71,7 @@ def test_a_node_with_another_target_begins_a_new_chain(network, command, event):
 
 
 @pytest.mark.parametrize(
-    "command", ["pool --port 0", "contest --port 0 --headless --data state/week"]
+    "command", ["pool --port 0 --insecure", "contest --port 0 --headless --data state/week"]
 )
 def test_a_node_without_a_folder_takes_another_one(network, tmp_path, command):
     (tmp_path / "state").touch()  # Unlike permissions, a file in the way stops root too.

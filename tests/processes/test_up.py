@@ -831,7 +831,7 @@ def test_what_is_kept_is_there_again(start: Start, tmp_path: Path) -> None:
     ("arguments", "complaint"),
     [
         (["--network", "nothing"], "there is no network 'nothing'"),
-        (["--alias", "pool.example"], "needs a token"),
+        (["--alias", "pool.example", "--insecure"], "needs a token"),
         (["--nodes", "1000"], "too many for one machine"),
         (["--headless", "--host", "nonsense"], "--host is of no use here: --headless has no"),
         (["--headless", "--port", "9"], "--port is of no use here"),

@@ -79,9 +79,9 @@ class DashboardFailed(Fact, frozen=True):
 class Page(NamedTuple):
     """A dashboard to open. The node `reporter`, which has this role, reports what it shows.
 
-    It listens on the node's `host`. Without a token, only this machine can reach it. Everybody may
-    read a page that `is_open`, and only the person with the token can change anything. With
-    `public`, only that person sees everything.
+    It listens on the node's `host`. Only this machine can reach it if it has no token, or one that
+    the command has made (`link_has_token`). Everybody may read a page that `is_open`, and only the
+    person with the token can change anything. With `public`, only that person sees everything.
     """
 
     network: str
@@ -94,6 +94,7 @@ class Page(NamedTuple):
     json: bool = False
     is_open: bool = False
     public: Public | None = None
+    link_has_token: bool = False
 
 
 class NodeDashboard:
@@ -166,7 +167,7 @@ class NodeDashboard:
         served = await dashboards.open(feed, fleet, self._new_browser_mining(address))
         try:
             if self._page.json:
-                self._log(DashboardServed(served.url))
+                self._log(DashboardServed(served.link))
             else:
                 dashboards.announce(served)
             await self._poll_node()
@@ -276,6 +277,10 @@ def _create_server(page: Page, port: int | None) -> DashboardServer:
     from nonsuch.web.access_settings import Access
 
     import_module("nonsuch.web.server")  # This takes a second, in which no node could answer.
-    host = page.host if page.token or is_loopback(page.host) else THIS_MACHINE
-    access = Access(host, token=page.token, control=page.control, is_open=page.is_open)
+    host = (
+        page.host
+        if (page.token and not page.link_has_token) or is_loopback(page.host)
+        else THIS_MACHINE
+    )
+    access = Access(host, (), page.token, page.control, page.is_open, page.link_has_token)
     return DashboardServer(access, port, lambda text: errors.print(printable(text)))

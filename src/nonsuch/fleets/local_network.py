@@ -49,6 +49,7 @@ class LocalNetwork(Generic[F_co]):
         *,
         threads: int,
         token: str = "",
+        is_owners: bool = False,
         cuts_links: bool = False,
     ) -> None:
         """Start the fleet that `make` returns, and wait until it works. The `stack` ends it."""
@@ -57,7 +58,9 @@ class LocalNetwork(Generic[F_co]):
         loop = self._fleet_loop = BackgroundLoop("nonsuch-fleet")
         stack.callback(loop.close)
         control, rng = cuts_links or port is not None, random.Random()
-        host = LocalHost(folder, 0, threads=threads, control=control, rng=rng, token=token)
+        host = LocalHost(
+            folder, 0, threads=threads, control=control, rng=rng, token=token, is_owners=is_owners
+        )
         # Recordings from the dashboard never go to the temporary folder.
         recordings = Path() if path is None else folder
         fleet = self._fleet = make(ProgramSetup(host, port, recordings))
@@ -66,9 +69,9 @@ class LocalNetwork(Generic[F_co]):
 
     @property
     def dashboard(self) -> str | None:
-        """The address of the dashboard, for a browser; None if it has none."""
+        """The link to the dashboard, with its token; None if it has none."""
         served = self._fleet.served
-        return None if served is None or self._is_closed else served.url
+        return None if served is None or self._is_closed else served.link
 
     def _run_if_open(self, action: Coroutine[object, object, T]) -> T:
         kind, noun = type(self).__name__, self._fleet.plan.noun

@@ -86,9 +86,10 @@ class LocalHost:
     `threads` threads. The miners of a pool also use the GPUs that `device` names. With `datagrams`
     the nodes use UDP, otherwise TCP.
 
-    `token` is empty if the network has none. `moved` are ports that were wanted, but taken. A hub
-    that knows its callers only by their addresses needs proxies to `name_callers`, also without
-    `control`. `passed` counts what the proxies pass on.
+    `token` is empty if the network has none. If no person has given it, the network `is_owners`.
+    `moved` are ports that were wanted, but taken. A hub that knows its callers only by their
+    addresses needs proxies to `name_callers`, also without `control`. `passed` counts what the
+    proxies pass on.
     """
 
     def __init__(
@@ -102,6 +103,7 @@ class LocalHost:
         device: str | None = None,
         datagrams: bool = False,
         token: str = "",
+        is_owners: bool = False,
         name_callers: bool = False,
     ) -> None:
         # Each node needs pipes, and each link sockets. On macOS a program begins with 256 files.
@@ -114,7 +116,7 @@ class LocalHost:
         self.passed = MessageCounter()
         self.has_proxies = control or name_callers
         self.proxies = Proxies(rng, self._remember_caller, self.passed.add)
-        self.token = token
+        self.token, self.is_owners = token, is_owners
         self.moved: list[int] = []
         self._port = port
         self._datagrams = datagrams

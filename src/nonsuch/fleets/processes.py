@@ -26,7 +26,7 @@ from nonsuch.fleets.localhost import HOST, LocalHost, hash_rate
 from nonsuch.fleets.random_payments import payment
 from nonsuch.live.child_processes import Child, Children
 from nonsuch.live.driver import Node
-from nonsuch.protocols.tokens import TOKEN_VARIABLE
+from nonsuch.protocols.tokens import OFFER_VARIABLE, TOKEN_VARIABLE
 from nonsuch.reporting import Fact
 from nonsuch.scenarios.plans import Member, MemberFactory, Plan
 from nonsuch.subprocesses.interpreters import command_of
@@ -137,6 +137,9 @@ class ProcessFleet(ControlledFleet):
     uses: ClassVar[tuple[str, ...]] = ()
     """Options of `nonsuch up` that only some networks use: "device" and "token_file"."""
 
+    has_pool: ClassVar = False
+    """True if the network has a pool, which keeps other accounts out unless an option says so."""
+
     liar: ClassVar[Callable[[Order, EmitFact], Node] | None] = None
     """Makes a lying member in its own process. The second argument logs a fact."""
 
@@ -173,6 +176,7 @@ class ProcessFleet(ControlledFleet):
         self._nodes = nodes
         self.host = host
         self._variables = {TOKEN_VARIABLE: host.token}  # Other users can read a command line.
+        self._variables[OFFER_VARIABLE] = "1" * host.is_owners
         self.threads = "--threads", str(host.threads)
         self.target = ""
         self.total_rate = self.rate = 0.0
@@ -220,6 +224,8 @@ class ProcessFleet(ControlledFleet):
 
     def how_to_join(self) -> str:
         """A remark on how other programs on this machine can join; empty if none is needed."""
+        if self.host.is_owners:
+            return "only your own account can use this pool; --insecure lets other accounts in"
         if not self.host.token or "token_file" not in self.uses or not self.plan.hub:
             return ""
         hub, address = self.plan.hub, self._members[self.plan.hub].address

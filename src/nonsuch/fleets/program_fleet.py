@@ -17,6 +17,7 @@ from nonsuch.fleets.base import NodeStatus
 from nonsuch.fleets.localhost import HOST, LocalHost
 from nonsuch.fleets.processes import ERROR_PREFIX, ProcessFleet
 from nonsuch.live.log_handlers import log_warning
+from nonsuch.protocols.tokens import random_token
 from nonsuch.system.processes import describe_exit
 from nonsuch.system.timers import timeout
 
@@ -82,7 +83,8 @@ class ProgramFleet(ProcessFleet):
         from nonsuch.web.server import serve_on
 
         token = self.host.token
-        access = Access(HOST, token=token, control=True)
+        is_made = self.host.is_owners or not token
+        access = Access(HOST, token=token or random_token(), control=True, link_has_token=is_made)
         app = Dashboard(self.feed, self, access, mining=self.mining(token))
         self.served = await serve_on(app, listen(HOST, port))
         self._run_in_background(self._emit_message_counts())

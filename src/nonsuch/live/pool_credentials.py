@@ -1,7 +1,8 @@
 """The token and certificate of `pool --invite`, in the state folder of the pool's owner.
 
 The owner's miners and clients on that machine use them, but only while the pool holds their lock:
-the next pool on that port may have no TLS.
+the next pool on that port may have no TLS. A pool without options uses the token alone
+(`owner_token.py`).
 
 Machines may share a home folder. The files of a port do not have a machine's name, because a laptop
 or a container changes its name, and a folder may be copied. Only if a pool on another machine is
@@ -25,7 +26,7 @@ from nonsuch.errors import LocalError, as_local_error
 from nonsuch.live.sockets.pinning import fingerprint_of
 from nonsuch.live.user_identity import own_name
 from nonsuch.protocols.tokens import random_token
-from nonsuch.system.durable_files import state_folder, write_private
+from nonsuch.system.durable_files import state_folder, write_private, write_private_once
 from nonsuch.system.files import remove, sync_folder
 from nonsuch.system.locks import try_lock_file
 from nonsuch.system.permissions import ensure_private_folder
@@ -103,6 +104,13 @@ class PoolCredentials:
             yield
         finally:
             os.close(handle)
+
+    def ensure_token(self) -> Path:
+        """The file of the token, which is made if it is missing. Raises `OSError`."""
+        ensure_private_folder(self.stem.parent)
+        if not self.token_file.exists():
+            write_private_once(self.token_file, f"{random_token()}\n".encode())
+        return self.token_file
 
     def token(self) -> str:
         """Raises `LocalError` if its file is unreadable."""

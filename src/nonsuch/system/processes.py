@@ -108,6 +108,19 @@ def describe_exit(status: int) -> str:
     return f"exception 0x{status:X}" if status >= _CRASHED else f"exit status {status}"
 
 
+def is_own_process(number: int) -> bool:
+    """Whether this account has such a process on this machine. On Windows, any account counts."""
+    if sys.platform == "win32":
+        import psutil
+
+        return bool(psutil.pid_exists(number))
+    else:
+        with contextlib.suppress(OSError, OverflowError):
+            os.kill(number, 0)
+            return True
+        return False
+
+
 @functools.cache
 def kill_children_at_exit() -> bool:
     """Have the system kill all later children at the end of this process. False if it cannot.

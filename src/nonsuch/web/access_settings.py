@@ -34,6 +34,8 @@ _HOST = re.compile(r"[a-z0-9_-]+(\.[a-z0-9_-]+)*")
 class Access(msgspec.Struct, frozen=True):
     """Where a dashboard listens, its further names, its token, and whether it may change anything.
 
+    If the command has made the token, the printed `link_has_token`.
+
     Everybody may read a dashboard that `is_open`: only its changes need the token. Raises
     `LocalError` if other machines could read any other one without a token, or change anything,
     which includes every dashboard with a further name, and for an invalid host name.
@@ -44,6 +46,7 @@ class Access(msgspec.Struct, frozen=True):
     token: str = ""
     control: bool = False
     is_open: bool = False
+    link_has_token: bool = False
 
     def __post_init__(self) -> None:
         force_setattr(self, "names", tuple(map(_normalize_host_name, self.names)))
@@ -62,6 +65,10 @@ class Access(msgspec.Struct, frozen=True):
     def is_local(self) -> bool:
         """Whether only this machine can reach the dashboard."""
         return all(map(is_loopback, (self.host, *self.names)))
+
+    def link(self, url: str) -> str:
+        """The link with which the owner opens the dashboard at this address."""
+        return f"{url}?token={self.token}" if self.link_has_token else url
 
     def has_name(self, name: str) -> bool:
         """Whether this is a name of this server."""

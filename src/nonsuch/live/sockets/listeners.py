@@ -52,6 +52,7 @@ class Listener:
     The host `::` stands for all IPv6 and IPv4 addresses of this machine.
 
     `write_bytes_max` is what one peer may leave unread; it must exceed the longest message.
+    `on_bound` gets the host and the port of each socket, before a peer can connect to it.
     """
 
     host: str
@@ -59,6 +60,7 @@ class Listener:
     wire: Callable[[], Wire]
     tls: ssl.SSLContext | None = None
     write_bytes_max: int = connections.WRITE_BYTES_MAX
+    on_bound: Callable[[str, int], None] | None = None
 
 
 class Listeners:
@@ -144,7 +146,8 @@ class Listeners:
     async def _open_port(self, listener: Listener) -> None:
         factory = functools.partial(self._new_protocol, listener)
         try:
-            server = await open_server(factory, listener.host, validate_port(listener.port))
+            port = validate_port(listener.port)
+            server = await open_server(factory, listener.host, port, listener.on_bound)
         except (OSError, OverflowError, UnicodeError) as error:
             address = HostPort(listener.host, listener.port)
             why = reason_of(error) + _advice_if_port_taken(error, listener.port)
@@ -163,11 +166,15 @@ class Listeners:
 
 
 async def open_server(
-    factory: Callable[[], asyncio.Protocol], host: str, port: int
+    factory: Callable[[], asyncio.Protocol],
+    host: str,
+    port: int,
+    on_bound: Callable[[str, int], None] | None = None,
 ) -> asyncio.Server:
     """Listen at this address. Raises `OSError` if the port is not available.
 
-    Waits for a port that the system keeps after its program has ended.
+    Waits for a port that the system keeps after its program has ended. For `on_bound` see
+    `Listener`; it is not called for a host that stands for all addresses.
     """
     loop = asyncio.get_running_loop()
 
@@ -176,12 +183,17 @@ async def open_server(
             return await loop.create_server(factory, sock=bind_to_all(host, port), backlog=BACKLOG)
         sockets.check_unshared(host, port, socket.SOCK_STREAM)
         with sockets.denied_as_taken():
-            server = await loop.create_server(factory, host, port, backlog=BACKLOG)
+            server = await loop.create_server(
+                factory, host, port, backlog=BACKLOG, start_serving=on_bound is None
+            )
         if not server.sockets:  # Event loops skip an address whose socket the system refuses.
             server.close()
             raise OSError(errno.EAFNOSUPPORT, error_text(errno.EAFNOSUPPORT))
         for raw in server.sockets:
             raw.setsockopt(*sockets.NO_DELAY)
+            if on_bound is not None:
+                on_bound(*raw.getsockname()[:2])
+        await server.start_serving()
         return server
 
     return await retry_until_free(port, listen)

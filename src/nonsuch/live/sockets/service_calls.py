@@ -19,6 +19,7 @@ from functools import partial
 
 from nonsuch.errors import LocalError
 from nonsuch.live.log_handlers import log_warning
+from nonsuch.live.owner_token import offered_token
 from nonsuch.live.pool_credentials import PoolCredentials
 from nonsuch.live.sockets import connections
 from nonsuch.live.sockets.connections import DIAL_SECONDS, Connection, ConnectionHandler, reason_of
@@ -146,8 +147,7 @@ class Dialer:
         try:
             async with timeout(DIAL_SECONDS):
                 raw = await connect_host(address.host, address.port, self._resolve)
-            if address.may_be_own:  # Only now: the pool may have started after this node.
-                address = _as_owner(address, raw)
+            address = _as_owner(address, raw)  # Only now: the pool may have started later.
             if needs_probe(address):
                 silence = service_detection.unanswered_probe(str(address), "it is silent")
                 async with timeout(PROBE_SECONDS):
@@ -163,7 +163,7 @@ class Dialer:
             raise _failed_probe_error(error.answer, address) from None
         except (OSError, OverflowError) as error:
             advice = _tls_advice(error, address)
-            if not advice or address is typed:
+            if not advice or address.fingerprint == typed.fingerprint:
                 why = advice or describe_unreachable(error, address)
                 raise _DialFailed(why, is_final=bool(advice)) from None
             # The user's own pool runs on another machine with the same home folder.
@@ -241,11 +241,15 @@ def _wire_with_token(make_wire: Callable[[], Wire], token: str) -> Wire:
 
 
 def _as_owner(address: Address, raw: socket.socket) -> Address:
-    """Add the credentials of this user's `pool --invite`, if `raw` is connected to it."""
-    with suppress(OSError, LocalError):  # The caller then learns that it needs an invitation.
-        own, host = PoolCredentials(address.port), raw.getpeername()[0]
+    """Add the credentials that this user's pool has made, if `raw` is connected to it."""
+    with suppress(OSError, LocalError):  # The caller then learns what it needs.
+        host = raw.getpeername()[0]
         is_here = is_loopback(host) or host == raw.getsockname()[0]
-        if is_here and isinstance(address.wire(), SendsToken) and is_locked(own.lock):
+        if not (is_here and isinstance(address.wire(), SendsToken)):
+            return address
+        if token := offered_token(host, address.port):
+            return replace(address, wire=partial(_wire_with_token, address.wire, token))
+        if address.may_be_own and is_locked((own := PoolCredentials(address.port)).lock):
             wire = partial(_wire_with_token, address.wire, own.token())
             return replace(address, wire=wire, fingerprint=own.fingerprint())
     return address

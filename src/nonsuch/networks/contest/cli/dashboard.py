@@ -43,9 +43,9 @@ _TYPED = "start, pause, next task, task NUMBER, new round, finish, mute NAME, un
 def lasting_token(host: str, folder: Path | None) -> str:
     """A token that stays the same, so the lecturer's page still works after a restart.
 
-    It is made only if other machines can open the page, and is kept in `folder`.
+    It is kept in `folder`.
     """
-    token = new_token(host)
+    token = new_token(host, is_private=True)
     if not token or folder is None:
         return token
     path = folder / TOKEN

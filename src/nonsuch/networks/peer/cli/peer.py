@@ -50,6 +50,7 @@ from nonsuch.networks.peer.statistics import read_status
 from nonsuch.networks.peer.submitting import new_timestamp, submit_transaction
 from nonsuch.networks.peer.wire import PeerWire
 from nonsuch.node import FIRST_CONTACT_SECONDS, LOCAL, Received, Wire
+from nonsuch.protocols.tokens import random_token
 from nonsuch.text.addresses import HostPort
 from nonsuch.web.fleet import SENDER, Fleet
 from nonsuch.web.node_reports import NodeSeen, NodesSeen
@@ -192,9 +193,10 @@ def peer(
     prompt = _Prompt(protocol, json=json)
     title = f"Peer {settings.name}"
     chain_view = ChainView()
+    page = Page("peer", settings.name, "peer", title, host, token, control=control, json=json)
     watching = NodeDashboard(
         dashboard,
-        Page("peer", settings.name, "peer", title, host, token, control=control, json=json),
+        page._replace(token=random_token(), link_has_token=True) if control and not token else page,
         log,
         look=lambda _now: _dashboard_reports(core, chain_view),
         fleet=_SinglePeerFleet,

@@ -32,6 +32,7 @@ class Demo(DemoFleet, CoinProcesses):
     with_coins = ".fleets.demo:Demo"
     demo_nodes = len(PEERS)
     cuts_links = True
+    has_pool = True
     step_seconds_max = 300.0  # A step takes a few seconds, and on a busy machine a minute.
     easiest_factor = 20  # On a busy machine, one miner has a small part of the measured hash rate.
 

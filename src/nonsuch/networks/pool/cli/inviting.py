@@ -1,10 +1,12 @@
-"""A pool's files in the state folder, and for `--invite` the line for other machines."""
+"""A pool's files in the state folder: its owner's token, and what `--invite` makes and prints."""
 
 from __future__ import annotations
 
 import os
 import re
-from contextlib import ExitStack
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from functools import partial
 from pathlib import Path
 
 import click
@@ -14,11 +16,12 @@ from nonsuch.cli.access import TOKEN_VARIABLE, read_token, server_tls
 from nonsuch.cli.join_instructions import OWN_LINES, address_remarks
 from nonsuch.cli.terminal import note, warn
 from nonsuch.errors import LocalError, as_local_error
+from nonsuch.live.owner_token import offer_token
 from nonsuch.live.pool_credentials import PoolCredentials
 from nonsuch.live.sockets.interfaces import OwnIp, host_ips, own_addresses, own_name_advice
 from nonsuch.live.user_identity import own_name
 from nonsuch.protocols.tokens import key_of
-from nonsuch.system.durable_files import has_content, write_private
+from nonsuch.system.durable_files import has_content, state_folder, write_private
 from nonsuch.text.addresses import ANY_ADDRESS, THIS_MACHINE, HostPort, is_loopback
 from nonsuch.text.invitations import PoolInvitation, read_invitation
 from nonsuch.text.program_name import program_elsewhere, python_elsewhere
@@ -26,6 +29,12 @@ from nonsuch.text.program_name import program_elsewhere, python_elsewhere
 _USELESS = dict.fromkeys(
     ("token_file", "tls_cert", "tls_key"),
     "a pool with an invitation makes its own token and certificate; remove one of the two options",
+)
+
+
+OWNER_ONLY = (
+    "; only the account that has started this pool can use it. To let others in, its owner starts"
+    " `nonsuch pool` with --invite, --token-file or --insecure"
 )
 
 
@@ -40,6 +49,29 @@ def claim_files(port: int) -> PoolCredentials:
         f" and invitation from now on, in {separate.stem.name}.*"
     )
     return separate
+
+
+def owners_token(
+    own: PoolCredentials | None, port: int, of_fleet: str
+) -> tuple[str, Callable[[str, int], None]]:
+    """The token of a pool that was given none, and the `on_bound` that offers it to its owner.
+
+    A fleet's own nodes have the token already, so its pool also runs if it cannot offer it.
+    """
+    until = click.get_current_context().with_resource(ExitStack())
+    failure = f"cannot keep the pool's token in {state_folder()}"
+    advice = "set the variable XDG_STATE_HOME to another folder, or use --token-file"
+    errors = (
+        partial(suppress, OSError) if of_fleet else partial(as_local_error, failure, advice=advice)
+    )
+    with errors():
+        token = of_fleet or read_token((own or PoolCredentials(port)).ensure_token())
+
+    def offer(host: str, port: int) -> None:
+        with errors():
+            offer_token(token, until, host, port)
+
+    return token, offer
 
 
 def prepare_invitation(

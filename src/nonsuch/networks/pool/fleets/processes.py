@@ -50,6 +50,7 @@ class PoolProcesses(PoolFleet, ProcessFleet):
     """Each node is a process."""
 
     members_listen = False
+    has_pool = True
     uses = ("device", "token_file")
     liar = _create_lying_miner
 
@@ -60,7 +61,8 @@ class PoolProcesses(PoolFleet, ProcessFleet):
             return "miner", at(ports[0]), "--name", member.name, *self.threads, *device, "--verbose"
         settings = ("--shard-seconds", str(SHARD_SECONDS), "--audit", str(AUDIT_FRACTION))
         journal = self.kept("--journal", "pool.journal")
-        return "pool", *self.listens(member.name), *journal, *settings, "--verbose"
+        access = () if self.host.token else ("--insecure",)
+        return "pool", *self.listens(member.name), *journal, *settings, *access, "--verbose"
 
     async def give_work(self, seconds: float) -> None:
         """Submit one job that takes `seconds`."""

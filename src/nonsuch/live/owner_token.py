@@ -1,0 +1,49 @@
+"""How the owner's miners and clients find the token that a pool has made for itself.
+
+As Bitcoin Core does with its cookie, the pool leaves it in the private state folder. The file's
+name has the pool's address and its process, and the pool locks the file while it runs. So a caller
+never sends the token to another account's server: not after the pool's end, not at another loopback
+address, and not on another machine that shares the home folder.
+"""
+
+from __future__ import annotations
+
+import os
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+from nonsuch.system.durable_files import discard, state_folder
+from nonsuch.system.locks import is_locked, try_lock_file
+from nonsuch.system.permissions import ensure_private_folder
+from nonsuch.system.processes import is_own_process
+
+
+def _file_name(host: str, port: int | str, process: int | str) -> str:
+    return f"pool-{port}-{host.replace(':', '_')}-{process}.running"  # Windows allows no colon.
+
+
+def _has_process_here(file: Path) -> bool:
+    process = file.stem.rpartition("-")[2]
+    return process.isdecimal() and is_own_process(int(process))
+
+
+def offer_token(token: str, until: ExitStack, host: str, port: int) -> None:
+    """Leave the token of this process's pool at this address. Raises `OSError`."""
+    ensure_private_folder(folder := state_folder())
+    for file in folder.glob(_file_name("*", "*", "*")):
+        if not (_has_process_here(file) or is_locked(file)):
+            discard(file)  # Its pool was killed.
+    file = folder / _file_name(host, port, os.getpid())
+    until.callback(discard, file)
+    if (handle := try_lock_file(file, is_private=True)) is not None:
+        until.callback(os.close, handle)
+        os.ftruncate(handle, os.write(handle, token.encode()))
+
+
+def offered_token(host: str, port: int) -> str:
+    """The token of this user's pool at this address of this machine; empty if none runs there."""
+    with suppress(OSError, ValueError):
+        for file in state_folder().glob(_file_name(host, port, "*")):
+            if _has_process_here(file) and is_locked(file):
+                return file.read_text("ascii")
+    return ""
