@@ -65,7 +65,8 @@ class Demo(DemoFleet, PoolProcesses):
         self._emit_answer(await self._wait_for_fact(facts.Answered))
 
     async def _freeze_kill_and_add(self) -> None:
-        await self._wait_for_fact(facts.Worked, count=SHARDS_BEFORE_KILL)
+        nonces = self._job_size // SHARDS * SHARDS_BEFORE_KILL  # A trial's leases are no measure.
+        await self._wait_for_fact(facts.Worked, fits=lambda worked: worked.stop >= nonces)
         # Otherwise a fast miner-2 would finish the job while miner-3 starts.
         await self.freeze("miner-2")
         self._report_step("freeze", "miner-2 stops answering")
