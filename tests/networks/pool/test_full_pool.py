@@ -128,6 +128,19 @@ def test_an_urgent_job_and_another_user_wait_for_few_audits_of_a_batch():
     assert table.statistics.audits_passed < 3 * AHEAD_MAX
 
 
+@pytest.mark.parametrize("slots", [1, 30])
+def test_a_miner_that_is_ahead_of_its_audits_serves_another_user_after_one_audit(slots):
+    table = Table(THOROUGH)
+    anna, ben, miner = peer(table, "client", "anna"), peer(table, "client", "ben"), table.miner()
+    miner.says(Capacity(slots))
+    anna.says(submit(ENDLESS, job="batch"))
+    while miner.leases:
+        miner.works()
+    ben.says(submit(400, job="of ben"))
+    table.searches_itself()
+    assert [lease.job for lease in miner.leases.values()] == ["of ben"]
+
+
 @pytest.mark.slow
 @pytest.mark.usefixtures("unchecked")
 def test_a_lone_cluster_gets_the_random_audits_that_the_pool_has_time_for():

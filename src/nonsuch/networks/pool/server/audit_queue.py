@@ -52,7 +52,7 @@ from nonsuch.work.shares import SHARES_EXPECTED, expected_shares
 
 AHEAD_MAX = 16
 """With `--audit 1` or `--shard-nonces`, a miner gets no shard while it has this many open audits,
-beside one for each lease that it may hold. An urgent job would wait behind further ones."""
+beside those of two rounds of leases. An urgent job would wait behind further ones."""
 
 CANDIDATES_MAX = 64
 """How many waiting audits the pool considers for itself, or for a miner that asks for work; and how
@@ -207,7 +207,9 @@ class AuditQueue:
 
         An auditor has a higher limit, or cheaters could keep all miners busy with audits alone.
         """
-        if miner.standing.audits >= AHEAD_MAX + miner.leases_max and self.is_fixed(miner):
+        # Its leases count already, so that the end of any audit makes room for the next job.
+        ahead = miner.standing.audits + min(miner.load, miner.leases_max)
+        if ahead >= AHEAD_MAX + 2 * miner.leases_max and self.is_fixed(miner):
             return True
         waiting = len(self.waiting) + len(self.of_trials)
         return waiting >= self._settings.audits_max * (2 if miner.shard_credit > 0 else 1)
