@@ -366,7 +366,8 @@ class ClientSession:
         elif status.seconds >= self._patience.quiet and (
             why := facts.progress_of(status).why_waiting
         ):
-            self._warn_once("waits", f"{why}; the job waits for one")
+            wanted = "a correct miner" if why == facts.CAUGHT else "one"
+            self._warn_once("waits", f"{why}; the job waits for {wanted}")
 
     def _on_job_description(self, submit: messages.Submit) -> None:
         try:
