@@ -111,6 +111,22 @@ def test_the_advice_lets_others_in(network, other_user):
     assert status_of(pool.first("dashboard served")["url"] + "api/picture") == 200
 
 
+def test_the_first_invitation_keeps_the_token(network):
+    network.pool().kill()
+    token = (file := state_folder() / f"pool-{network.port}.token").read_text()
+    network.pool("--invite", "--host", "127.0.0.1")
+    assert file.read_text() == token
+    assert run_here("status", network.address).code == 0
+
+
+def test_a_pool_with_a_given_token_says_how_to_send_it(network):
+    file = network.folder / "given.token"
+    assert run_here("token", str(file)).code == 0
+    network.pool("--token-file", str(file))
+    assert "with --token-file" in " ".join(run_here("status", network.address).errors.split())
+    assert run_here("status", network.address, "--token-file", str(file)).code == 0
+
+
 def test_up_with_insecure_is_open(network, other_user):
     up = network.start("up", "--nodes", "1", "--control", "--port", "0", "--json", "--insecure")
     assert status_of(f"{link_of(up)}api/picture") == 200
@@ -192,11 +208,14 @@ def test_a_pool_of_another_machine_with_the_same_home_does_not_count(monkeypatch
         assert len([*state_folder().glob("*.running")]) == 2  # Its lock keeps the first.
 
 
-def test_without_a_state_folder_a_pool_says_what_to_do_and_a_local_pool_runs(tmp_path, monkeypatch):
+def test_an_owner_without_a_state_folder_is_let_in_too(network, tmp_path, monkeypatch):
     (tmp_path / "file").touch()
     for name, value in state_in(tmp_path / "file").items():
         monkeypatch.setenv(name, value)
-    done = run_here("pool", "--port", "0", "--journal", "off")
-    assert (done.code, "--token-file" in done.errors) == (2, True)
-    with nonsuch.LocalPool(miners=1) as pool:
-        assert pool.submit("hello", upto=999).result().nonce == 227
+    options = "--port", str(network.port), "--journal", "off", "--json"
+    network.start("pool", *options, **state_in(tmp_path / "file")).wait_for("listening")
+    assert run_here("status", network.address).code == 0
+    with nonsuch.LocalPool(miners=1) as pool, nonsuch.Client(pool.address) as client:
+        assert client.submit("hello", upto=999).result().nonce == 227
+        monkeypatch.setattr(owner_token, "is_ours", lambda _: False)
+        assert run_here("status", pool.address).code == 2

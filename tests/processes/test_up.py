@@ -762,7 +762,7 @@ def test_the_pool_asks_for_the_dashboard_s_token_and_all_that_is_started_has_it(
     pool.see_told("miner-1 was caught cheating")
     assert stranger.process.wait(HAPPENS_SECONDS) == 2
     stranger.close()
-    assert stranger.lines[-1].endswith("this pool wants a token")
+    assert "this pool wants a token; give the pool's token" in stranger.lines[-1]
     listed = " ".join(str(each.info["cmdline"]) for each in psutil.process_iter(["cmdline"]))
     assert "nonsuch.fleets.liar" in listed
     assert "open-sesame" not in listed

@@ -75,7 +75,7 @@ class PoolCredentials:
     def is_missing(self) -> bool:
         """Whether there is no certificate, and no token for which an invitation was saved.
 
-        An earlier release leaves a token alone if it dies at its first start.
+        A pool without options makes only a token.
         """
         has_token = all(map(os.path.exists, (self.token_file, self.invitation_file)))
         return not (has_token or any(map(os.path.exists, (self.certificate, self._draft))))
@@ -95,7 +95,10 @@ class PoolCredentials:
         try:
             with as_local_error(failure, advice=advice):
                 if renew or self.is_missing:
-                    write_private(self._draft, _new_certificate())
+                    # People may have copied the token that a pool without options has made.
+                    keeps_token = not renew and self.token_file.exists()
+                    file = self.certificate if keeps_token else self._draft
+                    write_private(file, _new_certificate())
                 if self._draft.exists():
                     write_private(self.token_file, f"{random_token()}\n".encode())
                     write_private(self.certificate, self._draft.read_bytes())

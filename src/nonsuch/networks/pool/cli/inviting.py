@@ -6,22 +6,21 @@ import os
 import re
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
-from functools import partial
 from pathlib import Path
 
 import click
 
 from nonsuch.cli import options
 from nonsuch.cli.access import TOKEN_VARIABLE, read_token, server_tls
-from nonsuch.cli.join_instructions import OWN_LINES, address_remarks
+from nonsuch.cli.join_instructions import OWN_LINES, address_remarks, is_for_people
 from nonsuch.cli.terminal import note, warn
 from nonsuch.errors import LocalError, as_local_error
 from nonsuch.live.owner_token import offer_token
 from nonsuch.live.pool_credentials import PoolCredentials
 from nonsuch.live.sockets.interfaces import OwnIp, host_ips, own_addresses, own_name_advice
 from nonsuch.live.user_identity import own_name
-from nonsuch.protocols.tokens import key_of
-from nonsuch.system.durable_files import has_content, state_folder, write_private
+from nonsuch.protocols.tokens import key_of, random_token
+from nonsuch.system.durable_files import has_content, write_private
 from nonsuch.text.addresses import ANY_ADDRESS, THIS_MACHINE, HostPort, is_loopback
 from nonsuch.text.invitations import PoolInvitation, read_invitation
 from nonsuch.text.program_name import program_elsewhere, python_elsewhere
@@ -33,9 +32,11 @@ _USELESS = dict.fromkeys(
 
 
 OWNER_ONLY = (
-    "; only the account that has started this pool can use it. To let others in, its owner starts"
-    " `nonsuch pool` with --invite, --token-file or --insecure"
+    "; only the account that has started this pool has its token, in its state folder. To let"
+    " others in, start `nonsuch pool` with --invite, --token-file or --insecure"
 )
+
+GIVE_TOKEN = "; give the pool's token with --token-file, or its key with --key"
 
 
 def claim_files(port: int) -> PoolCredentials:
@@ -56,20 +57,23 @@ def owners_token(
 ) -> tuple[str, Callable[[str, int], None]]:
     """The token of a pool that was given none, and the `on_bound` that offers it to its owner.
 
-    A fleet's own nodes have the token already, so its pool also runs if it cannot offer it.
+    If the state folder cannot keep the token, each start has a new one.
     """
     until = click.get_current_context().with_resource(ExitStack())
-    failure = f"cannot keep the pool's token in {state_folder()}"
-    advice = "set the variable XDG_STATE_HOME to another folder, or use --token-file"
-    errors = (
-        partial(suppress, OSError) if of_fleet else partial(as_local_error, failure, advice=advice)
-    )
-    with errors():
-        token = of_fleet or read_token((own or PoolCredentials(port)).ensure_token())
+    token, place = of_fleet or random_token(), ""
+    if not of_fleet:
+        with suppress(OSError):
+            file = (own or PoolCredentials(port)).ensure_token()
+            token, place = read_token(file), f"; its token is in {file}"
 
     def offer(host: str, port: int) -> None:
-        with errors():
+        try:
             offer_token(token, until, host, port)
+        except (OSError, LocalError) as error:  # A pool with a full disk still has its miners.
+            warn(f"your commands need --token-file, because they cannot find the token: {error}")
+
+    if is_for_people():
+        note(f"only your own account can use this pool{place}")
 
     return token, offer
 
