@@ -408,7 +408,7 @@ def test_a_pool_that_skips_audits_while_its_queue_is_full_is_found(monkeypatch):
         return None if is_full else choose(policy, *details, **more)
 
     monkeypatch.setattr(audit_policy.AuditPolicy, "_audit_range", skips)
-    monkeypatch.setattr(AuditQueue, "holds_back", lambda *_: False)
+    monkeypatch.setattr(AuditQueue, "holds_back", lambda *_, **__: False)
     assert "without an audit" in str(_first_failure(monkeypatch, Pool))
 
 

@@ -306,6 +306,16 @@ def test_it_stops_saying_so_when_the_faulty_miner_is_gone():
 # `--audit 1`.
 
 
+def test_a_short_job_does_not_wait_while_long_jobs_wait_for_audits():
+    stage = Stage(200.0, audit_fraction=1.0)
+    stage.add("miner", rate=2000.0)
+    for _ in range(6):
+        stage.submit(0, 2**60, "alice")
+    for seconds in 10, 20, 30:
+        stage.world.run(seconds)
+        assert stage.answer(0, 10, "alice").seconds < 0.1
+
+
 @pytest.mark.parametrize("rates", [(30, 1), (8, 1), (8,), (30, 30, 1)], ids=str)
 def test_audits_of_a_fast_miner_keep_no_other_user_waiting(rates):
     slow = 200.0

@@ -174,7 +174,8 @@ class AuditPolicy:
             is_suspect = entry.job.is_slow and miner.standing.slow_drift.suspicious
             audit.holds = scan.doubtful or is_suspect or stands_for > 0
             audit.stands_for = stands_for
-            self._pool.desk.add(audit, is_urgent=lease is not None and lease.is_express)
+            audit.is_express = lease is not None and lease.is_express
+            self._pool.desk.add(audit)
         else:
             self._save_done_shard(entry)
 

@@ -94,8 +94,8 @@ class Audit(msgspec.Struct, eq=False):
 
     `scan` is what the suspect reported for them. `testimony` is an auditor that found nothing
     wrong, and its result; if one of the two results is doubtful, the pool repeats the audit. If
-    the audit `holds` the suspect, that gets no work until the audit has ended. For `stands_for`
-    see `trial.py`.
+    the audit `holds` the suspect, that gets no work until the audit has ended. `stands_for` and
+    `is_express` are those of the suspect's lease.
     """
 
     entry: Unaudited
@@ -110,6 +110,7 @@ class Audit(msgspec.Struct, eq=False):
     testimony: tuple[MinerRecord, Scan] | None = None
     holds: bool = False
     stands_for: int = 0
+    is_express: bool = False
 
     @property
     def job(self) -> Job:
@@ -202,13 +203,14 @@ class AuditQueue:
         if self.own is not None:
             yield self.own
 
-    def holds_back(self, miner: MinerRecord) -> bool:
+    def holds_back(self, miner: MinerRecord, *, is_express: bool = False) -> bool:
         """Whether this miner gets no shard now, because that might need one more audit.
 
         An auditor has a higher limit, or cheaters could keep all miners busy with audits alone.
+        Express leases are counted apart, so that neither short nor long jobs take all the room.
         """
         # Its leases count already, so that the end of any audit makes room for the next job.
-        ahead = miner.standing.audits + min(miner.load, miner.leases_max)
+        ahead = miner.standing.audits[is_express] + min(miner.load, miner.leases_max)
         if ahead >= AHEAD_MAX + 2 * miner.leases_max and self.is_fixed(miner):
             return True
         waiting = len(self.waiting) + len(self.of_trials)
@@ -230,13 +232,13 @@ class AuditQueue:
         rate = self._others_slot_rate(miner, job) or self.own_rate(job)
         return rate * self._settings.shard_seconds
 
-    def add(self, audit: Audit, *, is_urgent: bool = False) -> None:
-        """Add an audit. The pool does an urgent one if no miner is idle."""
+    def add(self, audit: Audit) -> None:
+        """Add an audit. The pool does that of an express lease if no miner is idle."""
         self._update_counts(audit, 1)
         job, part = audit.job, self._account.part(audit.job.order)
         part.time += audit.count * job.hash_seconds * self._jobs_of_user[job.user]
         audit.turn = part.time
-        if is_urgent or audit.stands_for:
+        if audit.is_express or audit.stands_for:
             audit.since = -math.inf
         self._queue(audit)
 
@@ -264,7 +266,7 @@ class AuditQueue:
         if not self._jobs_of_user[job.user]:
             del self._jobs_of_user[job.user]
         job.audits += change
-        audit.suspect.standing.audits += change
+        audit.suspect.standing.audits[audit.is_express] += change
         if audit.holds:
             audit.suspect.standing.doubted += change
             self._roster.update_idle(audit.suspect)

@@ -139,15 +139,16 @@ class Standing(msgspec.Struct, eq=False, weakref=True):
     """How far a miner is trusted.
 
     `drift` compares the number of its shares with the expected number. Slow functions give few
-    shares, which would be lost among the others, so they have a `slow_drift`. Of its open `audits`,
-    it must wait for the `doubted` ones. `since_audit` counts shards since the last audit.
+    shares, which would be lost among the others, so they have a `slow_drift`. Its open `audits` are
+    counted by `Audit.is_express`, and it must wait for the `doubted` ones. `since_audit` counts
+    shards since the last audit.
     """
 
     drift: Drift = msgspec.field(default_factory=Drift)
     slow_drift: Drift = msgspec.field(default_factory=Drift)
     unaudited: deque[Unaudited] = msgspec.field(default_factory=deque)
     since_audit: int = 0
-    audits: int = 0
+    audits: Counter[bool] = msgspec.field(default_factory=Counter)
     doubted: int = 0
     caught: bool = False
     _trials: dict[str, Trial] = msgspec.field(default_factory=lambda: BoundedDict(KINDS_TRIED_MAX))

@@ -120,7 +120,7 @@ class Scheduler:
 
     def _may_express(self, job: Job, miner: MinerRecord) -> bool:
         pool = self._pool
-        is_kept_away = pool.is_too_far(miner, job) or pool.desk.holds_back(miner)
+        is_kept_away = pool.is_too_far(miner, job) or pool.desk.holds_back(miner, is_express=True)
         return not is_kept_away and pool.fair_share.may_express(job, miner)
 
     # One miner.
