@@ -250,6 +250,16 @@ def test_a_busy_miner_that_has_passed_audits_a_trial_at_once():
     assert [lease.start for lease in veteran.of(Express)] == audited[1:]
 
 
+def test_a_full_queue_of_audits_keeps_no_miner_from_its_trial():
+    table = Table(PoolSettings(audit_fraction=1.0, audits_max=2), has_trials=True)
+    veteran = table.miner(rate=RATE)
+    table.client().says(submit(10**6))
+    leases_of_trial(table, veteran)
+    while len(table.pool.desk.waiting) < 2:
+        veteran.works()
+    assert table.miner(rate=RATE).lease.stands_for
+
+
 def test_a_miner_on_trial_gets_no_copy_of_a_long_shard():
     table, _, slow = on_trial(40_000)
     leases_of_trial(table, slow)

@@ -206,15 +206,21 @@ class AuditQueue:
     def holds_back(self, miner: MinerRecord, *, is_express: bool = False) -> bool:
         """Whether this miner gets no shard now, because that might need one more audit.
 
-        An auditor has a higher limit, or cheaters could keep all miners busy with audits alone.
+        An auditor has a higher limit, or cheaters could keep all miners busy with audits alone. So
+        has a miner that must pass a trial before it may audit, or it would never get its turn.
+
         Express leases are counted apart, so that neither short nor long jobs take all the room.
         """
         # Its leases count already, so that the end of any audit makes room for the next job.
         ahead = miner.standing.audits[is_express] + min(miner.load, miner.leases_max)
         if ahead >= AHEAD_MAX + 2 * miner.leases_max and self.is_fixed(miner):
             return True
-        waiting = len(self.waiting) + len(self.of_trials)
-        return waiting >= self._settings.audits_max * (2 if miner.shard_credit > 0 else 1)
+        most, waiting = self._settings.audits_max, len(self.waiting)
+        if miner.shard_credit <= 0:
+            must_audit = waiting >= most and not self.trial_due(miner, self.waiting[0].job)
+            if must_audit or len(self.of_trials) >= most:
+                return True
+        return waiting >= 2 * most
 
     def trial_due(self, miner: MinerRecord, job: Job) -> int:
         """What the miner's next lease of this job stands for; 0 if it needs no trial."""
