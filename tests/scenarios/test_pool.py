@@ -375,6 +375,7 @@ def test_a_pool_without_a_trial_is_found_by_an_answer(monkeypatch):
     [
         (HashesScenario, 928),
         (HashesScenario, 1070),
+        (HashesScenario, 1169),
         (HashesScenario, 552193269),
         (RelayScenario, 453),
     ],

@@ -390,6 +390,7 @@ class PoolScenario(FaultScenario[PoolStory]):
         self._add_client(_Case("client-modest", Submit("modest", form, 0, 2**60), ()), stays=False)
         world.run(world.seconds + 1.0)
         pool, hashes = world.core_of("pool", Pool), Counter[str]()
+        world.run_until(lambda: pool.roster.rate_of("").rate > 0, STILL_SECONDS)  # After trials.
         work = pool.roster.rate_of("").rate * FAIR_SECONDS * (SHARDS_A_LEASE if has_relays else 1)
         before = {job: job.tried for job in pool.jobs.values()}
         while hashes.total() <= work:  # `bound_waits` ends this loop if the jobs stand still.

@@ -235,14 +235,17 @@ class AuditQueue:
             return max(SHARES_EXPECTED, TRIAL_SECONDS * rate)
         if self.fraction(miner) < 1 or self._settings.shard_nonces is not None:
             return math.inf
-        rate = self._others_slot_rate(miner, job) or self.own_rate(job)
-        return rate * self._settings.shard_seconds
+        return self._auditors_rate(miner, job) * self._settings.shard_seconds
+
+    def _auditors_rate(self, suspect: MinerRecord, job: Job) -> float:
+        return self._others_slot_rate(suspect, job) or self.own_rate(job)
 
     def add(self, audit: Audit) -> None:
         """Add an audit. The pool does that of an express lease if no miner is idle."""
         self._update_counts(audit, 1)
         job, part = audit.job, self._account.part(audit.job.order)
-        part.time += audit.count * job.hash_seconds * self._jobs_of_user[job.user]
+        seconds = audit.count / self._auditors_rate(audit.suspect, job)
+        part.time += seconds * self._jobs_of_user[job.user]
         audit.turn = part.time
         if audit.is_express or audit.stands_for:
             audit.since = -math.inf
