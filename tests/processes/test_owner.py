@@ -198,11 +198,15 @@ def test_a_pool_offers_no_token_at_a_port_that_another_server_has(network, monke
         assert "cannot listen" in run_here("pool", "--port", str(network.port)).errors
 
 
-def test_a_pool_of_another_machine_with_the_same_home_does_not_count(monkeypatch):
+@pytest.mark.parametrize(
+    ("name", "elsewhere"),
+    [("is_own_process", lambda number: number != os.getpid()), ("loopback_id", lambda: "other")],
+)
+def test_a_pool_of_another_machine_with_the_same_home_does_not_count(monkeypatch, name, elsewhere):
     with ExitStack() as until:
         owner_token.offer_token("ours", until, "::1", 7270)
         assert owner_token.offered_token("::1", 7270) == "ours"
-        monkeypatch.setattr(owner_token, "is_own_process", lambda number: number != os.getpid())
+        monkeypatch.setattr(owner_token, name, elsewhere)
         assert owner_token.offered_token("::1", 7270) == ""
         owner_token.offer_token("next", until, "::1", 7271)
         assert len([*state_folder().glob("*.running")]) == 2  # Its lock keeps the first.

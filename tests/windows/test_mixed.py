@@ -52,7 +52,8 @@ def test_a_job_outlives_a_kill_of_every_node_and_its_journal_changes_sides(netwo
             pass  # Wine closes the sockets of a killed pool a moment after its end.
         journal = network.folder / "pool.journal"
         options = ("--port", network.port, "--journal", journal, "--shard-seconds", 0.1, "-v")
-        process = start(system, "pool", *options)
+        # Each system has its own state folder, so its miners cannot find the other's token.
+        process = start(system, "pool", *options, "--insecure")
         process.wait_for("listening")
         return process
 

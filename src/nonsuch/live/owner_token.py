@@ -1,9 +1,9 @@
 """How the owner's miners and clients find the token that a pool has made for itself.
 
 As Bitcoin Core does with its cookie, the pool leaves it in the private state folder. The file's
-name has the pool's address and its process, and the pool locks the file while it runs. So a caller
-never sends the token to another account's server: not after the pool's end, not at another loopback
-address, and not on another machine that shares the home folder.
+name has the pool's address, its machine and its process, and the pool locks the file while it runs.
+So a caller never sends the token to another account's server: not after the pool's end, not at
+another loopback address, and not on another machine that shares the home folder.
 
 An account that cannot write its state folder, as in many containers, uses a temporary folder.
 """
@@ -18,17 +18,20 @@ from pathlib import Path
 from nonsuch.live.data_folders import PREFIX, temporary_folder
 from nonsuch.system.durable_files import discard, state_folder
 from nonsuch.system.locks import is_locked, try_lock_file
+from nonsuch.system.network_interfaces import loopback_id
 from nonsuch.system.permissions import ensure_private_folder, is_ours
 from nonsuch.system.processes import is_own_process
 
 
 def _file_name(host: str, port: int | str, process: int | str) -> str:
-    return f"pool-{port}-{host.replace(':', '_')}-{process}.running"  # Windows allows no colon.
+    host = host.replace(":", "_")  # Windows allows no colon.
+    return f"pool-{port}-{host}-{loopback_id()}-{process}.running"
 
 
 def _has_process_here(file: Path) -> bool:
     process = file.stem.rpartition("-")[2]
-    return process.isdecimal() and is_own_process(int(process))
+    is_here = file.match(_file_name("*", "*", process))
+    return is_here and process.isdecimal() and is_own_process(int(process))
 
 
 def _has_state_folder() -> bool:
@@ -43,7 +46,7 @@ def offer_token(token: str, until: ExitStack, host: str, port: int) -> None:
     with suppress(OSError):
         ensure_private_folder(state_folder())
     folder = state_folder() if _has_state_folder() else until.enter_context(temporary_folder())
-    for file in folder.glob(_file_name("*", "*", "*")):
+    for file in folder.glob("pool-*.running"):
         if not (_has_process_here(file) or is_locked(file)):
             discard(file)  # Its pool was killed.
     file = folder / _file_name(host, port, os.getpid())

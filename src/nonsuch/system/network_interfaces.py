@@ -20,6 +20,18 @@ _ADDRESS_BYTES = slice(20, 24)
 """Where an IPv4 address is in `struct ifreq`: after the name, the family and the port."""
 
 
+def loopback_id() -> str:
+    """A name for what 127.0.0.1 means here, until the next boot; empty unless this is Linux.
+
+    Unlike a host name it cannot change, and each container with its own network has another.
+    """
+    with contextlib.suppress(OSError):
+        if sys.platform == "linux":
+            boot = Path("/proc/sys/kernel/random/boot_id").read_text("ascii")[:8]
+            return f"{boot}{Path('/proc/self/ns/net').stat().st_ino:x}"
+    return ""
+
+
 def interfaces() -> Iterator[tuple[str, str]]:
     """The IPv4 address and the name of each interface; none if the system does not list them."""
     if sys.platform == "win32":

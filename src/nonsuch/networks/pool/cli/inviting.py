@@ -60,11 +60,11 @@ def owners_token(
     If the state folder cannot keep the token, each start has a new one.
     """
     until = click.get_current_context().with_resource(ExitStack())
-    token, place = of_fleet or random_token(), ""
+    token, remark = of_fleet or random_token(), ""
     if not of_fleet:
         with suppress(OSError):
             file = (own or PoolCredentials(port)).ensure_token()
-            token, place = read_token(file), f"; its token is in {file}"
+            token, remark = read_token(file), f"; its token is in {file}"
 
     def offer(host: str, port: int) -> None:
         try:
@@ -73,7 +73,7 @@ def owners_token(
             warn(f"your commands need --token-file, because they cannot find the token: {error}")
 
     if is_for_people():
-        note(f"only your own account can use this pool{place}")
+        note(f"only your own account can use this pool{remark}")
 
     return token, offer
 
