@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import re
+import signal
 import urllib.error
 import urllib.request
 from pathlib import Path
@@ -77,7 +78,23 @@ def test_a_class_reads_the_page_and_the_lecturer_directs_the_contest(
 def test_without_a_token_the_lecturer_gets_a_second_link_too(network: Network) -> None:
     process = network.start("contest", "--port", str(free_port()), "--dashboard", "0")
     process.wait_for_complaint("keep the link for yourself")
-    assert re.search(r"^control +http://127.0.0.1:\d+/\?control$", process.errors, re.MULTILINE)
+    assert re.search(r"^dashboard +http://127.0.0.1:\d+/$", process.errors, re.MULTILINE)
+    assert re.search(r"^control +http://127.0.0.1:\d+/\?token=\w+$", process.errors, re.MULTILINE)
+
+
+@pytest.mark.parametrize(
+    ("host", "given", "is_logged"),
+    [("127.0.0.1", "", True), ("127.0.0.1", "sesame", False), ("0.0.0.0", "", False)],
+)
+def test_a_json_log_has_only_a_token_that_was_made_for_this_machine(
+    network, host, given, is_logged
+):
+    options = "--host", host, "--port", str(free_port()), "--dashboard", "0", "--json"
+    process = network.start("contest", *options, NONSUCH_TOKEN=given)
+    assert "token" not in process.first("dashboard served")["url"]
+    process.signal(signal.SIGINT)
+    assert process.wait() == 0, process.errors
+    assert bool(process.has_seen("control served")) == is_logged
 
 
 def test_an_option_shows_everything_to_all_readers(

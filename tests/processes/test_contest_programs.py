@@ -167,7 +167,8 @@ def test_thirty_programs_get_the_points_that_they_were_told(
     contest.wait_for("answer refused", name=flooder.name, rule="slow down")
     wait_for_blocks(contest, PROGRAMS // 2)
     flooding.join(EVENT_SECONDS)
-    with contextlib.closing(Browser(contest)) as lecturer:
+    token = contest.first("control served")["url"].partition("?token=")[2]
+    with contextlib.closing(Browser(contest, token)) as lecturer:
         lecturer.post("contest", {"to": "pause"})
     points = score(port)
     contest.signal(signal.SIGINT)

@@ -70,6 +70,12 @@ class DashboardServed(Fact, frozen=True):
     url: str
 
 
+class ControlServed(Fact, frozen=True):
+    """This link has the token that the command has made. Only its owner should see it."""
+
+    url: str
+
+
 class DashboardFailed(Fact, frozen=True):
     """The node runs without the dashboard that it would have by default."""
 
@@ -168,6 +174,8 @@ class NodeDashboard:
         try:
             if self._page.json:
                 self._log(DashboardServed(served.link))
+                if self._page.is_open and self._page.link_has_token:
+                    self._log(ControlServed(f"{served.url}?token={self._page.token}"))
             else:
                 dashboards.announce(served)
             await self._poll_node()

@@ -67,8 +67,8 @@ class Access(msgspec.Struct, frozen=True):
         return all(map(is_loopback, (self.host, *self.names)))
 
     def link(self, url: str) -> str:
-        """The link with which the owner opens the dashboard at this address."""
-        return f"{url}?token={self.token}" if self.link_has_token else url
+        """The link with which the owner reads the dashboard at this address."""
+        return f"{url}?token={self.token}" if self.link_has_token and not self.is_open else url
 
     def has_name(self, name: str) -> bool:
         """Whether this is a name of this server."""
