@@ -22,9 +22,11 @@ def interrupt_after(points: int) -> None:
     """Let this thread pass `points` entries of Python functions and returns of built-in ones."""
     passed = itertools.count()
 
-    def profile(frame, event, _argument):
+    def profile(frame, event, function):
         is_entry = event == "call" and not frame.f_code.co_flags & inspect.CO_GENERATOR
-        if (is_entry or event == "c_return") and next(passed) == points:
+        # Python handles no signal between `__enter__` and its block, except in version 3.14.
+        is_return = event == "c_return" and function.__name__ != "__enter__"
+        if (is_entry or is_return) and next(passed) == points:
             raise KeyboardInterrupt  # Python then removes this function.
 
     sys.setprofile(profile)

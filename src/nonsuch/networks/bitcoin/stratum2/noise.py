@@ -61,18 +61,18 @@ _NONCE = struct.Struct("<4xQ")
 
 def public_key(secret: bytes) -> bytes:
     """The x coordinate of a secret's point: a public key of BIP 340."""
-    return PublicKeyXOnly.from_secret(secret).format()
+    return bytes(PublicKeyXOnly.from_secret(secret).format())
 
 
 def sign_digest(secret: bytes, digest: bytes, randomness: bytes) -> bytes:
     """The signature of a hash, as in BIP 340."""
-    return PrivateKey(secret).sign_schnorr(digest, randomness)
+    return bytes(PrivateKey(secret).sign_schnorr(digest, randomness))
 
 
 def is_signed(key: bytes, digest: bytes, signature: bytes) -> bool:
     """Whether a signature is by the secret of this public key."""
     try:
-        return PublicKeyXOnly(key).verify(signature, digest)
+        return bool(PublicKeyXOnly(key).verify(signature, digest))
     except ValueError:  # The key is not a point of the curve.
         return False
 
@@ -96,7 +96,7 @@ def decoded_key(encoded: bytes) -> bytes:
     assert len(encoded) == KEY_BYTES  # The library would read beyond them.
     point = ffi.new("secp256k1_pubkey *")
     lib.secp256k1_ellswift_decode(GLOBAL_CONTEXT.ctx, point, encoded)
-    return PublicKey(point).format()[1:]
+    return bytes(PublicKey(point).format()[1:])
 
 
 def shared_secret(callers: bytes, answerers: bytes, secret: bytes, *, is_caller: bool) -> bytes:
