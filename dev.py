@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Set up Nonsuch and run it, on a machine that has Python 3.11 or newer and nothing else.
+"""Set up Nonsuch and run it, on a machine that has Python 3.13 or newer and nothing else.
 
     python3 dev.py run ARGS...     run `nonsuch ARGS...`
     python3 dev.py test            run the quick tests: no browser, cluster or network
@@ -15,7 +15,8 @@
                                    as root on Linux: the pool's tests, with `pool --invite` in
                                    another network namespace, and without extras
     python3 dev.py test --lowest-versions ARGS...
-                                   all tests, with the oldest packages that pyproject.toml allows
+                                   all tests, with the oldest Python and packages that
+                                   pyproject.toml allows
     python3 dev.py test --coverage ARGS...
                                    all tests, and then the lines and branches that did not run
     python3 dev.py torture [MINUTES] [--seed SEED]
@@ -78,14 +79,14 @@ Do not install anything else in these folders: it is lost when they are made aga
 import sys
 
 # Older Pythons must be able to parse this file, or they could not show this message.
-if sys.version_info < (3, 11):
-    newer = "py -3.13" if sys.platform == "win32" else "python3.13"
+if sys.version_info < (3, 13):
+    newer = "py -3.15" if sys.platform == "win32" else "python3.15"
     source = {
-        "darwin": "from https://www.python.org/downloads/, or with `brew install python@3.13`",
+        "darwin": "from https://www.python.org/downloads/, or with `brew install python@3.15`",
         "win32": "from https://www.python.org/downloads/",
-    }.get(sys.platform, "from your system's packages, or with `uv python install 3.13`")
+    }.get(sys.platform, "from your system's packages, or with `uv python install 3.15`")
     sys.stderr.write(
-        f"Nonsuch needs Python 3.11 or newer; {sys.executable} is {sys.version.split()[0]}.\n"
+        f"Nonsuch needs Python 3.13 or newer; {sys.executable} is {sys.version.split()[0]}.\n"
         f"Get a newer one {source}.\n"
         f"Then run the same command with it, for example: {newer} dev.py run\n"
     )
@@ -648,22 +649,10 @@ def install(environment: Environment) -> None:
         if not environment.program("nonsuch").exists():
             # Its dependencies are installed, except those that this environment leaves out.
             run_step([*command, "--no-deps", "--editable", str(ROOT)], **versions)
-            if WINDOWS:
-                name_checkout_relatively(environment)
     except StepFailed as failure:
         raise SetupError(
             f"could not install what Nonsuch needs.\n\n{failure}\n\n{advice(failure)}"
         ) from failure
-
-
-def name_checkout_relatively(environment: Environment) -> None:
-    """Take the checkout's path out of the editable install, since it may have letters like é.
-
-    The install writes UTF-8, but before 3.12.4 Python reads the file in Windows' code page.
-    """
-    relative = os.path.relpath(ROOT, environment.packages)
-    for file in environment.packages.glob("*nonsuch.pth"):
-        file.write_bytes(file.read_bytes().replace(str(ROOT).encode(), relative.encode()))
 
 
 def install_wanted(command: list[str], lines: list[str], versions: dict[str, str]) -> None:
@@ -716,7 +705,7 @@ def advice(failure: StepFailed) -> str:
 
 
 def this_system() -> str:
-    """What decides whether a wheel fits: `Python 3.12 on x86_64-linux-musl`."""
+    """What decides whether a wheel fits: `Python 3.15 on x86_64-linux-musl`."""
     system = sysconfig.get_config_var("MULTIARCH") if sys.platform == "linux" else ""
     return f"Python {sysconfig.get_python_version()} on {system or sysconfig.get_platform()}"
 
@@ -874,6 +863,8 @@ def test(arguments: list[str]) -> int:
         selection = "--system-calls"
     chosen = (TEST_ENVIRONMENTS[each] for each in ours if each in TEST_ENVIRONMENTS)
     environment = next(chosen, QUICK if selection == "--quick" else DEVELOPER)
+    if environment.lowest and sysconfig.get_python_version() != read_project().pythons[0]:
+        return again_with_oldest_python(["test", *arguments])
     python = enter(environment)
     os.chdir(ROOT)
     options = [selection, *(["-rfE"] if selection == "--quick" else [])]  # A later `--ci` wins.
@@ -894,6 +885,15 @@ def test(arguments: list[str]) -> int:
     if environment == COVERAGE:
         return measure_coverage(command)
     return become([python, *command])
+
+
+def again_with_oldest_python(arguments: list[str]) -> int:
+    """Run this file with the oldest Python of pyproject.toml, which uv finds or downloads."""
+    ensure(RELEASE)
+    oldest = read_project().pythons[0]
+    os.environ["PYENV_VERSION"] = oldest  # Otherwise pyenv hides that Python from uv.
+    command = [str(RELEASE.program("uv")), "run", "--no-project", "--python", oldest]
+    return become([*command, str(ROOT / "dev.py"), *arguments])
 
 
 def wants_quick_tests(arguments: list[str]) -> bool:

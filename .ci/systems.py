@@ -35,9 +35,6 @@ ON_ALPINE_X86 = (*ON_ALPINE, "bitcoin", "plots")
 LEFT_OUT = ("llvmlite",)
 """No marker tells musl from glibc, or a 32-bit system from its 64-bit kernel: dev.py does."""
 
-WITHOUT_C = ("pyyaml",)
-"""It has no wheel for Python 3.11 on Windows for arm64, and installs without a compiler."""
-
 ONLY_CPYTHON = """tool.uv.environments = ["platform_python_implementation == 'CPython'"]"""
 """Without this setting, uv fails if a tested version has no wheel for PyPy."""
 
@@ -82,7 +79,7 @@ SYSTEMS = (
     System("macOS, Apple silicon", "darwin", "arm64", macos("arm64")),
     System("macOS, Intel", "darwin", "x86_64", macos("x86_64")),
     System("Windows, x86-64", "win32", "AMD64", ["win_amd64"]),
-    System("Windows, arm64", "win32", "ARM64", ["win_arm64"], EVERYTHING, WITHOUT_C),
+    System("Windows, arm64", "win32", "ARM64", ["win_arm64"]),
     System("Alpine, x86-64", "linux", "x86_64", musl("x86_64"), ON_ALPINE_X86, LEFT_OUT),
     System("Alpine, arm64", "linux", "aarch64", musl("aarch64"), ON_ALPINE, LEFT_OUT),
     System(PI, "linux", "armv7l", glibc(36, "armv7l"), (), COMPILED),

@@ -682,4 +682,4 @@ def test_apple_s_old_python_says_where_to_get_a_newer_one(capsys) -> None:
         patch.setattr(sys, "platform", "darwin")
         with pytest.raises(SystemExit, match="2"):
             exec(DEV.read_text(encoding="utf-8"), {})
-    assert "python.org/downloads/, or with `brew install python@3.13`" in capsys.readouterr().err
+    assert "python.org/downloads/, or with `brew install python@3.15`" in capsys.readouterr().err

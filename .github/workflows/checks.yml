@@ -28,7 +28,7 @@ jobs:
       FULL: ${{ (inputs.full || github.event_name == 'schedule') && '--full' || '' }}
     # .ci/run installs a browser, a software GPU and emulators with apt: it needs Debian and root.
     container:
-      image: python:3.11-bookworm
+      image: python:3.15-bookworm
       # Tests kill nodes and look for processes that remain: process 1 must collect the orphans.
       # tests/lab makes network and mount namespaces, which Docker forbids without --privileged.
       options: --init --shm-size 1g --privileged

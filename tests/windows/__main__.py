@@ -78,7 +78,8 @@ def main() -> int:
     """Get Wine and Python ready, and run the tests."""
     parser = argparse.ArgumentParser("dev.py windows", allow_abbrev=False)
     parser.add_argument("--short", action="store_true", help="the part that `.ci/run --full` runs")
-    parser.add_argument("--python", default="3.11", type=_version, help="its version, such as 3.13")
+    # Later versions have no wheels for the extras `bitcoin` and `stratum2`.
+    parser.add_argument("--python", default="3.13", type=_version, help="its version, such as 3.15")
     chosen, arguments = parser.parse_known_args()
     if lacking := wine.lacking():
         dev.say(f"no test has run: {lacking}")
@@ -100,8 +101,8 @@ def main() -> int:
 
 
 def _version(text: str) -> str:
-    if not (text.startswith("3.") and text[2:].isdecimal() and int(text[2:]) >= 11):
-        raise argparse.ArgumentTypeError(f"{text!r} is not a version such as 3.11 or 3.13")
+    if not (text.startswith("3.") and text[2:].isdecimal() and int(text[2:]) >= 13):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a version such as 3.13 or 3.15")
     return text
 
 

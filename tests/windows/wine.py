@@ -1,11 +1,11 @@
 """A Windows Python under Wine, in a folder of the checkout that later runs use again.
 
     .venv-windows/prefix/          Wine's drive C: and its registry
-    .venv-windows/3.11/python/     CPython from conda-forge, arranged as python.org's installer does
-    .venv-windows/3.11/launcher/   a stand-in for `py`
-    .venv-windows/3.11/uv/         uv for Windows, which needs a quarter of pip's time
-    .venv-windows/3.11/wheels/     what `py dev.py run` installs, so that no test needs a network
-    .venv-windows/3.11/venv/       the environment of the tests
+    .venv-windows/3.13/python/     CPython from conda-forge, arranged as python.org's installer does
+    .venv-windows/3.13/launcher/   a stand-in for `py`
+    .venv-windows/3.13/uv/         uv for Windows, which needs a quarter of pip's time
+    .venv-windows/3.13/wheels/     what `py dev.py run` installs, so that no test needs a network
+    .venv-windows/3.13/venv/       the environment of the tests
 
 conda-forge does not have the launcher `py`. The stand-in is the `python.exe` of a virtual
 environment, which is made from the same source: it starts the real Python, and waits for it. Unlike
@@ -240,8 +240,6 @@ class Python:
         # Only a pip on Windows makes `nonsuch.exe`.
         pip = ["wine", str(self.program), "-m", "pip", "install", "--no-index", "--no-deps"]
         dev.run_step([*pip, "--no-build-isolation", "--editable", "."])
-        for file in venv.glob("Lib/site-packages/*nonsuch.pth"):  # See name_checkout_relatively.
-            file.write_text(os.path.relpath(dev.ROOT / "src", file.parent), encoding="utf-8")
 
     def _make_launcher(self) -> None:
         folder = self.folder / "launcher"

@@ -11,12 +11,12 @@ if [ $# -ne 1 ] || [ ! -f "$1" ] || [ ! -f constraints.txt ]; then
     exit 1
 fi
 
-# Ubuntu 22.04 has Python 3.10, and only a release candidate of 3.11. So uv downloads a Python.
+# Ubuntu 22.04 has Python 3.10, so uv downloads a Python.
 # The system's python3 must stay as it is, because Gradescope's own programs use it.
 python3 -m pip --version || { apt-get update && apt-get install -y python3-pip; }
 python3 -m pip install --target /opt/uv "uv>=0.9"
 export PATH="/opt/uv/bin:$PATH" UV_PYTHON_INSTALL_DIR=/opt/python UV_NO_CACHE=1
-uv venv --python 3.13 /opt/nonsuch
+uv venv --python 3.15 /opt/nonsuch
 uv pip install --python /opt/nonsuch --compile-bytecode --constraints constraints.txt "$1"
 /opt/nonsuch/bin/nonsuch --version
 
