@@ -18,7 +18,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from statistics import median
-from typing import TypeVar
 from unittest import mock
 
 import pages
@@ -28,7 +27,6 @@ from nonsuch import Hex, Proof, Puzzle, Raw, Shares, Target
 from nonsuch.search.backends import FEATURES_VARIABLE, NO_FEATURES
 from nonsuch.search.searcher import Searcher
 
-T = TypeVar("T")
 Run = Callable[[], float]
 """Does some work, and returns its seconds for each hash or call."""
 
@@ -92,7 +90,7 @@ def texts(lengths: Iterable[int] = LENGTHS) -> list[bytes]:
     return [(b"%d " % next(_numbers)).ljust(length, b"x") for length in lengths]
 
 
-def seconds_each(call: Callable[[T], object], cases: Sequence[T]) -> float:
+def seconds_each[T](call: Callable[[T], object], cases: Sequence[T]) -> float:
     """The processor time of a call."""
     began = time.process_time()
     for case in cases:

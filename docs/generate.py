@@ -138,7 +138,7 @@ def definitions(module: str, body: list[ast.stmt]) -> dict[str, Definition]:
                 if statement.name not in found or not found[statement.name].docstring:
                     text = ast.get_docstring(statement) or ""
                     found[statement.name] = Definition(module, statement.name, statement, text)
-            case ast.Assign(targets=[target]) | ast.AnnAssign(target=target):
+            case ast.Assign(targets=[target]) | ast.AnnAssign(target) | ast.TypeAlias(target):
                 names = [node.id for node in ast.walk(target) if isinstance(node, ast.Name)]
                 found |= {name: Definition(module, name, statement, "") for name in names}
                 undocumented += names

@@ -17,12 +17,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from concurrent.futures import Executor, Future
-from typing import ParamSpec, TypeVar
 
 import ray
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 class RayExecutor(Executor):
@@ -33,7 +29,7 @@ class RayExecutor(Executor):
         self.slots = int(ray.cluster_resources().get("CPU", 0))
         self._call = ray.remote(num_cpus=1)(_called)
 
-    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+    def submit[**P, T](self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         """Where a worker dies, Ray runs it again, three times at most."""
         return self._call.remote(fn, args, kwargs).future()
 
@@ -42,7 +38,7 @@ class RayExecutor(Executor):
         ray.shutdown()
 
 
-def _called(fn: Callable[..., T], args: tuple[object, ...], kwargs: dict[str, object]) -> T:
+def _called[T](fn: Callable[..., T], args: tuple[object, ...], kwargs: dict[str, object]) -> T:
     return fn(*args, **kwargs)
 
 

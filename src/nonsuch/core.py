@@ -27,7 +27,6 @@ import random
 from collections import Counter
 from collections.abc import Callable, Hashable, Mapping
 from functools import partial
-from typing import Generic, TypeVar
 
 import msgspec
 
@@ -335,10 +334,7 @@ class Session(msgspec.Struct, eq=False):
     link: Link | None = None
 
 
-S = TypeVar("S", bound=Session)
-
-
-class Server(BaseCore, Generic[S]):
+class Server[S: Session](BaseCore):
     """A core with connections that other nodes make: `connections_max` of them at once.
 
     Their errors are charged to `error_budget`, which fills again within an hour. The other end must

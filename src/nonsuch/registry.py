@@ -17,7 +17,6 @@ from dataclasses import dataclass, field
 from functools import cache
 from importlib import import_module
 from pathlib import Path
-from typing import TypeVar
 
 from nonsuch.errors import LocalError
 
@@ -30,8 +29,6 @@ USUAL = BUILT_IN[0]
 """The network that a command takes if a person names none."""
 
 GROUP = "nonsuch.networks"
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -110,7 +107,7 @@ class Network:
     def _folder(self) -> Path:
         return Path(inspect.getfile(import_module(self.package))).parent
 
-    def load(self, place: str, kind: type[T]) -> T:
+    def load[T](self, place: str, kind: type[T]) -> T:
         """The object at `place`. Raises `LocalError` if it is missing, or of another type."""
         module, _, name = place.partition(":")
         with _plug_in_errors_as_local(self.package, place):
@@ -120,7 +117,7 @@ class Network:
                 raise TypeError(f"it must be a {kind.__name__}, not {type(loaded).__name__}")
         return loaded
 
-    def load_class(self, place: str, base: type[T]) -> type[T]:
+    def load_class[T](self, place: str, base: type[T]) -> type[T]:
         """The class at `place`. Raises `LocalError` unless it is a complete subclass of `base`."""
         loaded = self.load(place, type)
         with _plug_in_errors_as_local(self.package, place):

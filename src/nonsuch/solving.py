@@ -11,7 +11,7 @@ import inspect
 import os
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import TYPE_CHECKING, Protocol, TypeAlias, Unpack, overload
+from typing import TYPE_CHECKING, Protocol, Unpack, overload
 
 from nonsuch.basics.plain_numbers import whole_number
 from nonsuch.errors import LocalError, NoProof, options_to_arguments, shown
@@ -41,9 +41,9 @@ if TYPE_CHECKING:
     from nonsuch.search.checkpointing import Checkpointer
     from nonsuch.search.engines.engine import PieceEngine
 
-Input: TypeAlias = Puzzle | bytes | str | None
-ProgressOption: TypeAlias = Callable[[Progress], None] | bool | None
-File: TypeAlias = "str | os.PathLike[str]"
+type Input = Puzzle | bytes | str | None
+type ProgressOption = Callable[[Progress], None] | bool | None
+type File = str | os.PathLike[str]
 
 
 class DaskClient(Protocol):

@@ -89,8 +89,7 @@ async def test_a_caller_that_breaks_a_limit_loses_its_connection(
             assert (await reader.read()).partition(b"\r\n")[0] in (
                 b"",
                 b"HTTP/1.1 400 Bad Request",
-                b"HTTP/1.1 413 Request Entity Too Large",
-                b"HTTP/1.1 413 Content Too Large",  # since Python 3.13
+                b"HTTP/1.1 413 Content Too Large",
             )
             writer.close()
         finally:

@@ -7,7 +7,6 @@ import threading
 from collections.abc import Coroutine, Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager
-from typing import TypeVar
 
 import pytest
 from playwright.sync_api import Browser, BrowserContext, Page, expect
@@ -37,8 +36,6 @@ SHARD_NONCES = 1_000_000
 NAME = "lect.localhost"
 """A name that others could use. Browsers find it on this machine (RFC 6761, section 6.3)."""
 LOCKED = Access(names=(NAME,), token="a token of this class")
-
-T = TypeVar("T")
 
 
 class Class:
@@ -72,7 +69,7 @@ class Class:
         finally:
             self._ready.set()
 
-    def ask(self, work: Coroutine[object, object, T]) -> Future[T]:
+    def ask[T](self, work: Coroutine[object, object, T]) -> Future[T]:
         """Have something done beside the pool."""
         return asyncio.run_coroutine_threadsafe(work, self._loop)
 

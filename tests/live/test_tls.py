@@ -15,7 +15,6 @@ import tracemalloc
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from pathlib import Path
-from typing import TypeVar
 
 import pytest
 
@@ -55,8 +54,6 @@ from tests.live.nodes import (
     running,
     texts_node,
 )
-
-T = TypeVar("T")
 
 
 @pytest.fixture(scope="module")
@@ -164,7 +161,7 @@ class Client:
         self._came, self._goes = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._tls = tls.wrap_bio(self._came, self._goes, server_hostname=HOST)
 
-    async def _done(self, call: Callable[[], T]) -> T:
+    async def _done[T](self, call: Callable[[], T]) -> T:
         """Repeat this call until it needs no more bytes of the node."""
         while True:
             with suppress(ssl.SSLWantReadError):

@@ -6,7 +6,6 @@ Tests of a network add what the other ends of its connections do.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Generic, TypeVar
 
 from nonsuch.node import (
     Cancel,
@@ -21,8 +20,6 @@ from nonsuch.node import (
     Send,
     Tick,
 )
-
-C = TypeVar("C", bound=Core)
 
 TICKS_MAX = 10_000
 """Ticks in one wait: a core whose deadline does not move would never end it."""
@@ -44,7 +41,7 @@ class Disk:
         return tuple(record for _, record in self.records)
 
 
-class Bench(Generic[C]):
+class Bench[C: Core]:
     """A core and its clock.
 
     It keeps the effects until now, the facts, the disk, the running searches, and why the core has

@@ -187,10 +187,9 @@ def _take(files: list[int], folder: str, variables: dict[str, str]) -> None:
 
 
 def enter(namespace: str) -> None:
-    """Enter a network namespace, as `nsenter --net` does. Python has `os.setns` since 3.12."""
+    """Enter a network namespace, as `nsenter --net` does."""
     with Path(namespace).open() as file:
-        if ctypes.CDLL(None, use_errno=True).setns(file.fileno(), 0):
-            raise OSError(ctypes.get_errno(), f"cannot enter {namespace}")
+        os.setns(file)
 
 
 if __name__ == "__main__":

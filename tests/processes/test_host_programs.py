@@ -188,11 +188,6 @@ def after_main_thread(*calls: str) -> list[str]:
     return output_of(SHOW, program).splitlines()
 
 
-def is_answer(line: str) -> bool:
-    """Some versions of Python 3.12 start no threads then."""
-    return line == "227" or (sys.version_info[:2] == (3, 12) and "thread.join()" in line)
-
-
 def test_a_thread_searches_after_the_main_thread_has_ended():
     stopped, *answers = after_main_thread(
         'nonsuch.solve("hello", zeros=14, timeout=0.1)',
@@ -200,7 +195,7 @@ def test_a_thread_searches_after_the_main_thread_has_ended():
         'asyncio.run(nonsuch.solve_async("hello", 999))',
     )
     assert stopped.startswith("SearchTimeout")
-    assert [*map(is_answer, answers)] == [True] * 2, answers
+    assert answers == ["227"] * 2
 
 
 def test_a_thread_connects_after_the_main_thread_has_ended(address):
@@ -211,7 +206,7 @@ def test_a_thread_connects_after_the_main_thread_has_ended(address):
         f'nonsuch.Client("{named}").submit("hello", upto=999).result()',
         'nonsuch.LocalPool(1).submit("hello", upto=999).result()',
     )
-    assert [*map(is_answer, answers)] == [True] * 4, answers
+    assert answers == ["227"] * 4
 
 
 GEVENT = "import gevent.monkey; gevent.monkey.patch_all()"

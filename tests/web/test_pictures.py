@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-from typing import TypeVar
 
 import msgspec
 import pytest
@@ -31,8 +30,6 @@ from nonsuch.web.pictures import chain
 from nonsuch.web.rows import About, PoolTotals
 from nonsuch.work.presets import liteminer, plain
 
-R = TypeVar("R", bound=msgspec.Struct)
-
 
 class Story:
     """A picture and a clock; `check_invariants` after every fact."""
@@ -52,7 +49,7 @@ class Story:
             self.tells("", fleet.ProcessStarted(name, role))
             self.tells("", fleet.ProcessReady(name))
 
-    def table(self, name: str, kind: type[R]) -> dict[str, R]:
+    def table[R: msgspec.Struct](self, name: str, kind: type[R]) -> dict[str, R]:
         """Its rows, which are all of this kind."""
         found = self.picture.whole()[name]
         return {key: row for key, row in found.items() if isinstance(row, kind)}

@@ -6,6 +6,7 @@ import errno
 import random
 import socket
 import sys
+from time import monotonic
 
 import psutil
 import pytest
@@ -21,7 +22,6 @@ from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.system import sockets
-from nonsuch.system.clock import monotonic
 from nonsuch.system.event_loop import run_in_loop
 from nonsuch.web.listener import listen
 from tests.live.datagrams import Words

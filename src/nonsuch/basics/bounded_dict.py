@@ -3,13 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TypeVar
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 
-class BoundedDict(dict[K, V]):
+class BoundedDict[K, V](dict[K, V]):
     """The latest `entries_max` entries, oldest first. An entry that is set again is the latest."""
 
     def __init__(self, entries_max: int, entries: Mapping[K, V] | None = None) -> None:

@@ -13,12 +13,9 @@ import numbers
 import operator
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from typing import ParamSpec, SupportsIndex, TypeVar, cast
+from typing import SupportsIndex, cast
 
 from nonsuch.errors import LocalError, shown
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 def whole_number(value: object, what: str, *, may_round: bool = False) -> int:
@@ -51,7 +48,7 @@ def whole_number_within(value: object, what: str, least: int, most: int) -> int:
     return number
 
 
-def plain_number(value: T) -> T:
+def plain_number[T](value: T) -> T:
     """NumPy's number as an `int` or a `float`, and anything else as it is.
 
     NumPy's integers overflow without an error, and msgspec encodes none of its numbers.
@@ -69,7 +66,7 @@ def make_whole(frozen: object, *fields: str) -> None:
         object.__setattr__(frozen, name, whole_number(getattr(frozen, name), name))
 
 
-def takes_numbers(function: Callable[P, T]) -> Callable[P, T]:
+def takes_numbers[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     """Make the numbers among a function's arguments plain, and whole if it declares an `int`.
 
     A call takes about a microsecond longer.

@@ -18,7 +18,6 @@ hashes, three cost 2**43; the only effect is that one or two more blocks are sea
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from typing import TypeAlias
 
 from nonsuch.basics.plain_numbers import whole_number
 from nonsuch.errors import LocalError
@@ -41,7 +40,7 @@ NUMBER_BYTES = 4
 NUMBER_MAX = 2 ** (8 * NUMBER_BYTES) - 1
 RECORD_BYTES = SHORT_BYTES + NUMBER_BYTES
 
-Candidates: TypeAlias = list[tuple[bytes, int]]
+type Candidates = list[tuple[bytes, int]]
 """Keys, each with a number at which it may be found."""
 
 

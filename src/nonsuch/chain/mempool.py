@@ -14,15 +14,12 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator
 from itertools import islice
-from typing import ClassVar, Generic, NamedTuple, TypeVar
+from typing import ClassVar, NamedTuple
 
 from nonsuch.basics.plain_numbers import whole_number
 from nonsuch.errors import RemoteError, shown
 
 __all__ = ["Mempool", "MempoolFull", "TransactionKnown", "TransactionRefused"]
-
-K = TypeVar("K", bound=Hashable)
-T = TypeVar("T")
 
 
 class TransactionRefused(RemoteError):
@@ -39,14 +36,14 @@ class MempoolFull(TransactionRefused):
     """There is no room for the transaction."""
 
 
-class _MempoolEntry(NamedTuple, Generic[T]):
+class _MempoolEntry[T](NamedTuple):
     """A transaction and its bytes."""
 
     transaction: T
     size: int
 
 
-class Mempool(Generic[K, T]):
+class Mempool[K: Hashable, T]:
     """Transactions by their keys. `bytes` is their total size; do not set it.
 
     Holds at most `count_max` transactions of at most `bytes_max` bytes together. Only `restore` may

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import math
 from itertools import islice, takewhile
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 import msgspec
 
@@ -23,7 +23,6 @@ from nonsuch.chain.block import Block
 
 __all__ = ["ORPHAN_LIMITS", "Awaiting", "Orphan", "OrphanLimits", "OrphanPool"]
 
-B = TypeVar("B", bound=Block)
 
 MISSING_MAX = 16
 """Largest number of parents to ask for at once. Few are missing in a working network, and the rest
@@ -50,7 +49,7 @@ ORPHAN_LIMITS = OrphanLimits()
 """The limits of an `OrphanPool` by default."""
 
 
-class Orphan(msgspec.Struct, Generic[B], frozen=True):
+class Orphan[B: Block](msgspec.Struct, frozen=True):
     """A block that waits, the peer that sent it, and the time when it came."""
 
     block: B
@@ -76,7 +75,7 @@ class _SourceOrphans:
         self.bytes = 0
 
 
-class OrphanPool(Generic[B]):
+class OrphanPool[B: Block]:
     """The blocks that wait. `bytes` is their total size; do not set it."""
 
     __slots__ = ("_by_parent", "_by_source", "_limits", "_orphans", "bytes")

@@ -12,18 +12,14 @@ least half of the known blocks that are left.
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 from nonsuch.chain.block import Block
 from nonsuch.chain.tree import LOCATOR_MAX, BlockTree, Entry
-
-B = TypeVar("B", bound=Block)
 
 SKIPPED_BLOCKS_MIN = 256
 """The first step upwards. Fewer blocks come in one batch anyway."""
 
 
-def locator_after(tree: BlockTree[B], last: bytes | None) -> list[bytes]:
+def locator_after[B: Block](tree: BlockTree[B], last: bytes | None) -> list[bytes]:
     """The locator that continues a download whose latest batch has ended with the block `last`.
 
     It has `LOCATOR_MAX` ids at most. Without such a block in the tree, it is the tree's own.
@@ -45,7 +41,7 @@ def locator_after(tree: BlockTree[B], last: bytes | None) -> list[bytes]:
     return [tree.best(height).block.id for height in chosen]
 
 
-def _end_of_branch(entry: Entry[B]) -> Entry[B]:
+def _end_of_branch[B: Block](entry: Entry[B]) -> Entry[B]:
     """A download before a restart, or from another peer, may have got further on this branch."""
     while entry.children:
         entry = max(entry.children, key=lambda child: bool(child.children))

@@ -28,7 +28,7 @@ peer from sending the same few blocks again and again. Blocks without a parent w
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from typing import Generic, NamedTuple, TypeAlias, TypeVar
+from typing import NamedTuple
 
 import msgspec
 
@@ -56,7 +56,6 @@ __all__ = [
     "branch",
 ]
 
-B = TypeVar("B", bound=Block)
 
 SIBLINGS_MAX = 64
 """Blocks with the same parent that a node keeps. Honest miners rarely make more than three; more
@@ -80,7 +79,7 @@ class MissingPart(NamedTuple):
 _NONE_MISSING = MissingPart(0, -1)
 
 
-class Entry(Generic[B]):
+class Entry[B: Block]:
     """A block with its parent, height and work in the tree. Do not change it.
 
     `parent` is None for a child of the root, whose `height` is 0, and for the first block of a
@@ -124,7 +123,7 @@ class Entry(Generic[B]):
         return f"Entry({self.block.id.hex()[:16]}, height={self.height})"
 
 
-def branch(entry: Entry[B] | None, limit: int | None = None) -> Iterator[Entry[B]]:
+def branch[B: Block](entry: Entry[B] | None, limit: int | None = None) -> Iterator[Entry[B]]:
     """The entry and its ancestors, newest first, at most `limit`. Nothing if `entry` is None."""
     while entry is not None and (limit is None or limit > 0):
         yield entry
@@ -135,13 +134,13 @@ def branch(entry: Entry[B] | None, limit: int | None = None) -> Iterator[Entry[B
 # The results of `connect`.
 
 
-class Extended(msgspec.Struct, Generic[B], frozen=True):
+class Extended[B: Block](msgspec.Struct, frozen=True):
     """The block follows the tip, and is the tip now."""
 
     block: B
 
 
-class Reorged(msgspec.Struct, Generic[B], frozen=True):
+class Reorged[B: Block](msgspec.Struct, frozen=True):
     """The block is the new tip, on another branch than the old tip.
 
     `fork` is the last entry that both branches have, or None if their genesis blocks differ. The
@@ -155,32 +154,32 @@ class Reorged(msgspec.Struct, Generic[B], frozen=True):
     connected: tuple[B, ...]
 
 
-class Joined(Reorged[B], Generic[B], frozen=True):
+class Joined[B: Block](Reorged[B], frozen=True):
     """The block was the missing parent of a branch. This follows the change of the block itself.
 
     Heights have changed, and perhaps the tip. `block` is the tip now.
     """
 
 
-class SideBranch(msgspec.Struct, Generic[B], frozen=True):
+class SideBranch[B: Block](msgspec.Struct, frozen=True):
     """The block is valid, but not on the best chain."""
 
     block: B
 
 
-class Orphaned(msgspec.Struct, Generic[B], frozen=True):
+class Orphaned[B: Block](msgspec.Struct, frozen=True):
     """The block's parent is not here. The block waits for it as long as there is room."""
 
     block: B
 
 
-class Duplicate(msgspec.Struct, Generic[B], frozen=True):
+class Duplicate[B: Block](msgspec.Struct, frozen=True):
     """The block is in the tree, waits for its parent, or was evicted."""
 
     block: B
 
 
-class Invalid(msgspec.Struct, Generic[B], frozen=True):
+class Invalid[B: Block](msgspec.Struct, frozen=True):
     """The block, or an ancestor that came with it, breaks a rule. It is not kept.
 
     `source` is the peer that sent this block.
@@ -191,16 +190,16 @@ class Invalid(msgspec.Struct, Generic[B], frozen=True):
     source: int
 
 
-Change: TypeAlias = (
+type Change[B: Block] = (
     Extended[B] | Reorged[B] | Joined[B] | SideBranch[B] | Orphaned[B] | Duplicate[B] | Invalid[B]
 )
 
 
-def _has_more_work(entry: Entry[B], tip: Entry[B], prefer: bool) -> bool:
+def _has_more_work[B: Block](entry: Entry[B], tip: Entry[B], prefer: bool) -> bool:
     return entry.chainwork > tip.chainwork or (entry.chainwork == tip.chainwork and prefer)
 
 
-class BlockTree(Generic[B]):
+class BlockTree[B: Block]:
     """All blocks that lead to `root`, an id that no block has.
 
     `validate(block, parent)` raises an `InvalidBlock` if the block breaks a rule; `parent` is None
@@ -660,7 +659,7 @@ class BlockTree(Generic[B]):
             assert tip.chainwork == max(entry.chainwork for entry in self)
 
 
-def _walk_subtree(top: Entry[B]) -> Iterator[Entry[B]]:
+def _walk_subtree[B: Block](top: Entry[B]) -> Iterator[Entry[B]]:
     """An entry and all its descendants. Its children are read before it is yielded."""
     waiting = [top]
     while waiting:

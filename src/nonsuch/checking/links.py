@@ -7,12 +7,12 @@ import contextlib
 import socket
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
+from time import monotonic
 from typing import cast
 
 from nonsuch.checking.results import PROGRAM, CannotTell, LoggedMessage, Wrong
 from nonsuch.checking.shared_resources import shared_resources
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.system.clock import monotonic
 from nonsuch.system.sockets import reset_at_close
 
 LOGGED_MAX = 60

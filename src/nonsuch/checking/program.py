@@ -20,6 +20,7 @@ import subprocess
 import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+from time import monotonic
 from typing import cast
 
 import psutil
@@ -29,7 +30,6 @@ from nonsuch.checking.resource_limits import ResourceLimits
 from nonsuch.live.child_processes import OUTPUT_VARIABLES
 from nonsuch.subprocesses.interpreters import command_of, environment
 from nonsuch.system import process_activity
-from nonsuch.system.clock import monotonic
 from nonsuch.system.process_activity import GONE, Activity, addresses_of, kill, variable_of
 from nonsuch.system.processes import Group, kill_children_at_exit
 from nonsuch.system.programs import startable

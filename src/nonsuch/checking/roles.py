@@ -5,15 +5,12 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from random import Random
-from typing import ClassVar, TypeVar, cast
+from typing import ClassVar, cast
 
 from nonsuch.checking.histories import Histories, History
 from nonsuch.checking.trial import Trial
 from nonsuch.errors import LocalError
 from nonsuch.work.target import Target
-
-R = TypeVar("R", bound="Role")
-E = TypeVar("E")
 
 
 @dataclass(frozen=True, eq=False)
@@ -30,7 +27,7 @@ class Step:
     histories: Histories | None = None
 
 
-def step(
+def step[R: Role](
     claim: str, *needs: Step, advice: bool = False, weight: float = 1, only_with: str = ""
 ) -> Callable[[Callable[[R, Trial], Awaitable[None]]], Step]:
     """Mark a method as a step. `claim` says in a few words what a right program does.
@@ -50,7 +47,7 @@ def step(
     return marked
 
 
-def history_step(
+def history_step[R: Role, E](
     claim: str,
     *needs: Step,
     draw: Callable[[Random], Sequence[E]] | Sequence[Callable[[Random], Sequence[E]]],

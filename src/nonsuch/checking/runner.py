@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
+from time import monotonic
 
 from msgspec.structs import replace
 
@@ -30,7 +31,6 @@ from nonsuch.checking.shared_resources import shared_resources
 from nonsuch.checking.trial import Setup, Trial, placeholders_in
 from nonsuch.errors import LocalError
 from nonsuch.system import quoting
-from nonsuch.system.clock import monotonic
 from nonsuch.system.timers import Timer, timeout
 from nonsuch.work.target import TARGET_MAX, Target
 

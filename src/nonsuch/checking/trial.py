@@ -12,7 +12,6 @@ import socket
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 from nonsuch.checking.links import Acceptor, Datagrams, Link, Listener, Log, Reader, unreachable
 from nonsuch.checking.program import Program
@@ -24,8 +23,6 @@ from nonsuch.live.sockets.listeners import retry_until_free
 from nonsuch.system import sockets
 from nonsuch.system.sockets import REUSE, bound_socket, port_taken_advice, taken_ports
 from nonsuch.work.target import Target
-
-T = TypeVar("T")
 
 HOST, HOST_IPV6 = "127.0.0.1", "::1"
 
@@ -276,7 +273,7 @@ class Trial:
 
     # Waiting.
 
-    async def expect(
+    async def expect[T](
         self,
         condition: Callable[[], T | None],
         missing: str,
@@ -318,7 +315,7 @@ class Trial:
             f"{missing} It is still computing, so it may only be slow.", came="nothing"
         )
 
-    async def wait(self, condition: Callable[[], T | None], seconds: float) -> T | None:
+    async def wait[T](self, condition: Callable[[], T | None], seconds: float) -> T | None:
         """The first true value of `condition`; None after `seconds` or the program's end."""
         return await self._wait_for_value(condition, seconds * self.patience)
 
@@ -338,7 +335,7 @@ class Trial:
                 return True
         return False
 
-    async def _wait_for_value(
+    async def _wait_for_value[T](
         self,
         condition: Callable[[], T | None],
         seconds: float,
@@ -355,7 +352,7 @@ class Trial:
     def _is_dead_or_late(self, end: float) -> bool:
         return not self.program.is_alive or self.program.clock >= end
 
-    async def _wait_until(
+    async def _wait_until[T](
         self, condition: Callable[[], T | None], ends: Callable[[], bool]
     ) -> T | None:
         while True:

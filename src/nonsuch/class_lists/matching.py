@@ -8,12 +8,9 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 
-class Matcher(Generic[T]):
+class Matcher[T]:
     """Finds `people` people by their `keys`."""
 
     def __init__(self, people: Iterable[T], keys: Callable[[T], Iterable[str]]) -> None:
@@ -32,7 +29,7 @@ class Matcher(Generic[T]):
         return list(dict.fromkeys(person for key in keys for person in self._by_key.get(key, ())))
 
 
-def surest(candidates: Iterable[T], sureness: Callable[[T], int]) -> list[T]:
+def surest[T](candidates: Iterable[T], sureness: Callable[[T], int]) -> list[T]:
     """The candidates with the highest sureness above 0. More than one is a doubt."""
     levels = {person: sureness(person) for person in candidates}
     best = max(levels.values(), default=0)

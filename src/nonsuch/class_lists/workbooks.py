@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 from itertools import islice
 from pathlib import Path
-from typing import NamedTuple, TypeAlias, cast
+from typing import NamedTuple, cast
 
 from openpyxl.cell.read_only import ReadOnlyCell
 from openpyxl.reader.excel import ExcelReader
@@ -31,7 +31,7 @@ SHEETS_MAX = 100
 _ZEROS = re.compile(r"0{2,30}")
 """The number format that shows 1234 as `0001234`."""
 
-_Cells: TypeAlias = Sequence[ReadOnlyCell]
+type _Cells = Sequence[ReadOnlyCell]
 
 
 class Sheet(NamedTuple):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from time import monotonic
 from typing import NamedTuple
 
 from nonsuch.cli.facts import FastChain
@@ -15,7 +16,6 @@ from nonsuch.cli.logs import Logger
 from nonsuch.cli.serving import Job
 from nonsuch.live.driver import Node
 from nonsuch.live.journal import Journal
-from nonsuch.system.clock import monotonic
 
 BLOCKS_PER_SECOND_MIN = 3
 """The least pace of a node's own blocks that it reports: a quarter of a million blocks a day."""

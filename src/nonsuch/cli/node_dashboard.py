@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Iterator
 from importlib import import_module
 from itertools import takewhile
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec import structs
 
@@ -54,7 +54,6 @@ Look = Callable[[float], Iterable[object]]
 Public = Callable[[object], Iterable[object]]
 """Returns what readers without the token may know of a fact, as facts."""
 
-B = TypeVar("B", bound=Block)
 
 FleetAt = Callable[[About, HostPort], Fleet]
 """Makes the fleet of a page. The address is where this process reaches its own node."""
@@ -208,7 +207,7 @@ class ChainView:
     def __init__(self) -> None:
         self._shown: dict[bytes, tuple[bool, bool]] = {}
 
-    def new(
+    def new[B: Block](
         self, tree: BlockTree[B], content: Callable[[B, int], BlockContent] | None = None
     ) -> Iterator[object]:
         """Facts about the latest blocks that are new, or have joined or left the best chain.
@@ -229,7 +228,7 @@ class ChainView:
                 yield BlockAccepted(block.id.hex(), entry.height, block.parent.hex(), best=is_tip)
 
 
-def _latest_entries(tree: BlockTree[B]) -> Iterator[Entry[B]]:
+def _latest_entries[B: Block](tree: BlockTree[B]) -> Iterator[Entry[B]]:
     """The entries of the last heights, and back to the fork of the newest stale branch."""
     leaves = [leaf for leaf in tree.leaves()[-BLOCKS_SHOWN:] if leaf is not tree.tip]
     first = tree.height + 1 - BLOCKS_SHOWN

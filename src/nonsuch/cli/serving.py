@@ -18,8 +18,9 @@ from contextlib import AbstractContextManager, ExitStack, closing, suppress
 from functools import partial
 from itertools import chain
 from pathlib import Path
+from time import monotonic
 from types import FunctionType
-from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from nonsuch import registry
 from nonsuch.cli import options
@@ -38,7 +39,6 @@ from nonsuch.live.tcp import Address, Listener, reason_of
 from nonsuch.node import LOCAL, Clock, Core, Received
 from nonsuch.protocols.tokens import UPSTREAM_TOKEN_VARIABLE
 from nonsuch.reporting import Measured
-from nonsuch.system.clock import monotonic
 from nonsuch.system.durable_files import state_folder
 from nonsuch.system.open_files import files_advice, open_files_max
 from nonsuch.system.quoting import join
@@ -73,8 +73,6 @@ wanted is logged only if it is at most half of it. macOS allows this many."""
 
 Job = Callable[[Node], Awaitable[None]]
 """Runs beside a node, from the moment that peers can connect until the node stops."""
-
-Picture = TypeVar("Picture")
 
 
 class Service:
@@ -227,7 +225,7 @@ async def send_time(node: Node) -> None:
         await asyncio.sleep(CLOCK_SECONDS)
 
 
-def display_job(
+def display_job[Picture](
     draw: Callable[[float], Picture],
     shown: Callable[[], AbstractContextManager[Callable[[Picture], None]]],
 ) -> Job:

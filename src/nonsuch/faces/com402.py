@@ -25,7 +25,6 @@ import secrets
 import socket
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 from nonsuch.chain.orphans import OrphanLimits
 from nonsuch.chain.tree import BlockTree, Entry, branch
@@ -61,10 +60,8 @@ SIBLINGS_MAX = BLOCKS_MAX
 
 DRAWN_ROWS = 16
 
-T = TypeVar("T")
 
-
-def _resolve_alias(handouts: T | None, earlier: T | None, name: str) -> T:
+def _resolve_alias[T](handouts: T | None, earlier: T | None, name: str) -> T:
     """An argument that has two names: the handout's, `name`, and one of an earlier release."""
     passed = [value for value in (handouts, earlier) if value is not None]
     if len(passed) != 1:

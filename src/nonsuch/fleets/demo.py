@@ -7,7 +7,7 @@ import contextlib
 import itertools
 from collections.abc import Callable
 from functools import cached_property
-from typing import ClassVar, TypeVar
+from typing import ClassVar
 
 import msgspec
 
@@ -16,8 +16,6 @@ from nonsuch.fleets.processes import Demonstrated, ProcessFleet
 from nonsuch.system.timers import timeout
 from nonsuch.web.fleet import ProcessEnded
 from nonsuch.web.observations import Observation, event_name
-
-F = TypeVar("F")
 
 
 class DemoFleet(ProcessFleet):
@@ -39,7 +37,7 @@ class DemoFleet(ProcessFleet):
         super().observe(observation)
         self._unread_facts.put_nowait(observation)
 
-    async def _wait_for_fact(
+    async def _wait_for_fact[F](
         self, kind: type[F], node: str = "", fits: Callable[[F], bool] = bool, *, count: int = 1
     ) -> F:
         """`_wait_until`, for facts of this kind from this node or any."""

@@ -24,9 +24,6 @@ from nonsuch.search.engines.background_loop import BackgroundLoop
 from nonsuch.system.interruptible_waits import result_of
 from nonsuch.text.addresses import PORT_MAX
 
-T = TypeVar("T")
-F_co = TypeVar("F_co", bound=ProgramFleet, covariant=True)
-
 ProcessState = Literal["running", "frozen", "dead"]
 
 ACTION_SECONDS = 2 * START_SECONDS
@@ -35,7 +32,10 @@ ACTION_SECONDS = 2 * START_SECONDS
 _STATES: dict[NodeStatus, ProcessState] = {"up": "running", "frozen": "frozen", "dead": "dead"}
 
 
-class LocalNetwork(Generic[F_co]):
+F_co = TypeVar("F_co", bound=ProgramFleet, covariant=True)
+
+
+class LocalNetwork(Generic[F_co]):  # noqa: UP046 (mypy would not infer that it is covariant)
     """The owner of a fleet. Its own class calls `_start_fleet`, and sets `_is_closed`."""
 
     _is_closed = False
@@ -73,7 +73,7 @@ class LocalNetwork(Generic[F_co]):
         served = self._fleet.served
         return None if served is None or self._is_closed else served.link
 
-    def _run_if_open(self, action: Coroutine[object, object, T]) -> T:
+    def _run_if_open[T](self, action: Coroutine[object, object, T]) -> T:
         kind, noun = type(self).__name__, self._fleet.plan.noun
         if os.getpid() != self._owner:
             action.close()
@@ -125,7 +125,7 @@ class LocalNode:
         return f"<{type(self).__name__} {self.name}, {self.state}{f', pid {pid}' if pid else ''}>"
 
 
-def _run_action(loop: BackgroundLoop, action: Coroutine[object, object, T]) -> T:
+def _run_action[T](loop: BackgroundLoop, action: Coroutine[object, object, T]) -> T:
     """Ctrl-C ends only the wait: half of an action would leave a node in an unknown state."""
     try:
         return result_of(loop.start(action), ACTION_SECONDS)

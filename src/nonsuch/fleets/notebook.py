@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from itertools import islice
 from pathlib import Path
-from typing import NoReturn, TypeVar, cast
+from typing import NoReturn, cast
 
 import msgspec
 
@@ -61,8 +61,6 @@ BLOCK_COLUMNS = (
     *("height", "miner", "at", "best", "seen", "t50", "t90"),
     *("id", "parent", "data", "nonce", "fields"),
 )
-
-T = TypeVar("T")
 
 
 class Simulation:
@@ -386,7 +384,7 @@ def _fact_row(fact: Observation) -> dict[str, object]:
     return row | {f"fact_{key}" if key in row else key: value for key, value in fact.values.items()}
 
 
-def _run_sync(action: Coroutine[object, None, T]) -> T:
+def _run_sync[T](action: Coroutine[object, None, T]) -> T:
     """The result of an action that does not wait."""
     try:
         action.send(None)

@@ -8,13 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
 
 from nonsuch.errors import LocalError
 from nonsuch.node import Core, Effect, Event
 from nonsuch.text.user_scripts import describe_mistake, load_script
-
-T = TypeVar("T")
 
 
 class UserNode:
@@ -54,7 +51,7 @@ class _GuardedCore:
         raise LocalError(f"Node.deadline must return a time or None, not {at!r:.80}")
 
 
-def _call_user_code(function: Callable[..., T], *arguments: object) -> T:  # type: ignore[explicit-any]
+def _call_user_code[T](function: Callable[..., T], *arguments: object) -> T:  # type: ignore[explicit-any]
     try:
         return function(*arguments)
     except Exception as error:

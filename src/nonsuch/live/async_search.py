@@ -13,7 +13,6 @@ import functools
 import inspect
 import weakref
 from collections.abc import AsyncIterator, Callable, Coroutine
-from typing import TypeVar
 
 from nonsuch.errors import LocalError
 from nonsuch.search.arguments import first_question, subject_of
@@ -31,7 +30,6 @@ from nonsuch.work.target import Target
 SEARCHES_MAX = 40
 """Searches of one event loop that run at once. One at a pool has five files; macOS allows 256."""
 
-T = TypeVar("T")
 
 Reporter = Callable[[Progress], None] | bool | None
 
@@ -80,7 +78,9 @@ async def search_turn(
         yield
 
 
-async def run_in_thread(work: Callable[[Reporter, Halt], T], progress: Reporter, halt: Halt) -> T:
+async def run_in_thread[T](
+    work: Callable[[Reporter, Halt], T], progress: Reporter, halt: Halt
+) -> T:
     """Call `work` in a thread, with `halt` and with what it should use for `progress`."""
     validate_progress(progress)
     loop = asyncio.get_running_loop()
@@ -120,7 +120,9 @@ class WorkCancelled(Exception):
     """`run_until_due` has cancelled its work."""
 
 
-async def run_until_due(work: Coroutine[object, object, T], is_due: Callable[[], bool] | None) -> T:
+async def run_until_due[T](
+    work: Coroutine[object, object, T], is_due: Callable[[], bool] | None
+) -> T:
     """The result of `work`. As soon as `is_due` says so, cancel it and raise `WorkCancelled`."""
     if is_due is None:
         return await work

@@ -17,7 +17,7 @@ from collections import deque
 from collections.abc import Callable
 from functools import partial
 from selectors import EVENT_READ
-from typing import Generic, TypeVar
+from time import monotonic
 
 from nonsuch import node
 from nonsuch.errors import RemoteProtocolError
@@ -25,14 +25,11 @@ from nonsuch.live.sockets import connections, service_calls
 from nonsuch.live.sockets.outgoing import ANSWER_BYTES, Address, connect_blocking
 from nonsuch.live.sockets.service_calls import OtherService, describe_unreachable
 from nonsuch.protocols import service_detection
-from nonsuch.system.clock import monotonic
 from nonsuch.system.sockets import hang_up, keep_alive, ready_sockets
 from nonsuch.system.timers import TimeLimit
 
-C = TypeVar("C", bound=node.Core)
 
-
-class BlockingNode(Generic[C]):
+class BlockingNode[C: node.Core]:
     """A `core` that may dial one `address`. Only one thread at a time may use it."""
 
     def __init__(self, core: C, address: Address) -> None:

@@ -11,11 +11,8 @@ import threading
 from collections.abc import Callable
 from functools import partial
 from queue import SimpleQueue
-from typing import TypeAlias, TypeVar
 
-T = TypeVar("T")
-
-OnDone: TypeAlias = Callable[[BaseException | None], None]
+type OnDone = Callable[[BaseException | None], None]
 """Gets the error of a call, or None."""
 
 
@@ -39,7 +36,7 @@ class DiskThread:
             self._thread = thread
         self._calls.put((call, done))
 
-    async def run(self, call: Callable[[], T]) -> T:
+    async def run[T](self, call: Callable[[], T]) -> T:
         """Have the thread make this call, and return its result."""
         results: list[T] = []
         ended: asyncio.Future[None] = self._loop.create_future()

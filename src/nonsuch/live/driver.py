@@ -20,6 +20,7 @@ import math
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 from dataclasses import replace
 from itertools import filterfalse
+from time import monotonic
 from typing import TYPE_CHECKING
 
 from nonsuch import node
@@ -27,7 +28,6 @@ from nonsuch.effects import EffectQueue
 from nonsuch.errors import LocalError, RecordsRefused
 from nonsuch.live.disk_thread import DiskThread
 from nonsuch.live.tcp import Address, Listener, Network
-from nonsuch.system.clock import monotonic
 
 if TYPE_CHECKING:
     # A node imports these when it needs them. Together they take a third of a small one's start.

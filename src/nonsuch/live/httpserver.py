@@ -185,7 +185,7 @@ class BrowserServer(uvicorn.Server):
         self._backlog = backlog
 
     @contextlib.contextmanager
-    def capture_signals(self) -> Generator[None, None, None]:
+    def capture_signals(self) -> Generator[None]:
         """Install no handlers."""
         yield
 

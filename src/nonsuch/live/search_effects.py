@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future
 from functools import partial
 from itertools import islice
+from time import monotonic
 from typing import Protocol
 
 import msgspec
@@ -28,7 +29,6 @@ from nonsuch.search.engines.pieces import SplitSearch
 from nonsuch.search.findings import Outcome
 from nonsuch.search.hash_cost import is_costly, weight_of
 from nonsuch.search.searcher import run_search
-from nonsuch.system.clock import monotonic
 from nonsuch.tally import Tally
 from nonsuch.work.goals import Shares, TrialShares
 from nonsuch.work.puzzle import Proof

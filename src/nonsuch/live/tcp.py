@@ -20,6 +20,7 @@ import math
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
+from time import monotonic
 
 from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.live.sockets.connections import WRITE_BYTES_MAX, Connection, Read, Unhandled, reason_of
@@ -37,7 +38,6 @@ from nonsuch.node import (
     Wire,
 )
 from nonsuch.protocols import service_detection
-from nonsuch.system.clock import monotonic
 
 __all__ = [
     "STOPPING",
@@ -138,7 +138,7 @@ class Network:
             return
         self._connections[connection.number] = connection
         if self._is_paused:
-            # Python 3.11 begins to read after this call, even if reading was paused.
+            # uvloop begins to read after this call, even if reading was paused.
             asyncio.get_running_loop().call_soon(self._pause_new_connection, connection)
         if name is not None:
             self._dialer.await_greeting(connection, name)

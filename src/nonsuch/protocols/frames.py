@@ -11,7 +11,6 @@ said hello may send longer frames than a stranger. A connection stores one frame
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Generic, TypeVar
 
 import msgspec
 
@@ -22,7 +21,6 @@ LENGTH_BYTES = 4
 _FIRST_BYTE = 256 ** (LENGTH_BYTES - 1)
 """The value of 1 in the first byte of a length."""
 
-M = TypeVar("M")
 
 _encoder = msgspec.msgpack.Encoder()
 _json_encoder = msgspec.json.Encoder()
@@ -62,7 +60,7 @@ def record_codec(kinds: object) -> tuple[Callable[[object], bytes], Callable[[by
     return encode, decode
 
 
-class FrameWire(Generic[M]):
+class FrameWire[M]:
     """One end of a connection that uses frames.
 
     `decoder` decodes the messages. A frame may have `frame_bytes_max` bytes without its length.

@@ -11,7 +11,7 @@ import traceback
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
 from functools import partial
-from typing import Generic, TypedDict, TypeVar
+from typing import TypedDict
 
 import msgspec
 
@@ -67,11 +67,7 @@ def random_clock(rng: random.Random) -> MachineClock:
     return {"clock_rate": rate, "clock_offset_seconds": offset_seconds}
 
 
-S = TypeVar("S", bound=BaseStory)
-F = TypeVar("F", bound=Fact)
-
-
-class Scenario(ABC, Generic[S]):
+class Scenario[S: BaseStory](ABC):
     """One run of a scenario. `nonsuch simulate` calls it `network`; `plan` is its kind.
 
     `rng` draws the nodes and their faults. The simulation itself has its own generator. Of the
@@ -126,7 +122,7 @@ class Scenario(ABC, Generic[S]):
     def draw_fault(self) -> Callable[[], object]:
         """Draw a fault for a node."""
 
-    def hear(self, told: Told) -> None:
+    def hear(self, told: Told) -> None:  # noqa: B027 (a scenario may need no facts)
         """Called for each fact that a core reports."""
 
     def member_names(self, count: int) -> list[str]:
@@ -139,7 +135,7 @@ class Scenario(ABC, Generic[S]):
         ends = world.events, world.seconds, world.trace_hash
         return self.seed, self._conditions_name, self.cheats, *ends
 
-    def facts_of(self, kind: type[F]) -> Iterator[tuple[str, F]]:
+    def facts_of[F: Fact](self, kind: type[F]) -> Iterator[tuple[str, F]]:
         """The facts of one kind, and the node that has reported each of them."""
         return ((name, fact) for _, name, fact in self.world.facts if isinstance(fact, kind))
 

@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 
 from nonsuch import registry
 from nonsuch.node import LOCAL, Clock, Effect, Received, Send
-from nonsuch.scenarios.base import STREAMS, WATCH_SECONDS, S, Scenario
+from nonsuch.scenarios.base import STREAMS, WATCH_SECONDS, BaseStory, Scenario
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.sim.machine import Watcher, Write
 from nonsuch.sim.world import Ranks
@@ -68,7 +68,7 @@ class _Aim(NamedTuple):
     part: float
 
 
-class FaultScenario(Scenario[S], Watcher):
+class FaultScenario[S: BaseStory](Scenario[S], Watcher):
     """A scenario with the shared faults. A subclass adds its nodes, and fills these lists:
 
     - `victims`: the nodes that faults hit. One that is listed twice is hit twice as often.

@@ -7,13 +7,11 @@ long as its hash, so whole lists are compared.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from nonsuch.work.hashes import SIZES
 from nonsuch.work.puzzle import DIGEST_BITS, DIGEST_SIZE, Proof, Puzzle
 from nonsuch.work.target import Target
-
-Key = TypeVar("Key", bytes, int)
 
 
 class StepResult(NamedTuple):
@@ -48,7 +46,7 @@ def _target_as_bytes(target: Target | None) -> bytes:
     return target.value.to_bytes(DIGEST_SIZE).ljust(SIZES.stop, b"\xff") if target else b""
 
 
-def _make_step_evaluator(
+def _make_step_evaluator[Key: (bytes, int)](
     puzzle: Puzzle, keys_of: Callable[[Sequence[bytes]], Sequence[Key]], limit: Key, until: Key
 ) -> Evaluator:
     def evaluate(nonces: Sequence[int], digests: Sequence[bytes]) -> StepResult:

@@ -10,11 +10,11 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Sequence
 from itertools import pairwise
+from time import monotonic
 from typing import TYPE_CHECKING, Protocol
 
 from nonsuch.errors import LocalError
 from nonsuch.search.proof_series import SavedProgress, Series
-from nonsuch.system.clock import monotonic
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -12,7 +12,6 @@ import os
 import threading
 from collections.abc import Callable, Hashable
 from functools import partial
-from typing import Generic, TypeVar
 
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import KernelUnavailable, LocalError
@@ -35,11 +34,8 @@ FIRST_KERNEL_WORTH_NONCES = 1_000_000
 CALIBRATION_WORTH_NONCES = 2**28
 """Some seconds of a kernel. A calibration takes about a second, and may raise the rate by 20 %."""
 
-K = TypeVar("K", bound=Hashable)
-T = TypeVar("T")
 
-
-class _CacheEntry(Generic[T]):
+class _CacheEntry[T]:
     """What is known of one key."""
 
     def __init__(self) -> None:
@@ -48,7 +44,7 @@ class _CacheEntry(Generic[T]):
         self.error: LocalError | None = None
 
 
-class CodeLoader(Generic[K, T]):
+class CodeLoader[K: Hashable, T]:
     """Code by key, made by `make`, for the processor features that the environment allows.
 
     It is worth making once `worth_nonces` were searched without it. The program waits at its end

@@ -24,7 +24,6 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from functools import cache, partial
-from typing import TypeVar
 
 from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search.code_loader import CodeLoader, after_prefix
@@ -67,7 +66,6 @@ NO_ADAPTER = (
 
 SHAPE = Shape()
 
-T = TypeVar("T")
 
 _log = logging.getLogger(__name__)
 
@@ -94,7 +92,7 @@ class Gpu:
         after_fork(self._disable_in_fork)
         self.call(device.open)
 
-    def call(self, work: Callable[[], T]) -> T:
+    def call[T](self, work: Callable[[], T]) -> T:
         """Have the driver do this. Raises `GpuFailed` if it fails."""
         if self.failure:
             raise GpuFailed(self.failure)

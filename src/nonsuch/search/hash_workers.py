@@ -17,6 +17,7 @@ import threading
 from collections import deque
 from functools import partial
 from math import inf
+from time import monotonic
 from typing import cast
 
 from nonsuch.basics.once_log import log_once
@@ -27,7 +28,6 @@ from nonsuch.search.semaphore import FairSemaphore
 from nonsuch.subprocesses.interpreters import has_python
 from nonsuch.subprocesses.refused_threads import start_if_allowed
 from nonsuch.subprocesses.worker import Worker, WorkerLost
-from nonsuch.system.clock import monotonic
 from nonsuch.system.forks import after_fork
 from nonsuch.work.nonce import NonceEncoding
 from nonsuch.work.puzzle import Puzzle

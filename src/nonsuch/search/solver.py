@@ -12,6 +12,7 @@ import numbers
 from collections.abc import Callable, Generator, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
+from time import monotonic
 from typing import TYPE_CHECKING, NamedTuple
 
 from nonsuch.errors import LocalError
@@ -20,7 +21,6 @@ from nonsuch.search.halt import Halt
 from nonsuch.search.progress import Progress, search_observer
 from nonsuch.search.proof_series import Series
 from nonsuch.search.tiny_search import has_searcher, tiny_outcome
-from nonsuch.system.clock import monotonic
 from nonsuch.text.progress_bars import Bar
 from nonsuch.work.goals import Goal
 from nonsuch.work.puzzle import Proof
@@ -119,9 +119,7 @@ class Solver:
                 observe.end = "stopped"
         return found
 
-    def proofs(
-        self, observe: Callable[[Progress], None] | None = None
-    ) -> Generator[Proof, None, None]:
+    def proofs(self, observe: Callable[[Progress], None] | None = None) -> Generator[Proof]:
         """The proofs in order, beginning with those that were saved. Raises `LocalError`."""
         series, saver, self._observe = self.series, self.saver, observe
         saved = None if saver is None else saver.saved

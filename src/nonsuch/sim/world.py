@@ -25,7 +25,7 @@ import random
 from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from functools import partial
 from itertools import permutations
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from nonsuch.basics.plain_numbers import plain_number, takes_numbers
 from nonsuch.errors import LocalError, NonsuchError
@@ -42,7 +42,6 @@ from nonsuch.tally import HashesCounted, Tally
 
 __all__ = ["EVENTS_MAX", "Ranks", "Runaway", "Told", "World"]
 
-C = TypeVar("C", bound=Core)
 
 EVENTS_MAX = 1_000_000
 """The limit of events in one `run`: a small world needs less than a hundredth of it."""
@@ -180,7 +179,7 @@ class World:
         """The node's core; if the node is down, its last one."""
         return self._machine_named(name).core
 
-    def core_of(self, name: str, kind: type[C]) -> C:
+    def core_of[C: Core](self, name: str, kind: type[C]) -> C:
         """The same core, which must be of this kind."""
         core = self.core(name)
         assert isinstance(core, kind)

@@ -21,7 +21,7 @@ from importlib import import_module
 from itertools import islice
 from random import Random
 from types import BuiltinFunctionType, FunctionType, ModuleType
-from typing import NamedTuple, TypeAlias, cast
+from typing import NamedTuple, cast
 
 from nonsuch.errors import LocalError
 from nonsuch.study.code_hash import digest_of, is_our_module, user_module_of
@@ -46,7 +46,7 @@ _NUMPY_CACHES = ("_max_vals", "_min_vals", "ARRAY_FUNCTIONS")
 _REPL_NAMES = ("_", "display", "exit", "get_ipython", "help", "input", "open", "print", "quit")
 """The built-in names that a notebook or a console may set."""
 
-ModuleDigests: TypeAlias = dict[str, dict[str, bytes | None]]
+type ModuleDigests = dict[str, dict[str, bytes | None]]
 """Digests by module, and by a path such as `Selfish.found`. None means: not compared."""
 
 

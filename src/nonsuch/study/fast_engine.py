@@ -44,7 +44,7 @@ def share_of(node: int, weights: Sequence[float], nodes: int) -> float:
     """The part of the total hash rate that a node has; without weights, all have the same."""
     if not weights:
         return 1 / nodes
-    *_, total = accumulate(weights)  # Not `sum`, which rounds in another way since Python 3.12.
+    *_, total = accumulate(weights)  # Not `sum`, which rounds in another way.
     return weights[node] / total
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable, Iterator, Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from nonsuch.basics.plain_numbers import plain_number
 from nonsuch.errors import LocalError
@@ -35,9 +35,9 @@ class TimedRun(NamedTuple):
     seconds: float
 
 
-DoneRun: TypeAlias = tuple[RunTask, TimedRun]
-NextTask: TypeAlias = Callable[[], RunTask | None]
-Outcome: TypeAlias = TimedRun | Mistake
+type DoneRun = tuple[RunTask, TimedRun]
+type NextTask = Callable[[], RunTask | None]
+type Outcome = TimedRun | Mistake
 
 
 class LocalRunner:

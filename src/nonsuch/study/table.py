@@ -6,7 +6,7 @@ import csv
 import io
 import math
 from collections.abc import Iterator, Mapping, Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from nonsuch.errors import LocalError
 from nonsuch.study.code_hash import program_text
@@ -30,7 +30,7 @@ ROUNDING = 1e-12
 
 _BOUNDS: Mapping[str, str] = {"is": "", "at most": "≤ ", "at least": "≥ ", "about": "≈ "}
 
-Cell: TypeAlias = Value | None
+type Cell = Value | None
 
 
 class Result(NamedTuple):

@@ -23,7 +23,7 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future
 from pathlib import Path
 from types import CodeType
-from typing import Literal, NamedTuple, TypeAlias, cast
+from typing import Literal, NamedTuple, cast
 
 import cloudpickle
 
@@ -48,7 +48,7 @@ _UNGUARDED = 'put the call of the study under `if __name__ == "__main__":`'
 _stage: Literal["no worker", "importing", "playing"] = "no worker"
 """What this process does."""
 
-_WorkerReply: TypeAlias = tuple[Outcome, ModuleDigests, set[Member]]
+type _WorkerReply = tuple[Outcome, ModuleDigests, set[Member]]
 """A run, the modules that it has imported, and the changed members that it has used."""
 
 _log = logging.getLogger(__name__)

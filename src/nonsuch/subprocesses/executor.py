@@ -16,7 +16,7 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import Executor, Future, InvalidStateError
 from functools import partial
-from typing import ParamSpec, TypeVar, cast
+from typing import cast
 
 from nonsuch.subprocesses import refused_threads
 from nonsuch.subprocesses.interpreters import check_python
@@ -32,8 +32,6 @@ RETRY_SECONDS = 0.1
 
 LOSS_MESSAGE = "lost a worker process, starting another: %s"
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
 _log = logging.getLogger(__name__)
 
@@ -86,7 +84,7 @@ class WorkerPool(Executor):
             result_of(start)
         result_of(self.submit(int))
 
-    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+    def submit[**P, T](self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         """Have `fn(*args, **kwargs)` called in the next worker that is free.
 
         The future fails with `WorkerLost` if the call loses too many workers, or after `close`.
@@ -191,7 +189,7 @@ class WorkerPool(Executor):
             worker.end()
 
 
-def result_of_seed(future: Future[T], seed: int) -> T:
+def result_of_seed[T](future: Future[T], seed: int) -> T:
     """Wait for the call that plays a seed. If it loses too many workers, say what to do."""
     try:
         return result_of(future)
@@ -199,7 +197,7 @@ def result_of_seed(future: Future[T], seed: int) -> T:
         raise WorkerLost(f"seed {seed}: {reason}; ask for fewer with --processes") from None
 
 
-def settle(future: Future[T], work: Callable[[], T]) -> None:
+def settle[T](future: Future[T], work: Callable[[], T]) -> None:
     """Set the result or the error of `work` in a future, unless that was cancelled."""
     if future.cancelled():
         return

@@ -46,11 +46,6 @@ def refusals_explained() -> Iterator[None]:
     try:
         yield
     except RuntimeError as error:
-        if str(error).endswith("at interpreter shutdown"):
-            raise ThreadsRefused(
-                "this Python starts no threads after the main thread has ended: let the main"
-                " thread wait for this one, with thread.join()"
-            ) from None
         if not is_thread_refusal(error):
             raise
         raise refusal_error() from None

@@ -1,7 +1,7 @@
-"""Clocks that are fine enough on every system, and a stopwatch that leaves out pauses.
+"""A clock for short work, and a stopwatch that leaves out pauses.
 
-On Windows a thread's processor time moves in steps of 15.6 ms, and before Python 3.13 so does
-`time.monotonic`. A short search would take no time at all.
+On Windows a thread's processor time moves in steps of 15.6 ms, and a browser reports none. A short
+search would take no time at all.
 """
 
 from __future__ import annotations
@@ -10,16 +10,9 @@ import sys
 import time
 from collections.abc import Callable
 
-if sys.platform == "win32":
-    monotonic = time.perf_counter
-    thread_ns = time.perf_counter_ns
-elif sys.platform == "emscripten":  # A browser, which reports no processor time.
-    monotonic = time.monotonic
+if sys.platform == "win32" or sys.platform == "emscripten":
     thread_ns = time.perf_counter_ns
 else:
-    monotonic = time.monotonic
-    """Seconds since some moment; the time of cores and of the loops of `event_loop.py`."""
-
     thread_ns = time.thread_time_ns
     """For timing short work. On Linux and macOS, it leaves out the time of other threads."""
 
@@ -40,7 +33,7 @@ class Stopwatch:
     """
 
     def __init__(
-        self, look_seconds: float = LOOK_SECONDS, clock: Callable[[], float] = monotonic
+        self, look_seconds: float = LOOK_SECONDS, clock: Callable[[], float] = time.monotonic
     ) -> None:
         self._gap_seconds_max = GAP_READINGS_MAX * look_seconds
         self._clock = clock

@@ -17,16 +17,10 @@ import signal
 import socket
 import sys
 import threading
-import time
 from collections.abc import Callable, Collection, Coroutine
-from typing import TypeVar, TypeVarTuple
 
 from nonsuch.system import signals
-from nonsuch.system.clock import monotonic
 from nonsuch.system.win32 import Function
-
-T = TypeVar("T")
-Arguments = TypeVarTuple("Arguments")
 
 UVLOOP_THREADS = 8
 """uvloop starts four threads when it first looks up a name; a node needs some of its own."""
@@ -53,7 +47,7 @@ def crowd_loop(may_start: Callable[[int], bool]) -> asyncio.AbstractEventLoop:
     return new_loop()
 
 
-def run_in_loop(
+def run_in_loop[T](
     work: Coroutine[object, object, T],
     make_loop: Callable[[], asyncio.AbstractEventLoop] = new_loop,
 ) -> T:
@@ -63,19 +57,14 @@ def run_in_loop(
 
 
 class _WindowsLoop(asyncio.SelectorEventLoop):
-    """The selector loop with a fine clock, signals, and any number of sockets."""
+    """The selector loop with signals, and any number of sockets."""
 
     _csock: socket.socket
     """asyncio's own socket, which wakes the loop."""
 
     def __init__(self) -> None:
         super().__init__(_WideSelector())
-        # asyncio runs a timer this much too early.
-        self._clock_resolution = time.get_clock_info("perf_counter").resolution
         self._restores: dict[int, Callable[[], None]] = {}
-
-    def time(self) -> float:
-        return monotonic()
 
     def run_forever(self) -> None:
         """A signal does not end `select` here, so Python must write to a socket at each one."""
@@ -88,7 +77,7 @@ class _WindowsLoop(asyncio.SelectorEventLoop):
         finally:
             signal.set_wakeup_fd(before)
 
-    def add_signal_handler(
+    def add_signal_handler[*Arguments](
         self, sig: int, callback: Callable[[*Arguments], object], *args: *Arguments
     ) -> None:
         self.remove_signal_handler(sig)

@@ -18,7 +18,7 @@ import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Literal, TypeVar
+from typing import Literal
 
 from nonsuch.system.clock import Stopwatch
 
@@ -40,7 +40,6 @@ NOT_OFFERED = frozenset(
 RENAMING_KEEPS_NUMBER = sys.platform != "win32"
 """Whether `st_ino` is the same after `replace`. On FAT, Windows takes it from the name's place."""
 
-T = TypeVar("T")
 
 if sys.platform == "win32":
     import msvcrt
@@ -105,7 +104,7 @@ def is_in_use(path: Path) -> bool:
     return False
 
 
-def retry_while_in_use(action: Callable[[], T], *paths: Path, seconds: float | None = None) -> T:
+def retry_while_in_use[T](action: Callable[[], T], *paths: Path, seconds: float | None = None) -> T:
     """Do something with these files. Raises `InUse` after `seconds`, or `WAIT_SECONDS`."""
     if sys.platform == "win32":
         seconds = WAIT_SECONDS if seconds is None else seconds

@@ -6,7 +6,6 @@ one thread, but every descriptor: it would keep a pipe open or a file locked. Wi
 
 from __future__ import annotations
 
-import functools
 import logging  # noqa: F401  # Then it takes its lock after `_before_fork`; imports need that lock.
 import os
 import sys
@@ -15,7 +14,7 @@ import time
 import traceback
 import weakref
 from collections.abc import Callable
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     import socket
@@ -24,7 +23,6 @@ IMPORT_POLL_SECONDS = 0.005
 IMPORT_POLLS_MAX = 1000
 """Imports take under a second, unless they wait for a module that the forking thread imports."""
 
-T = TypeVar("T")
 
 no_fork = threading.RLock()
 """A fork waits for this lock. It is for work that a fork could not repeat, such as that of LLVM."""
@@ -40,18 +38,10 @@ def after_fork(function: Callable[[], object]) -> None:
         os.register_at_fork(after_in_child=function)
 
 
-def free_in_forks(lock: T) -> T:
+def free_in_forks[T](lock: T) -> T:
     """This lock, which each fork finds released. It stays in memory until the program ends."""
     after_fork(lambda: lock._at_fork_reinit())  # type: ignore[attr-defined]  # as `logging` does
     return lock
-
-
-class CachedProperty(functools.cached_property[T]):
-    """That of Python 3.11 has one lock for all objects, which a fork could inherit."""
-
-    def __set_name__(self, owner: type, name: str) -> None:
-        super().__set_name__(owner, name)
-        self.lock = free_in_forks(threading.RLock())
 
 
 def _before_fork() -> None:

@@ -12,7 +12,7 @@ import os
 import sys
 import threading
 import time
-from typing import TYPE_CHECKING, Generic, TypeAlias, TypeVar
+from typing import TYPE_CHECKING
 
 from nonsuch.system.clock import Stopwatch
 
@@ -24,16 +24,14 @@ if TYPE_CHECKING:
     else:
         from multiprocessing.connection import Connection
 
-    Pipe: TypeAlias = Connection[object, object]
+    type Pipe = Connection[object, object]
     """An end of a `multiprocessing.Pipe`."""
 
 POLL_SECONDS = 0.05
 """The length of a short wait."""
 
-T = TypeVar("T")
 
-
-class Latch(Generic[T]):
+class Latch[T]:
     """Opens when a future is done.
 
     The methods of a future, and `concurrent.futures.wait`, take and release locks in Python code.
@@ -58,7 +56,7 @@ class Latch(Generic[T]):
         return self.is_open
 
 
-def result_of(future: Future[T], seconds: float | None = None) -> T:
+def result_of[T](future: Future[T], seconds: float | None = None) -> T:
     """Like `future.result(seconds)`, but a pause of this process does not count."""
     if seconds is None and sys.platform != "win32":
         return future.result()

@@ -8,10 +8,10 @@ import os
 import sys
 from collections.abc import Collection, Iterator
 from pathlib import Path
+from time import monotonic
 
 import psutil
 
-from nonsuch.system.clock import monotonic
 from nonsuch.system.processes import Group
 from nonsuch.system.sockets import listeners
 

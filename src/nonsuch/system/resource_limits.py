@@ -53,7 +53,7 @@ def processor_count() -> int:
         count = len(os.sched_getaffinity(0))
     else:
         count = _windows_affinity() or installed_processors()
-    # Python reads its variable only since 3.13. Its value "default" sets no limit.
+    # In Python's variable, the value "default" sets no limit.
     limits = _number_in("PYTHON_CPU_COUNT"), _slurm_processors()
     return min(limit for limit in (count, *limits) if limit)
 

@@ -10,11 +10,9 @@ import asyncio
 import contextlib
 import math
 from collections.abc import AsyncIterator, Callable
-from typing import TypeVar
+from time import monotonic
 
-from nonsuch.system.clock import LOOK_SECONDS, Stopwatch, monotonic
-
-T = TypeVar("T")
+from nonsuch.system.clock import LOOK_SECONDS, Stopwatch
 
 POLLS_MIN = 8
 """A timer reads the clock at least this often, so a pause uses only a part of a short limit."""
@@ -44,7 +42,7 @@ class TimeLimit:
         self._poll_seconds = _poll_seconds_for(seconds)
         self._stopwatch = Stopwatch(self._poll_seconds)
 
-    def wait(self, short_wait: Callable[[float], T], seconds: float) -> T:
+    def wait[T](self, short_wait: Callable[[float], T], seconds: float) -> T:
         """Repeat a wait such as `Event.wait`, until its result is true or `seconds` are over."""
         until = monotonic() + seconds
         while True:

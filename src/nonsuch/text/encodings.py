@@ -15,7 +15,6 @@ import re
 from collections.abc import Callable
 from functools import cache, partial
 from pathlib import Path
-from typing import TypeAlias
 
 from nonsuch.errors import LocalError, as_local_error
 from nonsuch.system.console import ansi_encoding
@@ -40,7 +39,7 @@ _WORKBOOKS = (b"PK\x03\x04", bytes.fromhex("d0cf11e0a1b11ae1"))
 _CONTROL = r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udfff\ufffe\uffff]"
 """Characters that steer a terminal, turn the direction of a line, or are invalid in XML."""
 
-Guess: TypeAlias = Callable[[bytes], str | None]
+type Guess = Callable[[bytes], str | None]
 """Finds the text of bytes in an encoding that is not declared; None if it is not sure."""
 
 

@@ -13,10 +13,10 @@ import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, nullcontext, suppress
-from typing import TYPE_CHECKING, ClassVar, Generic, NamedTuple, TypeVar
+from time import monotonic
+from typing import TYPE_CHECKING, ClassVar, NamedTuple
 
 from nonsuch.errors import LocalError
-from nonsuch.system.clock import monotonic
 from nonsuch.system.console import is_in_background
 from nonsuch.text.streams import errors, output
 
@@ -43,8 +43,6 @@ MARGIN_WIDTH = len("^C")
 _ONE_LINE = "white-space: nowrap; overflow: hidden; text-overflow: ellipsis"
 """If a long text were wrapped, the cells below would jump."""
 
-T = TypeVar("T")
-
 
 class BarState(NamedTuple):
     """What a bar shows: its filled part from 0 to 1, or None if no end is known, and a text."""
@@ -53,12 +51,12 @@ class BarState(NamedTuple):
     text: str
 
 
-def command_bar(describe: Callable[[T], BarState], beginning: str = "") -> Bar[T]:
+def command_bar[T](describe: Callable[[T], BarState], beginning: str = "") -> Bar[T]:
     """The bar of a command, on standard error. With a `beginning`, it shows that text at once."""
     return Bar(_TerminalBar(beginning) if errors.is_terminal else _LogBar(errors.print), describe)
 
 
-def observer_of(
+def observer_of[T](
     progress: Callable[[T], None] | bool | None,
     describe: Callable[[T], BarState],
     summarize: Callable[[T], str],
@@ -75,7 +73,7 @@ def observer_of(
     return Bar(_choose_bar_display(), describe, summarize) if progress else nullcontext()
 
 
-class Bar(Generic[T]):
+class Bar[T]:
     """Shows the reports that it is called with, as often as its surface allows."""
 
     def __init__(

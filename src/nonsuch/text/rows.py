@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from html import escape
 from importlib import import_module
 from itertools import accumulate
-from typing import Generic, NamedTuple, Protocol, Self, SupportsIndex, TypeAlias, TypeVar, overload
+from typing import NamedTuple, Protocol, Self, SupportsIndex, overload
 
 from nonsuch.errors import LocalError
 from nonsuch.text.encodings import escape_controls, printable
@@ -27,8 +27,7 @@ GAP = "…"
 _NO_MATH = "tex2jax_ignore mathjax_ignore"
 """Without these classes, MathJax 2 and 3 set the text between two dollar signs as a formula."""
 
-T = TypeVar("T")
-Slice: TypeAlias = "slice[SupportsIndex | None]"
+type Slice = slice[SupportsIndex | None]
 
 
 class Table(NamedTuple):
@@ -49,7 +48,7 @@ class Printer(Protocol):
         """Print a text."""
 
 
-class Rows(list[dict[str, T]], Generic[T]):
+class Rows[T](list[dict[str, T]]):
     """A list of dicts that a notebook shows as a table. A slice of it is such a list too."""
 
     def dataframe(self) -> object:

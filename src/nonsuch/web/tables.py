@@ -7,7 +7,6 @@ keys, and no old values. Every table has a limit; a new row beyond it removes th
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Generic, TypeVar
 
 import msgspec
 
@@ -26,10 +25,7 @@ def whole(number: int) -> Whole:
     return number if -EXACT_MAX < number < EXACT_MAX else str(number)
 
 
-R = TypeVar("R", bound=msgspec.Struct)
-
-
-class Table(Generic[R]):
+class Table[R: msgspec.Struct]:
     """Rows of one `kind` by key, oldest first. After changing a row, call `touch`.
 
     `name` is the table's name in messages to the page. `new_rows` counts all keys that were new.
@@ -114,7 +110,7 @@ class Table(Generic[R]):
         assert not self._dropped.keys() & self.rows.keys(), f"{self.name}: a dropped row exists"
 
 
-class Single(Table[R]):
+class Single[R: msgspec.Struct](Table[R]):
     """A table with one `row`, which is there from the beginning."""
 
     __slots__ = ("_key", "row")

@@ -115,7 +115,6 @@ class Timeline:
             if not self._about().paused:
                 await self._show_due_observations()
         with contextlib.suppress(TimeoutError):
-            # Not `wait_for`: before Python 3.12 it may swallow a cancellation.
             async with asyncio.timeout(self._seconds_until_work()):
                 await self.changed.wait()
 

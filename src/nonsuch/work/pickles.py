@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import fields
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from _typeshed import DataclassInstance
 
-T = TypeVar("T")
 
-
-def added_field(*added: str) -> Callable[[type[T]], type[T]]:
+def added_field[T](*added: str) -> Callable[[type[T]], type[T]]:
     """A decorator: if a pickle lacks these fields, oldest first, they get their defaults.
 
     An earlier release ignores such a field, so its worker in a cluster would search another puzzle.
@@ -42,7 +40,6 @@ def added_field(*added: str) -> Callable[[type[T]], type[T]]:
             object.__setattr__(self, key, value)
 
     def decorate(kind: type[T]) -> type[T]:
-        # Not a method: early versions of Python 3.11 replace it in a dataclass with slots.
         type.__setattr__(kind, "__setstate__", restore)
         type.__setattr__(kind, "__reduce_ex__", reduce)
         return kind
@@ -50,5 +47,5 @@ def added_field(*added: str) -> Callable[[type[T]], type[T]]:
     return decorate
 
 
-def _empty(kind: type[T]) -> T:
+def _empty[T](kind: type[T]) -> T:
     return object.__new__(kind)

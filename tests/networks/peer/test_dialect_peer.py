@@ -10,7 +10,6 @@ from datetime import UTC, timedelta, timezone, tzinfo
 from functools import partial
 from itertools import cycle, permutations
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 import pytest
@@ -77,8 +76,6 @@ CYCLE = (5, 33, 155, 389, 227, 81, 196, 375, 301, 82, 363, 24, 387, 183, 100)
 """All proofs there are, in the order in which they come, for ever.
 Source: tests/data/peer.json."""
 
-T = TypeVar("T")
-
 
 def transaction(number: int) -> Transaction:
     return Transaction("abcd1234", f"number {number}")
@@ -141,7 +138,7 @@ def sent(effects: Iterable[Effect], peer: int) -> list[object]:
     return [each.message for each in effects if isinstance(each, Send) and each.peer == peer]
 
 
-def of(kind: type[T], effects: Iterable[Effect]) -> list[T]:
+def of[T](kind: type[T], effects: Iterable[Effect]) -> list[T]:
     return [each for each in effects if isinstance(each, kind)]
 
 

@@ -7,7 +7,6 @@ import random
 import sys
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 import pytest
@@ -59,8 +58,6 @@ UNIX = 1_700_000_000.0
 WORK = 16
 TARGET = Target.from_work(WORK)
 
-T = TypeVar("T")
-
 
 def transaction(number: int) -> Transaction:
     return Transaction("abcd1234", f"number {number}", number)
@@ -110,7 +107,7 @@ def sent(effects: Iterable[Effect], peer: int) -> list[object]:
     return [each.message for each in effects if isinstance(each, Send) and each.peer == peer]
 
 
-def of(kind: type[T], effects: Iterable[Effect]) -> list[T]:
+def of[T](kind: type[T], effects: Iterable[Effect]) -> list[T]:
     return [each for each in effects if isinstance(each, kind)]
 
 

@@ -48,9 +48,6 @@ def wait_until(true: Callable[[], bool], what: str) -> None:
 @contextlib.contextmanager
 def patient() -> Iterator[None]:
     """Meanwhile a cluster of a busy machine has all the time that it needs."""
-    is_clock_fine = len({time.time() for _ in range(100)}) > 20
-    if sys.platform == "win32" and sys.version_info < (3, 13) and is_clock_fine:
-        pytest.skip("Dask waits for `time.time` to stand still, as on Windows; in Wine it does not")
     from nonsuch.search.engines import dask, dask_clusters
 
     limits = ("CONNECT_SECONDS", "OPEN_SECONDS", "CLOSE_SECONDS", "SILENT_SECONDS")
@@ -68,13 +65,13 @@ def other_python(folder: Path) -> dict[str, str]:
     (folder / "sitecustomize.py").write_text(hiding)
     paths = os.pathsep.join([str(folder), sysconfig.get_path("purelib")])
     variables = {"PYTHONPATH": paths, "PYTHONDONTWRITEBYTECODE": "1"}
-    for minor in sorted({11, 12, 13, 14} - {sys.version_info.minor}):
+    for minor in sorted({13, 14, 15} - {sys.version_info.minor}):
         of_pyenv = Path.home().glob(f".pyenv/versions/3.{minor}.*/bin/python")
         for python in filter(None, [shutil.which(f"python3.{minor}"), *of_pyenv]):
             line, all_variables = [python, "-c", "import distributed"], os.environ | variables
             if not subprocess.run(line, env=all_variables, capture_output=True).returncode:
                 return {"python": str(python), **variables}
-    pytest.skip("no other Python from 3.11 on, on the PATH or of pyenv, can import this Dask")
+    pytest.skip("no other Python from 3.13 on, on the PATH or of pyenv, can import this Dask")
 
 
 FORKS = """

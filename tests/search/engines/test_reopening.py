@@ -5,15 +5,11 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 from concurrent.futures import CancelledError, Executor, Future, wait
-from typing import ParamSpec, TypeVar
 
 import pytest
 
 from nonsuch.errors import LocalError
 from nonsuch.search.engines.resilient_executor import LOSSES_MAX, ResilientExecutor
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 class Lost(Exception):
@@ -32,7 +28,7 @@ class Bench(Executor):
         self.is_broken = False
         self.was_shut_down = False
 
-    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+    def submit[**P, T](self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         if self.is_broken:
             raise Lost
         future: Future[T] = Future()
@@ -174,7 +170,9 @@ def test_a_late_answer_that_comes_while_its_call_is_sent_again_counts_too() -> N
     benches: list[Bench] = []
 
     class Slow(Bench):
-        def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+        def submit[**P, T](
+            self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs
+        ) -> Future[T]:
             future = super().submit(fn, *args, **kwargs)
             if len(self.calls) == 2 and self is not benches[0]:
                 benches[0].work(1)

@@ -6,7 +6,7 @@ import random
 import sys
 from collections.abc import Callable
 from concurrent.futures import CancelledError, Executor, Future
-from typing import ParamSpec, TypeVar, cast
+from typing import cast
 
 import pytest
 from hypothesis import given, settings
@@ -30,9 +30,6 @@ from nonsuch.work.goals import First, Goal, Lowest, Shares
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target
 
-P = ParamSpec("P")
-T = TypeVar("T")
-
 PUZZLE = presets.plain(b"spread ")
 RATE = 1_000_000
 """Hashes a second of a slot here, so that pieces become long quickly and stay computable."""
@@ -50,7 +47,7 @@ class Table(Executor):
         self.sent: list[Piece] = []
         self.halted: list[str] = []
 
-    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+    def submit[**P, T](self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         future: Future[T] = Future()
         piece = cast(Piece, args[0])
         self.sent.append(piece)
@@ -255,7 +252,7 @@ class Inline(Executor):
         self.executor: Executor = self
         self.count = 1
 
-    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+    def submit[**P, T](self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         future: Future[T] = Future()
         try:
             future.set_result(fn(*args, **kwargs))
@@ -296,7 +293,7 @@ class Broken(Inline):
         self.name = "broken"
         self.returns = returns
 
-    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+    def submit[**P, T](self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         if isinstance(self.returns, Exception):
             raise self.returns
         return cast("Future[T]", self.returns)

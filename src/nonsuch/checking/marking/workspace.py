@@ -16,7 +16,6 @@ from collections.abc import AsyncIterator, Callable, Collection, Iterator, Seque
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
-from typing import TypeVar
 
 from nonsuch.checking.marking.archives import Unreadable
 from nonsuch.checking.marking.download import METADATA, Download, visible_entries
@@ -31,8 +30,6 @@ from nonsuch.checking.marking.submissions import (
 )
 from nonsuch.errors import as_local_error
 from nonsuch.system.programs import forbids_programs
-
-T = TypeVar("T")
 
 OWN_LEVELS = 8
 """Folders above a copy that belong to it alone."""
@@ -112,7 +109,7 @@ class Workspace:
             await self._run_in_thread(copy.remove)
             await self._removed.wait()
 
-    async def _run_in_thread(self, work: Callable[[], T]) -> T:
+    async def _run_in_thread[T](self, work: Callable[[], T]) -> T:
         return await asyncio.wrap_future(self._thread.submit(work))
 
     def _make_copy(self, submission: Submission, copy: Copy) -> Submission:

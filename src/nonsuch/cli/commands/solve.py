@@ -208,7 +208,7 @@ class _SolveRun:
         number = next(iter(endings + hangups), signal.SIGINT)
         return EXIT_SIGNAL + number if series.stopped or hangups else code
 
-    def _proofs_with_bar(self, solver: Solver) -> Generator[Proof, None, None]:
+    def _proofs_with_bar(self, solver: Solver) -> Generator[Proof]:
         """The bar must not stand in the lines of a proof, nor in the unfinished line of JSON."""
         series, is_document = solver.series, self.task.question.subject.preset.document is not None
         bar, is_tty = command_bar(partial(describe_search, series.expected_work)), output.is_tty

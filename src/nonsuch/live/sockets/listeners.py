@@ -16,7 +16,6 @@ import ssl
 from collections.abc import Awaitable, Callable, Sized
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 from nonsuch.errors import LocalError
 from nonsuch.live.sockets import connections
@@ -32,7 +31,6 @@ from nonsuch.text.addresses import HostPort, is_loopback, unmap_ipv4
 BACKLOG = 4096
 """Connections that the system keeps until they are accepted: thousands may come at once."""
 
-T = TypeVar("T")
 
 KEPT_SECONDS = 60.0
 """How long Linux keeps a closed connection (TCP_TIMEWAIT_LEN)."""
@@ -212,7 +210,7 @@ def _advice_if_port_taken(error: BaseException, port: int) -> str:
     return sockets.port_taken_advice(port) if is_taken else ""
 
 
-async def retry_until_free(port: int, listen: Callable[[], Awaitable[T]]) -> T:
+async def retry_until_free[T](port: int, listen: Callable[[], Awaitable[T]]) -> T:
     """The result of `listen`, which is called again while only ended connections keep the port.
 
     Raises the error of `listen` if a program uses the port, or if it does not get free in time.

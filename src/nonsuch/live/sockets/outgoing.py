@@ -22,13 +22,13 @@ from ipaddress import IPv4Address
 from itertools import cycle, zip_longest
 from pathlib import Path
 from selectors import EVENT_WRITE
+from time import monotonic
 
 from nonsuch.errors import LocalError
 from nonsuch.live.sockets.pinning import FingerprintCheck, WrongFingerprint
 from nonsuch.node import Wire
 from nonsuch.protocols.service_detection import HTTP_PROBE, Service, service_of
 from nonsuch.search.engines.background_loop import call_in_thread, start_call
-from nonsuch.system.clock import monotonic
 from nonsuch.system.interruptible_waits import Latch
 from nonsuch.system.sockets import NO_DELAY, begin_connection, connect_error, ready_sockets
 from nonsuch.system.timers import TimeLimit

@@ -18,7 +18,6 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from functools import lru_cache
-from typing import TypeVar
 
 import msgspec
 
@@ -92,8 +91,6 @@ _URI = re.compile(
 """BIP 21 and 321: `bitcoin:ADDRESS?amount=0.1` or `bitcoin:?bc=ADDRESS`, as QR codes have it."""
 
 _QUOTES = "\"'`<>“”‘’„«»"
-
-P = TypeVar("P", int, str)
 
 
 class NotAnAddress(LocalError):
@@ -205,7 +202,7 @@ def format_address(script: bytes, chain: str) -> str:
     return _encode_segwit(_prefix_for_chain(_HUMAN_PARTS, chain), version, script[2:])
 
 
-def _prefix_for_chain(prefixes: Mapping[P, tuple[str, ...]], chain: str) -> P:
+def _prefix_for_chain[P: (int, str)](prefixes: Mapping[P, tuple[str, ...]], chain: str) -> P:
     return next(prefix for prefix, chains in prefixes.items() if chain in chains)
 
 

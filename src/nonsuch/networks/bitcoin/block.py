@@ -14,7 +14,6 @@ zeros there, and so `offered_version` clears these bits.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TypeAlias
 
 import msgspec
 
@@ -29,7 +28,7 @@ HEADER_BYTES = LAYOUT.size
 VERSION_MASK = 0x1FFFE000
 """BIP 320: the bits of a version that miners may change."""
 
-HashShare: TypeAlias = Callable[[bytes, bytes, Sequence[bytes]], bytes]
+type HashShare = Callable[[bytes, bytes, Sequence[bytes]], bytes]
 """Takes a header without its Merkle root, a coinbase and its branches; returns the block's hash."""
 
 

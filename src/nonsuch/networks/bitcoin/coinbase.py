@@ -19,7 +19,6 @@ from __future__ import annotations
 
 import struct
 from functools import lru_cache
-from typing import TypeAlias
 
 import msgspec
 
@@ -52,7 +51,7 @@ _WITNESS = b"\x01\x20" + bytes(32)
 """BIP 141: one item of 32 bytes, which the commitment covers. Nodes choose zeros."""
 
 
-Outputs: TypeAlias = tuple[tuple[int, bytes], ...]
+type Outputs = tuple[tuple[int, bytes], ...]
 """The satoshis and the script of each output."""
 
 

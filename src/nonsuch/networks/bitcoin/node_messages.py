@@ -6,7 +6,7 @@ there. `networks/bitcoin/bitcoind/follower.py` speaks with the node.
 
 from __future__ import annotations
 
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from msgspec import Struct
 
@@ -74,7 +74,7 @@ class ChainTold(Struct, frozen=True):
     blocks: tuple[MinedBlock, ...]
 
 
-ToNode: TypeAlias = FoundBlock | BlockAsked | ChainAsked
+ToNode = FoundBlock | BlockAsked | ChainAsked
 """What the core sends."""
 
 

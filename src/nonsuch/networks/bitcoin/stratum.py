@@ -19,7 +19,7 @@ import re
 import struct
 from binascii import a2b_hex
 from functools import lru_cache
-from typing import Annotated, Literal, TypeVar
+from typing import Annotated, Literal
 
 import msgspec
 from msgspec import Meta, Raw
@@ -74,8 +74,6 @@ NO_REASON = "the pool gave no reason"
 _NUMBER = re.compile("(?:0x)?([0-9a-fA-F]{1,8})")
 _HEX = re.compile("(?:[0-9a-fA-F]{2})*")
 _ODD_HEX = re.compile("[0-9a-fA-F]*")
-
-T = TypeVar("T")
 
 
 class _Line(msgspec.Struct):
@@ -599,7 +597,7 @@ def _encode_result(request: bytes, result: object) -> bytes:
     return b'{"id":%b,"result":%b,"error":null}\n' % (request, msgspec.json.encode(result))
 
 
-def _decode_params(kind: type[T], params: Raw) -> T:
+def _decode_params[T](kind: type[T], params: Raw) -> T:
     """The parameters of a call.
 
     If they are not valid at first, these mistakes are repaired: null, Latin-1, and a single value

@@ -6,7 +6,7 @@ line of text, or as one line of JSON.
 
 from __future__ import annotations
 
-from typing import Literal, TypeAlias
+from typing import Literal
 
 import msgspec
 
@@ -122,4 +122,4 @@ class Standings(msgspec.Struct, frozen=True):
     blocks: tuple[str, ...]
 
 
-Reply: TypeAlias = Welcome | Work | Accepted | Refused | TaskChanged | Table
+Reply = Welcome | Work | Accepted | Refused | TaskChanged | Table

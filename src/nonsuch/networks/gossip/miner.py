@@ -22,7 +22,6 @@ import hashlib
 import math
 from collections import Counter
 from collections.abc import Iterable
-from typing import TypeAlias
 
 import msgspec
 
@@ -92,7 +91,7 @@ CHAIN_SUBJECT = "chain"
 ITSELF = Peer(node.LOCAL, "itself")
 """The sender of own blocks."""
 
-_BlockAdded: TypeAlias = Extended[GossipBlock] | Reorged[GossipBlock] | SideBranch[GossipBlock]
+type _BlockAdded = Extended[GossipBlock] | Reorged[GossipBlock] | SideBranch[GossipBlock]
 
 
 def _beats_tip(entry: Entry[GossipBlock], tip: Entry[GossipBlock], is_own: bool) -> bool:

@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 
-class EncodedOnce(Generic[T]):
+class EncodedOnce[T]:
     """An encoder that keeps the last value and its bytes.
 
     It recognises only the same object, which must not change: to compare two chains would take as

@@ -17,7 +17,6 @@ from collections import deque
 from collections.abc import Callable, Coroutine
 from concurrent.futures import CancelledError, Future, InvalidStateError
 from functools import partial
-from typing import ParamSpec, TypeVar
 
 from nonsuch.errors import LocalError
 from nonsuch.subprocesses.executor import settle
@@ -28,10 +27,6 @@ from nonsuch.system.forks import after_fork
 from nonsuch.system.greenlets import has_green_threads
 from nonsuch.system.interruptible_waits import Latch
 from nonsuch.system.signals import blocked
-
-P = ParamSpec("P")
-T = TypeVar("T")
-R = TypeVar("R")
 
 REPORTS_MAX = 64
 """Reports that wait for a slow observer; older ones are dropped."""
@@ -44,7 +39,7 @@ class LoopHandle:
         self._loop = loop
         self._started = dict[Future[object], Coroutine[object, object, object]]()
 
-    def run(self, work: Coroutine[object, object, T], seconds: float) -> T:
+    def run[T](self, work: Coroutine[object, object, T], seconds: float) -> T:
         """Run a coroutine and wait for it. Raises `TimeoutError` if it takes longer."""
         try:
             latch, stopwatch = Latch(future := self.start(work)), Stopwatch()
@@ -60,7 +55,7 @@ class LoopHandle:
         with contextlib.suppress(OSError, CancelledError):
             self.run(work, seconds)
 
-    def start(self, work: Coroutine[object, object, T]) -> Future[T]:
+    def start[T](self, work: Coroutine[object, object, T]) -> Future[T]:
         """Run a coroutine without waiting. If the loop ends first, it raises `CancelledError`."""
         future = Future[T]()
         with contextlib.suppress(RuntimeError):  # The loop is closed.
@@ -77,7 +72,7 @@ class LoopHandle:
                 future.set_exception(CancelledError())
                 work.close()
 
-    def call(self, function: Callable[P, object], *args: P.args, **kwargs: P.kwargs) -> None:
+    def call[**P](self, function: Callable[P, object], *args: P.args, **kwargs: P.kwargs) -> None:
         """Call a function soon, without waiting."""
         self._loop.call_soon_threadsafe(partial(function, *args, **kwargs))
 
@@ -143,7 +138,7 @@ def _cancel_task_of(work: Coroutine[object, object, object]) -> None:
             task.cancel()
 
 
-def call_in_thread(work: Callable[[], T]) -> asyncio.Future[T]:
+def call_in_thread[T](work: Callable[[], T]) -> asyncio.Future[T]:
     """Like `asyncio.to_thread`, but in a new daemon thread. Raises `ThreadsRefused`.
 
     The loop's executor belongs to the program, has few threads, and ends with the main thread.
@@ -151,7 +146,7 @@ def call_in_thread(work: Callable[[], T]) -> asyncio.Future[T]:
     return asyncio.wrap_future(start_call(work))
 
 
-def start_call(work: Callable[[], T]) -> Future[T]:
+def start_call[T](work: Callable[[], T]) -> Future[T]:
     """The same for a caller without an event loop."""
     future: Future[T] = Future()
     call = partial(contextvars.copy_context().run, settle, future, work)
@@ -160,7 +155,7 @@ def start_call(work: Callable[[], T]) -> Future[T]:
     return future
 
 
-def run_beside(
+def run_beside[R, T](
     begin: Callable[[Callable[[R], None]], Coroutine[object, object, T]],
     observe: Callable[[R], None] | None = None,
 ) -> T:

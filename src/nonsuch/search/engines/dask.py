@@ -34,7 +34,7 @@ from collections.abc import Callable, Container, Iterator
 from concurrent.futures import Executor, Future
 from operator import attrgetter
 from sysconfig import get_python_version
-from typing import ParamSpec, TypeVar, cast
+from typing import cast
 
 import cloudpickle
 from distributed import CancelledError, Client, KilledWorker
@@ -87,10 +87,8 @@ def reply():
 and bytecode crashes another Python. It needs only Dask, so a worker can report a missing package.
 `work` may have bytecode, such as that of a class in `__main__`."""
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
-_Reply = tuple[T] | tuple[str, str]
+type _Reply[T] = tuple[T] | tuple[str, str]
 """The result of a call, or the address of a worker and why it cannot read the call."""
 
 _log = logging.getLogger(__name__)
@@ -190,7 +188,7 @@ class _DaskSession(Executor):
 
     # Calls.
 
-    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+    def submit[**P, T](self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         """Have a worker call `fn(*args, **kwargs)`."""
         future: Future[T] = Future()
         job = job_of(args)
@@ -205,7 +203,7 @@ class _DaskSession(Executor):
         future.add_done_callback(self._on_future_done)
         return future
 
-    async def _call(self, call: Callable[[], _Reply[T]]) -> T:
+    async def _call[T](self, call: Callable[[], _Reply[T]]) -> T:
         """The result of the first worker that can read the call."""
         while self.is_connected:
             if (workers := self.roster.candidates()) == []:
@@ -217,7 +215,7 @@ class _DaskSession(Executor):
                 self.roster.refuse(*reply)
         raise SchedulerLost("its scheduler is gone")
 
-    async def _call_on(self, workers: list[str] | None, call: Callable[[], T]) -> T | None:
+    async def _call_on[T](self, workers: list[str] | None, call: Callable[[], T]) -> T | None:
         """None if all of these workers have left: Dask would wait for them for ever."""
         # One name for the whole package, so that the scheduler learns how long a piece takes. The
         # session's name is in the key too, because an old session may still have pieces there.
@@ -241,7 +239,7 @@ class _DaskSession(Executor):
             if not theirs.done():
                 theirs.release()
 
-    async def _fetch(self, theirs: DaskFuture[T]) -> T:
+    async def _fetch[T](self, theirs: DaskFuture[T]) -> T:
         try:
             return cast(T, await self.client.gather(theirs))
         except CancelledError as error:
@@ -264,7 +262,7 @@ class _DaskSession(Executor):
         finally:  # Or the scheduler would keep the result, and repeat the search if it lost it.
             theirs.release()
 
-    def _on_future_done(self, future: Future[T]) -> None:
+    def _on_future_done[T](self, future: Future[T]) -> None:
         with self._lock:
             self._in_flight.pop(future, None)  # type: ignore[arg-type]
 
@@ -320,7 +318,7 @@ def _cancel_all(futures: list[Future[object]]) -> None:
         future.cancel()
 
 
-def _pickled_call(call: functools.partial[T]) -> Callable[[], _Reply[T]]:
+def _pickled_call[T](call: functools.partial[T]) -> Callable[[], _Reply[T]]:
     """A call that checks its worker first, made of functions that every Python with Dask has."""
     checks = [*_checks_for(call.args[0])] if job_of(call.args) else []
     work = cloudpickle.dumps((call, checks, [check() for check in checks]))

@@ -22,6 +22,7 @@ from collections.abc import Callable
 from concurrent.futures import CancelledError, Future, InvalidStateError
 from concurrent.futures import TimeoutError as NotYet
 from contextlib import suppress
+from time import monotonic
 
 from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import LocalError
@@ -35,7 +36,6 @@ from nonsuch.search.progress import Progress
 from nonsuch.search.scrypt import memory_for, tables_for
 from nonsuch.search.searcher import PROGRESS_SECONDS, Searcher
 from nonsuch.search.segments import warn_of_slow_way
-from nonsuch.system.clock import monotonic
 from nonsuch.work.goals import Goal
 from nonsuch.work.nonce import NonceEncoding
 from nonsuch.work.puzzle import Puzzle

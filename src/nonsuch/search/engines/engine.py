@@ -18,7 +18,7 @@ import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, Future
 from contextlib import contextmanager, nullcontext, suppress
-from typing import NamedTuple, ParamSpec, Protocol, TypeVar, runtime_checkable
+from typing import NamedTuple, Protocol, runtime_checkable
 from weakref import WeakValueDictionary
 
 from nonsuch.basics.bounded_dict import BoundedDict
@@ -39,8 +39,6 @@ SLOTS_MAX = 2048
 HALTED_MAX = 4096
 """Halted jobs that are remembered, because some of their pieces may arrive later."""
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
 _start_lock = free_in_forks(threading.RLock())
 
@@ -108,7 +106,7 @@ class PieceEngine(Engine, Protocol):
         """Stop all running pieces of this job, within about 100 ms."""
 
 
-def submit_to(
+def submit_to[**P, T](
     executor: Executor, work: Callable[P, T], *args: P.args, **kwargs: P.kwargs
 ) -> Future[T]:
     """The result of `executor.submit`. Raises `LocalError` if that is not a future."""

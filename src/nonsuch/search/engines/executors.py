@@ -29,7 +29,7 @@ from collections.abc import Callable
 from concurrent.futures import BrokenExecutor, Executor, Future
 from contextlib import suppress
 from pathlib import Path
-from typing import ParamSpec, TypeVar, cast
+from typing import cast
 
 from nonsuch.errors import LocalError
 from nonsuch.search.engines import engine
@@ -44,8 +44,6 @@ CLOSE_SECONDS = 5.0
 
 _FORM = re.compile(r"([\w.]+):([\w.]+)(?:\?slots=(\d{1,9}))?")
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
 _log = logging.getLogger(__name__)
 
@@ -112,7 +110,7 @@ class _HaltableExecutor(Executor):
         self._executor = executor
         self._path = path
 
-    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+    def submit[**P, T](self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         if fn is engine.perform:
             piece = cast(Piece, args[0])
             return cast("Future[T]", self._executor.submit(perform_watched, self._path, piece))
@@ -125,7 +123,7 @@ class _BorrowedExecutor(Executor):
     def __init__(self, executor: Executor) -> None:
         self.executor = executor
 
-    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+    def submit[**P, T](self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         return engine.submit_to(self.executor, fn, *args, **kwargs)
 
 

@@ -20,12 +20,11 @@ import threading
 from collections.abc import Callable, Mapping
 from concurrent.futures import CancelledError, Executor, Future, InvalidStateError
 from dataclasses import dataclass
-from typing import Generic, ParamSpec, TypeVar
+from time import monotonic
 
 from nonsuch.errors import LocalError
 from nonsuch.search.engines.engine import submit_to
 from nonsuch.subprocesses.refused_threads import refusal_error, refuse_in_fork, start_if_allowed
-from nonsuch.system.clock import monotonic
 
 LOSSES_MAX = 10
 """An executor is given up after more losses in a row than this, and so is a call."""
@@ -34,14 +33,12 @@ WAIT_SECONDS_MIN = 0.1
 WAIT_SECONDS_MAX = 5.0
 """The shortest and longest pause before trying again to make an executor; it doubles."""
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
 _log = logging.getLogger(__name__)
 
 
 @dataclass(slots=True, eq=False)
-class _PendingCall(Generic[T]):
+class _PendingCall[T]:
     """A submitted call: the future that was returned for it, and the executor that has it now."""
 
     send: Callable[[Executor], Future[T]]
@@ -81,7 +78,7 @@ class ResilientExecutor(Executor):
         self.executor: Executor | None = make()
         """The current executor; None while a new one is made, and after `shutdown`."""
 
-    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+    def submit[**P, T](self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         """Have `fn(*args, **kwargs)` called, if necessary more than once.
 
         Raises `LocalError` if the executor was given up.
@@ -101,7 +98,7 @@ class ResilientExecutor(Executor):
             self._submit_call(call, executor)
         return future
 
-    def _submit_call(self, call: _PendingCall[T], executor: Executor) -> None:
+    def _submit_call[T](self, call: _PendingCall[T], executor: Executor) -> None:
         try:
             call.inner = inner = call.send(executor)
         except Exception as error:  # noqa: BLE001  # set in the call's future
@@ -113,7 +110,9 @@ class ResilientExecutor(Executor):
 
     # Results and errors.
 
-    def _on_attempt_done(self, call: _PendingCall[T], executor: Executor, inner: Future[T]) -> None:
+    def _on_attempt_done[T](
+        self, call: _PendingCall[T], executor: Executor, inner: Future[T]
+    ) -> None:
         error = CancelledError() if inner.cancelled() else inner.exception()
         if error is not None:
             self._on_error(call, executor, error)
@@ -122,7 +121,7 @@ class ResilientExecutor(Executor):
         with contextlib.suppress(InvalidStateError):  # It was cancelled meanwhile.
             call.future.set_result(inner.result())
 
-    def _on_error(self, call: _PendingCall[T], executor: Executor, error: BaseException) -> None:
+    def _on_error[T](self, call: _PendingCall[T], executor: Executor, error: BaseException) -> None:
         if call.future.done() or call.executor is not executor:
             return  # It was cancelled, or already sent again.
         if isinstance(error, self._lost):
@@ -136,7 +135,7 @@ class ResilientExecutor(Executor):
             with contextlib.suppress(InvalidStateError):
                 call.future.set_exception(error)
 
-    def _on_future_done(self, call: _PendingCall[T], future: Future[T]) -> None:
+    def _on_future_done[T](self, call: _PendingCall[T], future: Future[T]) -> None:
         with self._lock:
             self._calls.pop(call, None)  # type: ignore[arg-type]
         if future.cancelled():

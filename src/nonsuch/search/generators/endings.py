@@ -15,12 +15,12 @@ from __future__ import annotations
 
 import itertools
 from dataclasses import dataclass, replace
+from functools import cached_property
 
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.layout import Field, require_digits
 from nonsuch.search.generators.word_tables import Tail, tail_of
-from nonsuch.system.forks import CachedProperty
 from nonsuch.work.nonce import Digits, text_count
 
 STEMS_WORTH_NONCES = 2**18
@@ -33,19 +33,19 @@ class Stems(Field):
 
     ending_width: int
 
-    @CachedProperty
+    @cached_property
     def digits(self) -> Digits:
         """How stems are written. They count from 0."""
         whole = require_digits(self.puzzle)
         classes = whole.classes[self.ending_width :][: self.width]
         return Digits(classes, self.width, (text_count(classes),), restarts=False, is_little=False)
 
-    @CachedProperty
+    @cached_property
     def endings(self) -> int:
         """The nonces of one stem: fewer than a row has, and at most 1,000."""
         return text_count(self._ending_classes)
 
-    @CachedProperty
+    @cached_property
     def ending_table(self) -> Tail:
         """The message schedule of the last block, for each ending."""
         _, blocks, length = self._padded_last_blocks(0)

@@ -12,7 +12,7 @@ import functools
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from types import ModuleType
-from typing import Protocol, TypeVar, cast
+from typing import Protocol, cast
 
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.cache import read_cache, write_cache
@@ -39,7 +39,6 @@ class Processor:
 Scan = Callable[[object], int]
 """Takes `ctypes.byref(job)` and lets go of the interpreter; 1 at a candidate, else 0."""
 
-F = TypeVar("F")
 
 _SCAN_PROTOTYPE = ctypes.CFUNCTYPE(ctypes.c_int32, ctypes.POINTER(ScanJob))
 
@@ -105,7 +104,7 @@ def compile_module(ir: str, processor: Processor) -> Scan:
     return compile_functions(ir, processor, {FUNCTION_NAME: _SCAN_PROTOTYPE})[FUNCTION_NAME]
 
 
-def compile_functions(
+def compile_functions[F](
     ir: str, processor: Processor, prototypes: Mapping[str, Callable[[int], F]]
 ) -> dict[str, F]:
     """Functions of the module by name, likewise. Each prototype is a function type of `ctypes`."""

@@ -38,6 +38,7 @@ import itertools
 import struct
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import cached_property
 from operator import sub, xor
 from typing import NamedTuple
 
@@ -55,7 +56,6 @@ from nonsuch.search.generators.word_tables import (
     derived_table,
     tail_of,
 )
-from nonsuch.system.forks import CachedProperty
 from nonsuch.work.nonce import Decimal, Digits, Raw, digits_of, text_count
 from nonsuch.work.puzzle import DIGEST_BITS, Puzzle, rank_table
 
@@ -271,19 +271,19 @@ class Field:
         """The same nonces in another version of the puzzle."""
         return self if version == self.puzzle else Field(version, self.width)
 
-    @CachedProperty
+    @cached_property
     def algorithm(self) -> Algorithm:
         """What the code computes."""
         algorithm = algorithm_of(self.puzzle)
         assert algorithm is not None, "there is no field without one"
         return algorithm
 
-    @CachedProperty
+    @cached_property
     def digits(self) -> Digits:
         """How its nonces are written."""
         return require_digits(self.puzzle)
 
-    @CachedProperty
+    @cached_property
     def zero(self) -> int:
         """The nonce from which its rows and chunks are counted."""
         return self.digits.zero(self.width)
@@ -296,17 +296,17 @@ class Field:
         """Where the chunk of this nonce begins."""
         return nonce - (nonce - self.zero) % self.chunk
 
-    @CachedProperty
+    @cached_property
     def radix(self) -> Radix:
         """How its digits are spread over lanes, rows and chunks."""
         return _radix_of_classes(self.digits.classes)
 
-    @CachedProperty
+    @cached_property
     def chunk(self) -> int:
         """Nonces a chunk: less than the radix's where the field is narrow."""
         return text_count(self.radix.classes[: self.width])
 
-    @CachedProperty
+    @cached_property
     def layout(self) -> Layout:
         """The key under which code for this field is compiled."""
         lane_bytes = self._digit_offsets(range(self.radix.lane_digits))
@@ -327,12 +327,12 @@ class Field:
             zero_words=self.algorithm.zero_words(end.length - end.before - self._nonce_block_start),
         )
 
-    @CachedProperty
+    @cached_property
     def scan_nonces_max(self) -> int:
         """A kernel halts only between rows. So of a longer row, one call gets this many nonces."""
         return SCAN_BLOCKS_MAX // self.layout.blocks
 
-    @CachedProperty
+    @cached_property
     def lane_table(self) -> tuple[Words, ...]:
         """For each word of `layout.vary`, what each lane of a row adds to it. Shared, read-only."""
         return self._lane_delta_tables(sub)
@@ -351,7 +351,7 @@ class Field:
     def _lane_delta_tables(self, minus: Difference) -> tuple[Words, ...]:
         return _lane_table(self.radix, self._relative_offsets(range(self.radix.lane_digits)), minus)
 
-    @CachedProperty
+    @cached_property
     def row_table(self) -> Words:
         """`ROW_WORDS` words for each row of a chunk, to be added from word `row_word` on."""
         rows, positions = self.chunk // self.radix.row, self._row_digits
@@ -394,7 +394,7 @@ class Field:
         word, byte = divmod(offset, WORD_SIZE)
         return word, characters[digit] - characters[digit - 1] << 8 * (WORD_SIZE - 1 - byte)
 
-    @CachedProperty
+    @cached_property
     def _lowest_chunk_digit(self) -> tuple[bytes, int]:
         """The characters and the byte of the lowest digit in which two chunks differ."""
         digit_index = len(self.radix.classes)
@@ -415,7 +415,7 @@ class Field:
     # blocks that only the high digits of a chunk reach, and from `_nonce_block_start` on the
     # blocks that the kernel hashes.
 
-    @CachedProperty
+    @cached_property
     def _nonce_block_start(self) -> int:
         first = min(self._digit_offsets(range(self._row_digits.stop)))
         return first - first % self.algorithm.block_size

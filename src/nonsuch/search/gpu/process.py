@@ -19,7 +19,7 @@ import threading
 from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar, cast
+from typing import TYPE_CHECKING, cast
 
 from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search.gpu import webgpu
@@ -49,8 +49,6 @@ WRITTEN_BYTES_MAX = 2**14
 """How much is kept of what a driver writes to standard error: three times a panic of wgpu."""
 
 CAUSE_LENGTH_MAX = 200
-
-T = TypeVar("T")
 
 
 class DriverFailed(Exception):
@@ -88,7 +86,7 @@ class GpuProcess(Worker):
             self.end()
             raise
 
-    def ask(self, call: Callable[[], T], seconds_max: float) -> T:
+    def ask[T](self, call: Callable[[], T], seconds_max: float) -> T:
         """Have a function called there. Raises `DriverFailed`.
 
         If the answer takes longer than `seconds_max`, the process is ended. A pause of the calling
@@ -96,7 +94,7 @@ class GpuProcess(Worker):
         """
         return cast(T, self.ask_unless(Halt(), call, seconds_max))
 
-    def ask_unless(self, halt: Halt, call: Callable[[], T], seconds_max: float) -> T | None:
+    def ask_unless[T](self, halt: Halt, call: Callable[[], T], seconds_max: float) -> T | None:
         """The same, but None once `halt` is set."""
         pipe = self._acquire_pipe(halt)
         if pipe is None:

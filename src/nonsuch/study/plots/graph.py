@@ -7,7 +7,7 @@ with a colour and a marker. `file.py` draws this as a file, and the dashboard on
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from nonsuch.errors import LocalError
 from nonsuch.study.experiment import Experiment, Measure, Parameter, Point, Theory, Value
@@ -41,7 +41,7 @@ REMARKS_MAX = 3
 
 _BOUNDS = {"at most": "upper limit", "at least": "lower limit", "about": "approximation"}
 
-Line: TypeAlias = Sequence[tuple[Value, Theory]]
+type Line = Sequence[tuple[Value, Theory]]
 """What theory says at some values of the horizontal axis."""
 
 

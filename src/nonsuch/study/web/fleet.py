@@ -11,6 +11,7 @@ import asyncio
 import contextlib
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
+from time import monotonic
 
 import msgspec
 
@@ -27,7 +28,6 @@ from nonsuch.study.web import rows
 from nonsuch.study.web.picture import BlockSent, BlockWithheld, HistoryBegun, StudyDrawn
 from nonsuch.study.web.plot import StudyPlot
 from nonsuch.system import quoting
-from nonsuch.system.clock import monotonic
 from nonsuch.text.program_name import option_of, program
 from nonsuch.text.user_scripts import describe_mistake
 from nonsuch.web.feed import Feed

@@ -17,7 +17,7 @@ import asyncio
 import functools
 from collections.abc import Callable, Iterable
 from concurrent.futures import Executor, Future
-from typing import ParamSpec, TypeVar, cast
+from typing import cast
 
 from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.search.engines.engine import Answer, Piece, perform
@@ -32,9 +32,6 @@ from nonsuch.work.shares import share_limit
 HITS_EXPECTED = 40
 """If a target is easy, a piece is cut after this many expected proofs: the first one ends it. That
 none of them comes has odds of 1 in 10**17."""
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 class _Search:
@@ -172,7 +169,7 @@ class TabEngine(Executor):
         """Whether the page has anything to search."""
         return bool(self._searches)
 
-    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+    def submit[**P, T](self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         """Have the page search a piece.
 
         Raises `LocalError` for any other call, for too many pieces, and for a puzzle that browsers

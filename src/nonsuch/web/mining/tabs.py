@@ -14,7 +14,7 @@ import secrets
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 import msgspec
 
@@ -47,8 +47,6 @@ TABS_MAX = 250
 
 NAME_CHARACTERS_MAX = 24
 ID_BYTES = 16
-
-T = TypeVar("T")
 
 
 class MinerCore(Core, Protocol):
@@ -271,7 +269,7 @@ class Mining:
             raise UnknownNode("this server does not know this page any more: start again")
         return tab
 
-    async def run_beside(self, work: Callable[[str], T], name: str) -> T:
+    async def run_beside[T](self, work: Callable[[str], T], name: str) -> T:
         """Call this in the thread of all pages, so that equal calls do not run at the same time."""
         return await asyncio.get_running_loop().run_in_executor(self.beside, work, name)
 

@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from typing import TypeVar
 
 from nonsuch.errors import NonsuchError
 from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable, NodeWrong, SubmitResult
@@ -32,8 +31,6 @@ CHECK_SECONDS = 30.0
 SECOND_LOOK_SECONDS = 10.0
 """How long the node in use may lack a block that another one has. A small computer needs some
 seconds to check a block."""
-
-T = TypeVar("T")
 
 
 class FallbackNode:
@@ -81,7 +78,7 @@ class FallbackNode:
         limit = seconds + PATIENCE_SECONDS
         return await self._call_or_failover(lambda node: node.has_grown(template, seconds), limit)
 
-    async def _call_or_failover(
+    async def _call_or_failover[T](
         self, ask: Callable[[RpcNode], Awaitable[T]], seconds: float | None = None
     ) -> T:
         """Ask the node in use, or another one if it fails or takes longer."""
@@ -212,7 +209,7 @@ class FallbackNode:
                 )
 
 
-async def _await_with_timeout(node: RpcNode, answer: Awaitable[T], seconds: float | None) -> T:
+async def _await_with_timeout[T](node: RpcNode, answer: Awaitable[T], seconds: float | None) -> T:
     try:
         async with timeout(seconds):
             return await answer

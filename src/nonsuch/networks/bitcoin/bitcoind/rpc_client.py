@@ -12,7 +12,7 @@ import ssl
 from base64 import b64encode
 from http import HTTPStatus
 from pathlib import Path
-from typing import Annotated, NamedTuple, TypeVar
+from typing import Annotated, NamedTuple
 from urllib.parse import unquote
 
 import msgspec
@@ -99,8 +99,6 @@ _UNKNOWN_RULE = re.compile("Support for '(.+?)' rule requires explicit client su
 """Bitcoin Core, src/rpc/mining.cpp: the caller did not name this rule."""
 
 _HASH = re.compile(r"[0-9a-f]{64}")
-
-T = TypeVar("T")
 
 
 class _Error(msgspec.Struct, frozen=True):
@@ -476,7 +474,7 @@ class RpcNode:
                 " -server, or correct the address"
             ) from None
 
-    def _decode(self, result: Raw, kind: type[T]) -> T:
+    def _decode[T](self, result: Raw, kind: type[T]) -> T:
         try:
             return msgspec.json.decode(result, type=kind)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:

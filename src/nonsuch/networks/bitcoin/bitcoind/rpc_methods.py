@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import TypeVar
 
 import msgspec
 from msgspec import Raw, Struct
@@ -70,8 +69,6 @@ as one.
 _REFUSED = {MISSING: NOT_ACCEPTED, KNOWN: IN_CHAIN}
 """The codes of refused transactions, by the reason."""
 
-T = TypeVar("T")
-
 
 class RpcError(Exception):
     """An error for the caller, with Bitcoin Core's code."""
@@ -98,7 +95,7 @@ class _Params:
         self._named = values if isinstance(values, Mapping) else {}
         self._positional = [] if isinstance(values, Mapping) else [*values]
 
-    def next(self, name: str, kind: type[T], default: T | None = None) -> T:
+    def next[T](self, name: str, kind: type[T], default: T | None = None) -> T:
         """The next parameter. Without a default it must be there."""
         value = self._positional.pop(0) if self._positional else self._named.get(name)
         if value is None:

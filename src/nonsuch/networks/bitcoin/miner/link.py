@@ -19,7 +19,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Sequence
-from typing import Concatenate, ParamSpec
+from typing import Concatenate
 
 import msgspec
 
@@ -52,8 +52,6 @@ _OPTIONAL: dict[type, str] = {
     messages.SuggestDifficulty: "mining.suggest_difficulty",
 }
 """Requests that a pool need not know."""
-
-P = ParamSpec("P")
 
 
 class Login(msgspec.Struct, frozen=True):
@@ -230,7 +228,7 @@ class Stratum1Link(BaseLink):
         """Send a share, which has the changed bits of its version."""
         self.send(share)
 
-    def _send_request(
+    def _send_request[**P](
         self, kind: Callable[Concatenate[bytes, P], object], *fields: P.args, **named: P.kwargs
     ) -> None:
         request = self.new_id()

@@ -11,8 +11,6 @@ a default here.
 
 from __future__ import annotations
 
-from typing import TypeAlias
-
 import msgspec
 
 from nonsuch.networks.bitcoin.node_messages import Result
@@ -150,9 +148,9 @@ def window_subject(number: int) -> str:
     return f"window-{number}"
 
 
-OfBlocks: TypeAlias = BlockKept | BlockPaid | BlockShared | PoolMarked
+OfBlocks = BlockKept | BlockPaid | BlockShared | PoolMarked
 """The records from which the found blocks are restored."""
 
-Record: TypeAlias = SharesCounted | WorkerRecent | WindowWork | PoolKeyed | OfBlocks
+Record = SharesCounted | WorkerRecent | WindowWork | PoolKeyed | OfBlocks
 
 encode_record, decode_record = record_codec(Record)

@@ -11,7 +11,7 @@ ever meets the share's difficulty, so `hashlib` finds the block.
 
 from __future__ import annotations
 
-from typing import ClassVar, TypeAlias
+from typing import ClassVar
 
 from nonsuch.errors import RemoteError
 from nonsuch.networks.bitcoin.block import VERSION_MASK, HashShare, MiningJob, offered_version
@@ -29,7 +29,7 @@ TIMESTAMP_AHEAD_MAX = 7000
 """How far after its job a device may date a share. Nodes refuse a block two hours ahead."""
 
 
-Share: TypeAlias = Submit | v2.StandardShare | v2.ExtendedShare
+Share = Submit | v2.StandardShare | v2.ExtendedShare
 
 _ERRORS = {
     Code.STALE: Error.STALE,
@@ -78,7 +78,7 @@ def accept_message(share: Share, difficulty: float) -> Accepted | v2.SharesAccep
     return v2.SharesAccepted(share.channel, share.sequence, 1, min(int(difficulty), 2**64 - 1))
 
 
-HeaderFields: TypeAlias = tuple[bytes, int, int, int]
+type HeaderFields = tuple[bytes, int, int, int]
 """The extranonces, the timestamp, the nonce and the version of a header."""
 
 

@@ -17,7 +17,6 @@ import hashlib
 import hmac
 import struct
 from collections.abc import Callable
-from typing import TypeAlias
 
 from coincurve import PrivateKey, PublicKey, PublicKeyXOnly
 from coincurve._libsecp256k1 import ffi, lib
@@ -30,7 +29,7 @@ from nonsuch.networks.bitcoin.stratum import KEY_BYTES
 from nonsuch.networks.bitcoin.stratum2.keys import SECRET_BYTES, new_secret
 from nonsuch.networks.bitcoin.stratum2.messages import NUMBER_MAX, KeyShown
 
-RandomBytes: TypeAlias = Callable[[int], bytes]
+type RandomBytes = Callable[[int], bytes]
 """`secrets.token_bytes`, or a function with a seed in a simulation."""
 
 TAG_BYTES = 16

@@ -9,7 +9,6 @@ import math
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from typing import TypeVar
 
 from nonsuch.checking import CannotTell, Link, Trial, Wrong
 from nonsuch.checking.links import shown
@@ -30,8 +29,6 @@ from nonsuch.networks.contest.messages import (
 )
 from nonsuch.networks.contest.wire import LineWire
 from nonsuch.protocols.service_detection import CONTEST, refusal
-
-T = TypeVar("T")
 
 CODE, NAME = "47110815", "example"
 
@@ -62,7 +59,7 @@ class MockContest:
         await self._trial.called("contest", self._on_connection, code=CODE)
         await self._expect_line(lambda: self.players, "Your program sends no line with HELLO.")
 
-    async def _expect_line(self, condition: Callable[[], T | None], missing: str) -> T:
+    async def _expect_line[T](self, condition: Callable[[], T | None], missing: str) -> T:
         """Wait. A silence gets its cause, if the last bytes of the program show one."""
         needed = WORK_FACTOR_MAX * 2**self.work.bits / SHELL_HASH_RATE if self.players else 0
         try:

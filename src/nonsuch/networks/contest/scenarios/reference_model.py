@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from hashlib import sha256
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from nonsuch.networks.contest.records import Answer
 from nonsuch.scenarios.base import Broken
@@ -17,7 +17,7 @@ START, FIND, MINE, FAST, ATTACK = range(5)
 FIND_BITS = (8, 10, 12, 14, 16)
 GENESIS = "00000000722a3b3cabaac078bd4e15ce361312895cfef0494c9ffc75bedb82db"
 
-Account: TypeAlias = tuple[int, int, str]
+type Account = tuple[int, int, str]
 """A round, a task, and a name in blocks."""
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import itertools
 import re
 from collections.abc import Callable, Sequence
-from typing import TypeVar
 
 from nonsuch.checking import Trial, Wrong
 from nonsuch.checking.links import shown
@@ -13,8 +12,6 @@ from nonsuch.checking.trial import COMPUTING_SECONDS, HASH_RATE_MIN
 from nonsuch.networks.coordinator.header import HEADER_BYTES, NONCE_BYTES, Header
 from nonsuch.networks.coordinator.wire import HeaderWire
 from nonsuch.text.formatting import plural
-
-T = TypeVar("T")
 
 SEARCH_SECONDS_MAX = 130.0
 """Enough to prove an endless loop with the task's target."""
@@ -66,7 +63,7 @@ def pieces_of(data: bytes, cuts: Sequence[int], message: str) -> list[tuple[byte
     ]
 
 
-async def expect_whole(
+async def expect_whole[T](
     trial: Trial,
     inboxes: Sequence[Inbox],
     condition: Callable[[], T | None],

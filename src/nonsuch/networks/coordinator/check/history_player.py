@@ -9,6 +9,7 @@ import statistics
 import time
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
+from time import monotonic
 
 from nonsuch.checking import CannotTell, Link, Trial, Wrong
 from nonsuch.checking.trial import IDLE_SECONDS
@@ -32,7 +33,6 @@ from nonsuch.networks.coordinator.check.model import (
 from nonsuch.networks.coordinator.header import HEADER_BYTES, STOCK_TARGET, Header, HeaderBlock
 from nonsuch.networks.coordinator.settings import CoordinatorSettings
 from nonsuch.search.shortcuts import first
-from nonsuch.system.clock import monotonic
 from nonsuch.work.puzzle import Puzzle, sha256d
 from nonsuch.work.target import TARGET_MAX, Target
 

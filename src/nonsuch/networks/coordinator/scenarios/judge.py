@@ -19,7 +19,7 @@ from nonsuch.networks.coordinator.header import HEADER_BYTES, ROOT, VERSION, Hea
 from nonsuch.networks.coordinator.scenarios.cheats import HONEST_WORK, WRONG_TIME
 from nonsuch.networks.coordinator.settings import CoordinatorSettings
 from nonsuch.node import Connected, Send
-from nonsuch.scenarios.base import Broken, S
+from nonsuch.scenarios.base import BaseStory, Broken
 from nonsuch.scenarios.cores import ASKER, NodeCopy
 from nonsuch.scenarios.faults import FaultScenario
 from nonsuch.work.target import Target
@@ -78,7 +78,7 @@ def _due_target(settings: CoordinatorSettings, chain: list[Header]) -> float:
 class CoordinatorJudge:
     """The judge of one run. `parents` has the blocks that the headers for agents have named."""
 
-    def __init__(self, run: FaultScenario[S], settings: CoordinatorSettings) -> None:
+    def __init__[S: BaseStory](self, run: FaultScenario[S], settings: CoordinatorSettings) -> None:
         self._run, self._world, self._settings = run, run.world, settings
         self.parents = run.promises[COORDINATOR]
         self._issued_at: dict[Header, float] = {}

@@ -11,7 +11,6 @@ import enum
 from collections.abc import Sequence
 from dataclasses import dataclass
 from random import Random
-from typing import TypeAlias
 
 from nonsuch.networks.gossip.check.prepared_tree import BRANCHES
 from nonsuch.text.formatting import plural
@@ -83,7 +82,7 @@ class Repeats(enum.Enum):
         return f"A peer repeats {self.value}."
 
 
-Event: TypeAlias = Plain | Grows | Repeats
+type Event = Plain | Grows | Repeats
 
 
 def draw(random: Random) -> list[Event]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from nonsuch.checking import Datagrams, Trial, Wrong
 from nonsuch.checking.links import shown
@@ -14,8 +13,6 @@ from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.gossip.messages import Announcement, GossipBlock
 from nonsuch.networks.gossip.wire import GossipWire
 from nonsuch.work.target import Target
-
-T = TypeVar("T")
 
 READ_SECONDS = 2.0
 """Time in which a miner reads our datagrams, and may build on any branch."""
@@ -96,7 +93,7 @@ class MockPeers:
                     datagram = wire.encode(block.announcement)
                     self.sockets[0].send(datagram, self._address, _describe_block(block))
 
-    async def expect(
+    async def expect[T](
         self, condition: Callable[[], T | None], missing: str = "Your miner sends no further block."
     ) -> T:
         """Wait for something that takes the miner one search."""

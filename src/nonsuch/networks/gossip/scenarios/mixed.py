@@ -54,7 +54,7 @@ from nonsuch.networks.gossip.scenarios.third_party_models import FIELDS, BlockMo
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.networks.gossip.third_party import LAST_PACE_SECONDS, PACE_SECONDS
 from nonsuch.node import LOCAL, Core, Received
-from nonsuch.scenarios.base import WATCH_SECONDS, BaseStory, Broken, S, random_clock
+from nonsuch.scenarios.base import WATCH_SECONDS, BaseStory, Broken, random_clock
 from nonsuch.scenarios.block_shares import Share, is_share_likely
 from nonsuch.scenarios.cores import RawBytesWire
 from nonsuch.scenarios.faults import FaultScenario
@@ -128,7 +128,7 @@ class MixedGossipStory(BaseStory, frozen=True):
     chance: float
 
 
-class MixedNetwork(FaultScenario[S]):
+class MixedNetwork[S: BaseStory](FaultScenario[S]):
     """A network with up to `miners_max` miners of each kind, which judges ours.
 
     A scenario puts the ids of the blocks that it drops into `_lost`. `_judges` is false during

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import re
+from time import monotonic
 
 from nonsuch.checking import Advice, CannotTell, Trial, Wrong
 from nonsuch.checking.links import shown
@@ -11,7 +12,6 @@ from nonsuch.networks.peer.check.answer_parser import SENDER, RawChain, RawMessa
 from nonsuch.networks.peer.check.block_rules import repeated_contents
 from nonsuch.networks.peer.check.mock_nodes import HEARTBEAT_SECONDS, MockNeighbour, RunningPeer
 from nonsuch.networks.peer.original import proves
-from nonsuch.system.clock import monotonic
 
 GAP_SECONDS, GAP_REAL_SECONDS = 8.0, 9.6
 """Time between two heartbeats by the program's clock, which is a little slow, and in real time.

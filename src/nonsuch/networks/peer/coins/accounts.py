@@ -6,7 +6,6 @@ A block is undone by arithmetic, so a reorganisation needs no further records.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TypeAlias
 
 from nonsuch.chain.tree import Entry
 from nonsuch.networks.peer.block import Block
@@ -14,7 +13,7 @@ from nonsuch.networks.peer.coins.payment import Payment, miner_and_payments
 from nonsuch.networks.peer.coins.rule import balance_changes
 from nonsuch.networks.peer.settings import WATCHED_MAX
 
-_History: TypeAlias = "tuple[Entry[Block], int, _History | None]"
+type _History = tuple[Entry[Block], int, _History | None]
 """A linked list of a key's blocks, the latest first, each with the key's next sequence number.
 Copies of the accounts share it."""
 

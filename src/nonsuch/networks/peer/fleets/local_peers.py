@@ -11,7 +11,7 @@ import weakref
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import NamedTuple, Protocol, Self, TypeAlias, overload, runtime_checkable
+from typing import NamedTuple, Protocol, Self, overload, runtime_checkable
 
 from nonsuch.basics.plain_numbers import timeout_seconds, whole_number_within
 from nonsuch.chain.facts import WaitingForPool
@@ -38,7 +38,7 @@ from nonsuch.text.invitations import POOL_VARIABLE, read_address, source_of
 from nonsuch.web.observations import Observation, event_name
 from nonsuch.work.target import Target
 
-Slice: TypeAlias = "slice[int | None, int | None, int | None]"
+type Slice = slice[int | None, int | None, int | None]
 
 ON_DEMAND_TARGET = Target.from_bits(0x207FFFFF)
 """The target of Bitcoin's regtest: a block takes two hashes."""

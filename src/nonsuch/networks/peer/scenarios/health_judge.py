@@ -11,7 +11,7 @@ from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.scenarios.judge import require
 from nonsuch.networks.peer.scenarios.tips import TipHistory
-from nonsuch.scenarios.base import S
+from nonsuch.scenarios.base import BaseStory
 from nonsuch.scenarios.faults import FaultScenario
 
 WARN_SECONDS, WALLET_SECONDS = 25.0, 8.0
@@ -30,7 +30,7 @@ _POOL = "pool", "relay", "pool-miner-1"
 class HealthJudge:
     """The honest peers are those with `tips`. `names` also has the cheats."""
 
-    def __init__(
+    def __init__[S: BaseStory](
         self, scenario: FaultScenario[S], tips: Mapping[str, TipHistory], names: list[str]
     ) -> None:
         self._scenario, self._world = scenario, scenario.world

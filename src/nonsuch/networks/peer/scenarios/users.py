@@ -21,7 +21,7 @@ from nonsuch.core import Caller, Link
 from nonsuch.errors import TransactionFailed
 from nonsuch.networks.peer import messages
 from nonsuch.networks.peer.block import key_of
-from nonsuch.networks.peer.client_session import A, ClientSession
+from nonsuch.networks.peer.client_session import ClientSession
 from nonsuch.networks.peer.coins.keys import Wallet
 from nonsuch.networks.peer.coins.payment import Transfer
 from nonsuch.networks.peer.coins.payment_output import state_text
@@ -75,7 +75,7 @@ class _Session(ClientSession):
         self.sent: set[bytes] = set()
         self._is_behind = False
 
-    async def ask(self, request: messages.Request, kind: type[A]) -> A:
+    async def ask[A: messages.Answer](self, request: messages.Request, kind: type[A]) -> A:
         if isinstance(request, messages.SubmitPayment):
             self._user.sent[request.payment] = None
             self.sent.add(key_of(request.payment))

@@ -15,6 +15,7 @@ import threading
 import time
 from collections.abc import Callable
 from functools import partial
+from time import monotonic
 
 from nonsuch.live.blocking_driver import BlockingNode
 from nonsuch.live.tcp import Address
@@ -22,7 +23,7 @@ from nonsuch.networks.peer.client import Answer, NextRequest, PeerClient
 from nonsuch.networks.peer.submitting import turns
 from nonsuch.networks.peer.wire import PeerWire
 from nonsuch.node import LOCAL, Event, Received, Started
-from nonsuch.system.clock import LOOK_SECONDS, monotonic
+from nonsuch.system.clock import LOOK_SECONDS
 from nonsuch.system.forks import after_fork, free_in_forks
 from nonsuch.system.timers import TimeLimit
 from nonsuch.text.addresses import HostPort

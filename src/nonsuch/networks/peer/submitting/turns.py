@@ -10,13 +10,10 @@ import threading
 from collections.abc import Callable
 from functools import partial
 from itertools import islice
-from typing import TypeVar
 
 from nonsuch.live.log_handlers import HANDLER_SECONDS, is_in_handler
 from nonsuch.system.forks import after_fork
 from nonsuch.system.timers import TimeLimit
-
-T = TypeVar("T")
 
 DELAY_SECONDS_MAX = 30.0
 """The longest time between two calls of `on_delay`. It doubles, because thousands may wait."""
@@ -27,7 +24,7 @@ calls: list[tuple[object, threading.Lock]] = []
 after_fork(calls.clear)
 
 
-def in_turn(
+def in_turn[T](
     wanted: object,
     count: int,
     work: Callable[[], T],

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+from time import monotonic
 from typing import NamedTuple
 
 from nonsuch.checking import Advice, CannotTell, Trial, Wrong
 from nonsuch.checking.trial import COMPUTING_SECONDS
 from nonsuch.networks.pool.check.connection import SILENCE_SECONDS, TEXT, GobLink
 from nonsuch.networks.pool.liteminer.gob import GobMessage, MessageType
-from nonsuch.system.clock import monotonic
 
 ENDLESS = range(2**40, 2**40 + 2**50)
 """No miner finishes this interval, and no true count is as high as its first nonce."""

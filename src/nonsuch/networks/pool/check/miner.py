@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Sequence
+from time import monotonic
 
 from nonsuch.checking import Advice, CannotTell, Role, Trial, Wrong, history_step, step
 from nonsuch.networks.pool.check import heartbeats, miner_histories
@@ -11,7 +12,6 @@ from nonsuch.networks.pool.check.connection import TEXT, WINNER, GobLink, hash_o
 from nonsuch.networks.pool.check.miner_histories import DRAWS, LONG_TEXT, Event, Request
 from nonsuch.networks.pool.liteminer.gob import GobMessage, MessageType
 from nonsuch.networks.pool.miner_mistakes import mistake_in_claim
-from nonsuch.system.clock import monotonic
 from nonsuch.work.presets import liteminer
 
 INTERVALS = (

@@ -8,6 +8,7 @@ import functools
 import math
 from collections import deque
 from collections.abc import Callable, Iterator
+from time import monotonic
 
 from nonsuch.checking import Link, Trial, Wrong
 from nonsuch.networks.pool.check import pool_histories
@@ -15,7 +16,6 @@ from nonsuch.networks.pool.check.connection import PIECE_SECONDS, SILENCE_SECOND
 from nonsuch.networks.pool.check.pool_histories import BEAT_SECONDS, Fail, Failure, Sender
 from nonsuch.networks.pool.check.shard_coverage import FALSE_HASH, CheckedJob, PoolRule
 from nonsuch.networks.pool.liteminer.gob import Decoder, GobMessage, MessageType
-from nonsuch.system.clock import monotonic
 
 PAUSE_SECONDS = 0.3
 """Time for a pool to enter its miners, or to end a job. The wire has no message that says so."""

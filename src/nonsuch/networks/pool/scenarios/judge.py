@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from nonsuch.networks.pool.messages import Answer, Ended, Hello, Schedule, Status, Watch, Withdraw
 from nonsuch.node import Connected
-from nonsuch.scenarios.base import Broken, S
+from nonsuch.scenarios.base import BaseStory, Broken
 from nonsuch.scenarios.cores import NodeCopy
 from nonsuch.scenarios.faults import FaultScenario
 
@@ -15,7 +15,7 @@ class PoolJudge:
     If answers `expire`, the pool keeps only few of them.
     """
 
-    def __init__(self, scenario: FaultScenario[S], *, expire: bool = False) -> None:
+    def __init__[S: BaseStory](self, scenario: FaultScenario[S], *, expire: bool = False) -> None:
         self._scenario, self._expire = scenario, expire
         self.jobs: set[str] = set()
         self._schedules: dict[str, Schedule] = {}

@@ -7,11 +7,8 @@ and `audit_queue.py` the time of the auditors.
 from __future__ import annotations
 
 from collections.abc import Collection, Hashable, Iterable
-from typing import TypeVar
 
 import msgspec
-
-K = TypeVar("K", bound=Hashable)
 
 LAG_MAX = 0.5
 """How far a part may be behind the clock. With 0, a user would lose time while it waits for a long
@@ -50,7 +47,7 @@ class Account(msgspec.Struct, eq=False):
         part.time = max(part.time, self.clock - LAG_MAX)
         return part
 
-    def in_turn(self, keys: Collection[K]) -> list[K]:
+    def in_turn[K: Hashable](self, keys: Collection[K]) -> list[K]:
         """These keys, first the one whose part has had the least time. Equals keep their order."""
         self.rivals = len(keys)
         return sorted(keys, key=lambda key: self.part(key).time // GRAIN)

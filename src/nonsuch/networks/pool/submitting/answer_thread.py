@@ -9,14 +9,11 @@ import contextlib
 import threading
 from collections.abc import Callable
 from queue import SimpleQueue
-from typing import TypeVar
 
 IDLE_SECONDS = 0.05
 """How long the thread waits for further work. The end of a program may take this much longer."""
 
 THREAD_NAME = "nonsuch-answers"
-
-T = TypeVar("T")
 
 
 class AnswerThread:
@@ -53,7 +50,7 @@ class AnswerThread:
                     return
 
 
-def call_back(callback: Callable[[T], object], job: T) -> None:
+def call_back[T](callback: Callable[[T], object], job: T) -> None:
     """In this thread, `sys.exit` must not skip the job's other callbacks: `await` needs one."""
     is_ours = threading.current_thread().name == THREAD_NAME
     with contextlib.suppress(SystemExit) if is_ours else contextlib.nullcontext():

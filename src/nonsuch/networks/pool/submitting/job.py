@@ -9,7 +9,8 @@ from collections.abc import Callable, Generator
 from concurrent.futures import CancelledError, Future
 from dataclasses import dataclass
 from functools import partial
-from typing import Protocol, TypeVar, cast
+from time import monotonic
+from typing import Protocol, cast
 
 from msgspec.structs import replace
 
@@ -22,13 +23,10 @@ from nonsuch.networks.pool.statistics import JobState, job_state
 from nonsuch.networks.pool.submitting.answer_thread import call_back
 from nonsuch.networks.pool.submitting.requests import new_job_id, validate_name
 from nonsuch.search.progress import Progress, search_observer
-from nonsuch.system.clock import monotonic
 from nonsuch.system.interruptible_waits import Latch
 from nonsuch.work.hashcash import Stamp, unfinished_stamp
 from nonsuch.work.puzzle import Proof
 from nonsuch.work.questions import Question
-
-T = TypeVar("T")
 
 _WANTED: set[object] = set()
 """Open jobs that have a callback, or whose id the program has read. The program waits for them,
@@ -56,7 +54,7 @@ class Requester(Protocol):
     def check_may_wait(self, *, blocks: bool) -> None:
         """Raise `LocalError` if an open job could never end for the caller."""
 
-    def wait_for(self, reply: Future[T]) -> T:
+    def wait_for[T](self, reply: Future[T]) -> T:
         """Wait for the reply to a request."""
 
 
@@ -127,7 +125,7 @@ class Ticket:
             best = self._best = puzzle.prove(nonce)
         return Progress(status.done, total, status.seconds, best)
 
-    def wait(
+    def wait[T](
         self, latch: Latch[T], seconds: float, progress: Callable[[Progress], None] | bool | None
     ) -> None:
         """Short waits, because on Windows Ctrl-C ends no long one."""
@@ -144,7 +142,7 @@ class Ticket:
                 observe(self.final)
 
 
-class Job(Future[T]):
+class Job[T](Future[T]):
     """A job at a pool: a `concurrent.futures.Future` that can also be awaited. A `Client` makes it.
 
     Its result is a `Proof`, or a list of them if it was submitted with `count`. Callbacks run in a
@@ -330,7 +328,7 @@ class Job(Future[T]):
         return True
 
 
-def completion_of(future: Future[T]) -> asyncio.Event:
+def completion_of[T](future: Future[T]) -> asyncio.Event:
     """An event of the running loop that is set when the future is done."""
     loop, is_done = asyncio.get_running_loop(), asyncio.Event()
 
@@ -342,7 +340,7 @@ def completion_of(future: Future[T]) -> asyncio.Event:
     return is_done
 
 
-def _wake_waiters(job: Future[T]) -> None:
+def _wake_waiters[T](job: Future[T]) -> None:
     """`wait` and `as_completed` see a cancelled future only after this call."""
     if job.cancelled():
         job.set_running_or_notify_cancel()

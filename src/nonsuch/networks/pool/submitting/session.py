@@ -21,7 +21,8 @@ from collections.abc import Callable, Iterable, MutableMapping, Sequence
 from concurrent.futures import Future, InvalidStateError
 from dataclasses import replace
 from functools import partial
-from typing import NamedTuple, TypeVar, cast
+from time import monotonic
+from typing import NamedTuple, cast
 
 from nonsuch.errors import JobCancelled, LocalError, NoProof, PoolUnavailable
 from nonsuch.live.driver import Node
@@ -38,13 +39,10 @@ from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import LOCAL, Received
 from nonsuch.protocols import service_detection
 from nonsuch.search.progress import Progress
-from nonsuch.system.clock import monotonic
 from nonsuch.system.interruptible_waits import result_of
 from nonsuch.text.addresses import HostPort, address_text, parse_host_port
 from nonsuch.text.invitations import file_to_follow, read_address, refuse_invitation, shown_address
 from nonsuch.work.puzzle import Proof
-
-T = TypeVar("T")
 
 WITHDRAW_SECONDS = 2.0
 WITHDRAW_BATCH_SECONDS = 10.0
@@ -170,7 +168,7 @@ class ClientSession:
         if blocks and threading.current_thread() is self._answers.thread and not is_in_handler():
             raise LocalError("a callback cannot wait for another job: give that one a callback too")
 
-    def wait_for(self, reply: Future[T]) -> T:
+    def wait_for[T](self, reply: Future[T]) -> T:
         """Raises `PoolUnavailable` if the reply takes too long, and no other job moves either."""
         seconds, steps = self._patience.outage, -1
         while steps != self._core.steps:

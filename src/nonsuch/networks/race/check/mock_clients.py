@@ -6,7 +6,7 @@ import json
 import time
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import TypeVar
+from time import monotonic
 
 import msgspec
 
@@ -23,10 +23,7 @@ from nonsuch.networks.race.check.transactions import (
     quick_text,
     strict_text,
 )
-from nonsuch.system.clock import monotonic
 from nonsuch.text.encodings import read_text
-
-T = TypeVar("T")
 
 LEDGER = "ledger.json"
 
@@ -156,7 +153,7 @@ class MockClients:
                 return seconds > max(PAUSE_SECONDS, 2 * (program.cpu_seconds - cpu_seconds))
         return not program.is_runnable
 
-    async def expect(
+    async def expect[T](
         self, condition: Callable[[], T | None], missing: str, hashes: float | None = None
     ) -> T:
         """Wait for a search, and name an invalid ledger as the cause if its entry is `missing`."""

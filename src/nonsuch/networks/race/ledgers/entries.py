@@ -5,12 +5,12 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Sequence
-from typing import TypeAlias, overload
+from typing import overload
 
 from nonsuch.errors import LocalError
 
-Entry: TypeAlias = dict[str, object]
-_Slice: TypeAlias = "slice[int | None, int | None, int | None]"
+type Entry = dict[str, object]
+type _Slice = slice[int | None, int | None, int | None]
 
 BLANKS = b" \t\n\r"
 """What may stand between the tokens of JSON."""

@@ -21,11 +21,12 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from pathlib import Path
-from typing import ClassVar, NamedTuple, TypeVar
+from time import monotonic
+from typing import ClassVar, NamedTuple
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.race.ledgers.entries import Entries, Entry
-from nonsuch.system.clock import Stopwatch, monotonic
+from nonsuch.system.clock import Stopwatch
 from nonsuch.system.durable_files import Version, discard, version_of
 from nonsuch.system.locks import NO_LOCKS, has_locks, holder_lookup_tool
 from nonsuch.system.permissions import create_private, is_ours
@@ -46,7 +47,6 @@ POSTED_SECONDS_MAX = LOCK_SECONDS
 LEDGER_BYTES_MAX = 2**28
 """A longer ledger is refused, because it is kept in memory and copied for each entry."""
 
-T = TypeVar("T")
 
 _log = logging.getLogger("nonsuch")
 
@@ -75,10 +75,10 @@ class LedgerFile(ABC):
         try:
             self._given_path = path.absolute()
             self.path = path.resolve()
-            if self.path.is_symlink():  # Since Python 3.13, `resolve` accepts a circle of links.
+            if self.path.is_symlink():  # `resolve` accepts a circle of links.
                 self.path.stat()
             folder_is_there = self.path.parent.is_dir()
-        except (OSError, RuntimeError, ValueError) as error:  # a circle of links, a zero byte
+        except (OSError, ValueError) as error:  # a circle of links, a zero byte
             raise self._unusable_error(error) from None
         if not folder_is_there or not self.path.name:
             folder = self.path.parent
@@ -134,7 +134,7 @@ class LedgerFile(ABC):
     def close(self) -> None:
         """Close the file."""
 
-    def _retry_while_locked(self, attempt: Callable[[], T | None], lock: Path) -> T:
+    def _retry_while_locked[T](self, attempt: Callable[[], T | None], lock: Path) -> T:
         """Repeat `attempt` until it returns something other than None, and return that.
 
         Raises `LocalError` if another process holds `lock` for too long, or after `interrupt`.

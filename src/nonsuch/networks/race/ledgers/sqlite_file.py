@@ -17,14 +17,11 @@ import sqlite3
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
-from typing import TypeVar
 from zlib import crc32
 
 from nonsuch.live.sqlite_files import OPEN_DATABASES, has_damaged_log, warn_of_stray_log
 from nonsuch.networks.race.ledgers.entries import Entries, Entry, parse_entries
 from nonsuch.networks.race.ledgers.ledger_file import LedgerFile, Stamp
-
-T = TypeVar("T")
 
 _EARLIER = ("sequence", "body")
 """The columns of earlier releases."""
@@ -202,7 +199,7 @@ class SqliteLedger(LedgerFile):
             self._disconnect()  # An open database keeps others from merging its log.
         return True
 
-    def _retry_sql(self, attempt: Callable[[], T | None]) -> T:
+    def _retry_sql[T](self, attempt: Callable[[], T | None]) -> T:
         return self._retry_while_locked(lambda: _try_unless_locked(attempt), self.path)
 
     @contextlib.contextmanager
@@ -332,7 +329,7 @@ def _journal_mode(database: sqlite3.Connection, wish: str) -> bytes:
     return bytes(database.execute(f"PRAGMA journal_mode{wish}").fetchone()[0])
 
 
-def _try_unless_locked(attempt: Callable[[], T]) -> T | None:
+def _try_unless_locked[T](attempt: Callable[[], T]) -> T | None:
     """The result of `attempt`; None if another process has locked the database."""
     try:
         return attempt()

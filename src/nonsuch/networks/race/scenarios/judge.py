@@ -29,7 +29,7 @@ from nonsuch.networks.race.scenarios.cheats import INVENTED, PREFIX, first_proof
 from nonsuch.networks.race.scenarios.client import PIECE_SECONDS_MAX
 from nonsuch.networks.race.scenarios.ledger import MemoryFile
 from nonsuch.node import Emit
-from nonsuch.scenarios.base import Broken, S
+from nonsuch.scenarios.base import BaseStory, Broken
 from nonsuch.scenarios.cores import NodeCopy
 from nonsuch.scenarios.faults import FaultScenario
 
@@ -61,7 +61,9 @@ class Submission(msgspec.Struct):
 class RaceJudge:
     """The judge of one run. The `promises` of a node say how often it has accepted each text."""
 
-    def __init__(self, run: FaultScenario[S], nodes: Sequence[str], file: MemoryFile) -> None:
+    def __init__[S: BaseStory](
+        self, run: FaultScenario[S], nodes: Sequence[str], file: MemoryFile
+    ) -> None:
         self._run, self._world, self._nodes, self._file = run, run.world, nodes, file
         self.submissions: dict[str, Submission] = {}
         self.is_replaced = self.has_pool = False
