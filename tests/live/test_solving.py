@@ -35,6 +35,18 @@ async def test_progress_is_called_in_the_event_loop_and_ends_with_the_answer() -
     assert {*proofs} <= {best for _, best in seen}
 
 
+async def test_progress_is_called_although_the_thread_ends_before_the_first_wait(monkeypatch):
+    class Quick(threading.Thread):
+        def start(self):
+            super().start()
+            self.join()
+
+    monkeypatch.setattr(threading, "Thread", Quick)
+    seen = []
+    outcome = await nonsuch.search_async("hello", range(50), Lowest(), progress=seen.append)
+    assert [now.best for now in seen] == [outcome.proof]
+
+
 async def test_what_progress_raises_ends_the_search_and_is_passed_on() -> None:
     with pytest.raises(ZeroDivisionError):
         await nonsuch.solve_async("for ever", 2**63, progress=lambda _: 1 / 0)

@@ -104,6 +104,7 @@ async def run_in_thread[T](
         while not searching.done():
             # Jupyter's kernel sees an interrupt only when something else wakes its loop.
             await asyncio.wait([searching], timeout=PROGRESS_SECONDS)
+        await asyncio.sleep(0)  # A short search may be done at once, while its reports still wait.
     except asyncio.CancelledError:
         is_cancelled = True
         halt.set()
