@@ -245,8 +245,10 @@ def test_a_pool_of_processes_that_breaks_leaves_none_behind() -> None:
         opened.executor.submit(time.sleep, 0.1)  # It starts a process if none is free.
     killed, frozen = (each.pid for each in pool)
     freeze(frozen)  # So Python cannot end it, as if it held a lock for ever.
+    freeze(killed)  # So the next call surely waits when the pool breaks.
+    answer = opened.executor.submit(os.getpid)
     kill(killed)
-    assert opened.executor.submit(os.getpid).result(60) not in (killed, frozen)
+    assert answer.result(60) not in (killed, frozen)
     await_end(frozen)
     opened.close()
 

@@ -163,13 +163,13 @@ class ResilientExecutor(Executor):
         began = monotonic()
         reason = str(error) or type(error).__name__
         _log.warning("lost %s, opening it again: %s", self._name, reason)
+        # In a pool that broke, a process may wait for ever for a lock of the one that was killed.
+        # Python would wait for it in `shutdown`, and at the end of the program.
         kill = process_killer(lost)
+        kill()
         with contextlib.suppress(Exception):
             lost.shutdown(wait=False)
-        # In a pool that broke, a process may wait for ever for a lock of the one that was killed,
-        # and Python would wait for it at the end of the program. `submit` may have started another
-        # one until `shutdown` returned.
-        kill()
+        kill()  # `submit` may have started another process meanwhile.
         if self._losses > LOSSES_MAX:
             self._fail_all(LocalError(f"lost {self._name} {self._losses} times in a row: {reason}"))
             return
