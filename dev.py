@@ -396,7 +396,7 @@ def wanted_stamp(environment: Environment) -> dict[str, str]:
     """The stamp that a complete environment has now."""
     stamp = {
         "recipe": RECIPE,
-        "Python": f"{sys.version.split()[0]} in {sys.base_prefix}",
+        "Python": f"{sys.version.split()[0]} in {Path(sys.base_prefix).resolve()}",
         CHECKOUT: str(ROOT),  # scripts and the editable install have absolute paths
         "project table": read_project().metadata,
         "list of versions": fingerprint(tested_versions(environment)),
