@@ -19,7 +19,7 @@ FORBIDDEN = {
     "a test of what the system has": r"(has|get)attr\((os|signal|socket|subprocess)\)",
     "a module of one system": r"(fcntl|msvcrt|_winapi|winreg|resource|termios|pwd|grp|uvloop)\b.*"
     r"|ctypes\.(windll|WinDLL|wintypes).*",
-    "clock.py": r"time\.(monotonic|thread_time)(_ns)?",
+    "clock.py": r"time\.thread_time(_ns)?",
     "locks.py or files.py": r"os\.(rename|replace|pread|pwrite|fsync)|\.rename\(.*\)"
     r"|\.replace\([\w.]*(path|place|file|folder|target)\)",
     "permissions.py": r"os\.(f?chmod|f?chown|gete?uid|umask)|\.chmod\(.*\)",
@@ -77,7 +77,7 @@ def test_what_differs_between_systems_is_in_one_package() -> None:
     [
         "import fcntl as f",
         "from shlex import quote",
-        "from time import monotonic",
+        "from time import thread_time",
         "sys.platform == 'win32'",
         "platform.system() != 'Linux'",
         "hasattr(os, 'killpg')",

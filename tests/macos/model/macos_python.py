@@ -40,6 +40,7 @@ def darwin():
             System.told = name
 
     sys.__class__ = System
+    del vars(sys)["platform"]  # Otherwise code that runs often would read it without the property.
 
 
 def no_calls_of_linux():
@@ -48,6 +49,7 @@ def no_calls_of_linux():
         if hasattr(os, name):
             delattr(os, name)
             os.__all__.remove(name)
+    os.process_cpu_count = os.cpu_count  # As `os` defines it without `sched_getaffinity`.
 
 
 def framework_build():
