@@ -35,8 +35,8 @@ def first(text, zeros):
 
 
 @pytest.fixture
-def pool(network):
-    return network.pool("--shard-seconds", "0.2")
+def pool(network, request):
+    return network.pool("--shard-seconds", "0.2", *getattr(request, "param", ()))
 
 
 @pytest.fixture
@@ -81,6 +81,8 @@ def test_a_job_takes_the_options_of_solve(network, client):
     assert client.statistics().jobs_accepted == 7
 
 
+# A shard that waits for its audit is not on disk: a restart forgets its best nonce.
+@pytest.mark.parametrize("pool", [("--audit", "0")], indirect=True, ids=["no audits"])
 def test_the_owner_pauses_resumes_and_cancels_a_running_job(network, pool, client):
     network.miner()
     job, reports = client.submit("hello", upto=ENDLESS), []
@@ -88,6 +90,7 @@ def test_the_owner_pauses_resumes_and_cancels_a_running_job(network, pool, clien
     assert job.running()
     before = job.progress.hashes
     assert job.pause()
+    until(lambda: not client.jobs()[0].leases)  # The miner finishes the shard that it has begun.
     at_rest = job.progress
     assert (job.state, at_rest.hashes >= before) == ("paused", True)
     job.priority = 3
