@@ -61,7 +61,8 @@ BOMBS = {
     ),
     "skipped": (header(b"?", 900 * MIB), b"a", "has more than 8 MiB"),
     "negative": (header(b"L", -1024), b"a", "negative size|cannot be read"),
-    "backwards": (FILE + header(b"?", -512), b"a", "overlap|cannot be read"),
+    "backwards": (FILE + header(b"?", -512), b"a", "overlap|cannot be read|damaged header"),
+    "damaged": (FILE, b"a", "has a damaged header"),
     "digits": (pax(b"1" * 30_000) + FILE, b"\0", "256 or more digits"),
     "global": (pax(b"30009 a=" + b"b" * 30_000 + b"\n", b"g"), FILE, "too many large headers"),
 }

@@ -107,6 +107,7 @@ class _TarReader:
         self._all_headers_left = files_max * USUAL_HEADER_BYTES
         self._header_left: int | None = HEADER_BYTES_MAX
         """None while the content of an entry is read."""
+        self._last_header = b""
         self.tell = file.tell
 
     def is_tar(self) -> bool:
@@ -127,6 +128,8 @@ class _TarReader:
                 yield Member(member.name, *about, content if member.isfile() else None)
                 archive.members.clear()  # type: ignore[attr-defined]  # It keeps all headers.
                 self._header_left = HEADER_BYTES_MAX
+        if any(self._last_header):  # `tarfile` takes an invalid header for the zeros at the end.
+            raise Unreadable("has a damaged header")
 
     def read(self, size: int) -> bytes:
         if size < 0:
@@ -139,6 +142,7 @@ class _TarReader:
         self._limit_header(size)
         if _LONG_NUMBER in (data := self._file.read(size)).translate(_AS_ZEROS):
             raise Unreadable(f"has a number of {len(_LONG_NUMBER)} or more digits in a header")
+        self._last_header = data
         return data
 
     def _limit_header(self, size: int) -> None:
