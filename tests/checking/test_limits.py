@@ -103,7 +103,7 @@ async def test_a_folder_that_the_program_has_deleted_is_no_fault_of_the_machine(
 
 def test_the_lecturer_reads_which_programs_have_died_and_why(tmp_path):
     beginnings = {
-        "ann": "import sys\nprint('hello')\ntype Port = int int\n",
+        "ann": "import sys\nprint('hello')\nport = = 1\n",
         "ben": "raise SystemExit\n",
         "eve": FILLS_MEMORY,
         "joe": "",
