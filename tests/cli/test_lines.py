@@ -76,7 +76,7 @@ async def test_a_line_without_end_does_not_fill_the_memory() -> None:
     assert LINE_BYTES_MAX < len(line) <= 2 * LINE_BYTES_MAX + 1
 
 
-@pytest.mark.posix
+@pytest.mark.posix  # Its pipe must not block, which is not tried on Windows.
 async def test_more_lines_than_anybody_wants_wait_where_they_are() -> None:
     reading, writing = os.pipe()
     os.set_blocking(writing, False)

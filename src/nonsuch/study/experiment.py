@@ -161,7 +161,7 @@ class Experiment(ABC):
 
     @abstractmethod
     def run(self, point: Point, seed: int) -> Run:
-        """Simulate one run of about a second. The same point and seed must give one result."""
+        """Simulate one run of about a second. The same point and seed must give the same result."""
 
     def accept(self, parameter: str, makers: Mapping[str, Callable[[], object]]) -> None:
         """Keep the classes and objects that `run` got for a parameter whose values are words.
