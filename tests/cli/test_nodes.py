@@ -37,10 +37,6 @@ ENTRY = Entry("Node2", "a text", 7, "00ab", 0.5, "begun", "done")
             facts.RaceStopped("a text", 1, "Node2", 0.1, STOPPED_AT),
             "Node1 stopped POW at 2025-02-13 19:16:00.000000, because Node2 already won.",
         ),
-        (
-            facts.CaughtUp("a text", 2, 1),
-            "Node1 had missed 1 race for this text, and has caught up.",
-        ),
         (facts.LedgerUpdated(ENTRY), f"Ledger updated with: {ENTRY.as_dict()}"),
         (facts.Restored(1, 5), "Node1 continues with 1 transaction from its journal"),
         (facts.Restored(0, 5), ""),

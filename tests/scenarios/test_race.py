@@ -122,7 +122,7 @@ def test_a_node_that_counts_from_the_wrong_place_is_found(monkeypatch: pytest.Mo
     def place(ledger: LedgerIndex, race: Enter) -> int:
         return max(race.number, ledger.count(race.text))
 
-    monkeypatch.setattr(LedgerIndex, "position_by_count", place)
+    monkeypatch.setattr(LedgerIndex, "position_of", place)
     assert "not one winner a race" in _first_failure()
 
 

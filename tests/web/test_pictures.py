@@ -658,13 +658,12 @@ def test_a_race_has_a_lane_for_each_node_and_one_winner() -> None:
     assert story.told[-1] == "Node1 won the race for 'pay' with nonce 4,711."
 
 
-def test_the_lane_of_a_node_that_catches_up_moves_to_its_real_race() -> None:
+def test_the_lane_moves_if_its_race_ends_with_another_number() -> None:
     story = Story("race")
     story.begins("Node1", "Node2", role="race")
     story.tells("Node1", race.RaceWon("pay", 1))
     story.tells("Node2", race.PowStarted("pay", 1, 105.5))
     story.tells("Node2", race.PowCompleted("pay", 1, 4711, "0000ab", 0.25, 105.75))
-    story.tells("Node2", race.CaughtUp("pay", 1, 1))
     story.tells("Node2", race.RaceWon("pay", 2))
     first, second = story.table("races", race_rows.Race).values()
     assert (first.winner, [*first.lanes]) == ("Node1", ["Node1"])

@@ -760,7 +760,7 @@ def test_a_node_asks_with_its_newest_marks_before_and_after_a_restart(monkeypatc
     machine.is_fed(T)
     ledger = ledger_position.LedgerIndex(track.entries)
     seen = b"".join(ledger.mark(T, position) for position in (1, 3, 4))
-    enter = Enter(0, ledger.generation, 1, 4, T, seen, (UNIX + 1.5, UNIX + 1.5))
+    enter = Enter(0, ledger.generation, 1, 4, T, seen)
     assert questions(machine, Enter)[-1] == enter
     machine = track.add("Node1", node())
     assert questions(machine, Join | Enter) == [enter]

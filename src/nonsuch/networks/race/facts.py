@@ -107,12 +107,6 @@ class PowCompleted(_Race, frozen=True):
     at: float
 
 
-class CaughtUp(_Race, frozen=True):
-    """The node has `missed` races for this text, so its race `number` gets a higher number."""
-
-    missed: int
-
-
 class RaceWon(_Race, frozen=True):
     """The node was the first, and its entry is in the ledger."""
 

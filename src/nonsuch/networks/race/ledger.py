@@ -3,8 +3,8 @@
 There may be many races for one text. When a text arrives at a node for the k-th time, the node
 takes part in the race (text, k); it does the races for one text one after the other. So a node that
 gets a text late, or was down, finds that the race is already won. If two nodes get a text one after
-the other, they cannot both win the same race. A node that has missed a text catches up later
-(`catch_up.py`).
+the other, they cannot both win the same race. A node that has missed a text stays a race behind the
+others for this text: plain text has no id, so it cannot know a late text from a new one.
 
 The race (text, k) gets the k-th entry of its text: k is its *position*. (`ledger_position.py`
 finds it if the ledger has older entries, or was replaced.) A node that has found the nonce *claims*

@@ -13,7 +13,6 @@ import random
 
 from nonsuch.core import BaseCore, Link
 from nonsuch.networks.race import facts, messages
-from nonsuch.networks.race.catch_up import local_clock
 from nonsuch.networks.race.settings import RaceSettings
 from nonsuch.node import LOCAL, Connected, Disconnected, Finish
 
@@ -71,7 +70,6 @@ class KeeperLink(Link):
             settings.token,
             person=settings.person,
             known_as=self._node.known_as,
-            clock=local_clock(self._node.unix, settings.zone),
         )
         self.send(hello)
 

@@ -18,9 +18,6 @@ them, or if the record is from an earlier release, the node counts: (text, k) is
 after the first `since`, the number of entries that the ledger had when the node joined. Then two
 nodes may win the first race after that.
 
-**A node may have missed a text.** Its race then gets a later position, by the rule of
-`catch_up.py`, and the node counts the races between as over.
-
 The `generation`, a hash of the first entry, identifies a ledger. In another ledger a node begins at
 the first entry, because other nodes may already have begun there. The node's `epoch` counts these
 new beginnings.
@@ -42,7 +39,6 @@ from typing import NamedTuple
 
 from nonsuch.errors import RecordsRefused
 from nonsuch.networks.race import messages
-from nonsuch.networks.race.catch_up import ENTRIES_COMPARED_MAX, Clocks, local_clock
 from nonsuch.networks.race.ledger import Entry, Ledger, key_of
 from nonsuch.networks.race.ledger_link import RaceState
 from nonsuch.networks.race.messages import JOINED_MARKS_MAX, MARK_BYTES, MARKS_MAX
@@ -53,15 +49,10 @@ TEXTS_MAX = 100_000
 
 
 class PastRaces(NamedTuple):
-    """How many races for a text are over, and the marks of the entries that ended the last ones.
-
-    `arrivals` has the time of the arrival that began the first open race, or else the last race,
-    and before it the previous such time. An arrival that had to wait for another has no time.
-    """
+    """How many races for a text are over, and the marks of the entries that ended the last ones."""
 
     finished: int = 0
     seen: bytes = b""
-    arrivals: tuple[float, ...] = ()
 
 
 class RaceHistory:
@@ -94,7 +85,7 @@ class RaceHistory:
         records = [record for record in restored if isinstance(record, TextKept)]
         for record in records:
             finished = record.finished if record.epoch == self._epoch else 0
-            past = PastRaces(finished, record.seen, record.arrivals)
+            past = PastRaces(finished, record.seen)
             if record.waiting or any(past):
                 (self._open if record.waiting else self.closed)[record.key] = past
             else:  # It belongs to a replaced ledger.
@@ -107,10 +98,7 @@ class RaceHistory:
     def save(self, text: str, waiting: int, claim: Entry | None) -> None:
         """Write to disk how many races for a text are open, and the claim of the first one."""
         key = key_of(text)
-        if (past := self._open.pop(key, None)) is None:  # The text has just arrived.
-            past = self.closed.pop(key, PastRaces())
-            now = local_clock(self._node.unix, self._node.settings.zone)
-            past = past._replace(arrivals=(*past.arrivals[-1:], now))
+        past = self._open.pop(key, None) or self.closed.pop(key, PastRaces())
         self._write(key, past, waiting, text if waiting else "", claim)
         self._evict_old_texts()
 
@@ -118,9 +106,7 @@ class RaceHistory:
         self, key: bytes, past: PastRaces, waiting: int, text: str, claim: Entry | None
     ) -> None:
         (self._open if waiting else self.closed)[key] = past
-        record = TextKept(
-            self._epoch, key, past.finished, waiting, text, claim, past.seen, past.arrivals
-        )
+        record = TextKept(self._epoch, key, past.finished, waiting, text, claim, past.seen)
         self._node.replace(text_subject(key), record)
 
     def _evict_old_texts(self) -> None:
@@ -131,11 +117,10 @@ class RaceHistory:
         """The number of the first open race for a text."""
         return self._open[key_of(text)].finished + 1
 
-    def finish_race(self, result: messages.Won | messages.Lost, waiting: int) -> None:
-        """A race is over, and `waiting` arrivals of its text are left."""
-        _, seen, arrivals = self._open[result.key]
-        finished, seen = result.number + result.missed, newest_marks(seen + result.mark)
-        self._open[result.key] = PastRaces(finished, seen, () if waiting else arrivals)
+    def finish_race(self, result: messages.Won | messages.Lost) -> None:
+        """The first open race for a text is over."""
+        seen = newest_marks(self._open[result.key].seen + result.mark)
+        self._open[result.key] = PastRaces(result.number, seen)
 
     def join_question(self) -> messages.Join:
         """The first question of a new node."""
@@ -146,12 +131,12 @@ class RaceHistory:
         ledger = self.joined
         assert ledger is not None, "races begin after the ledger is known"
         race = self._epoch, ledger.generation, ledger.since, self.race_number(text)
-        past = self._marks_before(text, ledger), self._open[key_of(text)].arrivals
-        return messages.Claim(*race, claim, *past) if claim else messages.Enter(*race, text, *past)
+        seen = self._marks_before(text, ledger)
+        return messages.Claim(*race, claim, seen) if claim else messages.Enter(*race, text, seen)
 
     def _marks_before(self, text: str, ledger: LedgerKnown) -> bytes:
         """The marks of the entries before this race; empty if earlier races left no marks."""
-        finished, seen, _ = self._open[key_of(text)]
+        finished, seen = self._open[key_of(text)]
         return b"" if finished and not seen else ledger.seen + seen
 
     def apply_answer(self, answer: messages.Answer) -> bool:
@@ -196,13 +181,10 @@ class RaceHistory:
 class LedgerIndex(Ledger):
     """A ledger that finds the position of a race. Raises `LocalError` for an invalid entry."""
 
-    def __init__(
-        self, entries: Sequence[Mapping[str, object]] = (), clocks: Clocks | None = None
-    ) -> None:
+    def __init__(self, entries: Sequence[Mapping[str, object]] = ()) -> None:
         super().__init__()
         self._marks: dict[bytes, int] = {}
         self.generation = ""
-        self._clocks = clocks or Clocks()
         self.update(entries)
 
     def append(self, entry: Mapping[str, object]) -> None:
@@ -237,22 +219,6 @@ class LedgerIndex(Ledger):
         None if the node has joined another ledger. If the ledger was empty when it joined, the node
         does not know the generation yet.
         """
-        position = self.position_by_count(race)
-        if position is None or len(race.arrivals) < 2:
-            return position
-        count = self.count(race.text)
-        for later in range(max(position, count + 1 - ENTRIES_COMPARED_MAX), count + 1):
-            entry = self.entry(race.text, later)
-            if isinstance(race, messages.Claim) and race.entry.is_same_claim(entry):
-                return later  # The claim has come again, and keeps its entry.
-            if later > 1 and self._clocks.began_together(
-                race.arrivals, entry, before=self.entry(race.text, later - 1)
-            ):
-                position = later + 1
-        return position
-
-    def position_by_count(self, race: messages.Enter | messages.Claim) -> int | None:
-        """The position of the race if its node has missed no race."""
         number, since, seen = race.number, race.since, race.seen
         if not (race.generation == self.generation if race.generation else since == 0):
             return None

@@ -20,7 +20,6 @@ from itertools import islice
 import msgspec
 
 from nonsuch.networks.race import messages
-from nonsuch.networks.race.catch_up import Clocks
 from nonsuch.networks.race.ledger import key_of
 from nonsuch.networks.race.ledger_position import LedgerIndex
 from nonsuch.networks.race.messages import Answer, Asked, Claim, Enter, Leave, Question, Told
@@ -41,8 +40,7 @@ class ServedLedger:
     def __init__(self) -> None:
         self._questions = WaitingQuestions()
         self._watches = self._next_watches = Watches()
-        self.clocks = Clocks()
-        self._index = LedgerIndex(clocks=self.clocks)
+        self._index = LedgerIndex()
         self._serving: list[Question | Asked] | None = None
         self._has_failed = False
         self._answers: Answers = []
@@ -65,7 +63,7 @@ class ServedLedger:
         """Begin a turn with the oldest questions, up to `questions_max`, or with none."""
         self._has_failed = self._serving is not None
         if self._has_failed:  # The last turn's entries may not be in the file.
-            self._index = LedgerIndex(clocks=self.clocks)
+            self._index = LedgerIndex()
         self._serving = self._questions.take_oldest(questions_max)
         self._next_watches = self._watches.copy()
         return self._serving
@@ -78,8 +76,6 @@ class ServedLedger:
         has_changed = self._index.update(entries) or self._has_failed
         self._answers = self._next_watches.answer_watchers(self._index) if has_changed else []
         for question in self._serving:
-            if isinstance(question, Asked) and isinstance(question.question, Claim):
-                self.clocks.note_error(question.question.entry, question.clock_error)
             self._answers += self._next_watches.handle(question, self._index, posted)
         return [dict(entry) for entry in self._index.entries[len(entries) :]]
 
@@ -195,14 +191,13 @@ def _race_result(
 ) -> Answer:
     """The result of a race that ended with this entry: won if it is this claim's."""
     mark = index.mark(question.text, position)
-    missed = position - (index.position_by_count(question) or position)
     race = question.epoch, index.generation, question.number, key_of(question.text)
     if isinstance(question, Claim) and question.entry.is_same_claim(entry):
-        return messages.Won(*race, mark, missed)
+        return messages.Won(*race, mark)
     # A file may contain any text.
     texts = (str(entry.get(key)).encode(errors="replace").decode() for key in ("node", "end_time"))
     winner, end_time = (text[: messages.NAME_MAX] for text in texts)
-    return messages.Lost(*race, winner, mark, end_time, missed)
+    return messages.Lost(*race, winner, mark, end_time)
 
 
 class Overfull(msgspec.Struct, frozen=True):

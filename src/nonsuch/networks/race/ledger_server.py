@@ -36,7 +36,6 @@ from nonsuch.basics.person_names import PersonNames
 from nonsuch.core import Server, Unexpected
 from nonsuch.errors import RemoteError
 from nonsuch.networks.race import facts, messages
-from nonsuch.networks.race.catch_up import local_clock
 from nonsuch.networks.race.ledger import TIME_FORMAT, Entry, key_of, mistake_in_claim
 from nonsuch.networks.race.ledger_requests import Overfull
 from nonsuch.networks.race.settings import KeeperSettings
@@ -70,14 +69,12 @@ class _NodeSession(core.Session, eq=False):
     """One connection. `races` are not decided; the value is the entry that the node has claimed.
 
     A node's connection has a `name` in the ledger. `identity` is the name that the node gave
-    itself, and its person. It is `joining` while its `Join` has no answer. Its clock is
-    `clock_error` seconds ahead of the keeper's; NaN if its hello has no time.
+    itself, and its person. It is `joining` while its `Join` has no answer.
     """
 
     name: str = ""
     identity: tuple[str, str] = ("", "")
     joining: bool = False
-    clock_error: float = math.nan
     races: dict[tuple[bytes, int], Entry | None] = msgspec.field(default_factory=dict)
 
 
@@ -164,8 +161,6 @@ class Keeper(Server[_NodeSession]):
             session.name = others[0].name
         else:
             session.name = self._names.take(*session.identity, host, before=hello.known_as)
-        if hello.clock is not None:
-            session.clock_error = hello.clock - local_clock(self.unix, self._settings.zone)
         self.greeted(session, "node")
         known_as = "" if session.name == hello.name else session.name
         self.send(session.number, messages.Welcome(self._settings.name, known_as))
@@ -201,10 +196,7 @@ class Keeper(Server[_NodeSession]):
                 return
             case _:
                 raise Unexpected(message, "from a node")
-        if not isinstance(message, messages.Join):
-            arrivals = tuple(time - session.clock_error for time in message.arrivals)
-            message = msgspec.structs.replace(message, arrivals=arrivals)
-        self.send(LOCAL, messages.Asked(session.number, message, session.clock_error))
+        self.send(LOCAL, messages.Asked(session.number, message))
 
     def _verify_claim(self, session: _NodeSession, entry: Entry) -> None:
         puzzle = race(_transaction_bytes(entry.transaction_data))

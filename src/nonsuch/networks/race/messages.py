@@ -60,8 +60,6 @@ Marks = Annotated[bytes, Meta(max_length=(MARKS_MAX + JOINED_MARKS_MAX) * MARK_B
 Generation = Annotated[str, Meta(max_length=GENERATION_MAX)]
 Number = Annotated[int, Meta(ge=1, le=2**63 - 1)]
 Count = Annotated[int, Meta(ge=0, le=2**63 - 1)]
-Arrivals = Annotated[tuple[float, ...], Meta(max_length=2)]
-Missed = Annotated[int, Meta(ge=0, lt=2**32)]
 Difficulty = Annotated[int, Meta(ge=1, le=DIFFICULTY_MAX)]
 
 
@@ -103,7 +101,6 @@ class Hello(_Message, frozen=True, tag="hello"):
 
     `person` is a random text that a person keeps: so two people may give their nodes one name.
     `known_as` is that of the last `Welcome`: the ledger server may have been restarted since then.
-    `clock` is the node's local time, in seconds like `Enter.arrivals`.
     """
 
     name: Name
@@ -113,7 +110,6 @@ class Hello(_Message, frozen=True, tag="hello"):
     version: int = VERSION
     person: Name = ""
     known_as: Name = ""
-    clock: float | None = None
 
 
 class Welcome(_Message, frozen=True, tag="welcome"):
@@ -146,15 +142,13 @@ class Enter(_OfLedger, frozen=True, tag="enter"):
     """I search for (text, number): tell me when another node has won it.
 
     The answer is `Lost` or `Replaced`, now or later. The node's own claim may come first; then
-    there is no answer. `arrivals` are the times of the text's previous arrival and of this one, as
-    far as the node was idle when they came (`catch_up.py`).
+    there is no answer.
     """
 
     since: Count
     number: Number
     text: Text
     seen: Marks = b""
-    arrivals: Arrivals = ()
 
 
 class Claim(_OfLedger, frozen=True, tag="claim"):
@@ -167,7 +161,6 @@ class Claim(_OfLedger, frozen=True, tag="claim"):
     number: Number
     entry: Entry
     seen: Marks = b""
-    arrivals: Arrivals = ()
 
     @property
     def text(self) -> str:
@@ -180,7 +173,7 @@ class Leave(_Message, frozen=True, tag="leave"):
 
 
 # Ledger → node. `key` is the SHA-256 of the text, which may be long. `mark` identifies the entry
-# that ended the race. If the node had `missed` races, this one counts as `number` + `missed`.
+# that ended the race.
 
 
 class Joined(_OfLedger, frozen=True, tag="joined"):
@@ -199,7 +192,6 @@ class Won(_OfLedger, frozen=True, tag="won"):
     number: Number
     key: Key
     mark: Mark = b""
-    missed: Missed = 0
 
 
 class Lost(_OfLedger, frozen=True, tag="lost"):
@@ -213,7 +205,6 @@ class Lost(_OfLedger, frozen=True, tag="lost"):
     winner: Name
     mark: Mark = b""
     end_time: Name = ""
-    missed: Missed = 0
 
 
 class Replaced(_OfLedger, frozen=True, tag="replaced"):
@@ -240,10 +231,9 @@ class _Forwarded(msgspec.Struct, frozen=True):
 
 
 class Asked(_Forwarded, frozen=True):
-    """A node's question to the keeper's file. Its clock is `clock_error` seconds ahead."""
+    """A node's question to the keeper's file."""
 
     question: Question
-    clock_error: float = 0.0
 
 
 class Told(_Forwarded, frozen=True):

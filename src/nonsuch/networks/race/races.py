@@ -139,7 +139,7 @@ class Races:
         # `Lost` names this node if another process has written its claim, or after a crash.
         own_name = node.known_as or node.settings.name
         names_us = isinstance(result, Lost) and result.winner == own_name
-        number = result.number + result.missed
+        number = result.number
         if isinstance(result, Won) or (names_us and entry and entry.end_time == result.end_time):
             if entry:
                 self._end_race(text, result, "won", facts.RaceWon(text, number))
@@ -157,8 +157,6 @@ class Races:
 
     def _end_race(self, text: str, result: Won | Lost, outcome: str, fact: object) -> None:
         """End a race. If the text has arrived again, its next race is queued."""
-        if result.missed:
-            self._node.emit(facts.CaughtUp(text, result.number, result.missed))
         if search := self.searches.pop(text, None):
             self._node.do(Cancel(search.task))
         self.claims.pop(text, None)
@@ -169,7 +167,7 @@ class Races:
             self._queue.append(text)
         else:
             del self.waiting[text]
-        self.history.finish_race(result, self.waiting[text])
+        self.history.finish_race(result)
         self._save_races_of(text)
         self._node.counts[outcome] += 1
         self._node.emit(fact)

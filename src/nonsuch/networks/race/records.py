@@ -41,7 +41,7 @@ class TextKept(_Record, frozen=True, tag=1):
     """How many races for a text are over, and how many arrivals wait; the text itself if any do.
 
     `seen` are the marks of the entries that ended the last races, in earlier ledgers too.
-    `arrivals` are those of `PastRaces`; earlier releases neither write nor read them.
+    Release 0.5.0 wrote one more field, which the decoder skips.
     """
 
     epoch: Count
@@ -51,7 +51,6 @@ class TextKept(_Record, frozen=True, tag=1):
     text: str = ""
     claim: Entry | None = None
     seen: bytes = b""
-    arrivals: tuple[float, ...] = ()
 
 
 Record = LedgerKnown | TextKept

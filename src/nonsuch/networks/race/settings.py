@@ -98,6 +98,3 @@ class KeeperSettings(_Settings, frozen=True):
 
     error_budget: Annotated[int, COUNT] = 1000
     """The ledger server disconnects a node whose errors cost more. The budget refills hourly."""
-
-    zone: tzinfo | None = None
-    """The time zone of nodes that share the ledger server's file; None is the machine's own."""

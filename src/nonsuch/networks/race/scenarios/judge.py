@@ -2,8 +2,7 @@
 
 * No invalid transaction is accepted.
 * What a node has accepted is there after each of its restarts, and is raced for in the end.
-* Each race has exactly one entry, so a text has as many as one node has had or missed
-  races for it.
+* Each race has exactly one entry, so a text has as many as one node has had races for it.
 * Each entry has a valid proof and all keys in their order. Without `--pool` its nonce is the first.
 * Each win that a node reports is in the ledger and is reported once, and no node loses to itself.
 * No honest node is taken for a cheat, and no lie wins a race.
@@ -98,10 +97,8 @@ class RaceJudge:
 
     def _races_max(self, name: str, text: str) -> int:
         """A client without a reply may be accepted: the node crashed after the write."""
-        reports = (fact for node, fact in self._run.facts_of(facts.CaughtUp) if node == name)
-        missed = sum(fact.missed for fact in reports if fact.text == text)
         sent = (s for s in self.submissions.values() if (s.node, s.text) == (name, text))
-        return missed + sum(s.sent_at is not None and s.reply in ("", ACCEPTED) for s in sent)
+        return sum(s.sent_at is not None and s.reply in ("", ACCEPTED) for s in sent)
 
     def _ledger_known(self, name: str) -> LedgerKnown:
         known = (record for record in self._world.records(name) if isinstance(record, LedgerKnown))

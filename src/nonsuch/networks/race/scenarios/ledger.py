@@ -13,7 +13,6 @@ from msgspec.structs import replace
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.race import facts, messages
-from nonsuch.networks.race.catch_up import Clocks
 from nonsuch.networks.race.ledger import key_of
 from nonsuch.networks.race.ledger_link import KEEPER
 from nonsuch.networks.race.ledger_position import LedgerIndex
@@ -71,17 +70,11 @@ class MemoryFile:
             self._on_change(entries, writer)
 
     def _check_earliest_wins(self, entry: dict[str, object]) -> None:
-        """Claims are for the same race if their nodes have seen the same entries.
-
-        If the winner has caught up with missed races, the others may not have.
-        """
+        """Claims are for the same race if their nodes have seen the same entries."""
         for won in (claim for claim in self.posted if claim.entry.as_dict() == entry):
-            index = LedgerIndex(self.entries)
-            if index.position_by_count(won) != index.count(won.text) + 1:
-                continue
             for rival in (claim for claim in self.posted if claim.text == won.text):
                 is_earlier = rival.entry.end_time < won.entry.end_time
-                if is_earlier and replace(rival, entry=won.entry, arrivals=won.arrivals) == won:
+                if is_earlier and replace(rival, entry=won.entry) == won:
                     raise Broken(f"{rival.entry.node} has finished earlier, and loses to {entry}")
 
     def replace(self, entries: list[dict[str, object]]) -> None:
@@ -99,9 +92,9 @@ class MemoryFile:
 class _WatchChecker:
     """The races that nodes have entered, and must hear of: kept apart from the ledger's owner."""
 
-    def __init__(self, clocks: Clocks) -> None:
+    def __init__(self) -> None:
         self._open: dict[tuple[int, bytes, int], Enter] = {}
-        self._index = LedgerIndex(clocks=clocks)
+        self._index = LedgerIndex()
 
     def note_served(self, questions: Sequence[Question | Asked], answers: Answers) -> None:
         """These questions are answered, or wait for an answer."""
@@ -149,7 +142,7 @@ class FileOwner:
     def _reset_for_core(self, core: Core | None) -> None:
         self._core = core
         self._ledger = ServedLedger()
-        self._watched = _WatchChecker(self._ledger.clocks)
+        self._watched = _WatchChecker()
         self._state: object = facts.LedgerUsable()
 
     def __call__(self, message: object) -> None:

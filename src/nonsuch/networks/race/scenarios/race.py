@@ -42,9 +42,6 @@ CLIENTS_SECONDS = 20.0
 MENDED_SECONDS = 300.0
 """How long mended nodes may take to have run all their races; one takes a few seconds."""
 
-ROUND_PAUSE_SECONDS = 10.0
-"""Before the last round. A late arrival just before it could count as a part of it."""
-
 FILE_WAIT_SECONDS_MAX = 3.0
 """Longest wait for a result from a shared file: 60 turns of `FILE_SECONDS_MAX`."""
 
@@ -156,7 +153,7 @@ class RaceScenario(FaultScenario[RaceStory]):
             self.add_pool(self._nodes)
 
     def _add_keeper(self) -> None:
-        world, settings = self.world, KeeperSettings(DIFFICULTY, TOKEN, zone=UTC)
+        world, settings = self.world, KeeperSettings(DIFFICULTY, TOKEN)
         self._add_machine(KEEPER, lambda: Keeper(settings), 0.0)
         if self.feature("a node with a wrong token", 0.2):
             wrong = replace(self._settings, name="stranger", token="of another class")
@@ -289,7 +286,6 @@ class RaceScenario(FaultScenario[RaceStory]):
 
     def _resend_all_and_check(self) -> None:
         """Every text comes once more, to all nodes: it gets one entry, and not two."""
-        self.world.run(self.world.seconds + ROUND_PAUSE_SECONDS)
         judge, nodes = self._judge, self._nodes
         counts = {text: judge.entry_count(text) for text in self._texts}
         before = {(name, text): judge.accepted(name, text) for name in nodes for text in counts}

@@ -147,8 +147,7 @@ class RacePart(Part):
         lane.started = fact.at
         if lane.state not in _ENDED:
             lane.state = "searching"
-        search = prefix_key(race_puzzle(fact.text.encode(errors="replace")).prefix)
-        self._searches[now.node, search] = _race_key(fact.text, fact.number)
+        self._searches[now.node, _search_key(fact.text)] = _race_key(fact.text, fact.number)
 
     def _on_hashes_counted(self, now: Observation, fact: HashesCounted) -> None:
         """A node searches one race of a text at a time, so a count is for the latest."""
@@ -175,17 +174,8 @@ class RacePart(Part):
         if race.nonce is None or race.winner == now.node:
             race.nonce, race.hash = whole(fact.nonce), fact.hash
 
-    def _on_caught_up(self, now: Observation, fact: facts.CaughtUp) -> None:
-        """Move the lane to the race in which the node has really taken part."""
-        before = self._race_row(now, fact.text, fact.number)
-        race = self._race_row(now, fact.text, fact.number + fact.missed)
-        if (lane := before.lanes.pop(now.node, None)) and len(race.lanes) < LANES_MAX:
-            race.lanes[now.node] = lane
-        if race.nonce is None:
-            race.nonce, race.hash = before.nonce, before.hash
-
     def _on_race_won(self, now: Observation, fact: facts.RaceWon) -> None:
-        self._lane_of(now, fact.text, fact.number).state = "won"
+        self._end_lane(now, fact, "won")
         self._board.travel(now, now.node, "", "answer")
         race = self._race_row(now, fact.text, fact.number)
         race.winner = now.node
@@ -202,15 +192,35 @@ class RacePart(Part):
         self._board.share_out(nodes, sum(node.kept for node in nodes))
 
     def _on_race_lost(self, now: Observation, fact: facts.RaceLost) -> None:
-        self._lane_of(now, fact.text, fact.number).state = "lost"
+        self._end_lane(now, fact, "lost")
         self._board.travel(now, "", now.node, "message")
         self._race_row(now, fact.text, fact.number).winner = fact.winner
 
     def _on_race_stopped(self, now: Observation, fact: facts.RaceStopped) -> None:
-        lane = self._lane_of(now, fact.text, fact.number)
-        lane.state, lane.seconds = "stopped", fact.seconds
+        self._end_lane(now, fact, "stopped").seconds = fact.seconds
         self._board.travel(now, "", now.node, "message")
         self._race_row(now, fact.text, fact.number).winner = fact.winner
+
+    def _end_lane(
+        self,
+        now: Observation,
+        ended: facts.RaceWon | facts.RaceLost | facts.RaceStopped,
+        state: LaneState,
+    ) -> Lane:
+        """A race may end with another number than it began with, such as in a replaced ledger."""
+        race = self._race_row(now, ended.text, ended.number)
+        key = self._searches.get((now.node, _search_key(ended.text)), "")
+        began = self.races.get(key)
+        if began and began is not race and began.lanes.get(now.node, Lane()).state == "searching":
+            moved = began.lanes.pop(now.node)
+            self.races.touch(key)
+            if len(race.lanes) < LANES_MAX:
+                race.lanes[now.node] = moved
+            if race.nonce is None:
+                race.nonce, race.hash = began.nonce, began.hash
+        lane = self._lane_of(now, ended.text, ended.number)
+        lane.state = state
+        return lane
 
     def _on_ledger_updated(self, now: Observation, fact: facts.LedgerUpdated) -> None:
         self._add_entry(fact.entry)
@@ -262,6 +272,10 @@ class RacePart(Part):
 
 def _race_key(text: str, number: int) -> str:
     return f"{_shortened_text(text)}#{number}"
+
+
+def _search_key(text: str) -> str:
+    return prefix_key(race_puzzle(text.encode(errors="replace")).prefix)
 
 
 def _shortened_text(text: str) -> str:
