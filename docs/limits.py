@@ -99,7 +99,8 @@ from nonsuch.networks.pool.submitting.client import MAPPED_MAX
 from nonsuch.networks.pool.wire import FRAME_BYTES_MAX, HELLO_BYTES_MAX, MINER_BYTES_MAX
 from nonsuch.networks.race.client_sessions import PAUSE_SECONDS, UNFINISHED_PAUSE_SECONDS
 from nonsuch.networks.race.ledgers.ledger_file import LEDGER_BYTES_MAX, LOCK_SECONDS
-from nonsuch.networks.race.messages import RACES_MAX, TRANSACTION_BYTES_MAX
+from nonsuch.networks.race.lookups import LOOKUP_SECONDS
+from nonsuch.networks.race.messages import LOOKUPS_MAX, RACES_MAX, TRANSACTION_BYTES_MAX
 from nonsuch.networks.race.node import ANSWER_SECONDS
 from nonsuch.networks.race.races import SEARCHES_MAX
 from nonsuch.networks.race.settings import KeeperSettings, RaceSettings
@@ -184,10 +185,12 @@ ROWS = {
         "Searches of a node": (SEARCHES_MAX, "searches"),
         "Ledger": LEDGER_BYTES_MAX,
         "Lock of the ledger": LOCK_SECONDS,
+        "Wait for a lookup": LOOKUP_SECONDS,
         "Outage of the ledger": RaceSettings.outage_seconds,
         "Silent ledger server": ANSWER_SECONDS,
         "Nodes of a ledger server": (KeeperSettings.connections_max, "nodes"),
         "Races at a ledger server": (RACES_MAX, "races"),
+        "Lookups at a ledger server": (LOOKUPS_MAX, "lookups"),
         "Time for a hello": KeeperSettings.hello_seconds,
         "Error budget": (KeeperSettings.error_budget, "points"),
         "Frame of a node": QUESTION_BYTES_MAX,

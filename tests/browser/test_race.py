@@ -32,6 +32,17 @@ def test_the_lanes_show_the_newest_race_and_the_ledger_its_last_winner(
     )
 
 
+def test_a_node_that_is_a_race_behind_is_explained(stage: Stage, visit: Visit) -> None:
+    tables = race()
+    newest = tables["races"]["pay 2#1"]
+    late = newest["lanes"].pop("node-2") | {"state": "stopped", "is_late": True}
+    earlier = {**newest, "at": STARTED, "winner": "node-1", "lanes": {"node-2": late}}
+    stage.tell(STARTED + 21, {**tables, "races": {"1": earlier, "2": {**newest, "k": 2}}})
+    page = visit(still=True)
+    expect(page.locator(".lane .outcome")).to_have_text(["searches", "is behind", "searches"])
+    expect(page.locator("#hero .rest")).to_contain_text("a race behind if it has missed this text")
+
+
 def test_a_keeper_alone_shows_the_winner_of_its_last_entry(stage: Stage, visit: Visit) -> None:
     stage.tell(STARTED + 21, {**race(), "races": {}})
     page = visit()

@@ -37,6 +37,12 @@ ENTRY = Entry("Node2", "a text", 7, "00ab", 0.5, "begun", "done")
             facts.RaceStopped("a text", 1, "Node2", 0.1, STOPPED_AT),
             "Node1 stopped POW at 2025-02-13 19:16:00.000000, because Node2 already won.",
         ),
+        (
+            facts.TransactionLate("a text", "127.0.0.1:1", 3, "Node2", STOPPED_AT),
+            "Node1 got 'a text' too late: Node2 has won this race, in entry 3 of the ledger. If"
+            " this is a new transaction and no node has accepted it, change its text, or send it"
+            " again until a node accepts it.",
+        ),
         (facts.LedgerUpdated(ENTRY), f"Ledger updated with: {ENTRY.as_dict()}"),
         (facts.Restored(1, 5), "Node1 continues with 1 transaction from its journal"),
         (facts.Restored(0, 5), ""),

@@ -63,6 +63,7 @@ def compare_race(compare: Compared, outside: Outside, entry, race) -> None:
         lane = race.lanes[search.node]
         compare(lane, received=soon(arrivals[search.node]), started=soon(search.began))
         compare(lane, completed=soon(search.ended if search.found else None), halted=None)
+        assert not lane.is_late
         compare(lane, seconds=soon(search.ended - search.began), hashes=search.hashes)
 
 
@@ -77,6 +78,7 @@ def compare_node(compare: Compared, outside: Outside, name: str, wins: int) -> N
     assert len(outside.received((Won, Lost), name)) >= len(searches)
     compare(now, won=wins, lost=len(found) - wins, stopped=len(searches) - len(found))
     compare(now, accepted=len(outside.received(Fragment, name)), texts=len(TEXTS), refused=0)
+    compare(now, late=0)
     compare(now, waiting=0, searching=0, claims=0, replaced=0, seconds=outside.age(name))
     compare(now, connections=len(outside.peers[name]) - 1)  # One is to the ledger server.
     compare(now, hashes=sum(search.hashes for search in found))

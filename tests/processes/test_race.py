@@ -25,6 +25,8 @@ from tests.ports import free_port, free_ports
 from tests.processes.conftest import EVENT_SECONDS, Network, Process
 
 RECEIVED = b"Transaction received. Processing POW..."
+TOO_LATE = b"The transaction came too late: "
+NO_RACE = "nonsuch: no node has entered a race; the lines above say why\n"
 NAMES = ("Node1", "Node2", "Node3")
 
 
@@ -144,7 +146,7 @@ def test_120_transactions_have_120_winners_though_nodes_die(race: Race) -> None:
     def feed(name: str, batch: list[str]) -> None:
         for text in batch:
             answer = race.send(name, text)
-            assert answer in (b"", RECEIVED)
+            assert answer in (b"", RECEIVED) or answer.startswith(TOO_LATE)
             with count_lock:
                 accepted[text] += bool(answer)
 
@@ -191,21 +193,41 @@ def test_netcat_as_people_use_it(network: Network, program: str) -> None:
         if name == entry["node"]:
             node.wait_for("race won")
         else:
-            node.wait_for("transaction received", text="Your transaction data")
+            node.wait_for("pow started", text="Your transaction data")
 
 
 def test_send_gives_a_text_or_each_typed_line_to_all_nodes(network: Network) -> None:
     race = Race(network, "--difficulty", "1")
     ports = [str(port) for port in race.ports.values()]
-    answers = "".join(f"127.0.0.1:{port}  {RECEIVED.decode()}\n" for port in ports)
-    assert run_here("race", "send", "caffè 1", *ports, ports[0]) == (0, answers, "")
+    nodes = [f"127.0.0.1:{port}" for port in ports]
+    once = run_here("race", "send", "caffè 1", *ports, ports[0])
     typed = "second\r\n\r\nthird ☕\r\n".encode("utf-16")  # as Windows PowerShell saves it
     lines = _run_process("race", "send", "-", *ports, stdin=typed)
-    assert (lines.code, lines.output.splitlines()) == (0, 2 * answers.splitlines())
+    assert (once.code, once.errors, lines.code) == (0, "", 0)
+    answers = [line.split("  ") for line in (once.output + lines.output).splitlines()]
+    assert [node for node, _ in answers] == 3 * nodes
+    # On a busy machine, a race may be over before its last node has looked it up.
+    assert all(reply.encode().startswith((RECEIVED, TOO_LATE)) for _, reply in answers)
     texts = [entry["transaction_data"] for entry in race.wait_for_entries(3)]
     assert sorted(texts) == ["caffè 1", "second", "third ☕"]
     refused = run_here("race", "send", " ", ports[0])
-    assert refused == (1, f"127.0.0.1:{ports[0]}  The transaction is empty.\n", "")
+    assert refused == (1, f"127.0.0.1:{ports[0]}  The transaction is empty.\n", NO_RACE)
+
+
+def test_send_fails_only_if_the_text_is_too_late_for_all_nodes_and_its_advice_works(race: Race):
+    ports = [str(port) for port in race.ports.values()]
+    for count in (1, 2, 3):
+        assert race.send("Node1", "rent") == RECEIVED
+        race.wait_for_entries(count)
+    both = run_here("race", "send", "rent", *ports[:2])
+    assert (both.code, both.errors) == (0, "")
+    assert "Node1 has won this race, in entry 1 of the ledger" in both.output.splitlines()[1]
+    race.nodes["Node2"].wait_for("transaction late", text="rent", entry=1, winner="Node1")
+    race.wait_for_entries(4)
+    tries = [run_here("race", "send", "rent", ports[1]) for _ in range(4)]
+    assert [(one.code, one.errors) for one in tries] == [(1, NO_RACE)] * 3 + [(0, "")]
+    assert "send it again until a node accepts it" in tries[0].output
+    assert [entry["node"] for entry in race.wait_for_entries(5)] == ["Node1"] * 4 + ["Node2"]
 
 
 def test_send_names_each_address_without_a_node_and_serves_the_others(network: Network) -> None:
@@ -226,11 +248,11 @@ def test_send_names_each_address_without_a_node_and_serves_the_others(network: N
 
 def test_nodes_fed_one_after_the_other_have_one_winner(race: Race) -> None:
     for name in NAMES:
-        assert race.send(name, "one by one") == RECEIVED
+        assert race.send(name, "one by one").startswith(RECEIVED if name == "Node1" else TOO_LATE)
         (entry,) = race.wait_for_entries(1)
         assert entry["node"] == NAMES[0]
     for name in reversed(NAMES):
-        assert race.send(name, "one by one") == RECEIVED
+        assert race.send(name, "one by one").startswith(RECEIVED if name == "Node3" else TOO_LATE)
         race.wait_for_entries(2)
     entries = race.entries()
     assert [entry["node"] for entry in entries] == ["Node1", "Node3"]
@@ -344,8 +366,9 @@ def test_a_keeper_that_is_killed_and_comes_back_loses_no_claim(network: Network)
     keeper.kill()
     for node in race.nodes.values():
         node.wait_for("keeper lost")
-    for name in NAMES:
-        assert race.send(name, "while it is away") == RECEIVED
+    ports = [str(port) for port in race.ports.values()]
+    answer = run_here("race", "send", "while it is away", *ports)
+    assert (answer.code, answer.output.count(RECEIVED.decode())) == (0, 3)
     network.start(*command).wait_for("listening")
     (entry,) = race.wait_for_entries(1)
     check_entry(entry, zeros=2)
@@ -470,7 +493,7 @@ def test_a_ledger_in_sqlite_is_as_good(network: Network) -> None:
     file = f"sqlite:{network.folder / 'ledger.db'}"
     race = Race(network, "--difficulty", "1", ledger=file)
     for name in NAMES:
-        assert race.send(name, "one text") == RECEIVED
+        assert race.send(name, "one text").startswith((RECEIVED, TOO_LATE))
     until = time.monotonic() + EVENT_SECONDS
     entries: list[Entry] = []
     while not entries and time.monotonic() < until:

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from nonsuch.networks.race.client_sessions import ClientSessions
 from nonsuch.networks.race.ledger import Ledger
+from nonsuch.networks.race.ledger_link import KeeperLink
 from nonsuch.networks.race.ledger_position import LedgerIndex, RaceHistory
 from nonsuch.networks.race.ledger_requests import Watches
 from nonsuch.networks.race.ledger_server import Keeper
@@ -37,12 +38,6 @@ def test_every_seed_ends_well() -> None:
 @pytest.mark.parametrize("case", RaceScenario.cases)
 def test_every_fault_at_every_step_ends_well(case: str, pairs: int) -> None:
     assert not first_step_error(RaceScenario, case, pairs)
-
-
-def test_the_claim_of_a_lost_race_in_a_replaced_ledger_costs_no_later_race(monkeypatch):
-    assert not first_error(RaceScenario, [2321])
-    monkeypatch.setattr(RaceHistory, "_note_late_win", lambda *_: None)
-    assert "0 winners" in first_error(RaceScenario, [2321])
 
 
 @pytest.mark.quick
@@ -103,7 +98,7 @@ def test_a_ledger_that_writes_every_claim_is_found(monkeypatch: pytest.MonkeyPat
         return decide(ledger, text, ledger.count(text) + 1 if claim else place, claim, posted)
 
     monkeypatch.setattr(Ledger, "decide", gullible)
-    assert re.search("not one winner a race|in the ledger twice", _first_failure())
+    assert re.search("entries for|in the ledger twice", _first_failure(1))
 
 
 def test_a_node_that_does_not_recognise_its_own_entry_is_found(
@@ -126,6 +121,28 @@ def test_a_node_that_counts_from_the_wrong_place_is_found(monkeypatch: pytest.Mo
     assert "not one winner a race" in _first_failure()
 
 
+def test_a_node_that_accepts_a_text_whose_race_is_over_is_found(monkeypatch):
+    monkeypatch.setattr(LedgerIndex, "entry_number", lambda *_: 0)
+    assert "no entry for a round that" in _first_failure()
+
+
+def test_a_reply_that_names_a_wrong_entry_is_found(monkeypatch):
+    entry_number = LedgerIndex.entry_number
+    monkeypatch.setattr(LedgerIndex, "entry_number", lambda *given: min(1, entry_number(*given)))
+    assert "names no entry of its text" in _first_failure()
+
+
+def test_a_node_that_catches_up_with_races_that_it_may_have_missed_is_found(monkeypatch):
+    def catching_up(ledger: LedgerIndex, race: Enter) -> int | None:
+        position = position_of(ledger, race)
+        return position and position + (ledger.count(race.text) >= position and race.number == 2)
+
+    position_of = LedgerIndex.position_of
+    monkeypatch.setattr(LedgerIndex, "position_of", catching_up)
+    errors = (first_error(RaceScenario, [seed]) for seed in range(100))
+    assert any(re.search(r"\d+ entries for \d+ rounds", error) for error in errors)
+
+
 def test_a_node_that_counts_races_which_the_ledger_has_lost_is_found(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -141,7 +158,7 @@ def test_a_claim_that_is_not_sent_again_is_found(monkeypatch: pytest.MonkeyPatch
             ask_again(races, **options)
 
     monkeypatch.setattr(Races, "ask_again", forgetful)
-    monkeypatch.setattr(RaceNode, "settle", lambda node: node.races.settle())  # It never hangs up.
+    monkeypatch.setattr(KeeperLink, "expect", lambda *_: None)  # It never hangs up.
     monkeypatch.setattr(RaceNode, "check_invariants", lambda _: None)
     assert "no progress" in _first_failure()
 

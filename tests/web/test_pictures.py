@@ -670,6 +670,19 @@ def test_the_lane_moves_if_its_race_ends_with_another_number() -> None:
     assert (second.winner, second.nonce, second.lanes["Node2"].completed) == ("Node2", 4711, 105.75)
 
 
+def test_a_text_that_comes_too_late_marks_its_lane_and_is_explained() -> None:
+    story = Story("race")
+    story.begins("Node1", "Node2", role="race")
+    story.tells("Node2", race.TransactionLate("pay", "127.0.0.1:1", 7, "Node1", 105.4))
+    story.tells("Node2", race.PowStarted("pay", 3, 105.5))
+    story.tells("Node2", race.RaceStopped("pay", 3, "Node1", 0.0, 105.5))
+    (row,) = story.table("races", race_rows.Race).values()
+    assert (row.k, row.winner, row.lanes["Node2"].is_late) == (3, "Node1", True)
+    assert story.told[-1].startswith(
+        "Node2 got 'pay' too late: Node1 has won this race, in entry 7"
+    )
+
+
 def test_the_lane_of_a_frozen_node_halts_until_it_is_thawed() -> None:
     story = Story("race")
     story.begins("Node1", role="race")

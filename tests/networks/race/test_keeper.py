@@ -48,6 +48,7 @@ class Away:
 
     def __init__(self, **settings: object) -> None:
         self.track = Track()
+        self.track.carry = self.settle
         made = KeeperSettings(**{"difficulty": 1, **settings})  # type: ignore[arg-type]
         self.keeper = self.track.add("keeper", Keeper(made))
         self.number = LINKS
@@ -256,6 +257,7 @@ def test_the_oldest_open_question_limits_the_wait_for_a_keeper():
     first.waits(10 * ANSWER_SECONDS)  # No question is open.
     for text in "abc":
         first.is_fed(text)
+    for _ in range(3):
         first.finds()
         assert link not in first.closed
         first.waits(ANSWER_SECONDS / 3)

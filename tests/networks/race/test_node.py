@@ -6,14 +6,16 @@ import json
 from datetime import UTC, datetime, timedelta, timezone
 from pathlib import Path
 
+import msgspec
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.race import client_sessions, facts, ledger_position, races
+from nonsuch.networks.race import client_sessions, facts, ledger_position, lookups, races
 from nonsuch.networks.race.ledger import TIME_FORMAT, key_of
 from nonsuch.networks.race.messages import (
     ACCEPTED,
     MARK_BYTES,
+    TOO_LATE,
     TRANSACTION_BYTES_MAX,
     Claim,
     End,
@@ -22,6 +24,8 @@ from nonsuch.networks.race.messages import (
     Join,
     Joined,
     Leave,
+    LookedUp,
+    Lookup,
     Lost,
     Replaced,
     Won,
@@ -82,7 +86,9 @@ def test_a_transaction_is_kept_then_answered_and_then_searched() -> None:
     machine = alone()
     peer = machine.calls()
     machine.hears(peer, f"  {T}\n".encode())
-    effects = machine.happens(Received(peer, End()))
+    lookup = Lookup(0, "", 0, 1, key_of(T))
+    assert machine.happens(Received(peer, End())) == [Send(LOCAL, lookup, at_once=True)]
+    effects = machine.happens(Received(LOCAL, LookedUp(lookup.key)))
     assert [type(effect) for effect in effects] == [
         Persist,
         Send,
@@ -95,7 +101,7 @@ def test_a_transaction_is_kept_then_answered_and_then_searched() -> None:
     assert len(ACCEPTED.encode()) == 39
     assert machine.replies[peer] == ACCEPTED
     received, started = machine.facts[-2:]
-    assert received == facts.TransactionReceived(T, f"127.0.0.1:{40000 + peer}", 1)
+    assert received == facts.TransactionReceived(T, f"127.0.0.1:{40000 + peer}", 1, UNIX)
     assert started == facts.PowStarted(T, 1, UNIX)
     assert machine.told(facts.ClientConnected) == [facts.ClientConnected(received.address)]
     assert not effects[1].at_once, "the reply waits for the disk"
@@ -418,7 +424,7 @@ def test_a_new_node_holds_what_it_hears_until_it_has_read_the_ledger() -> None:
     assert machine.facts[len(peers)] == facts.LedgerJoined(0), "before the transactions"
     assert machine.replies[peers[0]] == ACCEPTED
     assert machine.told(facts.TransactionReceived) == [
-        facts.TransactionReceived(f"{T} {peer}", f"127.0.0.1:{40000 + peer}", waiting)
+        facts.TransactionReceived(f"{T} {peer}", f"127.0.0.1:{40000 + peer}", waiting, UNIX)
         for waiting, peer in enumerate(peers, 1)
     ], "who hung up behind his text has sent it"
     assert machine.waits(60) == []
@@ -433,24 +439,27 @@ def test_held_transactions_count_against_the_limit_of_races():
         machine.ends(peer)
     track.serves = True
     track.settle()
-    assert [reply == ACCEPTED for reply in machine.replies.values()] == [True, True, False]
+    assert [machine.replies[peer] == ACCEPTED for peer in (1, 2, 3)] == [True, True, False]
 
 
 def test_a_node_does_not_wait_for_ever_for_an_unreadable_ledger() -> None:
     track = Track()
     track.serves = False
     machine = track.add("Node1", node())
-    peers = [machine.calls() for _ in range(client_sessions.HELD_MAX + 1)]
+    peers = [machine.calls() for _ in range(3)]
     for peer in peers:
         machine.hears(peer, T.encode())
         machine.happens(Received(peer, End()))
     unread = "This node has not read the ledger yet. Try again soon."
-    assert machine.replies == {peers[-1]: unread}, "one more than are held"
     machine.happens(Disconnected(peers[0], "it hung up"))  # Its text is not held longer for that.
-    machine.waits(client_sessions.HELD_SECONDS - 0.1)
-    assert machine.replies == {peers[-1]: unread}
+    machine.waits(lookups.LOOKUP_SECONDS - 0.1)
+    assert machine.replies == {}
     machine.waits(0.2)
     assert machine.replies == dict.fromkeys(peers, unread)
+    track.serves = True
+    track.settle()
+    assert machine.is_fed(T) == ACCEPTED
+    assert len(questions(machine, Lookup)) == 1
 
 
 # Races.
@@ -513,7 +522,7 @@ def test_nodes_that_are_fed_one_after_the_other_have_one_winner() -> None:
     first.is_fed(T)
     first.finds()
     for machine in (second, third):
-        assert machine.is_fed(T) == ACCEPTED
+        assert machine.is_fed(T).startswith(TOO_LATE)
         assert machine.searches == {}, "the ledger has it already"
         assert isinstance(machine.facts[-1], facts.RaceStopped)
     assert first.track.winners() == [("Node1", T)]
@@ -746,7 +755,7 @@ def test_a_claim_stays_on_disk_until_its_own_race_ends():
     track.serves = True
     assert questions(track.add("Node1", node()), Claim) == questions(machine, Claim)
     last = track.add("Node1", node())
-    assert last.facts == [facts.Restored(1, 1), facts.PowStarted(T, 2, UNIX)]
+    assert last.facts == [facts.Restored(1, 1), facts.PowStarted(T, 2, UNIX + last.now)]
     assert track.winners() == [("Node1", T)]
 
 
@@ -811,6 +820,12 @@ def test_a_text_that_is_done_leaves_a_count_on_disk_and_no_text() -> None:
         assert decode_record(encode_record(record)) == record
 
 
+def test_the_record_of_a_text_may_have_the_times_that_release_0_5_0_wrote():
+    record = TextKept(0, key_of(T), 2, 1, T, None, b"marks")
+    written = msgspec.msgpack.encode([1, *msgspec.structs.astuple(record), [1.5, 2.5]])
+    assert decode_record(written) == record
+
+
 def test_a_journal_of_another_node_is_refused() -> None:
     foreign = "^this journal belongs to Node2, not to Node1: give each node a journal of its own$"
     with pytest.raises(LocalError, match=foreign):
@@ -828,7 +843,7 @@ def test_what_is_forgotten_never_makes_a_second_winner(monkeypatch: pytest.Monke
         machine.finds()
     assert len(machine.disk.records) == 3 + 1
     assert machine.statistics.texts == 3
-    machine.is_fed("text 0")
+    assert "Node1 has won this race, in entry 1 " in machine.is_fed("text 0")
     assert machine.facts[-1] == facts.RaceStopped("text 0", 1, "Node1", 0.0, UNIX)
     machine.is_fed("text 4")
     machine.finds()
@@ -922,6 +937,24 @@ def test_a_loser_that_still_searches_may_win_in_a_new_ledger():
     first.is_fed("other")
     first.finds()
     assert first.track.winners() == [("Node1", T)]
+
+
+def test_the_claim_of_a_lost_race_in_a_replaced_ledger_costs_no_later_race():
+    first, second, _ = three()
+    track = first.track
+    feed([first, second], "before")
+    for machine in (first, second):
+        machine.is_fed(T)
+    track.serves = False
+    first.finds()
+    claim, track.serves = first.asked.pop(), True
+    second.finds()
+    del track.entries[1:]
+    first.asked.append(claim)
+    track.settle()
+    assert track.winners()[1:] == [("Node1", T)], "although it has heard that it has lost"
+    feed([first], T)
+    assert track.winners()[1:] == [("Node1", T)] * 2
 
 
 def test_a_count_of_an_earlier_ledger_without_marks_is_removed() -> None:
@@ -1044,7 +1077,7 @@ def test_statistics_add_up_from_the_start_of_the_node():
     machine.calls()
     assert machine.statistics == RaceStatistics(
         name="Node1",
-        seconds=5,
+        seconds=5 + lookups.LOOKUP_SECONDS,
         waiting=6,
         searching=3,
         claims=0,

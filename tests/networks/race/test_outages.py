@@ -62,11 +62,10 @@ def test_a_ledger_that_was_never_read_is_an_outage_too():
     one = track.add("Node1", node(outage_seconds=1))
     one.waits(1)
     assert one.statistics.outage == "the ledger has not answered for 1 s"
-    one.hears(peer := one.calls(), b"held")
-    one.ends(peer)
+    assert one.is_fed("text") == REFUSED
     track.serves = True
     track.settle()
-    assert one.replies == {peer: ACCEPTED}
+    assert one.is_fed("text") == ACCEPTED
 
 
 def test_a_node_that_stood_still_reads_the_answers_before_it_reports_an_outage():

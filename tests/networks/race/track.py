@@ -12,6 +12,7 @@ from collections import deque
 from datetime import UTC
 
 from nonsuch.networks.race.ledger_requests import ServedLedger
+from nonsuch.networks.race.lookups import LOOKUP_SECONDS
 from nonsuch.networks.race.messages import Asked, End, Fragment, Question, Reply
 from nonsuch.networks.race.node import RaceNode, RaceStatistics
 from nonsuch.networks.race.settings import RaceSettings
@@ -104,6 +105,9 @@ class Machine(Bench[Core]):
         peer = self.calls()
         self.hears(peer, text.encode())
         self.ends(peer)
+        self.track.carry()
+        if peer not in self.replies:
+            self.waits(LOOKUP_SECONDS)
         self.happens(Disconnected(peer, "it hung up"))
         return self.replies[peer]
 
@@ -128,6 +132,8 @@ class Track:
         self.entries = list(entries)
         self.machines: dict[str, Machine] = {}
         self.serves = True
+        self.carry = self.settle
+        """Delivers all messages, also those to and from a keeper."""
 
     def add(self, name: str, core: Core, *kept: object) -> Machine:
         """A machine in the place of one of this name, which keeps its disk."""

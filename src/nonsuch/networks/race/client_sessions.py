@@ -8,10 +8,11 @@ A client sends text, in any pieces, and the wire does not mark its end. A transa
 
 If a client disconnects in the middle of a transaction, the node ignores what it has sent.
 
-A new node first reads the ledger. Until then it holds transactions back and does not answer them.
-
 So text that arrives in two segments stays one transaction, and nothing is cut off. An invalid
 transaction is refused, with the reason as the reply. Every reply ends its connection.
+
+The reply to a valid transaction waits for the ledger (`lookups.py`). If the race is over, the text
+may be late or new. The node cannot know which, so its reply names the entry, and says what to do.
 
 A text file is the same transaction on every system: a byte-order mark is removed, and lines end
 with a line feed.
@@ -32,7 +33,14 @@ import msgspec
 from nonsuch.errors import LocalError
 from nonsuch.networks.race import facts
 from nonsuch.networks.race.ledger_link import RaceState
-from nonsuch.networks.race.messages import ACCEPTED, TRANSACTION_BYTES_MAX, Reply
+from nonsuch.networks.race.lookups import Arrival, Lookups
+from nonsuch.networks.race.messages import (
+    ACCEPTED,
+    TOO_LATE,
+    TRANSACTION_BYTES_MAX,
+    LookedUp,
+    Reply,
+)
 from nonsuch.networks.race.races import Races
 from nonsuch.text.encodings import decode_text
 
@@ -41,12 +49,6 @@ PAUSE_SECONDS = 0.2
 
 UNFINISHED_PAUSE_SECONDS = 1.0
 """This pause completes a transaction without a newline. TCP usually resends lost data sooner."""
-
-HELD_SECONDS = 5.0
-"""How long a transaction may wait until the ledger has been read. A file takes milliseconds."""
-
-HELD_MAX = 100
-"""Transactions that wait for that at once."""
 
 _TOO_LONG = f"The transaction is longer than {TRANSACTION_BYTES_MAX} bytes."
 
@@ -69,7 +71,7 @@ BAD_REQUEST = (
 
 
 class _Client(msgspec.Struct, eq=False):
-    """A connection. It has time `until` then, and is `done` once it has its reply."""
+    """A connection. It has time `until` then, and is `done` when the node reads no more."""
 
     number: int
     address: str
@@ -81,11 +83,11 @@ class _Client(msgspec.Struct, eq=False):
 class ClientSessions:
     """All connections to clients."""
 
-    def __init__(self, node: RaceState, races: Races) -> None:
+    def __init__(self, node: RaceState, races: Races, lookups: Lookups) -> None:
         self._node = node
         self._races = races
+        self._lookups = lookups
         self._clients: dict[int, _Client] = {}
-        self._held: dict[_Client, str] = {}
         self._reported_protocols: set[str] = set()
 
     def __len__(self) -> int:
@@ -134,14 +136,6 @@ class ClientSessions:
         if client is not None and not client.done:
             self._parse_and_accept(client)
 
-    def on_ledger_read(self) -> None:
-        """The ledger has been read: accept the transactions that waited for it."""
-        for client in list(self._held):
-            self._accept_held(client)
-
-    def _accept_held(self, client: _Client) -> None:
-        self._accept_or_refuse_text(client, self._held.pop(client))
-
     def _await_more_data(self, client: _Client, seconds: float) -> None:
         """Wait for more data, but only until the client's time is over."""
         when = min(self._node.now + seconds, client.until)
@@ -169,27 +163,40 @@ class ClientSessions:
         except LocalError as error:
             self._send_refusal(client, str(error))
             return
-        if self._races.history.joined or len(self._held) >= HELD_MAX:
-            self._accept_or_refuse_text(client, text)
-        else:
-            client.done = True
-            self._held[client] = text
-            self._node.at(self._node.now + HELD_SECONDS, partial(self._accept_held, client), client)
-
-    def _accept_or_refuse_text(self, client: _Client, text: str) -> None:
-        waiting, most = self._races.waiting.total(), self._node.settings.open_max
-        if not self._races.history.joined:
-            # A race for what arrives now might be in the ledger before the node has read it.
-            self._send_refusal(client, "This node has not read the ledger yet. Try again soon.")
-        elif self._node.outage:
+        most = self._node.settings.open_max
+        if self._node.outage:
             self._send_refusal(client, "This node cannot use the ledger. Try again later.")
-        elif waiting >= most:
+        elif self._races.waiting.total() + len(self._lookups) >= most:
             self._send_refusal(client, f"{most} transactions are already waiting. Try again later.")
         else:
-            self._races.add_arrival(text)  # It is on disk before its client gets the reply.
+            self._stop_reading(client)
+            is_early = self._races.history.joined is None
+            reply = partial(self._reply, client, text, self._node.unix, is_early)
+            self._lookups.hold(text, Arrival(reply, is_early))
+
+    def _reply(
+        self, client: _Client, text: str, at: float, is_early: bool, answer: LookedUp | None
+    ) -> None:
+        """An arrival is on disk before its reply."""
+        node, races = self._node, self._races
+        if races.history.joined is None:
+            self._send_refusal(client, "This node has not read the ledger yet. Try again soon.")
+            return
+        if answer is None or not answer.entry:
+            races.add_arrival(text)
             self._reply_and_close(client, ACCEPTED, "taken")
-            self._node.counts["accepted"] += 1
-            self._node.emit(facts.TransactionReceived(text, client.address, waiting + 1))
+            node.counts["accepted"] += 1
+            node.emit(facts.TransactionReceived(text, client.address, races.waiting.total(), at))
+            return
+        late = facts.TransactionLate(text, client.address, answer.entry, answer.winner, at)
+        reply = f"{TOO_LATE}: {late.explanation}"
+        if is_early:  # The node has joined behind that entry, so its race would add another one.
+            self._send_refusal(client, reply)
+            return
+        races.add_arrival(text)  # The node loses this race, and is then ready for the next one.
+        self._reply_and_close(client, reply, "too late")
+        node.counts["late"] += 1
+        node.emit(late)
 
     def _send_refusal(self, client: _Client, reason: str) -> None:
         self._reply_and_close(client, reason, reason)
@@ -206,17 +213,18 @@ class ClientSessions:
             self._node.emit(facts.TransactionRefused(reason, client.address))
 
     def _reply_and_close(self, client: _Client, text: str, why: str) -> None:
+        self._stop_reading(client)
+        self._node.send(client.number, Reply(text))
+        self._node.close(client.number, why)
+
+    def _stop_reading(self, client: _Client) -> None:
         client.done = True
         client.data.clear()
         self._node.cancel(client)
-        self._node.send(client.number, Reply(text))
-        self._node.close(client.number, why)
 
     def check(self) -> None:
         """Assert every invariant."""
         assert len(self._clients) <= self._node.settings.connections_max
-        assert len(self._held) <= HELD_MAX
-        assert not self._held or not self._races.history.joined, "held after the ledger was read"
         for client in self._clients.values():
             assert client.done or self._node.planned_at(client) < math.inf, "never checked"
             assert len(client.data) <= TRANSACTION_BYTES_MAX

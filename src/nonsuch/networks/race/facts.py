@@ -69,11 +69,36 @@ class ClientConnected(reporting.Fact, frozen=True):
 
 
 class TransactionReceived(reporting.Fact, frozen=True):
-    """A transaction was accepted; `waiting` races are now open, this one included."""
+    """A transaction was accepted; `waiting` races are now open, this one included.
+
+    It had arrived `at` this time, before its lookup. Recordings of earlier releases lack that.
+    """
 
     text: str
     address: str
     waiting: int
+    at: float | None = None
+
+
+class TransactionLate(reporting.Fact, frozen=True):
+    """A transaction came after `winner` had won its race, with the ledger's `entry`, from 1."""
+
+    text: str
+    address: str
+    entry: int
+    winner: str
+    at: float
+    advice: str = (
+        "If this is a new transaction and no node has accepted it, change its text, or send it"
+        " again until a node accepts it."
+    )
+
+    @property
+    def explanation(self) -> str:
+        """What the client and the log say."""
+        return (
+            f"{self.winner} has won this race, in entry {self.entry} of the ledger. {self.advice}"
+        )
 
 
 class TransactionRefused(reporting.Fact, frozen=True):

@@ -24,7 +24,7 @@ new beginnings.
 
 **What is forgotten.** A node counts the races of `TEXTS_MAX` texts. Above that it forgets the text
 whose last race is the longest ago. The next arrival of that text is number 1 again: a race that was
-won long ago, so this node loses it. So forgetting may cost a race, but never gives two winners.
+won long ago, and the node tells its client so. Forgetting never gives two winners.
 """
 
 from __future__ import annotations
@@ -126,20 +126,32 @@ class RaceHistory:
         """The first question of a new node."""
         return messages.Join(self._epoch)
 
+    def lookup(self, text: str, ahead: int) -> messages.Lookup:
+        """The question about an arrival of a text that has `ahead` open races."""
+        key = key_of(text)
+        race, seen = self._next_race(key)
+        return messages.Lookup(*race, key, seen, ahead)
+
     def question(self, text: str, claim: Entry | None = None) -> messages.Enter | messages.Claim:
         """The message that enters the first open race for a text, or claims it."""
-        ledger = self.joined
-        assert ledger is not None, "races begin after the ledger is known"
-        race = self._epoch, ledger.generation, ledger.since, self.race_number(text)
-        seen = self._marks_before(text, ledger)
+        race, seen = self._next_race(key_of(text))
         return messages.Claim(*race, claim, seen) if claim else messages.Enter(*race, text, seen)
 
-    def _marks_before(self, text: str, ledger: LedgerKnown) -> bytes:
-        """The marks of the entries before this race; empty if earlier races left no marks."""
-        finished, seen = self._open[key_of(text)]
-        return b"" if finished and not seen else ledger.seen + seen
+    def _next_race(self, key: bytes) -> tuple[tuple[int, str, int, int], bytes]:
+        """The first four fields of a question about the next race, and the marks before it."""
+        ledger = self.joined
+        assert ledger is not None, "races begin after the ledger is known"
+        past = self._open.get(key) or self.closed.get(key, PastRaces())
+        race = self._epoch, ledger.generation, ledger.since, past.finished + 1
+        return race, self._marks_before(past, ledger)
 
-    def apply_answer(self, answer: messages.Answer) -> bool:
+    def _marks_before(self, past: PastRaces, ledger: LedgerKnown) -> bytes:
+        """The marks of the entries before a race; empty if earlier races left no marks."""
+        return b"" if past.finished and not past.seen else ledger.seen + past.seen
+
+    def apply_answer(
+        self, answer: messages.Joined | messages.Won | messages.Lost | messages.Replaced
+    ) -> bool:
         """Note what an answer says about the ledger. Returns False if the answer is out of date."""
         ledger = self.joined
         if answer.epoch != self._epoch:
@@ -184,6 +196,7 @@ class LedgerIndex(Ledger):
     def __init__(self, entries: Sequence[Mapping[str, object]] = ()) -> None:
         super().__init__()
         self._marks: dict[bytes, int] = {}
+        self._texts: dict[bytes, str] = {}
         self.generation = ""
         self.update(entries)
 
@@ -191,7 +204,9 @@ class LedgerIndex(Ledger):
         """Add an entry, and its mark."""
         super().append(entry)
         self.generation = self.generation or _hash_first_entry(entry)
-        self._marks[_entry_hash(entry, self.count(str(entry["transaction_data"])))] = len(self) - 1
+        text = str(entry["transaction_data"])
+        self._marks[_entry_hash(entry, self.count(text))] = len(self) - 1
+        self._texts[key_of(text)] = text
 
     def update(self, entries: Sequence[Mapping[str, object]]) -> bool:
         """Take over the ledger's entries. Returns whether they have changed.
@@ -203,8 +218,8 @@ class LedgerIndex(Ledger):
         ends = [*entries[:1], *entries[max(known_count - 1, 0) : known_count]]
         is_same = ends == [*self.entries[:1], *self.entries[-1:]]
         if not is_same:
-            self.entries, self._indices, self._marks, self.generation = [], {}, {}, ""
-            known_count = 0
+            self.entries, self._indices, self._marks, self._texts = [], {}, {}, {}
+            self.generation, known_count = "", 0
         for entry in entries[known_count:]:
             self.append(entry)
         return not is_same or len(entries) > known_count
@@ -230,6 +245,15 @@ class LedgerIndex(Ledger):
         if seen and number <= MARKS_MAX:
             return before + 1  # The ledger has lost all entries that the node knew.
         return min(before + number - 1, len(indices)) + 1
+
+    def entry_number(self, lookup: messages.Lookup) -> int:
+        """The number of the entry that has ended the race of an arrival, from 1; or else 0."""
+        if (text := self._texts.get(lookup.key)) is None:
+            return 0
+        race = messages.Enter(0, lookup.generation, lookup.since, lookup.number, text, lookup.seen)
+        anew = messages.Enter(0, self.generation, 0, 1, text, lookup.seen)  # In another ledger.
+        position = (self.position_of(race) or self.position_of(anew) or 1) + lookup.ahead
+        return self._indices[text][position - 1] + 1 if position <= self.count(text) else 0
 
     def mark(self, text: str, position: int) -> bytes:
         """The mark of the entry at this position."""

@@ -129,6 +129,10 @@ class Watches:
             case messages.Join(epoch=epoch):
                 joined = messages.Joined(epoch, index.generation, len(index), index.last_marks())
                 return _route_answer(connection, joined)
+            case messages.Lookup(key=key):
+                number = index.entry_number(question)
+                winner = _name_in(index.entries[number - 1], "node") if number else ""
+                return _route_answer(connection, messages.LookedUp(key, number, winner))
             case Enter() | Claim():
                 return self._answer_or_watch(connection, question, index, posted)
             case _:
@@ -194,10 +198,12 @@ def _race_result(
     race = question.epoch, index.generation, question.number, key_of(question.text)
     if isinstance(question, Claim) and question.entry.is_same_claim(entry):
         return messages.Won(*race, mark)
-    # A file may contain any text.
-    texts = (str(entry.get(key)).encode(errors="replace").decode() for key in ("node", "end_time"))
-    winner, end_time = (text[: messages.NAME_MAX] for text in texts)
-    return messages.Lost(*race, winner, mark, end_time)
+    return messages.Lost(*race, _name_in(entry, "node"), mark, _name_in(entry, "end_time"))
+
+
+def _name_in(entry: Mapping[str, object], key: str) -> str:
+    """A value of an entry that fits a message: a file may contain any text."""
+    return str(entry.get(key)).encode(errors="replace").decode()[: messages.NAME_MAX]
 
 
 class Overfull(msgspec.Struct, frozen=True):
@@ -259,7 +265,7 @@ class WaitingQuestions:
         node = leave.connection
         for number, request in list(self._questions.items()):
             asker, question = asker_of(request)
-            if asker == node and isinstance(question, Enter | messages.Join):
+            if asker == node and isinstance(question, Enter | messages.Join | messages.Lookup):
                 self._dequeue(number)
         serving = (asked.connection for asked in self._serving.values() if isinstance(asked, Asked))
         if watches.is_watching(node) or node in serving:

@@ -9,9 +9,9 @@ be late or wrong, but cannot write an invalid proof. The keeper does not check t
     node ◀─Welcome─ keeper        node ◀──Won, Lost───── keeper ◀──Told─── its file
 
 Each node may only have `RACES_MAX` undecided races at the file, each entered once and claimed once,
-and one `Join`. So no node can delay the others for long, and a fast node does not exceed the limit.
-If the file cannot be used, the questions of all nodes together are limited too. A node that exceeds
-that limit is disconnected (`Overfull`) and may try again later.
+`LOOKUPS_MAX` lookups and one `Join`. So no node can delay the others for long, and a fast node does
+not exceed the limit. If the file cannot be used, the questions of all nodes together are limited
+too. A node that exceeds that limit is disconnected (`Overfull`) and may try again later.
 
 While its file cannot be used, the keeper welcomes no node, and sends each one the reason.
 
@@ -69,12 +69,14 @@ class _NodeSession(core.Session, eq=False):
     """One connection. `races` are not decided; the value is the entry that the node has claimed.
 
     A node's connection has a `name` in the ledger. `identity` is the name that the node gave
-    itself, and its person. It is `joining` while its `Join` has no answer.
+    itself, and its person. It is `joining` while its `Join` has no answer. `lookups` counts
+    its unanswered lookups.
     """
 
     name: str = ""
     identity: tuple[str, str] = ("", "")
     joining: bool = False
+    lookups: int = 0
     races: dict[tuple[bytes, int], Entry | None] = msgspec.field(default_factory=dict)
 
 
@@ -191,6 +193,10 @@ class Keeper(Server[_NodeSession]):
                 if session.joining:
                     raise TooManyQuestions("it joins again before it has an answer")
                 session.joining = True
+            case messages.Lookup():
+                if session.lookups >= messages.LOOKUPS_MAX:
+                    raise TooManyQuestions(f"more than {messages.LOOKUPS_MAX} lookups at once")
+                session.lookups += 1
             case messages.Leave():
                 self.release(session, "it left")
                 return
@@ -246,6 +252,8 @@ class Keeper(Server[_NodeSession]):
                 node.races.clear()
             case messages.Joined():
                 node.joining = False
+            case messages.LookedUp():
+                node.lookups -= 1
         self.send(node.number, answer)
 
     # For users of the keeper.

@@ -2,8 +2,8 @@
 
     client → node     Fragment … End            bare text, in any pieces
     node   → client   Reply                     bare text, and the connection ends
-    node   → ledger   Join · Enter · Claim · Leave
-    ledger → node     Joined · Won · Lost · Replaced
+    node   → ledger   Join · Lookup · Enter · Claim · Leave
+    ledger → node     Joined · LookedUp · Won · Lost · Replaced
 
 The ledger is a file on the node's machine, addressed as `LOCAL`, or is served by a keeper, to which
 the node connects. The messages are the same; the connection to a keeper begins with `Hello`, and
@@ -31,11 +31,17 @@ VERSION = 1
 ACCEPTED = "Transaction received. Processing POW..."
 """The reply to a client whose transaction was accepted: exactly these 39 bytes, no newline."""
 
+TOO_LATE = "The transaction came too late"
+"""The beginning of the reply if the race for a transaction is over."""
+
 TRANSACTION_BYTES_MAX = 65_536
 """Most bytes that a client may send, including white space around its transaction."""
 
 RACES_MAX = 16
 """Undecided races that one node may have entered or claimed at a ledger server."""
+
+LOOKUPS_MAX = 32
+"""Unanswered lookups that one node may have at a ledger server."""
 
 MARK_BYTES = 8
 
@@ -138,6 +144,20 @@ class Join(_Message, frozen=True, tag="join"):
     epoch: Count
 
 
+class Lookup(_OfLedger, frozen=True, tag="lookup"):
+    """A text has arrived: is its race over? The answer is `LookedUp`.
+
+    `key` is the SHA-256 of the text, and `number` its first race that the node has not finished.
+    `ahead` races come before that of this arrival.
+    """
+
+    since: Count
+    number: Number
+    key: Key
+    seen: Marks = b""
+    ahead: Count = 0
+
+
 class Enter(_OfLedger, frozen=True, tag="enter"):
     """I search for (text, number): tell me when another node has won it.
 
@@ -186,6 +206,14 @@ class Joined(_OfLedger, frozen=True, tag="joined"):
     seen: Marks = b""
 
 
+class LookedUp(_Message, frozen=True, tag="looked up"):
+    """`winner` has won the race, with the ledger's entry number `entry`; 0 if the race is open."""
+
+    key: Key
+    entry: Count = 0
+    winner: Name = ""
+
+
 class Won(_OfLedger, frozen=True, tag="won"):
     """Your entry is in the ledger."""
 
@@ -211,8 +239,8 @@ class Replaced(_OfLedger, frozen=True, tag="replaced"):
     """The ledger was replaced: begin again with all undecided races."""
 
 
-Question = Join | Enter | Claim | Leave
-Answer = Joined | Won | Lost | Replaced
+Question = Join | Lookup | Enter | Claim | Leave
+Answer = Joined | LookedUp | Won | Lost | Replaced
 Message = Hello | Welcome | Refused | Question | Answer
 
 

@@ -1,13 +1,14 @@
 """A node of the race: it takes transactions, searches for nonces, and claims the races it has won.
 
-    client ──text──▶ on disk ──"Transaction received…"──▶ client
-                        │
-                        ▼
-                     search ──nonce──▶ the ledger: first, or too late
+    client ──text──▶ lookup ──▶ on disk ──"Transaction received…", or "…too late"──▶ client
+                                   │
+                                   ▼
+                                search ──nonce──▶ the ledger: first, or too late
 
 Three nodes get the same text and search for the same nonce; the ledger decides which was first
 (`ledger.py`). This file receives the events of the core. `client_sessions.py` finds where a
-transaction ends, `races.py` searches and claims, and `ledger_link.py` connects to the ledger.
+transaction ends, `lookups.py` asks whether its race is over, `races.py` searches and claims, and
+`ledger_link.py` connects to the ledger.
 
 **Outages.** A node accepts transactions while its ledger is away, and finishes their races later.
 After `outage_seconds` it refuses new ones, or clients would never learn that no race ends.
@@ -28,7 +29,17 @@ from nonsuch.core import SLOWEST_RATE
 from nonsuch.networks.race import facts
 from nonsuch.networks.race.client_sessions import ClientSessions
 from nonsuch.networks.race.ledger_link import KEEPER, KeeperLink, RaceState
-from nonsuch.networks.race.messages import Answer, End, Fragment, Joined, Refused, Replaced, Welcome
+from nonsuch.networks.race.lookups import Lookups
+from nonsuch.networks.race.messages import (
+    Answer,
+    End,
+    Fragment,
+    Joined,
+    LookedUp,
+    Refused,
+    Replaced,
+    Welcome,
+)
 from nonsuch.networks.race.races import Races
 from nonsuch.networks.race.settings import RaceSettings
 from nonsuch.node import (
@@ -79,6 +90,8 @@ class RaceStatistics(msgspec.Struct, frozen=True):
     outage: str = ""
     """Why the node refuses all transactions; empty if it accepts them."""
 
+    late: Annotated[int, Counter("Transactions that came after the end of their race")] = 0
+
 
 class RaceNode(RaceState):
     """The core of a node. If its keeper refuses it for good, it has a `failure`.
@@ -92,7 +105,8 @@ class RaceNode(RaceState):
         super().__init__(settings, rng, origin_seconds)
         self._link = KeeperLink(self)
         self.races = Races(self)
-        self._clients = ClientSessions(self, self.races)
+        self._lookups = Lookups(self, self.races)
+        self._clients = ClientSessions(self, self.races, self._lookups)
         self._started_at = self._reached_at = 0.0
 
     @property
@@ -116,6 +130,7 @@ class RaceNode(RaceState):
     def settle(self) -> None:
         """Begin searches and send claims. The first open question must be answered in time."""
         self.races.settle()
+        self._lookups.settle()
         self._update_outage_timer()
         if self.ledger in (None, LOCAL):
             return
@@ -187,6 +202,7 @@ class RaceNode(RaceState):
 
     def _on_ledger_reached(self) -> None:
         self._reached_at = self.now
+        self._lookups.ask_again()
         if self.races.history.joined:
             self.races.ask_again()
         else:
@@ -197,11 +213,13 @@ class RaceNode(RaceState):
             return
         self._link.settled()
         self._end_outage()
-        if not self.races.history.apply_answer(message):
+        if isinstance(message, LookedUp):
+            self._lookups.on_answer(message)
+        elif not self.races.history.apply_answer(message):
             return
-        if isinstance(message, Joined):
+        elif isinstance(message, Joined):
             self.emit(facts.LedgerJoined(message.entries))
-            self._clients.on_ledger_read()
+            self._lookups.ask_again()
         elif isinstance(message, Replaced):
             self.counts["replaced"] += 1
             self.emit(facts.LedgerReplaced(self.races.waiting.total()))
@@ -241,6 +259,7 @@ class RaceNode(RaceState):
             reached=self.ledger is not None,
             accepts=not outage,
             outage=outage,
+            late=counts["late"],
         )
 
     def check_invariants(self) -> None:
@@ -248,4 +267,5 @@ class RaceNode(RaceState):
         if not self.has_ended:
             assert self.ledger in (None, LOCAL, self._link.peer)
             self.races.check()
+            self._lookups.check()
             self._clients.check()

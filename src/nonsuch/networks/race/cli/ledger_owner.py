@@ -1,10 +1,11 @@
 """The owner of a race's ledger file, for a node or a keeper. File access runs in a thread.
 
-The questions of a core are answered in order; all that wait are answered under one lock of the
-file. While a race runs, the owner checks the file for changes by other processes, so that a node
-that has lost can stop its search. If the ledger cannot be used at the start, the node ends. If that
-happens later, the owner tries again and keeps the waiting questions. Their number is bounded: a
-keeper disconnects further nodes, which ask again later.
+All questions that wait are answered in order, under one lock of the file. A node's claim joins them
+only after `POSTING_SECONDS`, so that it delays no lookup. While a race runs, the owner checks the
+file for changes by other processes, so that a node that has lost can stop its search. If the ledger
+cannot be used at the start, the node ends. If that happens later, the owner tries again and keeps
+the waiting questions. Their number is bounded: a keeper disconnects further nodes, which ask again
+later.
 """
 
 from __future__ import annotations
@@ -71,8 +72,14 @@ class LedgerOwner:
     def enqueue(self, message: object) -> None:
         """Take a question that the core has sent to `LOCAL`."""
         assert isinstance(message, Question | Asked)
-        if isinstance(message, Claim) and message not in self._posted:
+        if not isinstance(message, Claim):
+            self._ask(message)
+            return
+        if message not in self._posted:
             self._posted[message] = self._file.post(msgspec.msgpack.encode(message))
+        asyncio.get_running_loop().call_later(POSTING_SECONDS, self._ask, message)
+
+    def _ask(self, message: Question | Asked) -> None:
         if self._ledger.ask(message):
             self._has_question.set()
         elif isinstance(message, Asked):
@@ -112,11 +119,8 @@ class LedgerOwner:
         if not self._has_work and not self._file.changed():
             return
         questions = self._ledger.begin_turn(SERVED_MAX)
-        own_claims = self._posted.keys() & questions
-        if own_claims:
-            await asyncio.sleep(POSTING_SECONDS)
         await asyncio.to_thread(self._serve_under_lock, questions)
-        for claim in own_claims:
+        for claim in self._posted.keys() & questions:
             discard(self._posted.pop(claim))
         if self._outage:
             self._outage = ""

@@ -303,6 +303,8 @@ def _format_fact(node: str, fact: object) -> str:
             return f"{node} completed POW at {time_text(at, None)}"
         case facts.RaceStopped(at=at, winner=winner):
             return f"{node} stopped POW at {time_text(at, None)}, because {winner} already won."
+        case facts.TransactionLate(text=text):
+            return f"{node} got {text!r} too late: {fact.explanation}"
         case facts.LedgerUpdated(entry=entry):
             return f"Ledger updated with: {entry.as_dict()}"
         case facts.Restored(waiting=waiting) if waiting:

@@ -14,7 +14,7 @@ from nonsuch.cli.options import argument
 from nonsuch.cli.terminal import errors, output, printable
 from nonsuch.errors import check_text
 from nonsuch.live.run import run_until_signal
-from nonsuch.networks.race.messages import ACCEPTED
+from nonsuch.networks.race.messages import ACCEPTED, TOO_LATE
 from nonsuch.networks.race.settings import RACE_NODES, RACE_PORT
 from nonsuch.networks.race.submitting import send_text
 from nonsuch.text.addresses import HostPort
@@ -29,7 +29,8 @@ def send(
     """All nodes get the text at the same time, and the command prints their answers.
 
     Without NODE, these are the three nodes of `nonsuch race`, at the ports 5000 to 5002. The exit
-    code is 1 if a node refuses a text, and 2 if a node does not answer. The others still get it.
+    code is 1 if a node refuses a text, or if it comes too late for all nodes. It is 2 if a node
+    does not answer. The others still get the text.
 
     Example: nonsuch race send "Your transaction data"
     """
@@ -57,8 +58,13 @@ def send(
 
 
 async def _send_to_all(text: str, addresses: Sequence[HostPort]) -> list[int]:
-    """Send one transaction and print the answers. Returns an exit code for each node."""
-    return list(map(_print_reply, addresses, await send_text(text, addresses)))
+    """Send one transaction and print the answers. Returns the exit codes that apply."""
+    replies = await send_text(text, addresses)
+    codes = list(map(_print_reply, addresses, replies))
+    if ACCEPTED not in replies:
+        errors.print("nonsuch: no node has entered a race; the lines above say why")
+        codes.append(EXIT_NO)
+    return codes
 
 
 def _print_reply(address: HostPort, reply: str | LocalError) -> int:
@@ -66,4 +72,4 @@ def _print_reply(address: HostPort, reply: str | LocalError) -> int:
         errors.print(printable(f"nonsuch: {reply}: start the node, or correct its address"))
         return EXIT_BAD_INPUT
     output.print(printable(f"{address}  {' '.join(reply.split())}"))
-    return 0 if reply == ACCEPTED else EXIT_NO
+    return 0 if reply == ACCEPTED or reply.startswith(TOO_LATE) else EXIT_NO

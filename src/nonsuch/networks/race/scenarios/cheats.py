@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from nonsuch.networks.race.ledger import Entry
-from nonsuch.networks.race.messages import RACES_MAX, Claim, Enter, Hello, Join, Leave, Won
+from nonsuch.networks.race.messages import RACES_MAX, Claim, Enter, Hello, Join, Leave, Lookup, Won
 from nonsuch.node import Connected
 from nonsuch.protocols.tls_probe import Probe
 from nonsuch.scenarios.cores import PeriodicClient
@@ -76,7 +76,7 @@ class RaceCheat(PeriodicClient):
                 number = 1 + self._rng.randrange(1000)
                 return [Enter(0, "", 0, number, f"{text} {n}") for n in range(2 * RACES_MAX)]
             case "floods":
-                return [Join(0)] * 300
+                return [Join(0), Lookup(0, "", 0, 1, bytes(32))] * 150
             case _:
                 return [self._rng.choice([Won(0, "", 1, bytes(32)), Leave(), self._hello])]
 

@@ -2,18 +2,21 @@
 
 * No invalid transaction is accepted.
 * What a node has accepted is there after each of its restarts, and is raced for in the end.
-* Each race has exactly one entry, so a text has as many as one node has had races for it.
+* A text has no more entries than rounds. In a *round*, a client sends it to some or all nodes.
+* If a node accepts a text while it can reach the ledger, the text gets a new entry.
+* A reply that a text came too late names an entry of this text, and its winner.
 * Each entry has a valid proof and all keys in their order. Without `--pool` its nonce is the first.
 * Each win that a node reports is in the ledger and is reported once, and no node loses to itself.
 * No honest node is taken for a cheat, and no lie wins a race.
 
 If a person replaces the ledger, entries are gone, and the nodes number their races anew. Then there
-may be fewer entries than races, but never more.
+may be fewer entries than rounds, but never more.
 """
 
 from __future__ import annotations
 
 import math
+import re
 from collections import Counter
 from collections.abc import Sequence
 from operator import itemgetter
@@ -22,7 +25,7 @@ import msgspec
 
 from nonsuch.networks.race import facts
 from nonsuch.networks.race.ledger import Entry, key_of
-from nonsuch.networks.race.messages import ACCEPTED, Fragment, Reply
+from nonsuch.networks.race.messages import ACCEPTED, TOO_LATE, Fragment, Reply
 from nonsuch.networks.race.records import LedgerKnown, TextKept
 from nonsuch.networks.race.scenarios.cheats import INVENTED, PREFIX, first_proof, hash_of
 from nonsuch.networks.race.scenarios.client import PIECE_SECONDS_MAX
@@ -38,15 +41,22 @@ BLAMELESS = ("no hello",)
 OLD = "old"
 """The winner in the entries of an earlier program."""
 
+LATE_TEXT = "a text that comes after its race"
+
 
 class Submission(msgspec.Struct):
     """What one client does. `text` is empty if the node must refuse it.
 
     A pause ends a transaction, so only the bytes before the first delay are `undelayed`.
+    `round` is the number of its round, and `began_at` the time of its start. If the node accepts
+    it while it can reach the ledger, it `is_owed` an entry.
     """
 
     node: str
     text: str
+    round: int
+    began_at: float
+    is_owed: bool = False
     undelayed: bytes = b""
     sent_at: float | None = None
     reply: str = ""
@@ -56,15 +66,24 @@ class Submission(msgspec.Struct):
         """Whether no delay can have cut the text short."""
         return self.text.encode() in self.undelayed
 
+    @property
+    def is_counted(self) -> bool:
+        """Whether the node has replied that it takes the text for one of its races."""
+        return self.reply == ACCEPTED or self.reply.startswith(TOO_LATE)
+
 
 class RaceJudge:
-    """The judge of one run. The `promises` of a node say how often it has accepted each text."""
+    """The judge of one run. The `promises` of a node say how often it has accepted each text.
+
+    A node may be unable to reach the ledger until its time in `cut_off_until`.
+    """
 
     def __init__[S: BaseStory](
         self, run: FaultScenario[S], nodes: Sequence[str], file: MemoryFile
     ) -> None:
         self._run, self._world, self._nodes, self._file = run, run.world, nodes, file
         self.submissions: dict[str, Submission] = {}
+        self.cut_off_until = dict.fromkeys(nodes, -math.inf)
         self.is_replaced = self.has_pool = False
 
     def on_send(self, name: str, receiver: str, message: object) -> None:
@@ -80,6 +99,17 @@ class RaceJudge:
             if message.text == ACCEPTED and submission.is_whole:
                 promises = self._run.promises[name]
                 promises[submission.text] = promises.get(submission.text, 0) + 1
+                submission.is_owed = self._world.seconds > self.cut_off_until[name]
+            if message.text.startswith(TOO_LATE) and submission.is_whole:
+                self._check_late_reply(submission)
+
+    def _check_late_reply(self, submission: Submission) -> None:
+        self._run.note_situation(LATE_TEXT)
+        named = re.search(r": (.+) has won this race, in entry (\d+) ", submission.reply)
+        entries = enumerate(self._file.entries, 1)
+        won = [(e["node"], str(n)) for n, e in entries if e["transaction_data"] == submission.text]
+        if not self.is_replaced and not (named and named.groups() in won):
+            raise Broken(f"{submission.node} names no entry of its text: {submission.reply}")
 
     def _note_fragment(self, client: str, submission: Submission, data: bytes) -> None:
         now, sent_at = self._world.seconds, submission.sent_at
@@ -98,7 +128,7 @@ class RaceJudge:
     def _races_max(self, name: str, text: str) -> int:
         """A client without a reply may be accepted: the node crashed after the write."""
         sent = (s for s in self.submissions.values() if (s.node, s.text) == (name, text))
-        return sum(s.sent_at is not None and s.reply in ("", ACCEPTED) for s in sent)
+        return sum(s.sent_at is not None and (not s.reply or s.is_counted) for s in sent)
 
     def _ledger_known(self, name: str) -> LedgerKnown:
         known = (record for record in self._world.records(name) if isinstance(record, LedgerKnown))
@@ -141,6 +171,7 @@ class RaceJudge:
         if max(claims.values(), default=0) > 1:
             raise Broken("one claim is in the ledger twice")
         for text in sorted({submission.text for submission in self.submissions.values()} - {""}):
+            self._check_rounds(text)
             self._check_wins_of_text(text)
         self._check_reported_wins()
         for _, dropped in self._run.facts_of(facts.PeerDropped):
@@ -159,6 +190,27 @@ class RaceJudge:
         is_sent = any(s.text == text if s.is_whole else s.text.startswith(text) for s in sent)
         if not (is_sent or text == INVENTED):
             raise Broken(f"a text that no client has sent: {text:.40}")
+
+    def _check_rounds(self, text: str) -> None:
+        """Compare the replies with the times at which the entries were written."""
+        sent = [submission for submission in self.submissions.values() if submission.text == text]
+        written = [at for at, written_text in self._file.written if written_text == text]
+        for name in () if self.is_replaced else self._nodes:
+            owed = [s.began_at for s in sent if s.node == name and s.is_owed]
+            for began_at in owed:
+                if sum(at >= began_at for at in written) < sum(at >= began_at for at in owed):
+                    raise Broken(f"no entry for a round that {name} has accepted: {text:.40}")
+        rounds = {submission.round: submission.began_at for submission in reversed(sent)}
+        # A new node cannot know that an entry from before its start belongs to the same round.
+        unknown = sum(rounds[s.round] < self._joined_after(s.node) for s in sent)
+        if not self.is_replaced and len(written) > len(rounds) + unknown:
+            raise Broken(f"{len(written)} entries for {len(rounds)} rounds of {text:.40}")
+
+    def _joined_after(self, name: str) -> float:
+        """The time of the last entry that was written before the node joined."""
+        later = len(self._file.entries) - self._ledger_known(name).since
+        earlier = self._file.written[: max(0, len(self._file.written) - later)]
+        return earlier[-1][0] if earlier else -math.inf
 
     def _check_wins_of_text(self, text: str) -> None:
         if self.is_replaced:

@@ -38,12 +38,14 @@ FAILURE = 0.05
 class MemoryFile:
     """The entries and the posted claims, which outlive every process.
 
-    `damage` has invalid entries at the end of the file, until a person repairs it.
+    `damage` has invalid entries at the end of the file, until a person repairs it. `written` has
+    the time and the text of each entry that a node has added.
     """
 
     def __init__(self, world: World, entries: list[dict[str, object]]) -> None:
         self.world = world
         self.entries = entries
+        self.written: list[tuple[float, object]] = []
         self.posted: list[messages.Claim] = []
         self.damage: list[dict[str, object]] = []
         self._owners: list[FileOwner] = []
@@ -67,6 +69,7 @@ class MemoryFile:
         if entries:
             self._check_earliest_wins(entries[0])
             self.entries += entries
+            self.written += [(self.world.seconds, entry["transaction_data"]) for entry in entries]
             self._on_change(entries, writer)
 
     def _check_earliest_wins(self, entry: dict[str, object]) -> None:

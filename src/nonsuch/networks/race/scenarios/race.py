@@ -14,6 +14,7 @@ get one more entry, whatever has happened to the ledger.
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC
 from functools import partial
@@ -28,7 +29,7 @@ from nonsuch.networks.race.node import ANSWER_SECONDS, RaceNode
 from nonsuch.networks.race.plan import PLAN
 from nonsuch.networks.race.scenarios.cheats import CHEATS, DIFFICULTY, TOKEN, RaceCheat
 from nonsuch.networks.race.scenarios.client import INVALID, Pieces, RaceClient, draw_pieces
-from nonsuch.networks.race.scenarios.judge import BLAMELESS, OLD, RaceJudge, Submission
+from nonsuch.networks.race.scenarios.judge import BLAMELESS, LATE_TEXT, OLD, RaceJudge, Submission
 from nonsuch.networks.race.scenarios.ledger import MemoryFile
 from nonsuch.networks.race.settings import KeeperSettings, RaceSettings
 from nonsuch.node import Core
@@ -82,7 +83,7 @@ class RaceScenario(FaultScenario[RaceStory]):
     plan = PLAN
     trouble_seconds = 30.0
     faults_max = 8
-    required = (*FaultScenario.required, f"a restart with {OPEN_CLAIM}", CLOSE_FINISH)
+    required = (*FaultScenario.required, f"a restart with {OPEN_CLAIM}", CLOSE_FINISH, LATE_TEXT)
     cases: Mapping[str, tuple[str, ...]] = {
         "shared file": ("equal machines",),
         "ledger server": ("a ledger server",),
@@ -102,6 +103,9 @@ class RaceScenario(FaultScenario[RaceStory]):
         self._file = MemoryFile(self.world, olds)
         self._judge = RaceJudge(self, self._nodes, self._file)
         self._judge.is_replaced = self._replaced or self._went_back
+        self._rounds = itertools.count()
+        keeper_seconds = KEEPER_WAIT_SECONDS_MAX * (3 if self._conditions_name == "hostile" else 1)
+        self._wait_seconds = keeper_seconds if self._has_keeper else FILE_WAIT_SECONDS_MAX
         self._add_nodes()
         if self._has_keeper:
             self._add_keeper()
@@ -110,9 +114,7 @@ class RaceScenario(FaultScenario[RaceStory]):
 
     def play(self) -> RaceStory:
         """See `Scenario`."""
-        keeper_seconds = KEEPER_WAIT_SECONDS_MAX * (3 if self._conditions_name == "hostile" else 1)
-        wait_seconds = keeper_seconds if self._has_keeper else FILE_WAIT_SECONDS_MAX
-        self.bound_waits(self._pending_waits, wait_seconds)
+        self.bound_waits(self._pending_waits, self._wait_seconds)
         if self._judge.is_replaced:  # Afterwards the disks do not show where a node has joined.
             self._run_until_races_end()
             self.after(self.rng.uniform(1, self.trouble_seconds), self._replace_ledger)
@@ -132,6 +134,7 @@ class RaceScenario(FaultScenario[RaceStory]):
         self.note_held("each entry has a valid proof", "no honest node is accused")
         self.note_held("no race has two winners")
         if not self._judge.is_replaced:
+            self.note_held("a text has no more entries than rounds")
             self.note_held("no transaction is lost, unless a person replaces the ledger")
         arrivals = sum(sum(counts.values()) for counts in self.promises.values())
         features = self._has_keeper, self._replaced, self._went_back
@@ -182,22 +185,25 @@ class RaceScenario(FaultScenario[RaceStory]):
             return
         for _ in range(rng.randint(3, 20)):
             text, at = rng.choice(self._texts), rng.choice([0, *[rng.uniform(0, seconds)] * 9])
+            send = partial(self._start_client, next(self._rounds), text)
             for name in rng.sample(self._nodes, rng.choice([1, 2, 3, 3, 3])):
                 late = rng.choice([0, 0, rng.uniform(0, 0.01), rng.uniform(0, 10)])
-                start = partial(self._start_client, name, text, draw_pieces(text, rng))
-                self.after(min(at + late, seconds), start)
+                self.after(min(at + late, seconds), partial(send, name, draw_pieces(text, rng)))
         for pieces in INVALID if self.feature("invalid transactions", 0.3) else ():
-            start = partial(self._start_client, rng.choice(self._nodes), "", pieces)
+            start = partial(
+                self._start_client, next(self._rounds), "", rng.choice(self._nodes), pieces
+            )
             self.after(rng.uniform(0, seconds), start)
 
     def _send_all_texts(self) -> None:
         for text in self._texts:
+            send = partial(self._start_client, next(self._rounds), text)
             for name in self._nodes:
-                self._start_client(name, text, [(0.0, Fragment(text.encode())), (0.0, End())])
+                send(name, [(0.0, Fragment(text.encode())), (0.0, End())])
 
-    def _start_client(self, name: str, text: str, pieces: Pieces) -> None:
+    def _start_client(self, round_number: int, text: str, name: str, pieces: Pieces) -> None:
         client = f"client-{len(self._judge.submissions) + 1}"
-        self._judge.submissions[client] = Submission(name, text)
+        self._judge.submissions[client] = Submission(name, text, round_number, self.world.seconds)
         self.world.add(client, lambda: RaceClient(pieces), dials=name, storage=False)
 
     def _node_core(self, name: str) -> RaceNode:
@@ -259,12 +265,16 @@ class RaceScenario(FaultScenario[RaceStory]):
             self.note_caught(node, fact.address, fact.reason)
 
     def _pending_waits(self) -> Iterator[str]:
-        for name in () if self._file.damage else self._nodes:
+        for name in self._nodes:
+            if self._file.damage or not self.world.in_touch(
+                name, KEEPER if self._has_keeper else name
+            ):
+                self._judge.cut_off_until[name] = self.world.seconds + self._wait_seconds
+                continue
             races = self._node_core(name).races
-            if races.waiting and self.world.in_touch(name, KEEPER if self._has_keeper else name):
-                # A text may wait in the queue while others are searched.
-                for text in races.claims if races.searches else races.waiting:
-                    yield f"{name} waits in race {races.history.race_number(text)} for {text:.40}"
+            # A text may wait in the queue while others are searched.
+            for text in races.claims if races.searches else races.waiting:
+                yield f"{name} waits in race {races.history.race_number(text)} for {text:.40}"
 
     def _run_until_races_end(self) -> None:
         world, clients = self.world, self._judge.submissions
@@ -286,13 +296,13 @@ class RaceScenario(FaultScenario[RaceStory]):
 
     def _resend_all_and_check(self) -> None:
         """Every text comes once more, to all nodes: it gets one entry, and not two."""
-        judge, nodes = self._judge, self._nodes
+        judge, earlier = self._judge, len(self._judge.submissions)
         counts = {text: judge.entry_count(text) for text in self._texts}
-        before = {(name, text): judge.accepted(name, text) for name in nodes for text in counts}
         self._send_all_texts()
         self._run_until_races_end()
+        last = [*judge.submissions.values()][earlier:]
         for text, count in counts.items():
-            everywhere = all(judge.accepted(name, text) == before[name, text] + 1 for name in nodes)
+            everywhere = all(sent.is_counted for sent in last if sent.text == text)
             history = self._replaced and judge.entry_count(text, OLD)
             if everywhere and not history and (more := judge.entry_count(text) - count) != 1:
                 raise Broken(f"not one winner a race: {more} winners of {text[:40]!r}")

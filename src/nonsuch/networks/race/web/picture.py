@@ -130,20 +130,29 @@ class RacePart(Part):
     # Races.
 
     def _on_transaction(self, now: Observation, fact: facts.TransactionReceived) -> None:
-        count = self._arrival_counter(now.node, fact.text)
+        self._add_arrival(now, fact.text, now.at if fact.at is None else fact.at)
+
+    def _on_transaction_late(self, now: Observation, fact: facts.TransactionLate) -> None:
+        self._add_arrival(now, fact.text, fact.at).is_late = True
+        after = f" got {_quoted_excerpt(fact.text)} too late: {fact.explanation}"
+        self._board.notify_of(now, after, "bad", cause=fact.text)
+
+    def _add_arrival(self, now: Observation, text: str, at: float) -> Lane:
+        count = self._arrival_counter(now.node, text)
         count.last += 1
         count.waiting.append(count.last)
-        self._lane_of(now, fact.text, count.last).received = now.at
+        lane = self._lane_of(msgspec.structs.replace(now, at=at), text, count.last)
+        lane.received = at
+        return lane
 
     def _on_pow_started(self, now: Observation, fact: facts.PowStarted) -> None:
         count = self._arrival_counter(now.node, fact.text)
         guess = count.waiting.popleft() if count.waiting else fact.number
-        received = None
-        if guess != fact.number:
-            received = self._remove_lane(now.node, fact.text, guess)
+        guessed = None if guess == fact.number else self._remove_lane(now.node, fact.text, guess)
         count.last = max(fact.number + len(count.waiting), 0)
         lane = self._lane_of(now, fact.text, fact.number)
-        lane.received = lane.received or received
+        if guessed is not None:
+            lane.received, lane.is_late = lane.received or guessed.received, guessed.is_late
         lane.started = fact.at
         if lane.state not in _ENDED:
             lane.state = "searching"
@@ -250,8 +259,8 @@ class RacePart(Part):
             return lanes.setdefault(now.node, Lane())
         return Lane()
 
-    def _remove_lane(self, node: str, text: str, number: int) -> float | None:
-        """Remove a lane that was assumed wrongly. Returns the time when the transaction came."""
+    def _remove_lane(self, node: str, text: str, number: int) -> Lane | None:
+        """Remove a lane that was assumed wrongly. Returns it, if there was one."""
         key = _race_key(text, number)
         race = self.races.get(key)
         lane = None if race is None else race.lanes.get(node)
@@ -263,7 +272,7 @@ class RacePart(Part):
         else:
             self.races.drop(key)
             self.totals.change().races -= 1
-        return lane.received
+        return lane
 
     def check_invariants(self) -> None:
         """Assert every invariant."""

@@ -14,7 +14,8 @@ LaneState = Literal["waiting", "searching", "won", "lost", "stopped"]
 class Lane(msgspec.Struct):
     """One node in one race. `halted` is the time since which it is dead or frozen in its search.
 
-    It has done `hashes` in this race; None if it has reported no count.
+    It has done `hashes` in this race; None if it has reported no count. If it `is_late`, it got the
+    text after the end of the race.
     """
 
     received: float | None = None
@@ -24,6 +25,7 @@ class Lane(msgspec.Struct):
     seconds: float | None = None
     halted: float | None = None
     hashes: Whole | None = None
+    is_late: bool = False
 
 
 class Race(msgspec.Struct):

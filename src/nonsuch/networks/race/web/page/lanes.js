@@ -10,6 +10,7 @@ import { round } from "nonsuch/draw/words.js";
 const LANES_MAX = 8;
 const USUAL_RACES = 10; // the latest races, from which a lane gets its length
 const ROOM = 1.1; // of a lane, for the search with the most hashes
+const BEHIND = "A node is a race behind if it has missed this text. It can win other texts.";
 
 /** @typedef {import("nonsuch/store.js").Row} Row @typedef {import("nonsuch/store.js").Store} Store */
 
@@ -35,6 +36,7 @@ export function racePicture(page) {
     // Of a crowd, only some nodes have times.
     const { names } = lineUp(took.length > LANES_MAX ? took : all, LANES_MAX, race?.winner);
     const others = all.length - names.length;
+    const behind = names.filter((name) => isBehind(name, race, races));
     sync(lanes, names, String, newLane, (item, name) => {
       const [lane, node] = [race?.lanes[name], store.table("nodes").get(name)];
       const state = name === race?.winner ? "won" : (lane?.state ?? "");
@@ -43,16 +45,22 @@ export function racePicture(page) {
       put(item, { class: `lane ${trouble ? "halted" : state.replace("lost", "late")} ${colours.of(name)}` });
       put(item.children[1], { title: lane?.hashes == null ? null : `${count(lane.hashes)} hashes` });
       item.style.setProperty("--to", (Number(lane?.hashes ?? 0) / length).toFixed(4));
-      say(item.children[2], state === "won" ? "★ won" : trouble || (lane ? wordsOf(lane) : ""));
+      const words = lane ? wordsOf(lane) : behind.includes(name) ? "is behind" : "";
+      say(item.children[2], state === "won" ? "★ won" : trouble || words);
       say(item.children[3], plural(winsOf(store, races, name), "win"));
     });
     const more = others ? ` The picture has no room for ${plural(others, "more node")}.` : "";
-    say(rest, `A bar shows how many hashes its node has tried.${more}`);
+    say(rest, (behind.length ? BEHIND : "A bar shows how many hashes its node has tried.") + more);
     winner.show(won[0]);
   }
 
   return { root, show };
 }
+
+/** Whether the node took this text for an earlier race that was over.
+ * @param {string} name @param {Row | undefined} race @param {Row[]} races */
+const isBehind = (name, race, races) =>
+  !race?.lanes[name] && races.find((one) => one.text === race?.text && one.lanes[name])?.lanes[name].is_late;
 
 /** @param {string} name */
 const newLane = (name) =>
@@ -123,5 +131,7 @@ const mostHashes = (race) =>
 const STATES = { waiting: "waits", searching: "searches", lost: "too late" };
 
 /** A node that has found a nonce waits for the ledger to decide. @param {Row} lane */
-export const wordsOf = (lane) =>
-  lane.state === "searching" && lane.completed != null ? "found, waits" : (STATES[lane.state] ?? lane.state);
+export function wordsOf(lane) {
+  if (lane.is_late && lane.state !== "searching") return "got it late";
+  return lane.state === "searching" && lane.completed != null ? "found, waits" : (STATES[lane.state] ?? lane.state);
+}

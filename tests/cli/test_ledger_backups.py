@@ -1,0 +1,80 @@
+"""The manual's commands for a SQLite ledger, with SQLite's own shell."""
+
+import shlex
+import shutil
+import sqlite3
+import subprocess
+from contextlib import closing, suppress
+from pathlib import Path
+
+import pytest
+
+from nonsuch.networks.race.ledgers import open_ledger
+from tests.needs import lacks
+
+MANUAL = (Path(__file__).parents[2] / "docs" / "howto" / "backup.md").read_text("utf-8")
+BACK_UP, RESTORE, ACCEPT_EDIT = (
+    shlex.split(line) for line in MANUAL.splitlines() if line.startswith("sqlite3 ")
+)
+LEDGER, COPY = Path("ledger.sqlite"), Path("copy.sqlite")
+
+
+@pytest.fixture(autouse=True)
+def _ledger(tmp_path, monkeypatch):
+    if shutil.which("sqlite3") is None:
+        lacks("sqlite3", "there is no sqlite3")
+    monkeypatch.chdir(tmp_path)
+    append(500)
+
+
+def append(count):
+    with closing(open_ledger(f"sqlite:{LEDGER}")) as ledger, ledger.locked() as entries:
+        for number in range(count):
+            entries.append({"node": "Node1", "transaction_data": f"text {number}"})
+
+
+def entry_count():
+    with closing(open_ledger(f"sqlite:{LEDGER}")) as ledger:
+        return len(ledger.read())
+
+
+def succeeds(command):
+    return subprocess.run(command, capture_output=True, timeout=60, check=False).returncode == 0
+
+
+def test_a_backup_waits_for_a_commit_and_is_restored():
+    with closing(sqlite3.connect(LEDGER, isolation_level=None)) as writer:
+        writer.execute("BEGIN EXCLUSIVE")
+        backup = subprocess.Popen(BACK_UP)
+        with suppress(subprocess.TimeoutExpired):
+            backup.wait(0.5)
+    assert backup.wait(60) == 0
+    append(3)
+    assert not succeeds(BACK_UP), "it overwrites no backup"
+    assert succeeds(RESTORE)
+    append(1)
+    assert entry_count() == 501
+
+
+@pytest.mark.parametrize("kept", [None, 0, 0.5], ids=["missing", "empty", "cut short"])
+def test_a_bad_copy_does_not_replace_the_ledger(kept):
+    if kept is not None:
+        COPY.write_bytes(LEDGER.read_bytes()[: int(kept * LEDGER.stat().st_size)])
+    assert not succeeds(RESTORE)
+    assert entry_count() == 500
+
+
+def test_a_missing_ledger_gives_no_copy_and_can_be_restored():
+    LEDGER.rename("moved")
+    assert not succeeds(BACK_UP)
+    assert not COPY.exists()
+    Path("moved").rename(COPY)
+    assert succeeds(RESTORE)
+    assert entry_count() == 500
+
+
+def test_an_edited_entry_is_accepted():
+    with closing(sqlite3.connect(LEDGER)) as editor, editor:
+        editor.execute("UPDATE entries SET body = ? WHERE sequence = 4", [b'{"node": "edited"}'])
+    assert succeeds(ACCEPT_EDIT)
+    assert entry_count() == 500
