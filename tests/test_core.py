@@ -474,3 +474,15 @@ def test_subclasses_and_mixins_may_use_either_name_for_their_invariants():
     core.sessions[1] = Session(2, ADDRESS, 0.0)
     with pytest.raises(AssertionError):
         checked_in_a_world(core)
+
+
+@pytest.mark.parametrize("key_of", [lambda session: session.number, lambda session: session])
+def test_a_servers_own_plans_and_those_of_its_subclass_do_not_meet(key_of):
+    desk = Desk(hello_seconds=5.0)
+    for peer in (1, 2):
+        desk.handle(Connected(peer, ADDRESS), 0.0)
+        desk.at(10.0, partial(desk.emit, f"plan {peer}"), key=key_of(desk.sessions[peer]))
+    desk.handle(Received(2, "hello"), 1.0)
+    desk.handle(Disconnected(2, "it hung up"), 2.0)
+    assert Close(1, "no hello within 5 s") in desk.handle(Tick(), 5.0)
+    assert desk.handle(Tick(), 10.0) == [Emit("plan 1"), Emit("plan 2")]

@@ -66,6 +66,9 @@ waits for the answer at least as long as the message takes at this rate."""
 REPLACED_MAX = 64
 """Replaced plans that may stay in the heap, beside as many as there are plans."""
 
+_SILENCE = object()
+"""In the key of a `Server`'s own plans, so that they differ from all keys of its subclass."""
+
 
 class Unexpected(RemoteProtocolError):
     """A valid message that no correct peer sends now. `where` is, for example, "from a miner"."""
@@ -461,7 +464,11 @@ class Server[S: Session](BaseCore):
 
     def look_at(self, session: S, when: float) -> None:
         """Check at this time whether a connection is silent for too long."""
-        self.at_silence(when, partial(self.check_on, session), key=session.number)
+        self.at_silence(when, partial(self.check_on, session), key=(_SILENCE, session.number))
+
+    def next_look_at(self, session: S) -> float:
+        """The time that `look_at` has planned; infinite without one."""
+        return self.planned_at((_SILENCE, session.number))
 
     def check_on(self, session: S) -> None:
         """End a connection that is silent for too long, or look again when it may be."""
@@ -482,7 +489,7 @@ class Server[S: Session](BaseCore):
     def greeted(self, session: S, role: str) -> None:
         """The other end has said what it is."""
         session.role = role
-        self.cancel(session.number)
+        self.cancel((_SILENCE, session.number))
         self.check_on(session)
 
     def on_received(self, event: node.Received) -> None:
@@ -529,7 +536,7 @@ class Server[S: Session](BaseCore):
 
     def _remove_session(self, session: S, why: str) -> None:
         del self.sessions[session.number]
-        self.cancel(session.number)
+        self.cancel((_SILENCE, session.number))
         self.left(session, why)
 
     def _close_session(self, session: S, reason: str, *, final: bool, is_news: bool = True) -> None:

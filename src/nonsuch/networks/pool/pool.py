@@ -471,7 +471,7 @@ class Pool(JobLifecycle):
         assert all(job.audits == audits[job.id] > 0 for job in self.audited.values())
         assert self.clients.open.items() <= self.jobs.items()
         self.clients.answers.check_invariants()
-        assert all(self.planned_at(number) < math.inf for number in self.sessions)
+        assert all(self.next_look_at(peer) < math.inf for peer in self.sessions.values())
         for miner in self.roster.miners.values():
             assert self.sessions[miner.peer].miner is miner
             assert all(self.leases[number] is lease for number, lease in miner.leases.items())

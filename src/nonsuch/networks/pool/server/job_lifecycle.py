@@ -246,8 +246,9 @@ class JobLifecycle(Server[PoolSession]):
             # An audit gets no copy, and the job waits for it: so it gets no more time than the
             # first search had.
             seconds = min(seconds, audit.suspect.speed.slot_seconds(job, count))
-        if not miner.leases and now + self.settings.lease_seconds < self.planned_at(miner.peer):
-            self.look_at(self.sessions[miner.peer], now + self.settings.lease_seconds)
+        session, silent_at = self.sessions[miner.peer], now + self.settings.lease_seconds
+        if not miner.leases and silent_at < self.next_look_at(session):
+            self.look_at(session, silent_at)
         lease = self.leases[number] = LeaseRecord(
             number, job, shard, miner, quota, now, start, shard.stop, seconds, audit is not None
         )
