@@ -365,3 +365,23 @@ async def test_run_that_is_cancelled_leaves_nothing_behind_and_drives_no_more() 
         last = len(core.events)
         await asyncio.sleep(0.1)
         assert len(core.events) == last
+
+
+async def test_the_time_does_not_decrease_if_an_owner_answers_in_the_middle_of_a_batch():
+    times = []
+
+    def ask(event, now):
+        if isinstance(event, Received):
+            times.append((now, event.message))
+        return [Send(LOCAL, "question")] if event == Received(LOCAL, "first") else []
+
+    def answer(_question):
+        began = driver.monotonic()
+        while driver.monotonic() == began:
+            pass  # The clock may be coarse.
+        node.deliver([Received(LOCAL, "answer")])
+
+    async with running(node_of(Scripted(ask), local=answer)) as node:
+        node.deliver([Received(LOCAL, "first"), Received(LOCAL, "second")])
+    assert [message for _, message in times] == ["first", "answer", "second"]
+    assert times == sorted(times, key=lambda pair: pair[0])

@@ -257,16 +257,14 @@ class Node:
         """
         if self._error is not None or self._closed:
             return
-        now = monotonic()
         try:
             for event in events:
-                if isinstance(event, node.Searched):  # `events` may have searched just now.
-                    now = monotonic()
-                effects = self.core.handle(event, now)
+                # Read the clock each time: an effect may have delivered later events meanwhile.
+                effects = self.core.handle(event, monotonic())
                 if self._check:
                     node.check_invariants(self.core)
                 self._effects.add(effects)
-            self._commit_and_send(now)
+            self._commit_and_send(monotonic())
             if len(self._effects.waiting) > EFFECTS_WAITING_MAX and not self._is_paused:
                 self._pause_reading()
             self._set_timer()
