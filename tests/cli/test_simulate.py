@@ -100,6 +100,17 @@ def test_a_failed_seed_is_shrunk_and_fits_one_screen(run: Run, monkeypatch) -> N
     assert max(map(len, lines)) <= 100
 
 
+def test_the_reason_is_printed_before_the_story_is_shrunk(run: Run, monkeypatch) -> None:
+    def shrink(_kind, _seed, failed):
+        simulate.errors.print("shrinking begins")
+        return failed
+
+    monkeypatch.setattr(simulate, "scenario", lambda _: Play)
+    monkeypatch.setattr(simulate, "shrink", shrink)
+    lines = run("simulate", "--seed", "4").errors.splitlines()
+    assert lines[:2] == ["nonsuch: seed 4: Broken: two winners", "shrinking begins"]
+
+
 def test_the_trace_has_the_last_steps_and_the_whole_story(run: Run, monkeypatch) -> None:
     monkeypatch.setattr(simulate, "scenario", lambda _: Play)
     _, output, errors = run("simulate", "--seed", "4", "--trace")

@@ -164,7 +164,8 @@ def simulate(
     else:
         _print_story(network, seed, report, is_brief=bool(report.error) and not trace)
     if report.error and not trace:
-        _print_failure(run, report, report if run.case else shrink(kind, run.number, report))
+        errors.print(_brief(f"nonsuch: {run.name}: {report.error}", 2))  # Shrinking may take long.
+        _print_shrunk(report, report if run.case else shrink(kind, run.number, report))
     return EXIT_BROKEN if totals.broken else 0
 
 
@@ -207,9 +208,8 @@ def _brief(text: str, lines: int = 1) -> str:
     return line if len(line) <= most else line[: most - 1] + "…"
 
 
-def _print_failure(run: _Run, failed: Report, shrunk: Report) -> None:
+def _print_shrunk(failed: Report, shrunk: Report) -> None:
     before, after = (sum(bool(one.fault) for one in both.incidents) for both in (failed, shrunk))
-    errors.print(_brief(f"nonsuch: {run.name}: {failed.error}", 2))
     if not after:
         errors.print("it fails even without a fault:")
     elif after < before:
