@@ -289,3 +289,8 @@ def test_a_miner_behind_a_slow_line_leaves_a_deep_fork_for_full_blocks():
         lambda: world.core("B").ledger.rule.mempool.accounts.of(ALICE.key)[1] == 3124, 200
     )
     assert [world.core(name).counts["dropped"] for name in "AB"] == [0, 0]
+
+
+@pytest.mark.full
+def test_a_peer_that_downloads_the_chain_may_lack_a_cancellation_meanwhile():
+    assert not play_run(functools.partial(CoinScenario, 153)).error

@@ -8,7 +8,8 @@ Few wallets pay at random peers, so each partition brings double spends. In addi
   least as deep as the confirmations that the user has waited for;
 * each user who follows the wallet's advice learns the result, unless the payment lacks coins;
 * no peer has taken a payment of which a wallet has said that it was not sent;
-* a cancellation reaches each neighbour that holds its payment, and that payment never waits again;
+* a cancellation reaches each neighbour that holds its payment, at the latest after a download, and
+  that payment never waits again;
 * each honest peer begins a new search every second, whatever a cheat claims. It may pause only for
   a chain that is far ahead, and only while blocks come.
 """
@@ -234,8 +235,14 @@ class CoinScenario(PeerScenario):
             is_due = _is_held(theirs, key) and _is_held(ours, named)
             is_linked = other in self.world.core_of(name, Peer).links
             is_unknown = is_due and ours.payment_status(key).state == "unknown"
-            if is_unknown and is_linked and self.world.in_touch(name, other):
+            if is_unknown and is_linked and self._asks_at_each_heartbeat(name, other):
                 yield f"{name} holds a payment, and lacks its cancellation"
+
+    def _asks_at_each_heartbeat(self, name: str, other: str) -> bool:
+        """The protocol does not promise that during a download of either peer."""
+        ours, theirs = self._ledger_of(name).tip, self._ledger_of(other).tip
+        is_near = theirs.height + messages.BLOCKS_MAX >= ours.height
+        return is_near and theirs.chainwork <= ours.chainwork and self.world.in_touch(name, other)
 
     def _paused_peers(self) -> Iterator[str]:
         for name in self._able_peers():
