@@ -98,7 +98,7 @@ def test_a_ledger_that_writes_every_claim_is_found(monkeypatch: pytest.MonkeyPat
         return decide(ledger, text, ledger.count(text) + 1 if claim else place, claim, posted)
 
     monkeypatch.setattr(Ledger, "decide", gullible)
-    assert re.search("entries for|in the ledger twice", _first_failure(1))
+    assert re.search("not one winner a race|in the ledger twice", _first_failure(1))
 
 
 def test_a_node_that_does_not_recognise_its_own_entry_is_found(
@@ -139,8 +139,7 @@ def test_a_node_that_catches_up_with_races_that_it_may_have_missed_is_found(monk
 
     position_of = LedgerIndex.position_of
     monkeypatch.setattr(LedgerIndex, "position_of", catching_up)
-    errors = (first_error(RaceScenario, [seed]) for seed in range(100))
-    assert any(re.search(r"\d+ entries for \d+ rounds", error) for error in errors)
+    assert "not one winner a race" in _first_failure()
 
 
 def test_a_node_that_counts_races_which_the_ledger_has_lost_is_found(

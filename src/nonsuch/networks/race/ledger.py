@@ -39,10 +39,6 @@ POSTING_SECONDS = 0.03
 but a busy system may stop it for some time slices."""
 
 
-LedgerDamaged = LocalError
-"""The earlier name of the error for an invalid entry."""
-
-
 class Entry(msgspec.Struct, frozen=True):
     """A race that was won. The fields are the keys in the file, in their order.
 

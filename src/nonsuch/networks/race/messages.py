@@ -252,11 +252,6 @@ class _Forwarded(msgspec.Struct, frozen=True):
 
     connection: int
 
-    @property
-    def seat(self) -> int:
-        """The earlier name of `connection`."""
-        return self.connection
-
 
 class Asked(_Forwarded, frozen=True):
     """A node's question to the keeper's file."""

@@ -2,7 +2,8 @@
 
 * No invalid transaction is accepted.
 * What a node has accepted is there after each of its restarts, and is raced for in the end.
-* A text has no more entries than rounds. In a *round*, a client sends it to some or all nodes.
+* A text has no more entries than rounds. In a *round*, a client sends it once to some or all nodes,
+  so the replies of one node bound its entries since that node has joined.
 * If a node accepts a text while it can reach the ledger, the text gets a new entry.
 * A reply that a text came too late names an entry of this text, and its winner.
 * Each entry has a valid proof and all keys in their order. Without `--pool` its nonce is the first.
@@ -48,13 +49,12 @@ class Submission(msgspec.Struct):
     """What one client does. `text` is empty if the node must refuse it.
 
     A pause ends a transaction, so only the bytes before the first delay are `undelayed`.
-    `round` is the number of its round, and `began_at` the time of its start. If the node accepts
-    it while it can reach the ledger, it `is_owed` an entry.
+    If the node accepts the text while it can reach the ledger, the text `is_owed` an entry after
+    `began_at`.
     """
 
     node: str
     text: str
-    round: int
     began_at: float
     is_owed: bool = False
     undelayed: bytes = b""
@@ -97,11 +97,14 @@ class RaceJudge:
                     f"{name} accepts the invalid transaction {submission.undelayed[:40]!r}"
                 )
             if message.text == ACCEPTED and submission.is_whole:
-                promises = self._run.promises[name]
-                promises[submission.text] = promises.get(submission.text, 0) + 1
+                self.note_arrival(name, submission.text)
                 submission.is_owed = self._world.seconds > self.cut_off_until[name]
             if message.text.startswith(TOO_LATE) and submission.is_whole:
                 self._check_late_reply(submission)
+
+    def note_arrival(self, name: str, text: str) -> None:
+        """The node has said that it counts this arrival."""
+        self._run.promises[name][text] = self.accepted(name, text) + 1
 
     def _check_late_reply(self, submission: Submission) -> None:
         self._run.note_situation(LATE_TEXT)
@@ -122,7 +125,7 @@ class RaceJudge:
             submission.sent_at = -math.inf
 
     def accepted(self, name: str, text: str) -> int:
-        """How often the node has replied that it has accepted this text."""
+        """How often the node has said that it counts an arrival of this text."""
         return int(self._run.promises[name].get(text, 0))
 
     def _races_max(self, name: str, text: str) -> int:
@@ -171,7 +174,7 @@ class RaceJudge:
         if max(claims.values(), default=0) > 1:
             raise Broken("one claim is in the ledger twice")
         for text in sorted({submission.text for submission in self.submissions.values()} - {""}):
-            self._check_rounds(text)
+            self._check_owed_entries(text)
             self._check_wins_of_text(text)
         self._check_reported_wins()
         for _, dropped in self._run.facts_of(facts.PeerDropped):
@@ -191,7 +194,7 @@ class RaceJudge:
         if not (is_sent or text == INVENTED):
             raise Broken(f"a text that no client has sent: {text:.40}")
 
-    def _check_rounds(self, text: str) -> None:
+    def _check_owed_entries(self, text: str) -> None:
         """Compare the replies with the times at which the entries were written."""
         sent = [submission for submission in self.submissions.values() if submission.text == text]
         written = [at for at, written_text in self._file.written if written_text == text]
@@ -200,17 +203,6 @@ class RaceJudge:
             for began_at in owed:
                 if sum(at >= began_at for at in written) < sum(at >= began_at for at in owed):
                     raise Broken(f"no entry for a round that {name} has accepted: {text:.40}")
-        rounds = {submission.round: submission.began_at for submission in reversed(sent)}
-        # A new node cannot know that an entry from before its start belongs to the same round.
-        unknown = sum(rounds[s.round] < self._joined_after(s.node) for s in sent)
-        if not self.is_replaced and len(written) > len(rounds) + unknown:
-            raise Broken(f"{len(written)} entries for {len(rounds)} rounds of {text:.40}")
-
-    def _joined_after(self, name: str) -> float:
-        """The time of the last entry that was written before the node joined."""
-        later = len(self._file.entries) - self._ledger_known(name).since
-        earlier = self._file.written[: max(0, len(self._file.written) - later)]
-        return earlier[-1][0] if earlier else -math.inf
 
     def _check_wins_of_text(self, text: str) -> None:
         if self.is_replaced:

@@ -14,7 +14,6 @@ get one more entry, whatever has happened to the ledger.
 
 from __future__ import annotations
 
-import itertools
 from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC
 from functools import partial
@@ -103,7 +102,6 @@ class RaceScenario(FaultScenario[RaceStory]):
         self._file = MemoryFile(self.world, olds)
         self._judge = RaceJudge(self, self._nodes, self._file)
         self._judge.is_replaced = self._replaced or self._went_back
-        self._rounds = itertools.count()
         keeper_seconds = KEEPER_WAIT_SECONDS_MAX * (3 if self._conditions_name == "hostile" else 1)
         self._wait_seconds = keeper_seconds if self._has_keeper else FILE_WAIT_SECONDS_MAX
         self._add_nodes()
@@ -185,25 +183,22 @@ class RaceScenario(FaultScenario[RaceStory]):
             return
         for _ in range(rng.randint(3, 20)):
             text, at = rng.choice(self._texts), rng.choice([0, *[rng.uniform(0, seconds)] * 9])
-            send = partial(self._start_client, next(self._rounds), text)
             for name in rng.sample(self._nodes, rng.choice([1, 2, 3, 3, 3])):
                 late = rng.choice([0, 0, rng.uniform(0, 0.01), rng.uniform(0, 10)])
-                self.after(min(at + late, seconds), partial(send, name, draw_pieces(text, rng)))
+                start = partial(self._start_client, name, text, draw_pieces(text, rng))
+                self.after(min(at + late, seconds), start)
         for pieces in INVALID if self.feature("invalid transactions", 0.3) else ():
-            start = partial(
-                self._start_client, next(self._rounds), "", rng.choice(self._nodes), pieces
-            )
+            start = partial(self._start_client, rng.choice(self._nodes), "", pieces)
             self.after(rng.uniform(0, seconds), start)
 
     def _send_all_texts(self) -> None:
         for text in self._texts:
-            send = partial(self._start_client, next(self._rounds), text)
             for name in self._nodes:
-                send(name, [(0.0, Fragment(text.encode())), (0.0, End())])
+                self._start_client(name, text, [(0.0, Fragment(text.encode())), (0.0, End())])
 
-    def _start_client(self, round_number: int, text: str, name: str, pieces: Pieces) -> None:
+    def _start_client(self, name: str, text: str, pieces: Pieces) -> None:
         client = f"client-{len(self._judge.submissions) + 1}"
-        self._judge.submissions[client] = Submission(name, text, round_number, self.world.seconds)
+        self._judge.submissions[client] = Submission(name, text, self.world.seconds)
         self.world.add(client, lambda: RaceClient(pieces), dials=name, storage=False)
 
     def _node_core(self, name: str) -> RaceNode:
@@ -253,9 +248,11 @@ class RaceScenario(FaultScenario[RaceStory]):
             self.note_situation(f"a restart with {OPEN_CLAIM}")
 
     def hear(self, emitted: Told) -> None:
-        """Report close finishes, and the cheats that are caught."""
+        """Count late texts. Report close finishes, and the cheats that are caught."""
         _, node, fact = emitted
-        if isinstance(fact, facts.RaceLost) and not self._settings.finishes:
+        if isinstance(fact, facts.TransactionLate):
+            self._judge.note_arrival(node, fact.text)
+        elif isinstance(fact, facts.RaceLost) and not self._settings.finishes:
             self.note_situation(CLOSE_FINISH)
         elif (
             isinstance(fact, facts.PeerDropped)
