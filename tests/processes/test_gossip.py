@@ -340,3 +340,21 @@ def test_without_a_terminal_a_running_miner_logs_its_part(network):
     miner.wait_for("listening")
     miner.say("tea")
     miner.wait_for("chain share", own=1, blocks=1, share=1.0)
+
+
+@pytest.mark.parametrize("is_off", [False, True])
+def test_with_payloads_a_restart_neither_repeats_nor_loses_a_line(network, is_off):
+    file, state = network.folder / "pay.txt", network.folder / "state"
+    command = ["gossip", f"127.0.0.1:{free_ports(1)[0]}", "genesis", "--payload", str(file)]
+    command += ["--json", "-t", "1", "--target", str(TARGET), *["--store", "off"] * is_off]
+    runs = []
+    for lines in (["one", "two"], ["one", "two", "three"]):
+        file.write_text("\n".join(lines))
+        miner = network.start(*command, XDG_STATE_HOME=str(state))
+        runs.append(miner.wait_for("block mined", data=lines[-1]))
+        miner.signal(signal.SIGINT)
+        assert miner.wait() == 0
+    mined = [fact["data"] for fact in miner.has_seen("block mined")]
+    assert mined == (["genesis", *lines] if is_off else ["three"])
+    assert (runs[1]["parent"] == runs[0]["block"]) != is_off
+    assert len([*state.rglob("gossip-*.journal")]) == (not is_off)
