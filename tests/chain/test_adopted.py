@@ -7,7 +7,16 @@ from collections.abc import Iterable
 
 import pytest
 
-from nonsuch.chain.tree import SIBLINGS_MAX, BlockTree, Change, Extended, Joined, Orphaned, Reorged
+from nonsuch.chain.tree import (
+    SIBLINGS_MAX,
+    BlockTree,
+    Change,
+    Extended,
+    Joined,
+    Orphaned,
+    Reorged,
+    SideBranch,
+)
 from nonsuch.errors import LocalError
 from tests.chain.test_tree import ROOMY, ROOT, Toy, Tree, best_of, chain
 
@@ -31,7 +40,7 @@ def replay(ledger: list[Toy], changes: Iterable[Change[Toy]]) -> None:
             ledger.extend(change.connected)
 
 
-def test_a_branch_without_its_beginning_becomes_the_best_chain() -> None:
+def test_a_branch_without_its_beginning_counts_with_its_own_work() -> None:
     whole = chain("a", 10)
     tree = tree_of(*whole[:3])
     ledger = best_of(tree)
@@ -41,10 +50,10 @@ def test_a_branch_without_its_beginning_becomes_the_best_chain() -> None:
     changes = tree.adopt(whole[4].id)
     tree.check()
     replay(ledger, changes)
-    assert isinstance(changes[0], Reorged)
+    assert [*map(type, changes)] == [SideBranch] * 3 + [Reorged, Extended]
     assert best_of(tree) == ledger == whole[5:]
     assert not tree.orphans
-    assert (tree.lowest, tree.height) == (3, 7), "as if the branch began on the old tip"
+    assert (tree.lowest, tree.height) == (1, 5)
     assert tree.locator()[-1] == whole[5].id
     assert tree.successors(whole[7].id, 9) == whole[8:]
     (following,) = chain("b", 1, whole[-1])
@@ -70,18 +79,15 @@ def test_the_parts_are_put_together_when_the_rest_comes() -> None:
     assert not tree.adopted
 
 
-def test_a_branch_that_turns_out_to_have_less_work_loses_its_place() -> None:
-    """Its missing beginning leaves the chain early: it counted for more than it was."""
+def test_a_branch_with_less_work_wins_only_if_its_beginning_makes_up_for_it() -> None:
     whole = chain("a", 10)
-    other = chain("b", 3, whole[0])
-    tree = tree_of(*whole)
-    for block in other[1:]:
-        tree.connect(block)
+    other = chain("b", 3, whole[-2])
+    tree = tree_of(*whole, *other[1:])
     tree.adopt(other[0].id)
-    assert best_of(tree) == other[1:]
+    assert best_of(tree) == whole
     tree.connect(other[0])
     tree.check()
-    assert best_of(tree) == whole
+    assert best_of(tree) == [*whole[:-1], *other]
 
 
 @pytest.mark.parametrize("seed", range(30))
@@ -127,7 +133,7 @@ def test_a_beginning_that_comes_after_its_branch_was_evicted_is_a_side_branch() 
     tree.connect(ours[0])
     tree.connect(top)
     tree.adopt(beginning.id)
-    assert best_of(tree) == [top]
+    assert top.id in tree
     for block in ours[1:]:
         tree.connect(block)
     lost = tree.entry(top.id)

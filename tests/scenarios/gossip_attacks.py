@@ -18,7 +18,6 @@ from functools import partial
 
 from nonsuch.networks.gossip.messages import ROOT, GossipBlock
 from nonsuch.networks.gossip.miner import Miner
-from nonsuch.networks.gossip.missed_blocks import ADOPTED_SECONDS
 from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.scenarios.cheats import Follower, mine
 from nonsuch.networks.gossip.settings import GossipSettings
@@ -42,6 +41,9 @@ HOARDED_SECONDS = 240.0
 
 RELEASED_SECONDS = 1.0
 """Time between two of them when it sends them one by one: faster than the others find blocks."""
+
+PAUSE_SECONDS = 30.0
+"""Time between the two halves of a burst."""
 
 CHUNK_NONCES = 32
 
@@ -83,9 +85,9 @@ class Attacker(Follower):
         times = [self.now + RELEASED_SECONDS * number for number in range(len(blocks))]
         if self._kind == "burst":
             half = len(blocks) // 2
-            times = [self.now] * half + [self.now + ADOPTED_SECONDS + 1] * (len(blocks) - half)
+            times = [self.now] * half + [self.now + PAUSE_SECONDS] * (len(blocks) - half)
         elif self._kind == "headless":
-            times = [self.now + 2 * ADOPTED_SECONDS, *times[1:]]
+            times = [self.now + 2 * PAUSE_SECONDS, *times[1:]]
         for when, block in zip(times, blocks, strict=True):
             self.at(when, partial(self._broadcast_blocks, block), key=block.id)
 

@@ -1,21 +1,16 @@
-"""Gossip miners that were apart: among their own kind, earlier releases, and closed TCP ports."""
+"""Gossip miners that were apart: among their own kind, also with closed TCP ports."""
 
 from __future__ import annotations
 
-import base64
-import json
 from functools import partial
 
 import pytest
 
 from nonsuch import node
-from nonsuch.core import BaseCore
-from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.gossip.messages import ROOT, Announcement, GossipBlock, Payload
+from nonsuch.networks.gossip.messages import ROOT, GossipBlock, Payload
 from nonsuch.networks.gossip.miner import CHAIN_SUBJECT, Miner
 from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.settings import GossipSettings
-from nonsuch.networks.gossip.wire import GossipLines, GossipWire
 from nonsuch.sim.access import AccessLink
 from nonsuch.sim.conditions import LAN, Conditions
 from nonsuch.sim.world import World
@@ -38,19 +33,17 @@ class Network:
         self.world, self.link, self.names = World(seed, conditions), link, []
         self.world.checks = False
 
-    def add(self, name, peers, blocks=(), *, listens=True, make=None, **links):
+    def add(self, name, peers, blocks=(), *, listens=True):
         # With a closed port, idle miners cannot tell each other from third-party ones.
         settings = GossipSettings(name, TARGET, counts=False, calls=True, uniform=not listens)
-        links = {**PLAN.links(peers), "listens": listens, **links}
-        self.world.add(name, make or partial(Miner, settings), hash_rate=10, **links)
+        links = {**PLAN.links(peers), "listens": listens}
+        self.world.add(name, partial(Miner, settings), hash_rate=10, **links)
         self.world.write_records(name, CHAIN_SUBJECT, [block.announcement for block in blocks])
         self.world.set_access(name, self.link)
         self.names.append(name)
 
     def tip(self, name):
         core = self.world.core(name)
-        if isinstance(core, EarlierMiner):
-            return core.chain[-1].id if core.chain else None
         return core.tree.tip and core.tree.tip.block.id
 
     def seconds_to_agree(self, limit=120):
@@ -135,95 +128,3 @@ def test_a_long_block_crosses_the_only_bridge_between_groups_that_hear_no_datagr
     network.world.run(10)
     network.mine("a5", long)
     assert network.seconds_to_agree() < 45
-
-
-# An earlier release, as its manual describes it.
-
-
-class EarlierLines:
-    """Each line of a connection is the JSON of one block. Anything else ends the connection."""
-
-    name = GossipLines.name
-    _rest = b""
-
-    def encode(self, block):
-        return GossipWire().encode(block) + b"\n"
-
-    def feed(self, data):
-        *lines, self._rest = (self._rest + data).split(b"\n")
-        try:
-            return [self._block(json.loads(line)) for line in lines]
-        except (ValueError, KeyError) as error:
-            raise RemoteProtocolError(repr(error)) from None
-
-    def _block(self, fields):
-        hashes = bytes.fromhex(fields["previous"]), bytes.fromhex(fields["p_o_w"])
-        return Announcement(base64.b64decode(fields["data"]), *hashes)
-
-
-class EarlierMiner(BaseCore):
-    """It echoes its tip, asks with its ancestors, and answers a known block with 32 more."""
-
-    def __init__(self):
-        super().__init__()
-        self.blocks, self.heights, self.chain = {}, {ROOT: -1}, []
-        self.heard, self.answered, self.asked_at, self.errors = {}, {}, -1.0, []
-
-    def on_started(self, event):
-        for record in event.records:
-            self._add(GossipBlock.of(record, 1))
-        self._echo()
-
-    def on_connected(self, event):
-        self.heard[event.peer] = self.now
-
-    def on_disconnected(self, event):
-        self.heard.pop(event.peer, None)
-
-    def on_erred(self, event):
-        self.errors.append(event.reason)
-
-    def _send(self, peer, blocks):
-        for number in self.heard if peer == node.STRANGER else [peer]:
-            self.do(*[node.Send(number, block.announcement) for block in blocks])
-
-    def _echo(self):
-        self.at(self.now + 1, self._echo)
-        for peer, heard_at in self.heard.items():
-            self._send(peer, self.chain[-1:] + self.chain[: self.now >= heard_at + 3])
-
-    def _add(self, block):
-        self.blocks[block.id], self.heights[block.id] = block, self.heights[block.parent] + 1
-        if self.heights[block.id] == len(self.chain):
-            self.chain.append(None)
-            while block and self.chain[self.heights[block.id]] is not block:
-                self.chain[self.heights[block.id]], block = block, self.blocks.get(block.parent)
-
-    def on_received(self, event):
-        block, peer = GossipBlock.of(event.message, 1), event.peer
-        if peer in self.heard:
-            self.heard[peer] = self.now
-        if block.id in self.blocks:
-            height, (until, since) = self.heights[block.id], self.answered.get(peer, (-1, -1))
-            if height >= until or self.now >= since + 0.25:
-                self._send(peer, self.chain[height + 1 : height + 33])
-                self.answered[peer] = height + 32, self.now
-        elif block.parent in self.heights:
-            self._add(block)
-        elif self.now >= self.asked_at + 0.1:
-            self.asked_at = self.now
-            steps = [0, *(2**power for power in range(20)), len(self.chain) - 1]
-            self._send(peer, [self.chain[~step] for step in steps if 0 <= step < len(self.chain)])
-
-
-@pytest.mark.parametrize("knows_ours", [True, False])
-@pytest.mark.parametrize(("ours", "theirs"), [(300, 0), (0, 300), (200, 300), (31, 30)])
-def test_an_earlier_release_agrees_with_ours_and_gets_nothing_but_blocks(ours, theirs, knows_ours):
-    network = Network()
-    chains = [blocks_of(b"%d" % n, min(n, 10), n) for n in (ours, theirs)]
-    network.add("ours", ["earlier"], chains[0], wires=(GossipLines, EarlierLines))
-    peers = ["ours"] if knows_ours else []
-    network.add("earlier", peers, chains[1], make=EarlierMiner)
-    network.seconds_to_agree()
-    assert network.busiest_link() < 2000
-    assert not network.world.core("earlier").errors

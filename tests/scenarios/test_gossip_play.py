@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from nonsuch.networks.gossip import miner
-from nonsuch.networks.gossip.facts import MiningPaused
 from nonsuch.networks.gossip.scenarios.cheats import CHEATS, MINING_CHEATS
 from nonsuch.networks.gossip.scenarios.gossip import (
     HASH_RATE,
@@ -15,6 +14,7 @@ from nonsuch.networks.gossip.scenarios.gossip import (
     _HonestMiners,
     stale_share,
 )
+from nonsuch.networks.gossip.sync import Sync
 from nonsuch.scenarios.every_step import PAIRS, play_case
 from nonsuch.sim.conditions import LAN, PERFECT, Conditions
 from nonsuch.sim.world import World
@@ -41,8 +41,8 @@ def nothing(*_):
     return None
 
 
-def pauses_for_a_claim(core, *_):
-    core._wait_before_search(miner.DOWNLOAD_SECONDS)
+def pauses_for_a_claim(downloads):
+    return any(peer.state.is_ahead for peer in downloads._sources)
 
 
 @pytest.mark.parametrize(
@@ -51,7 +51,7 @@ def pauses_for_a_claim(core, *_):
         (29, miner, "check_work", nothing, "blocks without work"),
         (44, miner, "_beats_tip", lambda new, tip, _: new.height >= tip.height, "longest-chain"),
         (10, miner.Miner, "_requeue_payloads", nothing, "the chain lacks these"),
-        (11, miner.Miner, "_pause_for_download", pauses_for_a_claim, "was shown no work"),
+        (2, Sync, "is_in_long_download", pauses_for_a_claim, "was shown no work"),
         (1, miner.Miner, "keep", nothing, "has not stored them"),
     ],
 )
@@ -60,7 +60,7 @@ def test_the_judge_finds_a_mistake(monkeypatch, seed, owner, name, fault, failur
     assert failure in first_error(GossipScenario, [seed])
 
 
-def test_a_restarted_miner_fetches_the_equal_branch_for_which_it_pauses() -> None:
+def test_a_restarted_miner_fetches_the_equal_branch_of_its_gap() -> None:
     """Its peer has moved, so it takes that one's datagrams for those of a third-party miner."""
     world = World(3, LAN)
     group = _HonestMiners(world, ["restarts", "moves"], HASH_RATE)
@@ -78,11 +78,11 @@ def test_a_restarted_miner_fetches_the_equal_branch_for_which_it_pauses() -> Non
     world.restart("restarts")
     world.heal()
     world.run(world.seconds + 40)
-    assert any(isinstance(told.fact, MiningPaused) for told in world.facts)
+    assert not group.miner("restarts").tree.orphans
     assert group.miner("restarts").searches
 
 
-def test_a_restarted_miner_also_fetches_a_shorter_branch_and_ends_its_pause() -> None:
+def test_a_restarted_miner_also_fetches_a_shorter_branch_and_closes_its_gap() -> None:
     world = World(3, LAN)
     group = _HonestMiners(world, ["restarts", "moves"], HASH_RATE)
     world.run(20)
@@ -97,7 +97,7 @@ def test_a_restarted_miner_also_fetches_a_shorter_branch_and_ends_its_pause() ->
     world.run(121)
     world.restart("restarts")
     world.run(160)
-    assert any(isinstance(told.fact, MiningPaused) for told in world.facts)
+    assert not group.miner("restarts").tree.orphans
     assert group.miner("restarts").searches
 
 

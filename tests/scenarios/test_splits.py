@@ -31,7 +31,10 @@ def test_nodes_agree_in_time_and_are_then_quiet(network):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(("network", "seed"), [("gossip-splits", 50), ("peer-splits", 326)])
+@pytest.mark.parametrize(
+    ("network", "seed"),
+    [("gossip-splits", 50), ("gossip-splits", 378733802), ("peer-splits", 326)],
+)
 def test_long_downloads_that_have_failed_with_earlier_cores_pass(network, seed):
     assert not first_error(scenario(network), [seed])
 

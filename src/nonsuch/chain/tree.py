@@ -9,8 +9,8 @@ The *root* is an id that no block has. The first block of a chain, its genesis, 
 parent. Two genesis blocks are siblings like any others, and the work behind them decides.
 
 **A missing beginning.** If the parent of a branch never comes, `adopt` accepts the branch without
-it. The missing part counts as much work as the best chain has then, and is as high. If the parent
-comes later, the parts are put together, with their true heights and work.
+it. The branch then counts with its own work only, like one with another genesis, and its heights
+begin at 1. If the parent comes later, the parts are put together, with their true heights and work.
 
 **Cost.** A block takes a few hundred bytes and a few microseconds. The best chain is a list, so a
 look-up by height, or whether a block is on it, takes O(1). An ancestor on a side branch takes
@@ -28,7 +28,6 @@ peer from sending the same few blocks again and again. Blocks without a parent w
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from typing import NamedTuple
 
 import msgspec
 
@@ -69,36 +68,23 @@ LOCATOR_MAX = 32
 """Ids in a locator. Its steps double, so 32 ids reach back over more than a billion blocks."""
 
 
-class MissingPart(NamedTuple):
-    """What the missing beginning of a branch counts for: its work, and its last height."""
-
-    work: int
-    height: int
-
-
-_NONE_MISSING = MissingPart(0, -1)
-
-
 class Entry[B: Block]:
     """A block with its parent, height and work in the tree. Do not change it.
 
     `parent` is None for a child of the root, whose `height` is 0, and for the first block of a
-    branch without its beginning. `chainwork` is the work of the block and of all its ancestors,
-    `order` the number of blocks connected before it.
+    branch without its beginning, which has at least `missing` blocks. `chainwork` is the work of
+    the block and of all its known ancestors, `order` the number of blocks connected before it.
     """
 
     __slots__ = ("_children", "_skip", "block", "chainwork", "height", "order", "parent")
 
-    def __init__(
-        self, block: B, parent: Entry[B] | None, order: int, missing: MissingPart = _NONE_MISSING
-    ) -> None:
+    def __init__(self, block: B, parent: Entry[B] | None, order: int, missing: int = 0) -> None:
         self.block = block
         self.parent = parent
-        height = (parent or missing).height + 1
+        height = parent.height + 1 if parent else missing
         # On a single branch these are equal; sharing one object saves memory.
         self.height: int = order if height == order else height
-        work_before = parent.chainwork if parent else missing.work
-        self.chainwork: int = work_before + plain_number(block.work)
+        self.chainwork: int = (parent.chainwork if parent else 0) + plain_number(block.work)
         self.order = order
         # Most entries have one child; it is stored without a tuple to save memory.
         self._children: Entry[B] | tuple[Entry[B], ...] = ()
@@ -243,7 +229,7 @@ class BlockTree[B: Block]:
         self.root = root
         self.orphans: OrphanPool[B] = OrphanPool(orphans)
         self.geneses: tuple[Entry[B], ...] = ()
-        self.adopted: dict[bytes, MissingPart] = {}
+        self.adopted: set[bytes] = set()
         self.lowest = 0
         self.tip: Entry[B] | None = None
         """The last entry of the best chain, or None if the tree is empty. Do not set it."""
@@ -263,7 +249,7 @@ class BlockTree[B: Block]:
     def height(self) -> int:
         """The tip's height, or -1 if the tree is empty.
 
-        The best chain has blocks from `lowest` on, which is 0 unless its beginning is missing.
+        The best chain has blocks from `lowest` on, which is 0, or 1 if its beginning is missing.
         """
         return self.lowest + len(self._best) - 1
 
@@ -321,15 +307,9 @@ class BlockTree[B: Block]:
         return changes
 
     def adopt(self, parent: bytes) -> list[Change[B]]:
-        """Accept blocks that follow this missing one. Returns the changes, as `connect` does.
-
-        Their branch has more work than the best chain at once, and at each restart from the same
-        blocks.
-        """
-        in_use = {genesis.block.parent for genesis in self.geneses}
-        self.adopted = {key: missing for key, missing in self.adopted.items() if key in in_use}
-        tip = self.tip
-        self.adopted[parent] = MissingPart(tip.chainwork, tip.height) if tip else _NONE_MISSING
+        """Accept blocks that follow this missing one. Returns the changes, as `connect` does."""
+        self.adopted &= {genesis.block.parent for genesis in self.geneses}
+        self.adopted.add(parent)
         changes: list[Change[B]] = []
         for orphan in self.orphans.take(parent):
             changes.append(self._add_if_valid(orphan.block, orphan.source, False))
@@ -371,7 +351,7 @@ class BlockTree[B: Block]:
         if parent is not None and parent is self.tip:
             self.append(block)
             return Extended(block)
-        entry = Entry(block, parent, self._order, self.adopted.get(block.parent, _NONE_MISSING))
+        entry = Entry(block, parent, self._order, int(block.parent in self.adopted))
         self._order += 1
         self._insert_entry(entry)
         return self._switch_if_more_work(entry, prefer)
@@ -426,7 +406,7 @@ class BlockTree[B: Block]:
 
     def _attach_adopted_branch(self, entry: Entry[B]) -> Joined[B]:
         """Put the branch that was adopted without this entry behind it."""
-        del self.adopted[entry.block.id]
+        self.adopted.remove(entry.block.id)
         tip, geneses = self.tip, self.geneses
         tops = tuple(genesis for genesis in geneses if genesis.block.parent == entry.block.id)
         self.geneses = tuple(genesis for genesis in geneses if genesis not in tops)
@@ -558,7 +538,7 @@ class BlockTree[B: Block]:
 
         This is the tip, unless the best chain lacks its beginning. Then it takes O(n).
         """
-        if not self.adopted:
+        if not self.lowest:
             return self.tip
         tops = (genesis for genesis in self.geneses if genesis.block.parent == self.root)
         whole = (entry for top in tops for entry in _walk_subtree(top))
@@ -639,9 +619,8 @@ class BlockTree[B: Block]:
         assert self._entries[block.id] is entry
         assert block.work > 0
         if parent is None:
-            missing = _NONE_MISSING if block.parent == self.root else self.adopted[block.parent]
-            assert entry.height == missing.height + 1
-            assert entry.chainwork == missing.work + block.work
+            assert entry.height == (block.parent != self.root) == (block.parent in self.adopted)
+            assert entry.chainwork == block.work
         else:
             assert self._entries[block.parent] is parent
             assert entry.height == parent.height + 1

@@ -84,10 +84,6 @@ class Hand(Bench[Miner]):
     def submit(self, data):
         return self.happens(Received(LOCAL, Payload(data)))
 
-    def mine_on(self, block_id):
-        for effect in self.core.mine_on(block_id, self.now):
-            self.carry_out(effect)
-
     def hear(self, block: GossipBlock, peer: int = 1) -> list[Effect]:
         return self.happens(Received(peer, block.announcement))
 

@@ -5,12 +5,11 @@ from __future__ import annotations
 import pytest
 
 from nonsuch.networks.gossip import facts, missed_blocks, third_party
-from nonsuch.networks.gossip.messages import GossipBlock
-from nonsuch.networks.gossip.missed_blocks import HELPED_SECONDS, LEAD_BLOCKS, LISTENING_SECONDS
+from nonsuch.networks.gossip.missed_blocks import LISTENING_SECONDS
 from nonsuch.networks.gossip.third_party import GREETED_SECONDS
 from nonsuch.node import STRANGER
 from tests.networks.gossip.hand import EASY, Hand, chain, mined, sent, stored
-from tests.networks.gossip.test_adoption import WHOLE, hear_slowly, miner
+from tests.networks.gossip.test_adoption import WHOLE, forged, hear_slowly, miner
 from tests.networks.gossip.test_gossip_published import to
 
 
@@ -37,10 +36,6 @@ def ours(count: int) -> list[bytes]:
     return [b"ours %08d" % (number + 1) for number in range(count)]
 
 
-def forged(count: int) -> list[GossipBlock]:
-    return chain(count, bytes(range(32)), b"forged")
-
-
 @pytest.mark.parametrize("lost", range(1, 21))
 def test_after_a_lost_block_ours_are_sent_only_when_they_are_the_longer_branch(lost: int) -> None:
     hand = miner(peers=1)
@@ -51,20 +46,49 @@ def test_after_a_lost_block_ours_are_sent_only_when_they_are_the_longer_branch(l
     assert to(hand, 1) == ours(3)
 
 
-def test_a_fast_miner_that_returns_continues_on_the_branch_of_the_others() -> None:
-    hand = returned()
-    hear_slowly(hand, WHOLE[15:17])
-    assert hand.is_idle()
-    assert not hand.told(facts.MiningContinues)
-    hear_slowly(hand, WHOLE[17:])
-    assert hand.stands_on(WHOLE[-1])
-    assert len(hand.told(facts.MiningContinues)) == 1
-    reason = "other miners build on a block that this one has missed"
-    assert hand.told(facts.MiningPaused) == [facts.MiningPaused(reason)]
-    assert not sent(hand.effects)
-    hand.mine()
+def test_after_six_blocks_of_a_gap_ours_do_not_replace_them_and_the_log_says_so() -> None:
+    hand = miner(peers=1)
+    hear_slowly(hand, [*WHOLE[:10], *WHOLE[11:15]])
+    assert not hand.told(facts.ApartFromMiners)
+    hand.hear(WHOLE[15], STRANGER)
+    for _ in range(20):
+        hand.mine()
     hand.waits(1)
-    assert to(hand, 1)[-1] == b"ours 00000101"
+    assert not sent(hand.effects)
+    assert hand.told(facts.ApartFromMiners) == [facts.ApartFromMiners(9)]
+
+
+@pytest.mark.parametrize("sender", [1, STRANGER])
+def test_a_fast_miner_that_returns_stays_apart_says_so_once_and_stops_nobody(sender) -> None:
+    hand = returned()
+    for block in chain(100, WHOLE[15].id):
+        hand.hear(block, sender)
+        hand.mine()
+        hand.waits(4)
+    assert hand.tip.data == b"ours 00000200"
+    assert not sent(hand.effects)
+    (apart,) = hand.told(facts.ApartFromMiners)
+    assert "a new --store" in apart.advice
+
+
+def test_it_withholds_also_if_a_node_of_our_kind_forwards_their_blocks_first() -> None:
+    hand, theirs = returned(), chain(80, WHOLE[15].id)
+    hear_slowly(hand, theirs[:40])
+    for block in theirs[40:]:
+        hand.hear(WHOLE[0], peer=2)  # An echo.
+        hand.hear(block, peer=2)
+        hand.hear(block, peer=1)
+        hand.waits(4)
+    assert receivers(hand) == {2}
+
+
+def test_a_longer_chain_of_our_kind_is_withheld_from_miners_that_may_lack_it() -> None:
+    hand = miner(echo_seconds=1000)
+    hear_slowly(hand, forged(4))
+    hand.hear(hand.tip, peer=2)
+    hand.hear_all(WHOLE, peer=2)
+    assert hand.stands_on(WHOLE[-1])
+    assert receivers(hand) == {2}
 
 
 def test_a_miner_that_returns_sends_all_its_blocks_if_no_other_is_heard() -> None:
@@ -92,7 +116,8 @@ def test_with_a_pinned_genesis_it_mines_on_alone_and_leaves_the_others_in_peace(
 
 def test_the_sides_of_an_adopted_branch_are_not_answered() -> None:
     hand = miner()
-    hear_slowly(hand, [*WHOLE[5:9], mined(b"beside", WHOLE[5].id), *WHOLE[9:15]])
+    hear_slowly(hand, [*WHOLE[5:9], mined(b"beside", WHOLE[5].id), *WHOLE[9:15]], 0.5)
+    hand.waits(1)
     assert hand.stands_on(WHOLE[14])
     assert not sent(hand.effects)
 
@@ -105,32 +130,15 @@ def test_among_its_own_kind_it_never_pauses() -> None:
     assert sent(hand.mine())
 
 
-def test_a_pause_ends_when_the_others_are_silent() -> None:
-    hand = returned()
-    hand.hear(WHOLE[10], peer=1)
-    hand.waits(GREETED_SECONDS + 1)
-    assert not hand.is_idle()
-
-
-def test_an_attacker_cannot_keep_a_miner_idle_while_another_builds_on_its_chain() -> None:
-    hand = returned()
-    for block in forged(int(HELPED_SECONDS / 2) + 2):
-        help_from_peer_2(hand)
-        hand.hear(block, peer=1)
-    assert not hand.is_idle()
-
-
-@pytest.mark.parametrize(("own", "is_helped"), [(10, True), (LEAD_BLOCKS + 10, False)])
-def test_an_attacker_with_few_blocks_cannot_make_running_miners_pause(
-    own: int, is_helped: bool
-) -> None:
-    hand = miner(genesis=True)
-    for _ in range(own):
+@pytest.mark.parametrize("start", [returned, lambda: miner(genesis=True)])
+def test_no_orphans_pause_a_miner(start) -> None:
+    hand = start()
+    for _ in range(50):
         hand.mine()
-    if is_helped:
-        help_from_peer_2(hand)
-    hear_slowly(hand, forged(8), 0.1)
-    assert not hand.is_idle()
+    for block in [*forged(40), *(mined(b"orphan", bytes([n]) * 32) for n in range(1, 13))]:
+        hand.hear(block)
+        hand.waits(10)
+        assert not hand.is_idle()
 
 
 def restarted(**settings):
@@ -157,7 +165,10 @@ def test_blocks_in_the_first_five_seconds_do_not_show_where_the_others_are():
     assert receivers(hand) == set()
     hand.hear(mined(b"theirs", hand.tip.id))
     assert receivers(hand) == {1, 2}
-    assert not hand.told(facts.MiningPaused)
+    assert hand.told(facts.MiningPaused) == [
+        facts.MiningPaused("other miners may have a longer chain")
+    ]
+    assert hand.told(facts.MiningContinues) == [facts.MiningContinues(5)]
 
 
 def test_after_a_restart_a_block_of_our_kind_does_not_end_the_withholding():
@@ -229,45 +240,6 @@ def test_a_gap_between_a_third_party_miner_and_a_node_of_our_kind(heard, peers):
     assert receivers(hand) == peers
 
 
-@pytest.mark.parametrize(
-    ("own", "is_helped", "orphans"), [(0, False, 5), (LEAD_BLOCKS + 7, False, 7), (7, True, 8)]
-)
-def test_a_running_miner_pauses_at_six_blocks_of_a_gap_once_its_lead_is_small(
-    own, is_helped, orphans
-):
-    hand = miner()
-    hand.hear(WHOLE[0])
-    for _ in range(own):
-        hand.mine()
-    if is_helped:
-        help_from_peer_2(hand)
-    for block in forged(orphans):
-        assert not hand.is_idle()
-        hand.hear(block)
-    assert hand.is_idle()
-
-
-def test_a_block_of_our_kind_ends_a_pause_until_the_next_orphan_and_after_a_minute_for_good():
-    hand, pauses = restarted(), []
-    for block in forged(4):
-        hand.hear(block)
-        pauses.append(hand.is_idle())
-        hand.hear_all([hand.tip, mined(b"help", hand.tip.id)], peer=2)
-        assert not hand.is_idle()
-        hand.waits(30)
-    assert pauses == [True, True, True, False]
-
-
-def test_orphans_that_form_no_branch_pause_a_miner_for_ten_minutes_at_most():
-    hand = restarted()
-    for number in range(1, 13):
-        hand.hear(mined(b"orphan", bytes([number]) * 32))
-        assert hand.is_idle()
-        hand.now += 50
-        hand.ticks()
-    assert not hand.is_idle()
-
-
 def test_a_node_that_could_not_mine_anyway_reports_no_pause():
     for hand in (restarted(mines=False), miner()):
         hand.hear(WHOLE[10])
@@ -320,7 +292,8 @@ def test_blocks_that_were_withheld_from_one_peer_follow_a_minute_after_its_last_
 
 def test_it_goes_on_withholding_if_the_adopted_branch_has_another_gap():
     hand = miner(peers=1)
-    hand.hear_all([WHOLE[0], *WHOLE[2:10], WHOLE[11]])
-    hand.waits(30)
+    hand.hear(WHOLE[0])
+    hand.waits(LISTENING_SECONDS)
+    hand.hear_all([*WHOLE[2:10], WHOLE[11]])
     assert hand.stands_on(WHOLE[9])
-    assert not any(receivers(hand) for _ in range(5))
+    assert not any(receivers(hand) for _ in range(2))

@@ -99,15 +99,13 @@ def test_statistics_count_what_has_happened_since_the_start():
     assert hand.core.statistics() == GossipStatistics(4, best[4].id.hex(), 12, 1, **counts)
 
 
-def test_an_orphan_waits_for_an_hour():
-    hand = Hand(peers=0)
-    hand.waits(100)
-    hand.hear(chain(2)[1])
-    hand.now += 3599
-    hand.ticks()
-    assert hand.core.statistics().orphans == 1
-    hand.waits(1)
-    assert (hand.core.statistics().orphans, hand.core.deadline()) == (0, None)
+@pytest.mark.parametrize(("seconds", "orphans"), [(3599, 2), (3600, 1)])
+def test_an_orphan_waits_for_an_hour(seconds, orphans):
+    hand, blocks = Hand(echo_seconds=10_000), chain(4)
+    hand.hear(blocks[1])
+    hand.now += seconds
+    hand.hear(blocks[3])
+    assert hand.core.statistics().orphans == orphans
 
 
 def test_blocks_in_any_order_make_the_chain() -> None:
@@ -456,21 +454,6 @@ def test_its_own_block_wins_a_tie() -> None:
     assert hand.stands_on(own)
     hand.hear(mined(b"a rival", genesis.id))
     assert hand.stands_on(own)
-
-
-def test_on_a_chosen_parent_its_block_wins_a_later_tie_but_loses_against_more_work():
-    blocks = chain(3)
-    hand = Hand(records=stored(blocks), mines=True, name="ours")
-    hand.mine_on(blocks[0].id)
-    hand.mine()
-    assert hand.stands_on(blocks[2])
-    assert hand.search.puzzle == gossip(b"ours 00000002", blocks[0].id)
-    hand.mine_on(blocks[1].id)
-    hand.mine()
-    assert (hand.tip.data, hand.tip.parent) == (b"ours 00000002", blocks[1].id)
-    for unknown in (b"?" * 32, None):
-        hand.mine_on(unknown)
-        assert hand.search.puzzle == gossip(b"ours 00000003", hand.tip.id)
 
 
 def test_a_search_that_ends_without_a_valid_nonce_makes_no_block():

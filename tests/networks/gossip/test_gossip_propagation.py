@@ -186,7 +186,7 @@ def test_a_caller_that_has_left_is_not_asked_for_more():
     ("known", "locator"), [(0, []), (1, [0]), (9, [8, 7, 6, 4, 0]), (12, [11, 10, 9, 7, 3, 0])]
 )
 def test_all_peers_are_asked_for_a_missing_beginning_every_ten_seconds(known, locator):
-    hand = Hand(records=stored(BLOCKS[:known] + BLOCKS[20:22]), echo_seconds=1000)
+    hand = Hand(records=stored(BLOCKS[:known] + BLOCKS[20:33]), echo_seconds=1000)
     hand.waits(20)
     assert hand.timeline(1) == hand.timeline(2) == ({10: locator, 20: locator} if known else {})
     hand.hear_all(BLOCKS[known:20])
@@ -258,6 +258,6 @@ def test_questions_and_answers_spend_the_bytes_of_one_budget(monkeypatch, sender
 def test_questions_for_a_beginning_spend_the_budget_too(monkeypatch):
     monkeypatch.setattr(propagation, "ANSWER_RATE", SIZE / 8)
     monkeypatch.setattr(propagation, "ANSWER_BURST", 2 * SIZE)
-    hand = Hand(records=stored([*BLOCKS[:2], ORPHAN]), echo_seconds=1000)
+    hand = Hand(records=stored([*BLOCKS[:2], *BLOCKS[20:23]]), echo_seconds=1000)
     hand.waits(30)
     assert hand.timeline() == {10: [1, 0], 30: [1, 0]}

@@ -8,6 +8,7 @@ from nonsuch.chain.tree import SIBLINGS_MAX
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.gossip import facts, propagation
 from nonsuch.networks.gossip.messages import ROOT, AskBlocks, BatchEnd, Heartbeat, Hello
+from nonsuch.networks.gossip.missed_blocks import LISTENING_SECONDS
 from nonsuch.networks.gossip.tcp_fallback import CALLS_MAX
 from nonsuch.networks.gossip.wire import GossipLines
 from nonsuch.node import STRANGER, Disconnected, Received, Send
@@ -227,8 +228,30 @@ def test_the_miner_pauses_only_while_a_long_download_extends_its_chain():
     hand.happens(Received(A, LONGER))
     assert hand.core.searches, "a claim costs no work"
     batch(hand, A, BLOCKS[1:300])
+    for _ in range(9):  # On a slow line, the next batch takes seconds.
+        hand.waits(1)
+        hand.happens(Received(A, LONGER))
+        assert not hand.core.searches
+    hand.waits(1)
+    assert hand.core.searches
+    assert hand.told(facts.MiningPaused) == [facts.MiningPaused("it downloads a longer chain")]
+
+
+@pytest.mark.parametrize("end", ["the last block", "a lost connection", "a block of another"])
+def test_the_pause_lasts_to_the_end_of_the_download_and_no_longer(end):
+    hand = miner(BLOCKS[:1], mines=True)
+    hand.happens(Received(A, LONGER))
+    batch(hand, A, BLOCKS[1:-10])
+    hand.waits(5)
+    hand.hear_all(BLOCKS[-10:-1], A)
+    hand.waits(5)
     assert not hand.core.searches
-    hand.waits(2)
+    if end == "the last block":
+        batch(hand, A, BLOCKS[-1:])
+    elif end == "a lost connection":
+        hand.happens(Disconnected(A, "connection reset"))
+    else:
+        hand.hear(mined(b"another", hand.tip.id))
     assert hand.core.searches
 
 
@@ -314,13 +337,13 @@ def test_a_newcomer_adopts_the_chain_of_a_peer_that_lacks_the_beginning():
     assert hand.stands_on(BLOCKS[29])
 
 
-def test_a_claim_without_blocks_delays_an_adoption_by_a_minute():
+def test_a_claim_without_blocks_delays_no_adoption():
     hand = miner([], mines=True, uniform=False)
     hand.hear_all(BLOCKS[20:30])
     while not hand.core.searches and hand.now < 200:
         hand.happens(Received(A, LONGER))
         hand.waits(1)
-    assert hand.now == 90
+    assert hand.now == LISTENING_SECONDS
     assert hand.stands_on(BLOCKS[29])
 
 
@@ -412,16 +435,6 @@ def test_a_long_tip_is_echoed_rarely_and_its_sender_is_not_silent():
     effects = [effect for _ in range(10) for effect in hand.hear(long) + hand.waits(15)]
     assert len(sent(effects)) == 10
     assert not dials(effects)
-
-
-def test_an_earlier_release_gets_a_long_tip_each_second():
-    long = mined(bytes(4096))
-    hand = miner([long], callers=(), calls=True)
-    hand.waits(5)
-    call(hand, A, "10.0.0.1:5000", "host-1:5000")
-    hand.hear(long, A)
-    hand.waits(1)
-    assert [peer for peer, _ in sent(hand.waits(5))].count(1) == 5
 
 
 # Alone.

@@ -10,7 +10,7 @@ from nonsuch.chain.tree import SIBLINGS_MAX
 from nonsuch.networks.gossip.facts import BlockMined, ChainShare, Reorganised, StrategyBegun
 from nonsuch.networks.gossip.messages import ROOT, AskBlocks, Hello
 from nonsuch.networks.gossip.wire import GossipLines
-from nonsuch.node import Connected, Erred, Persist, Received, Stopping
+from nonsuch.node import STRANGER, Connected, Erred, Persist, Received, Stopping
 from nonsuch.study import DoubleSpend, Selfish, Strategy, real_attacker
 from nonsuch.study.real_attacker import LEAD_BLOCKS_MAX, RealAttacker
 from nonsuch.work.presets import gossip
@@ -124,7 +124,7 @@ def test_a_payload_in_a_beginning_that_was_missing_is_not_mined_again(start):
     hand.submit(b"tea")
     hand.mine()
     lost, *later = chain(12, hand.tip.id)
-    hand.hear_all(later)
+    hand.hear_all(later, STRANGER)
     hand.waits(40)
     assert hand.search.puzzle == gossip(b"tea", later[-1].id)
     hand.hear(lost)
@@ -147,7 +147,7 @@ def test_a_new_strategy_begins_if_the_chain_forks_before_its_first_block(fork):
 
 def test_it_follows_a_branch_without_a_beginning_and_keeps_its_lead_when_that_comes():
     hand, blocks = attacker(records=()), chain(12)
-    hand.hear_all(blocks[6:])
+    hand.hear_all(blocks[6:], STRANGER)
     hand.waits(40)
     assert not sent(hand.mine() + hand.mine())
     assert published(hand.hear_all(blocks[:6])) == [1, 2]

@@ -65,7 +65,7 @@ class StrategyBegun(reporting.Fact, frozen=True):
 
 
 class BeginningMissing(reporting.Fact, frozen=True):
-    """The miner now mines on a branch whose beginning it lacks, since others have built on it.
+    """The miner now mines on a branch whose beginning it lacks, since it has shown most work.
 
     `parent` is the last missing block, and `blocks` the number of known ones.
     """
@@ -75,8 +75,21 @@ class BeginningMissing(reporting.Fact, frozen=True):
     tip: str
 
 
+class ApartFromMiners(reporting.Fact, frozen=True):
+    """Third-party miners build on a branch that this miner, at `height`, cannot join."""
+
+    sentence = reporting.Sentence(" is apart from other miners: {why}; {advice}.", "fault")
+
+    height: int
+    why: str = "their branch lacks its beginning here, and counts only with the work it has shown"
+    advice: str = (
+        "to join them, stop all your Nonsuch miners, and start them with a new --store FILE, and"
+        " without genesis and --genesis-hash"
+    )
+
+
 class MiningPaused(reporting.Fact, frozen=True):
-    """The miner waits until it can continue on the branch of third-party miners."""
+    """The miner waits for blocks that it has missed, or may have missed."""
 
     reason: str
 

@@ -75,15 +75,6 @@ PAYLOAD_BYTES_MAX = 2**24
 REPORT_SECONDS = 10.0
 """Least time between two reports about the same misbehaving peer."""
 
-DOWNLOAD_BLOCKS = 32
-"""A download is long if it has put more blocks in a row on the chain. A claimed height costs
-nothing, but a minority of the hash rate does not win that often against a miner that searches."""
-
-DOWNLOAD_SECONDS, DOWNLOAD_SECONDS_MAX = 2.0, 600.0
-"""The pause after a long download has extended the chain: the next batch makes any block stale.
-Any peer outruns a miner that pauses, so after the maximum it must show as many blocks again. With
-a minute, downloads on slow lines would take twice as long."""
-
 CHECKED_BLOCKS, CHECKED_EVERY = 32, 64
 
 CHAIN_SUBJECT = "chain"
@@ -113,7 +104,7 @@ class Miner(BaseCore):
         self._sync = Sync(self._propagation)
         self._connections = PeerConnections(self._propagation, self._sync)
         self._third_party = ThirdPartyMiners(self._propagation)
-        self._gaps = GapWatcher(self._third_party, self._mine_on_tip, self._on_new_blocks)
+        self._gaps = GapWatcher(self._third_party, self._on_new_blocks)
         # Payloads have numbers from 1, since two may be equal. `_own` has that of each own block.
         self._payloads: Mempool[int, tuple[int, bytes]] = Mempool(PAYLOADS_MAX, PAYLOAD_BYTES_MAX)
         self._payload_number = 0
@@ -125,11 +116,9 @@ class Miner(BaseCore):
         self._stored_without_hash: Counter[bytes] = Counter()  # No line has matched these yet.
         self._skipped: list[bytes] = []  # Lines to report. The store's size bounds them.
         self._counter_blocks = 0
-        self._download_tip: Entry[GossipBlock] | None = None
-        self._download_blocks, self._download_until = 0, math.inf
+        self._pause_reason = ""
         self._task = 0
         self._template: _BlockTemplate | None = None
-        self._forced_parent: bytes | None = None
         self._offences: Counter[int] = Counter()  # By the number of the peer.
         self._reported_at: dict[Peer, float] = {}  # Never by connection, so this stays small.
         self._check_count = 0
@@ -138,7 +127,7 @@ class Miner(BaseCore):
 
     def _mine_on_tip(self) -> None:
         """Search for the block after the tip, and stop the search for any other block."""
-        waits = self._gaps.is_paused or self.planned_at(self._mine_on_tip) < math.inf
+        waits = self._pause_reason or self.planned_at(self._mine_on_tip) < math.inf
         template = None if waits or not self._settings.mines else self._next_template()
         if template == self._template:
             return  # A new search would try the same nonces again.
@@ -153,22 +142,6 @@ class Miner(BaseCore):
         label = f"block {parent.height + 1 if parent else 0} for miner {self._settings.name}"
         self.do(node.Search(self._task, puzzle, nonces, First(self._settings.target), label=label))
 
-    def _wait_before_search(self, seconds: float) -> None:
-        until = self.planned_at(self._mine_on_tip)
-        if until == math.inf or until < self.now + seconds:
-            self.at(self.now + seconds, self._mine_on_tip)
-
-    def _pause_for_download(self, tip: Entry[GossipBlock], change: _BlockAdded) -> None:
-        """Wait for the rest of a download, if its blocks have shown that it is a long one."""
-        base = change.fork if isinstance(change, Reorged) else tip.parent
-        if base is not self._download_tip or self.now >= self._download_until:
-            self._download_blocks, self._download_until = 0, math.inf
-        self._download_tip = tip
-        self._download_blocks += len(change.connected) if isinstance(change, Reorged) else 1
-        if self._download_blocks > DOWNLOAD_BLOCKS:
-            self._download_until = min(self._download_until, self.now + DOWNLOAD_SECONDS_MAX)
-            self._wait_before_search(DOWNLOAD_SECONDS)
-
     def on_searched(self, event: node.Searched) -> None:
         """Publish the block."""
         template = self._template
@@ -181,7 +154,7 @@ class Miner(BaseCore):
         block = GossipBlock(template.data, template.parent, p_o_w, self._work)
         check_work(block.rank, self._settings.target)
         if self._settings.block_seconds:
-            self._wait_before_search(self._settings.block_seconds)
+            self.at(self.now + self._settings.block_seconds, self._mine_on_tip)
         self._note_own_block(block, template)
         self._add_own_block(block)
 
@@ -192,7 +165,6 @@ class Miner(BaseCore):
         else:
             self._counter_blocks += 1
         self.counts["mined"] += 1
-        self._gaps.on_block_mined()
 
     def _add_own_block(self, block: GossipBlock) -> None:
         """The block wins a tie: the tree passes `prefer` to `_beats_tip` as `is_own`."""
@@ -230,7 +202,7 @@ class Miner(BaseCore):
         self._propagation.note_sender(peer, block)
         self._third_party.note_sender(peer, block)
         if (entry := self.tree.entry(block.id)) is not None:
-            self._gaps.on_known_block(peer)
+            self._gaps.on_known_block(entry, peer)
             lags = not self.tree.on_best(entry) and self._has_less_work(entry)
             self._help_catch_up(peer, entry, lags=lags)
             return
@@ -245,10 +217,7 @@ class Miner(BaseCore):
         self._on_new_blocks(changes, peer, block)
 
     def _must_fetch_parent(self, block: GossipBlock, peer: Peer) -> bool:
-        """Whether the block is an orphan whose whole branch we can request, if it is longer.
-
-        Such a block does not wait in the tree: `missed_blocks.py` might adopt a shorter branch.
-        """
+        """Whether the block is an orphan whose whole branch we can request, if it is longer."""
         is_orphan = block.parent != ROOT and block.parent not in self.tree
         return is_orphan and peer.state.takes_requests and not self._sync.lacks_beginning(peer)
 
@@ -270,7 +239,7 @@ class Miner(BaseCore):
             self._count_own_on_chain(change)
             match change:
                 case Joined():
-                    self._gaps.on_beginning_found(change.block)
+                    self.emit(facts.BeginningFound(change.block.id.hex(), self.tree.height))
                     self._requeue_payloads(change)
                 case Extended() | Reorged() | SideBranch():
                     if not self._is_stored(change.block):
@@ -278,6 +247,8 @@ class Miner(BaseCore):
                     self._on_block_added(change, peer, is_fresh=change.block is sent)
                 case Orphaned():
                     self._gaps.on_orphan(change.block, peer)
+                    if self._sync.lacks_beginning(peer):
+                        self._gaps.adopt_if_due(change.block.id)
                     self._propagation.ask_for_parents(peer)
                 case Invalid():
                     self._count_offence(self._propagation.peer(change.source), str(change.error))
@@ -306,11 +277,11 @@ class Miner(BaseCore):
         entry = self.tree.entry(block.id)
         if entry is None:
             return  # It was evicted at once, by a sibling that waited with it.
-        self._gaps.on_block_added(block, peer, is_fresh=is_fresh)
+        self._gaps.on_block_added(entry, peer, is_fresh=is_fresh)
         self._propagation.note_arrival(block)
         self._forward(entry, peer)
-        if entry is self.tree.tip and self._sync.is_far_ahead(peer, entry.height):
-            self._pause_for_download(entry, change)
+        if entry is self.tree.tip and peer.state.is_ahead:
+            self._sync.note_new_tip(peer, entry, change)
         self._propagation.note_sync_progress(peer, block)
         lags = is_fresh and isinstance(change, SideBranch) and self._has_less_work(entry)
         if lags and not self._propagation.is_syncing(peer):
@@ -325,7 +296,8 @@ class Miner(BaseCore):
 
     def _help_catch_up(self, peer: Peer, entry: Entry[GossipBlock], *, lags: bool) -> None:
         """Send a peer what follows its block. It `lags` if it has built on a shorter branch."""
-        if lags and peer.may_be_third_party and self._third_party.is_ours_to_answer:
+        answers = lags and peer.may_be_third_party and self._third_party.is_ours_to_answer
+        if answers and not self._gaps.is_detached(entry):
             self._third_party.answer(peer, entry)
         else:
             self._propagation.answer(peer, entry)
@@ -337,8 +309,6 @@ class Miner(BaseCore):
     # What is mined.
 
     def _next_parent_id(self) -> bytes:
-        if self._forced_parent is not None and self._forced_parent in self.tree:
-            return self._forced_parent
         return ROOT if self.tree.tip is None else self.tree.tip.block.id
 
     def _next_template(self) -> _BlockTemplate | None:
@@ -397,9 +367,8 @@ class Miner(BaseCore):
 
     def _requeue_payloads(self, change: Reorged[GossipBlock]) -> None:
         """Return payloads of blocks that left the chain to the queue; remove those that joined."""
-        disconnected = self._gaps.blocks_left(change, self._own)
         # Disconnected blocks come tip first, but payloads must return in their original order.
-        left = [(self._own.get(block.id, 0), block.data) for block in reversed(disconnected)]
+        left = [(self._own.get(block.id, 0), block.data) for block in change.disconnected[::-1]]
         joined = [self._own.get(block.id, 0) for block in change.connected]
         self._payloads.restore((key, (key, data), len(data)) for key, data in left if key)
         self._payloads.confirm(filter(None, joined))
@@ -448,7 +417,10 @@ class Miner(BaseCore):
         blocks = [block]
         while (parent := blocks[-1].parent) not in self.tree and parent in stored:
             blocks.append(stored[parent])
-        self._gaps.readopt_branch(blocks[-1])
+        tree = self.tree
+        known = tree, (ROOT,), tree.adopted, tree.orphans, tree.evicted
+        if not any(parent in ids for ids in known):
+            tree.adopt(parent)  # Only adopted blocks are stored without their parents.
         for missing in reversed(blocks):
             for change in self.tree.connect(missing, prefer=missing.id in self._own, wanted=True):
                 if isinstance(change, Invalid):
@@ -499,8 +471,17 @@ class Miner(BaseCore):
         self.end()
 
     def settle(self) -> None:
-        """Begin or end a pause."""
-        self._gaps.settle()
+        """Begin or end a pause. A block on a chain that is about to be replaced is wasted."""
+        reason = ""
+        if self._sync.is_in_long_download():
+            reason = "it downloads a longer chain"
+        elif self._gaps.is_listening and self._third_party.miners():
+            reason = "other miners may have a longer chain"
+        if self._settings.mines and bool(reason) != bool(self._pause_reason):
+            self._pause_reason = reason
+            self._mine_on_tip()
+            height = self.tree.height
+            self.emit(facts.MiningPaused(reason) if reason else facts.MiningContinues(height))
 
     # Reports.
 
@@ -552,17 +533,7 @@ class Miner(BaseCore):
                 reason += f"; it meets the target only if {mistake.condition}"
             self.emit(facts.PeerMisbehaves(peer.address, reason, self._offences[peer.number]))
 
-    # For experiments, statistics and the simulator.
-
-    def mine_on(self, block_id: bytes | None, now: float) -> list[node.Effect]:
-        """Mine on this block of the tree, and not on the tip, until called with None.
-
-        This is for experiments with miners that do not follow the rules.
-        """
-        self.now, self._forced_parent = now, block_id
-        self._mine_on_tip()
-        effects, self._effects = self._effects, []
-        return effects
+    # For statistics and the simulator.
 
     @property
     def searches(self) -> bool:
@@ -575,9 +546,8 @@ class Miner(BaseCore):
 
     def chain_share(self) -> facts.ChainShare:
         """This miner's part of the best chain, without the genesis. This is cheap."""
-        tree, own = self.tree, self._own_on_chain
-        has_genesis = tree.tip is not None and tree.best(tree.lowest).block.parent == ROOT
-        blocks = tree.height + 1 - tree.lowest - has_genesis
+        own = self._own_on_chain
+        blocks = max(0, self.tree.height)
         return facts.ChainShare(own, blocks, own / max(1, blocks), alone=self._connections.is_alone)
 
     def statistics(self) -> GossipStatistics:

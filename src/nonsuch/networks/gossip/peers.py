@@ -59,7 +59,7 @@ class State(Enum):
     """It repeats, and takes requests if we call it."""
 
     CONNECTED = True, True, False, False
-    """No `Hello` has come. An earlier release sends none."""
+    """No `Hello` has come."""
 
     IDLE = True, True, True, False
     """It takes requests, and has no blocks that we lack."""
@@ -102,16 +102,14 @@ class Peer(msgspec.Struct, eq=False):
     """One peer, or all strangers together (number below 0).
 
     `last_sent` is its last block, or the tip of its last heartbeat. It has sent `fresh_count` new
-    blocks since it last showed that it repeats. It `is_earlier_release` if the last call that
-    worked brought no `Hello`; this outlasts changes of the state. Only the methods here write these
-    fields, except `call`: `tcp_fallback.py` sets it to our open connection to a configured peer.
+    blocks since it last showed that it repeats. Only the methods here write these fields, except
+    `call`: `tcp_fallback.py` sets it to our open connection to a configured peer.
     """
 
     number: int
     address: str
     state: State = State.UNKNOWN
     call: Peer | None = None
-    is_earlier_release: bool = False
     last_sent: bytes = b""
     fresh_count: int = 0
     heard_at: float = -math.inf
@@ -144,8 +142,7 @@ class Peer(msgspec.Struct, eq=False):
 
     def note_call_works(self, call: Peer, now: float) -> None:
         """Note that our call to it has brought a message: it runs a program like this one."""
-        self.is_earlier_release = not call.state.takes_requests
-        self.change_state(NO_HELLO if self.is_earlier_release else HELLO)
+        self.change_state(HELLO if call.state.takes_requests else NO_HELLO)
         self._note_repeating(now)
 
     def _note_repeating(self, now: float) -> None:
@@ -156,11 +153,6 @@ class Peer(msgspec.Struct, eq=False):
     def may_be_third_party(self) -> bool:
         """Whether a third-party miner may have sent its blocks. Any stranger may be one."""
         return not self.state.repeats or self.number == STRANGER
-
-    @property
-    def gets_every_echo(self) -> bool:
-        """Whether even a long tip is echoed often: an earlier release takes a pause for silence."""
-        return self.state.connected or self.is_earlier_release
 
     def is_active(self, now: float) -> bool:
         """Whether it has repeated a block lately, or is connected."""

@@ -7,8 +7,7 @@
 If a block shows that a peer's chain differs from ours, the miner calls that peer
 (`tcp_fallback.py`), and the one that is behind requests what it lacks (`sync.py`).
 
-**Peers that take no requests** run an earlier release, or have a closed TCP port. For them, blocks
-serve as questions:
+**Peers that take no requests** have no open TCP port. For them, blocks serve as questions:
 
 * **Ask.** The sender of an orphan gets the blocks of our locator (`chain/sync.py`).
 * **Answer.** For a known block that is not our tip, and for a branch with less work than ours, the
@@ -131,8 +130,7 @@ class _Answers(msgspec.Struct):
 class Propagation:
     """Decides which blocks of one tree the peers that repeat get, and when.
 
-    `request_call`, which `PeerConnections` sets, asks for a connection to a peer. The latest
-    request for blocks came at `requested_at`.
+    `request_call`, which `PeerConnections` sets, asks for a connection to a peer.
     """
 
     request_call: Callable[[Peer], None]
@@ -148,7 +146,7 @@ class Propagation:
         self._questions = defaultdict[Peer, _Questions](_Questions)
         self._answers = defaultdict[Peer, _Answers](_Answers)
         self._answers[self.strangers].budget = Budget(STRANGER_RATE, STRANGER_BURST)
-        self._genesis_at = self._echoed_at = self.requested_at = -math.inf
+        self._genesis_at = self._echoed_at = -math.inf
         self._came_at: BoundedDict[bytes, float] = BoundedDict(RECENT_BLOCKS)
         self._last_came_at = -math.inf
 
@@ -209,14 +207,9 @@ class Propagation:
     def send_heartbeat(self, peers: Iterable[Peer]) -> None:
         """Describe our chain to those of these peers that are connected and take requests."""
         tip = self.tree.tip
-        heartbeat = Heartbeat(tip.block.id if tip else ROOT, self.tree.height, self.has_whole_chain)
+        heartbeat = Heartbeat(tip.block.id if tip else ROOT, self.tree.height, not self.tree.lowest)
         numbers = (peer.number for peer in peers if peer.state.gets_heartbeats)
         self.core.do(*[Send(number, heartbeat) for number in numbers])
-
-    @property
-    def has_whole_chain(self) -> bool:
-        """Whether the chain begins with a genesis, or is empty."""
-        return self.tree.tip is None or self.tree.best(self.tree.lowest).block.parent == ROOT
 
     def _resend_tip_to_active(self) -> None:
         self.schedule(self._echo_seconds, self._resend_tip_to_active)
@@ -225,7 +218,7 @@ class Propagation:
         if now >= self._echoed_at + datagram_bytes(self.tip_blocks()) / ECHO_RATE:
             self._echoed_at = now
         else:
-            peers = [peer for peer in peers if peer.gets_every_echo]
+            peers = [peer for peer in peers if peer.state.connected]
         self._resend_tip(peers)
 
     def _resend_tip_to_silent(self) -> None:

@@ -10,8 +10,9 @@ its batches bring new blocks. A peer may lie about its chain, or send slowly. No
 for that: another peer is asked as well, and the one whose batch brings nothing new waits again.
 If a peer has had to wait and then brings the missing blocks, peers with a small lead wait no more.
 
-**A missing beginning** (`missed_blocks.py`). The height of such a chain is only assumed. So a miner
-fetches every tip of such a peer, and the whole chain of any other peer if it lacks a beginning.
+**A missing beginning** (`missed_blocks.py`). Such a chain may continue ours, whatever its height.
+So a miner fetches every tip of such a peer, and the whole chain of any other peer if it lacks a
+beginning itself.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ from functools import partial
 import msgspec
 
 from nonsuch.chain.sync import locator_after
+from nonsuch.chain.tree import Change, Entry, Reorged
 from nonsuch.networks.gossip.messages import AskBlocks, BatchEnd, GossipBlock, Heartbeat
 from nonsuch.networks.gossip.peers import HAS_BLOCKS, HAS_NO_BLOCKS, Peer
 from nonsuch.networks.gossip.propagation import FORWARD_BURST, Propagation, trim_to_batch
@@ -51,6 +53,28 @@ line, the next request comes late."""
 USELESS_SECONDS_MAX = 60.0
 """Longest pause before a peer is asked again whose batches are empty or invalid."""
 
+DOWNLOAD_BLOCKS = 32
+"""A download is long if it has put more blocks in a row on the chain. A claimed height costs
+nothing, but a minority of the hash rate does not win that often against a miner that searches."""
+
+DOWNLOAD_SECONDS, DOWNLOAD_SECONDS_MAX = 10.0, 600.0
+"""How long a long download may pause the search without a new block, and in all. On a slow line,
+seconds pass between two batches. Any peer outruns a miner that pauses, so after the maximum it must
+show as many blocks again."""
+
+
+class _Download(msgspec.Struct):
+    """The `blocks` in a row up to `tip`, which the `peer` has brought last, `at` this time.
+
+    It has been long `since` then.
+    """
+
+    peer: Peer
+    tip: Entry[GossipBlock]
+    at: float
+    blocks: int
+    since: float
+
 
 class _Source(msgspec.Struct, eq=False):
     """A connected miner, and the chain that it `claims`. It may be asked from `ask_at` on.
@@ -79,6 +103,7 @@ class Sync:
         self._sources: dict[Peer, _Source] = {}
         self._used_until: dict[Peer, float] = {}
         self._latest = b""
+        self._download: _Download | None = None
         self._progress_at = self._wary_until = -math.inf
 
     def take(self, peer: Peer, message: object) -> None:
@@ -104,6 +129,27 @@ class Sync:
     def is_far_ahead(self, peer: Peer, height: int) -> bool:
         """Whether we download the peer's chain, and many more blocks follow this height."""
         return peer.state.is_ahead and self._sources[peer].claims.height > height + FORWARD_BURST
+
+    def note_new_tip(
+        self, peer: Peer, tip: Entry[GossipBlock], change: Change[GossipBlock]
+    ) -> None:
+        """Note that a block of a peer that is ahead has become our tip."""
+        last, now = self._download, self._core.now
+        base, blocks, since = tip.parent, 1, now
+        if isinstance(change, Reorged):
+            base, blocks = change.fork, len(change.connected)
+        if last and last.tip is base and now < last.since + DOWNLOAD_SECONDS_MAX:
+            blocks += last.blocks
+            since = last.since if last.blocks > DOWNLOAD_BLOCKS else now
+        self._download = _Download(peer, tip, now, blocks, since)
+
+    def is_in_long_download(self) -> bool:
+        """Whether the next batch would make a block on our tip stale."""
+        last = self._download
+        if last is None or last.blocks <= DOWNLOAD_BLOCKS or last.tip is not self._tree.tip:
+            return False
+        goes_on = last.peer in self._sources and last.peer.state.is_ahead
+        return goes_on and self._core.now < last.at + DOWNLOAD_SECONDS
 
     def lacks_beginning(self, peer: Peer) -> bool:
         """Whether the chain of this peer has no genesis, so that its blocks may be orphans."""
@@ -185,11 +231,11 @@ class Sync:
         if not claims.is_whole:
             return claims.tip not in tree
         if claims.tip in tree.orphans:
-            return True  # The miner may pause until this orphan joins its tree.
+            return True  # The miner may withhold its blocks until this orphan joins its tree.
         return claims.height > tree.height or self._may_have_our_beginning(source)
 
     def _may_have_our_beginning(self, source: _Source) -> bool:
-        return source.claims.is_whole and not self._propagation.has_whole_chain
+        return source.claims.is_whole and self._tree.lowest > 0
 
     def _ask(self, source: _Source) -> None:
         source.is_asked, source.asked_at, source.waits_since = True, self._core.now, math.inf
@@ -213,7 +259,6 @@ class Sync:
         start = tree.root if fork is None else fork.block.id
         blocks = trim_to_batch(tree.successors(start, ANSWER_BLOCKS))
         has_more = bool(blocks) and tree.entry(blocks[-1].id) is not tree.tip
-        self._propagation.requested_at = core.now
         self._used_until[peer] = core.now + (NEXT_REQUEST_SECONDS if has_more else IDLE_SECONDS)
         if self._propagation.spend_budget(peer, blocks):
             self._propagation.send_blocks([peer], blocks)

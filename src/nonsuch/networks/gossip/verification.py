@@ -35,9 +35,9 @@ class _VerifyingMiner(Miner):
         tree, tip = self.tree, self.tree.tip
         if tip is None:
             return ValidChain()
-        if (first := tree.best(tree.lowest).block).parent != ROOT:
+        if tree.lowest:
             reason = "its parent is missing; the miner may have missed blocks of third-party miners"
-            return self._broken_rule(first, WrongParent.rule, reason)
+            return self._broken_rule(tree.best(tree.lowest).block, WrongParent.rule, reason)
         return ValidChain(tip.height, tip.block.id.hex(), tip.chainwork, len(tree) - tip.height - 1)
 
     def _broken_rule(self, block: GossipBlock, rule: str, reason: str) -> BrokenRule:

@@ -58,9 +58,8 @@ WAIT_SECONDS_MAX = 45.0
 """Longest wait without a fault: a silent peer is called after 5 s, a call fails after 10 s, and the
 next one follows within 30 s."""
 
-IDLE_SECONDS_MAX, GAP_SECONDS_MAX = 1.0, 70.0
-"""Longest time without a search: for no reason, and after the latest block that has work but no
-known parent. A miner waits 60 s for the next such block."""
+IDLE_SECONDS_MAX = 1.0
+"""Longest time without a search, and without a reason."""
 
 FILE_LINES, TYPED_SECONDS = 5, 10.0
 """A user has a file with this many payloads, or types one after this mean time."""
@@ -195,6 +194,7 @@ class GossipScenario(FaultScenario[GossipStory]):
         if may_use_pool and self.feature("--pool", 0.3):
             self.add_pool(names[:2])
         self._runs = defaultdict[str, judge.Run](judge.Run)
+        self._geneses: set[str] = set()
         self._adopters: set[str] = set()
         self._numbers = itertools.count()
 
@@ -216,7 +216,6 @@ class GossipScenario(FaultScenario[GossipStory]):
         world, group, names = self.world, self._group, self._names
         self.bound_waits(self._stalled_miners, WAIT_SECONDS_MAX)
         self.bound_waits(self._miners_idle_without_reason, IDLE_SECONDS_MAX)
-        self.bound_waits(self._miners_in_gaps, GAP_SECONDS_MAX)
         if self.case:
             self._plan_fork()
         self.run_faults()
@@ -286,10 +285,8 @@ class GossipScenario(FaultScenario[GossipStory]):
         match fact:
             case facts.BlockMined() | facts.BlockAccepted():
                 self._on_block_reported(name, fact)
-            case facts.MiningPaused():
-                self._runs[name].has_gap = True
-            case facts.BeginningMissing():
-                self._adopters.add(name)
+            case facts.GenesisSeen():
+                self._geneses.add(fact.block)
             case facts.PayloadsSkipped():
                 self.note_situation(LINES_SKIPPED)
             # Only these cheats make invalid blocks. Others forward them, or a link damages theirs.
@@ -301,6 +298,8 @@ class GossipScenario(FaultScenario[GossipStory]):
     def _on_block_reported(self, name: str, fact: facts.BlockMined | facts.BlockAccepted) -> None:
         run, is_own = self._runs[name], isinstance(fact, facts.BlockMined)
         is_tip = isinstance(fact, facts.BlockMined) or fact.best
+        if fact.height == 1 and fact.parent not in self._geneses:
+            self._adopters.add(name)  # Its heights may change without a report.
         if is_tip != (fact.height > run.height) and name not in self._adopters:
             raise Broken(f"{name} breaks the longest-chain rule at height {run.height}: {fact}")
         run.height = max(run.height, fact.height)
@@ -349,8 +348,6 @@ class GossipScenario(FaultScenario[GossipStory]):
             raise Broken(f"a restart would change the tip of {name}: {self.progress()}")
         if any(block.data.startswith(b"founder") for block in chain.values()):
             raise Broken(f"the chain of {name} does not begin with the pinned genesis")
-        if has_adopted:
-            return  # It cannot know the length of the missing beginning, nor its payloads.
         if len(chain) < most:
             raise Broken(f"a branch with more work, {most} blocks, was lost: {self.progress()}")
         judge.check_payloads(name, self._runs[name].payloads, chain, statistics.payloads)
@@ -408,31 +405,23 @@ class GossipScenario(FaultScenario[GossipStory]):
 
     # Waits.
 
-    def _idle_miners(self) -> Iterator[tuple[str, int]]:
-        """Miners that could search but do not, and the orphans for which each says it waits."""
+    def _idle_miners(self) -> Iterator[str]:
+        """Miners that could search but do not."""
         for name in self._names:
             miner = self._group.miner(name)
             is_idle = miner.tree.tip and not miner.searches and self._group.settings[name].mines
             if is_idle and self.world.in_touch(name):
-                yield name, len(miner.tree.orphans) * self._runs[name].has_gap
+                yield name
 
     def _miners_idle_without_reason(self) -> Iterator[str]:
-        for name, orphans in self._idle_miners():
-            run = self._runs[name]
-            if not orphans and not run.may_wait(self.world.seconds):
+        for name in self._idle_miners():
+            if not (run := self._runs[name]).may_wait(self.world.seconds):
                 yield f"{name} does not search after task {run.task}, but was shown no work"
-
-    def _miners_in_gaps(self) -> Iterator[str]:
-        for name, orphans in self._idle_miners():
-            yield f"{name} does not search, and waits for the parents of {orphans} blocks"
 
     def _stalled_miners(self) -> Iterator[str]:
         """Miners that do not search, and those that get no further on a chain with more work."""
         world, group = self.world, self._group
-        for name, orphans in self._idle_miners():
-            # A cheat's blocks may look like those of a third-party miner; see `missed_blocks.py`.
-            if not (orphans and self.cheats):
-                yield f"{name} does not search"
+        yield from (f"{name} does not search" for name in self._idle_miners())
         for name, other in itertools.permutations(group.names, 2):
             moved = world.network.has_moved(name) and world.network.has_moved(other)
             is_behind = self._chainwork_of(name) < self._chainwork_of(other)

@@ -26,8 +26,8 @@ CALLER = ASKER + 1
 STARTED_SECONDS = 5.25
 """A miner listens for 5 s after its start, by a clock that may be 2 % slow."""
 
-DOWNLOAD_BLOCKS, DOWNLOAD_SECONDS = 32, 2.25
-"""After this many blocks in a row, a miner may wait this long for the rest of a download."""
+DOWNLOAD_BLOCKS, DOWNLOAD_SECONDS = 32, 11.25
+"""After this many blocks in a row, a miner may wait this long for the next one of a download."""
 
 Blocks = dict[bytes, Announcement]
 """Blocks by their hashes."""
@@ -36,8 +36,7 @@ Blocks = dict[bytes, Announcement]
 class Run(msgspec.Struct):
     """A miner since its latest start. It has `accepted` some blocks since its own last one.
 
-    It must not lose the `payloads`. If it `has_gap`, it has reported a pause for a missed block.
-    `task` is the number of its latest search.
+    It must not lose the `payloads`. `task` is the number of its latest search.
     """
 
     started_at: float = 0.0
@@ -45,7 +44,6 @@ class Run(msgspec.Struct):
     payloads: list[bytes] = []
     accepted: int = 0
     accepted_at: float = 0.0
-    has_gap: bool = False
     searches: bool = False
     task: int = 0
 
@@ -62,12 +60,16 @@ def hashed(messages: Iterable[object]) -> Blocks:
 
 
 def longest_chain(blocks: Blocks) -> list[bytes]:
-    """The longest chain from a genesis on. Of equal ones, it is the one that was complete first."""
-    chains: dict[bytes, list[bytes]] = {ROOT: []}
-    for block_id, block in blocks.items():
-        if block.previous in chains:
-            chains[block_id] = [*chains[block.previous], block_id]
-    return max(chains.values(), key=len)
+    """The longest chain, with or without its genesis. Of equal ones, the first that was stored."""
+
+    def chain_to(block_id: bytes) -> list[bytes]:
+        chain = []
+        while block_id in blocks:
+            chain.append(block_id)
+            block_id = blocks[block_id].previous
+        return chain[::-1]
+
+    return max(map(chain_to, blocks), key=len, default=[])
 
 
 def served_chain(world: World, name: str) -> Blocks:
@@ -85,13 +87,13 @@ def served_chain(world: World, name: str) -> Blocks:
 def check_store(world: World, name: str, target: Target, *, has_adopted: bool) -> Blocks:
     """Each stored block has work, and the miner serves their longest chain. Returns that chain.
 
-    A miner that `has_adopted` a branch without its beginning may serve that instead.
+    A miner that `has_adopted` a branch without its beginning may serve another of that length.
     """
     stored = hashed(world.records(name))
     if unworked := [key.hex() for key in stored if int.from_bytes(key, "big") > target.value]:
         raise Broken(f"{name} has stored blocks without work: {unworked[:3]}")
     chain, longest = served_chain(world, name), longest_chain(stored)
-    if [*chain] != longest and not has_adopted:
+    if len(chain) != len(longest) or ([*chain] != longest and not has_adopted):
         raise Broken(f"{name} serves {len(chain)} blocks, not the best {len(longest)} of its store")
     return chain
 
@@ -105,7 +107,8 @@ def check_promises(world: World, name: str, mined: Mapping[bytes, str]) -> None:
 
 def check_neighbours(name: str, rows: Iterable[NeighbourStatistics], chain: Blocks) -> None:
     """A miner shows the true height of each neighbour's tip, whatever that one has claimed."""
-    heights = {block.hex(): height for height, block in enumerate(chain)}
+    lowest = int(all(block.previous != ROOT for block in chain.values()))
+    heights = {block.hex(): height for height, block in enumerate(chain, lowest)}
     if wrong := [row for row in rows if heights.get(row.tip, row.height) != row.height]:
         raise Broken(f"{name} shows wrong heights of its neighbours: {wrong}")
 

@@ -19,7 +19,6 @@ from functools import partial
 
 from nonsuch.networks.gossip.scenarios import mixed
 from nonsuch.networks.gossip.scenarios.mixed import FOUND_SECONDS, STILL_SECONDS, TARGET
-from nonsuch.networks.gossip.scenarios.third_party_models import MinerModel
 from nonsuch.scenarios.base import BaseStory
 from nonsuch.scenarios.faults import DURING_WRITE
 from nonsuch.sim.conditions import LAN
@@ -55,7 +54,7 @@ class GapScenario(mixed.MixedNetwork[GapStory]):
     network = "gossip-gaps"
     conditions = {"lan": LAN}  # noqa: RUF012
     trouble_seconds = 30.0
-    required = (DURING_WRITE,)
+    required = (DURING_WRITE, mixed.APART)
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed, miners_max=2)
@@ -77,7 +76,7 @@ class GapScenario(mixed.MixedNetwork[GapStory]):
         )
         if self._gap != "lost":
             world.run(world.seconds + self.rng.uniform(0, BLOCK_SECONDS))
-            self.wait_until(self._may_ours_leave, FOUND_SECONDS, "blocks are always on their way")
+            self.wait_until(self._may_gap_begin, FOUND_SECONDS, "blocks are always on their way")
             self._crash_our_miners(self.rng.choice(AWAY_SECONDS))
         self._await_blocks(self._theirs, WATCHED_BLOCKS)
         self._await_blocks(self._ours, 1)
@@ -90,16 +89,13 @@ class GapScenario(mixed.MixedNetwork[GapStory]):
         for _ in range(count):
             has_made = partial(self._has_new_block_by, names, len(self._blocks))
             self.wait_until(has_made, SLOWEST_SECONDS, "no new block")
-        # Before ours adopt a branch, they wait for 12 times the time between their peers' blocks.
-        self.wait_until(self._have_same_tip, SLOWEST_SECONDS, "the miners have different tips")
+        self._await_same_tip(SLOWEST_SECONDS)
 
     def _has_new_block_by(self, names: list[str], count: int) -> bool:
         return len(self._blocks) > count and self._latest_block().miner in names
 
-    def _may_ours_leave(self) -> bool:
-        """Without their stores, ours cannot start third-party miners that a tie has stopped."""
-        one_searches = any(self.world.core_of(name, MinerModel).searches for name in self._theirs)
-        return self._is_our_tip_sent() and (one_searches or self._gap != "empty")
+    def _may_gap_begin(self) -> bool:
+        return self._is_our_tip_sent() and (self._gap != "empty" or self._may_ours_leave())
 
     def _is_our_tip_sent(self) -> bool:
         """Whether ours have sent their last block, and not only the old ones before it."""

@@ -7,11 +7,12 @@ third-party miner that crashes has lost its chain. Then all faults end, and thes
 * all miners end on one chain, and each searches for its next block;
 * from then on, each miner's share of the blocks fits its share of the speed;
 * each payload that ours have accepted is in the chain, and only once. There is one exception: a
-  miner that continues without the beginning of a branch cannot know whether this has its latest
+  miner that continues without the beginning of a branch cannot know whether this has its
   payloads. Then it mines them again.
 
 A third-party miner stands still for good if it has missed a block that none of ours has. Its owner
-must start it again, and so does this scenario.
+must start it again, and so does this scenario. If ours report that they are apart, the scenario
+follows their advice, and starts them with empty disks.
 
 **At every moment** after all have joined, `MixedNetwork` judges what ours do to third-party miners.
 It pauses from the first fault that ours cannot notice until all agree again: lost or overtaken
@@ -30,10 +31,8 @@ These cases are excepted, since this wire has no way to ask a miner where it is:
   one was lost. Third-party miners stop each other in the same way.
 * Two of ours may find blocks at almost the same time, and the older block may arrive last.
 * One of ours may be killed or frozen in the milliseconds between old blocks and its new one.
-* If several of ours have all lost a block, the branch behind it looks like an attack to them. If
-  they have made most blocks, the longer branch wins.
 
-The pauses of our own miners have bounds too, also during faults (`_our_idle_miners`).
+Ours must search, also during faults, except for some seconds after a start or in a download.
 """
 
 from __future__ import annotations
@@ -47,7 +46,6 @@ from typing import NamedTuple
 from nonsuch.networks.gossip import facts
 from nonsuch.networks.gossip.messages import Payload
 from nonsuch.networks.gossip.miner import Miner
-from nonsuch.networks.gossip.missed_blocks import PAUSE_SECONDS_MAX
 from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.scenarios import judge
 from nonsuch.networks.gossip.scenarios.third_party_models import FIELDS, BlockModel, MinerModel
@@ -89,19 +87,13 @@ CONDITIONS: Mapping[str, Conditions] = {
     "lossy": Conditions(delay_seconds_min=0.0005, delay_seconds_mean=0.002, loss=0.01),
 }
 
-WAIT_SECONDS_MAX = 70.0
-"""Longest time in which one of ours does not search and no block is made: it listens for 5 s and
-waits for 60 s of silence, by a clock that may be 2 % slow."""
-
-IDLE_SECONDS_MAX = PAUSE_SECONDS_MAX + WAIT_SECONDS_MAX
-"""The same while others make blocks: the longest pause for a gap is added."""
-
 STILL_SECONDS = 0.5
 """Time for old blocks that go before a new one, and for a block that is on its way."""
 
 REPLACED_MAX = 5
 """Users of Bitcoin trust a block if it and its successors are six."""
 
+APART = "a miner that is apart, and follows its advice"
 
 UNNOTICED = ("partitions", "one-way partitions", "slow disks", "late timers")
 """Faults that lose or delay a block of ours after the decision to send it."""
@@ -150,17 +142,15 @@ class MixedNetwork[S: BaseStory](FaultScenario[S]):
         self._blocks: dict[bytes, MinedBlock] = {}
         self._lost: set[bytes] = set()
         self._steady, self.forgetful = self._ours[0], self._ours[1:]
-        self._judges = True
+        self._judges, self._is_apart = True, False
+        self._starts = Counter[str]()
         self._stopped_at: dict[str, float] = {}
         self._orphaned_at: dict[tuple[str, bytes], float] = {}
         self._last_read: dict[str, bytes] = {}
         self._run_ends_at: dict[str, float] = {}
         # A wait may begin just after one check, and end just before another.
         self.bound_waits(self._miners_we_stopped, STILL_SECONDS - 2 * WATCH_SECONDS)
-        self.bound_waits(
-            lambda: self._our_idle_miners(f" after block {len(self._blocks)}"), WAIT_SECONDS_MAX
-        )
-        self.bound_waits(self._our_idle_miners, IDLE_SECONDS_MAX)
+        self.bound_waits(self._our_idle_miners, judge.STARTED_SECONDS + judge.DOWNLOAD_SECONDS)
 
     def _add_miner(self, name: str) -> None:
         peers = [peer for peer in self._all if peer != name]
@@ -175,6 +165,7 @@ class MixedNetwork[S: BaseStory](FaultScenario[S]):
     def _create_our_miner(self, name: str) -> Core:
         genesis = f"genesis of seed {self.seed}".encode()
         begins = name == self._first and not self._blocks
+        self._starts[name] += 1
         return Miner(GossipSettings(name, TARGET, genesis=begins, genesis_data=genesis, calls=True))
 
     def _create_their_miner(self, name: str) -> Core:
@@ -194,6 +185,7 @@ class MixedNetwork[S: BaseStory](FaultScenario[S]):
 
     def hear(self, report: Told) -> None:
         """See `Scenario`."""
+        self._is_apart |= isinstance(report.fact, facts.ApartFromMiners)
         if isinstance(fact := report.fact, facts.BlockMined):
             block, parent = bytes.fromhex(fact.block), bytes.fromhex(fact.parent)
             mined = MinedBlock(parent, fact.data.encode(), report.node, report.seconds)
@@ -227,13 +219,35 @@ class MixedNetwork[S: BaseStory](FaultScenario[S]):
         self.run_faults()
         self.end_faults()
         world.network.conditions = LAN
-        if world.run_until(self._have_same_tip, STUCK_SECONDS):
+        if self._reach_same_tip(STUCK_SECONDS):
             return
         best = self._tip_of(self._steady)
         for name in self._theirs:
             if not world.core_of(name, MinerModel).knows(best):
                 world.restart(name)
-        self.wait_until(self._have_same_tip, seconds, "the miners have different tips")
+        self._await_same_tip(seconds)
+
+    def _await_same_tip(self, seconds: float) -> None:
+        if not self._reach_same_tip(seconds):
+            raise Broken(f"the miners have different tips: {self.progress()}")
+
+    def _reach_same_tip(self, seconds: float) -> bool:
+        """Wait for consensus. If ours are apart, do what they advise, and wait once more."""
+        world = self.world
+        world.run_until(lambda: self._have_same_tip() or self._is_apart, seconds)
+        if self._is_apart and not world.run_until(self._have_same_tip, STUCK_SECONDS):
+            self.wait_until(self._may_ours_leave, seconds, "blocks are always on their way")
+            self.note_situation(APART)
+            for name in self._ours:
+                self.crash(name, 0.0, keep_disk=False)
+            world.run(world.seconds + WATCH_SECONDS)
+            world.run_until(self._have_same_tip, seconds)
+        self._is_apart = False
+        return self._have_same_tip()
+
+    def _may_ours_leave(self) -> bool:
+        """Without their stores, ours cannot start third-party miners that a tie has stopped."""
+        return any(self.world.core_of(name, MinerModel).searches for name in self._theirs)
 
     def note_incident(self, text: str, fault: str = "") -> None:
         """See `Scenario`."""
@@ -319,16 +333,16 @@ class MixedNetwork[S: BaseStory](FaultScenario[S]):
             if self._judges and not is_in_run and len(self._our_recent_senders(since)) < 2:
                 yield f"{name} stands still since {since:.3f} s, stopped by a block from ours"
 
-    def _our_idle_miners(self, when: str = "") -> Iterator[str]:
+    def _our_idle_miners(self) -> Iterator[str]:
         for name in self._ours:
             miner = self.world.core_of(name, Miner)
             if not miner.searches and miner.tree.tip and self.world.in_touch(name):
-                yield f"{name} does not search{when}"
+                yield f"{name} does not search in its run {self._starts[name]}"
 
     def _check_reorg_depth(self, name: str, before: bytes, tip: bytes) -> None:
         left = {*self._chain_ids(before)} - {*self._chain_ids(tip)} if tip != before else set()
         replaced = sum(self._blocks[block].miner not in self._ours for block in left)
-        if replaced > REPLACED_MAX and not (self._lost and len(self._ours) > 1):
+        if replaced > REPLACED_MAX:
             raise Broken(f"ours have replaced {replaced} blocks of third-party miners at {name}")
 
 

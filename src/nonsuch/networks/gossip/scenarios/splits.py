@@ -11,6 +11,7 @@ import math
 from collections.abc import Iterator
 from functools import partial
 
+from nonsuch.chain.tree import branch
 from nonsuch.networks.gossip.messages import DATA_BYTES_MAX, NONCE_SIZE, ROOT, GossipBlock, Payload
 from nonsuch.networks.gossip.miner import CHAIN_SUBJECT, Miner
 from nonsuch.networks.gossip.plan import PLAN
@@ -78,11 +79,5 @@ class GossipSplitScenario(SplitScenario):
 
     def best_chain(self, name: str) -> Iterator[tuple[bytes, int]]:
         """See `SplitScenario`."""
-        tree = self.world.core_of(name, Miner).tree
-        entry = tree.tip
-        # Not `tree.adopted`: that also has branches that have lost, whose beginning nobody sends.
-        if entry is not None and tree.best(tree.lowest).block.parent != ROOT:
-            return  # A chain without its beginning does not count.
-        while entry is not None:
-            yield entry.block.id, entry.block.datagram_bytes
-            entry = entry.parent
+        tip = self.world.core_of(name, Miner).tree.whole_tip()  # All must get the beginning too.
+        return ((entry.block.id, entry.block.datagram_bytes) for entry in branch(tip))
