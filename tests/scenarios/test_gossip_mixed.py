@@ -54,6 +54,11 @@ def test_no_payload_is_lost_in_a_branch_that_is_replaced():
     assert not first_error(MixedGossipScenario, [777618543])
 
 
+@pytest.mark.parametrize("seed", [777, 951])
+def test_the_owners_restart_their_miners_only_when_that_helps(seed):
+    assert not first_error(MixedGossipScenario, [seed])
+
+
 def test_after_withholding_a_miner_does_not_repeat_the_tip_of_another():
     assert not first_error(MixedGossipScenario, [7000086])
 

@@ -19,7 +19,7 @@ from functools import partial
 
 from nonsuch.networks.gossip.scenarios import mixed
 from nonsuch.networks.gossip.scenarios.mixed import FOUND_SECONDS, STILL_SECONDS, TARGET
-from nonsuch.scenarios.base import BaseStory
+from nonsuch.scenarios.base import BaseStory, Broken
 from nonsuch.scenarios.faults import DURING_WRITE
 from nonsuch.sim.conditions import LAN
 
@@ -89,7 +89,8 @@ class GapScenario(mixed.MixedNetwork[GapStory]):
         for _ in range(count):
             has_made = partial(self._has_new_block_by, names, len(self._blocks))
             self.wait_until(has_made, SLOWEST_SECONDS, "no new block")
-        self._await_same_tip(SLOWEST_SECONDS)
+        if not self._reach_same_tip(SLOWEST_SECONDS):
+            raise Broken(f"the miners have different tips: {self.progress()}")
 
     def _has_new_block_by(self, names: list[str], count: int) -> bool:
         return len(self._blocks) > count and self._latest_block().miner in names

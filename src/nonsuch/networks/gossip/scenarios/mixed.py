@@ -142,7 +142,8 @@ class MixedNetwork[S: BaseStory](FaultScenario[S]):
         self._blocks: dict[bytes, MinedBlock] = {}
         self._lost: set[bytes] = set()
         self._steady, self.forgetful = self._ours[0], self._ours[1:]
-        self._judges, self._is_apart = True, False
+        self._judges = True
+        self._apart: set[str] = set()
         self._starts = Counter[str]()
         self._stopped_at: dict[str, float] = {}
         self._orphaned_at: dict[tuple[str, bytes], float] = {}
@@ -185,7 +186,10 @@ class MixedNetwork[S: BaseStory](FaultScenario[S]):
 
     def hear(self, report: Told) -> None:
         """See `Scenario`."""
-        self._is_apart |= isinstance(report.fact, facts.ApartFromMiners)
+        if isinstance(report.fact, facts.ApartFromMiners):
+            self._apart.add(report.node)
+        elif isinstance(report.fact, facts.BeginningMissing):
+            self._apart.discard(report.node)
         if isinstance(fact := report.fact, facts.BlockMined):
             block, parent = bytes.fromhex(fact.block), bytes.fromhex(fact.parent)
             mined = MinedBlock(parent, fact.data.encode(), report.node, report.seconds)
@@ -219,30 +223,31 @@ class MixedNetwork[S: BaseStory](FaultScenario[S]):
         self.run_faults()
         self.end_faults()
         world.network.conditions = LAN
-        if self._reach_same_tip(STUCK_SECONDS):
-            return
-        best = self._tip_of(self._steady)
-        for name in self._theirs:
-            if not world.core_of(name, MinerModel).knows(best):
-                world.restart(name)
-        self._await_same_tip(seconds)
-
-    def _await_same_tip(self, seconds: float) -> None:
-        if not self._reach_same_tip(seconds):
-            raise Broken(f"the miners have different tips: {self.progress()}")
+        # Even without a fault, a datagram may overtake its parent on the way to a restarted miner.
+        for wait_seconds in (STUCK_SECONDS, seconds):
+            if self._reach_same_tip(wait_seconds):
+                return
+            best = self._tip_of(self._steady)
+            for name in self._theirs:
+                if not world.core_of(name, MinerModel).knows(best):
+                    world.restart(name)
+        self.wait_until(self._have_same_tip, seconds, "the miners have different tips")
 
     def _reach_same_tip(self, seconds: float) -> bool:
-        """Wait for consensus. If ours are apart, do what they advise, and wait once more."""
+        """Wait for consensus. If ours have reported that they are apart, do what they advise."""
         world = self.world
-        world.run_until(lambda: self._have_same_tip() or self._is_apart, seconds)
-        if self._is_apart and not world.run_until(self._have_same_tip, STUCK_SECONDS):
+        world.run_until(lambda: self._have_same_tip() or bool(self._apart), seconds)
+        if self._apart and not world.run_until(self._have_same_tip, STUCK_SECONDS):
             self.wait_until(self._may_ours_leave, seconds, "blocks are always on their way")
             self.note_situation(APART)
             for name in self._ours:
                 self.crash(name, 0.0, keep_disk=False)
             world.run(world.seconds + WATCH_SECONDS)
+            self.wait_until(
+                lambda: all(map(self._tip_of, self._ours)), FOUND_SECONDS, "ours do not join"
+            )
             world.run_until(self._have_same_tip, seconds)
-        self._is_apart = False
+        self._apart.clear()
         return self._have_same_tip()
 
     def _may_ours_leave(self) -> bool:
