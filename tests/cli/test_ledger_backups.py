@@ -4,6 +4,7 @@ import shlex
 import shutil
 import sqlite3
 import subprocess
+import sys
 from contextlib import closing, suppress
 from pathlib import Path
 
@@ -13,9 +14,7 @@ from nonsuch.networks.race.ledgers import open_ledger
 from tests.needs import lacks
 
 MANUAL = (Path(__file__).parents[2] / "docs" / "howto" / "backup.md").read_text("utf-8")
-BACK_UP, RESTORE, ACCEPT_EDIT = (
-    shlex.split(line) for line in MANUAL.splitlines() if line.startswith("sqlite3 ")
-)
+BACK_UP, RESTORE, ACCEPT_EDIT = (line for line in MANUAL.splitlines() if "sqlite3 -" in line)
 LEDGER, COPY = Path("ledger.sqlite"), Path("copy.sqlite")
 
 
@@ -38,14 +37,20 @@ def entry_count():
         return len(ledger.read())
 
 
-def succeeds(command):
-    return subprocess.run(command, capture_output=True, timeout=60, check=False).returncode == 0
+def succeeds(line):
+    """Run the commands between `&&` until one fails."""
+    for program, *words in map(shlex.split, line.split(" && ")):
+        command = [sys.executable, "-m", program] if program == "nonsuch" else [program]
+        done = subprocess.run([*command, *words], capture_output=True, timeout=60, check=False)
+        if done.returncode:
+            return False
+    return True
 
 
 def test_a_backup_waits_for_a_commit_and_is_restored():
     with closing(sqlite3.connect(LEDGER, isolation_level=None)) as writer:
         writer.execute("BEGIN EXCLUSIVE")
-        backup = subprocess.Popen(BACK_UP)
+        backup = subprocess.Popen(shlex.split(BACK_UP))
         with suppress(subprocess.TimeoutExpired):
             backup.wait(0.5)
     assert backup.wait(60) == 0
@@ -56,10 +61,10 @@ def test_a_backup_waits_for_a_commit_and_is_restored():
     assert entry_count() == 501
 
 
-@pytest.mark.parametrize("kept", [None, 0, 0.5], ids=["missing", "empty", "cut short"])
-def test_a_bad_copy_does_not_replace_the_ledger(kept):
+@pytest.mark.parametrize("kept", [None, 0, 8192, -1000, -10])
+def test_a_copy_that_is_missing_or_cut_short_does_not_replace_the_ledger(kept):
     if kept is not None:
-        COPY.write_bytes(LEDGER.read_bytes()[: int(kept * LEDGER.stat().st_size)])
+        COPY.write_bytes(LEDGER.read_bytes()[:kept])
     assert not succeeds(RESTORE)
     assert entry_count() == 500
 

@@ -191,6 +191,8 @@ def test_only_the_first_text_waits_for_a_silent_ledger_and_none_gets_an_old_answ
     race.track._serve(machine, machine.asked.popleft())
     peers.append(begin(machine))
     assert [machine.replies[peer] for peer in peers] == [ACCEPTED] * 4
+    unchecked = [fact.text for fact in machine.told(facts.TransactionUnchecked)]
+    assert unchecked == ["other", T, "third", T]
     race.track.serves = True
     race.send(3, text="late")
     assert machine.is_fed("late").startswith(TOO_LATE)

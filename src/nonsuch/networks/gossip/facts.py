@@ -81,10 +81,10 @@ class ApartFromMiners(reporting.Fact, frozen=True):
     sentence = reporting.Sentence(" is apart from other miners: {why}; {advice}.", "fault")
 
     height: int
-    why: str = "their branch lacks its beginning here, and counts only with the work it has shown"
+    why: str = "their branch lacks its beginning here, and has not shown more work than this chain"
     advice: str = (
-        "to join them, stop all your Nonsuch miners, and start them with a new --store FILE, and"
-        " without genesis and --genesis-hash"
+        "to join them now, stop all your Nonsuch miners, and start them with a new --store FILE,"
+        " without genesis and --genesis-hash, and without the payloads that their chain has"
     )
 
 

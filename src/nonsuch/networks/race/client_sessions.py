@@ -187,6 +187,8 @@ class ClientSessions:
             self._reply_and_close(client, ACCEPTED, "taken")
             node.counts["accepted"] += 1
             node.emit(facts.TransactionReceived(text, client.address, races.waiting.total(), at))
+            if answer is None:
+                node.emit(facts.TransactionUnchecked(text))
             return
         late = facts.TransactionLate(text, client.address, answer.entry, answer.winner, at)
         reply = f"{TOO_LATE}: {late.explanation}"

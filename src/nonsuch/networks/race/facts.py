@@ -80,6 +80,15 @@ class TransactionReceived(reporting.Fact, frozen=True):
     at: float | None = None
 
 
+class TransactionUnchecked(reporting.Fact, frozen=True):
+    """A transaction was accepted without a lookup."""
+
+    sentence = reporting.Sentence(" accepted a transaction unchecked: {why}.", "bad")
+
+    text: str
+    why: str = "the ledger is silent, and if this race is over, the text gets no new entry"
+
+
 class TransactionLate(reporting.Fact, frozen=True):
     """A transaction came after `winner` had won its race, with the ledger's `entry`, from 1."""
 

@@ -268,6 +268,7 @@ _LINES: Mapping[type, str] = {
     facts.RaceLost: "{node} finished POW, but another node already won.",
     # The exercise does not have these.
     facts.TransactionRefused: "{node} refused a transaction: {reason}",
+    facts.TransactionUnchecked: "{node} accepted {text!r} unchecked: {why}",
     facts.LedgerReplaced: "{node} found a replaced ledger, and uses the new one",
     facts.KeeperReached: "{node} reached the ledger server at {address}; {rule}",
     facts.NodeJoined: "{node} keeps the ledger for {name}; {rule}",
