@@ -40,6 +40,10 @@ def test_every_fault_at_every_step_ends_well(case: str, pairs: int) -> None:
     assert not first_step_error(RaceScenario, case, pairs)
 
 
+def test_an_outage_during_a_slow_disk_or_late_timers_excuses_an_unchecked_text():
+    assert not first_error(RaceScenario, [1744, 3145, 3671])
+
+
 @pytest.mark.quick
 def test_a_seed_is_the_same_history_in_another_process() -> None:
     assert hashes_elsewhere(RaceScenario, [1]) == [RaceScenario(1).run().trace_hash]

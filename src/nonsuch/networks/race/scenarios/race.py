@@ -32,7 +32,7 @@ from nonsuch.networks.race.scenarios.judge import BLAMELESS, LATE_TEXT, OLD, Rac
 from nonsuch.networks.race.scenarios.ledger import MemoryFile
 from nonsuch.networks.race.settings import KeeperSettings, RaceSettings
 from nonsuch.node import Core
-from nonsuch.scenarios.base import BaseStory, Broken, random_clock
+from nonsuch.scenarios.base import WATCH_SECONDS, BaseStory, Broken, random_clock
 from nonsuch.scenarios.faults import Fault, FaultScenario
 from nonsuch.sim.world import Told
 
@@ -113,6 +113,7 @@ class RaceScenario(FaultScenario[RaceStory]):
     def play(self) -> RaceStory:
         """See `Scenario`."""
         self.bound_waits(self._pending_waits, self._wait_seconds)
+        self.after(WATCH_SECONDS, self._watch_outages)
         if self._judge.is_replaced:  # Afterwards the disks do not show where a node has joined.
             self._run_until_races_end()
             self.after(self.rng.uniform(1, self.trouble_seconds), self._replace_ledger)
@@ -261,13 +262,20 @@ class RaceScenario(FaultScenario[RaceStory]):
         ):
             self.note_caught(node, fact.address, fact.reason)
 
-    def _pending_waits(self) -> Iterator[str]:
+    def _reaches_ledger(self, name: str) -> bool:
+        ledger = KEEPER if self._has_keeper else name
+        return not self._file.damage and self.world.in_touch(name, ledger)
+
+    def _watch_outages(self) -> None:
+        """A hostile network may block the connection to a keeper at any time."""
+        self.after(WATCH_SECONDS, self._watch_outages)
+        may_block = self._has_keeper and self.world.network.conditions.clogging
         for name in self._nodes:
-            if self._file.damage or not self.world.in_touch(
-                name, KEEPER if self._has_keeper else name
-            ):
+            if may_block or not self._reaches_ledger(name):
                 self._judge.cut_off_until[name] = self.world.seconds + self._wait_seconds
-                continue
+
+    def _pending_waits(self) -> Iterator[str]:
+        for name in filter(self._reaches_ledger, self._nodes):
             races = self._node_core(name).races
             # A text may wait in the queue while others are searched.
             for text in races.claims if races.searches else races.waiting:
