@@ -22,8 +22,8 @@ def nothing(*_):
     return None
 
 
-def always(*_):
-    return True
+def has_chain(part):
+    return part._tree.tip is not None
 
 
 def old_block(third_party, entry, send=ThirdPartyMiners._send_own_block):
@@ -41,8 +41,8 @@ def first_template(pool, template, take=StratumPool._on_template):
             "gossip",
             1,
             GapWatcher,
-            "_is_in_startup_pause",
-            lambda gaps: gaps._tree.height > 2,
+            "is_listening",
+            property(lambda gaps: gaps._tree.height > 2),
             "does not search",
         ),
         ("gossip", 1, GossipSync, "_ask", nothing, "lacks the blocks"),
@@ -54,14 +54,7 @@ def first_template(pool, template, take=StratumPool._on_template):
             old_block,
             "stopped by a block from ours",
         ),
-        (
-            "gossip-published",
-            4,
-            GapWatcher,
-            "_must_pause_for_gap",
-            always,
-            "does not search after block",
-        ),
+        ("gossip-published", 4, GossipSync, "is_in_long_download", has_chain, "does not search"),
         (
             "gossip-gaps",
             3,
@@ -70,7 +63,7 @@ def first_template(pool, template, take=StratumPool._on_template):
             nothing,
             "stopped by a block from ours",
         ),
-        ("gossip-gaps", 5, GapWatcher, "_must_pause_for_gap", always, "does not search\n"),
+        ("gossip-gaps", 5, GapWatcher, "is_listening", property(has_chain), "does not search"),
         ("peer", 0, Peer, "_on_client_message", nothing, "has no answer"),
         ("peer", 0, Mining, "update", nothing, "does not mine"),
         ("peer", 1, Sync, "_start_best_download", nothing, "lacks the blocks"),

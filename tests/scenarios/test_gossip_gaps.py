@@ -14,7 +14,7 @@ def test_published_miners_go_on_whenever_the_gap_comes(step: int) -> None:
     assert_seeds_pass(GapScenario, range(0, len(GAPS) * FIRST_BLOCKS, step))
 
 
-@pytest.mark.parametrize("seed", [1300, 1866, 2669, 5063])
+@pytest.mark.parametrize("seed", [1300, 1719, 1866, 2669, 5063])
 def test_two_of_ours_that_return_do_not_take_each_other_for_published_miners(seed: int) -> None:
     assert GapScenario(seed).run().gap == "store"
 

@@ -380,6 +380,17 @@ def test_calls_to_absent_peers_do_not_delay_the_call_to_one_that_is_back():
     assert dials(hand.hear(BLOCKS[-1], peer=100)) == ["host-100:5000"]
 
 
+def test_an_unknown_peer_that_is_back_is_called_at_once_and_only_once():
+    """Until it answers, it counts as a third-party miner."""
+    hand = miner(BLOCKS[:5], callers=(), peers=1, calls=True, uniform=False)
+    for _ in range(40):
+        if dials(hand.waits(1)):
+            hand.happens(Disconnected(0, "refused", "host-1:5000"))
+    assert dials(hand.hear(BLOCKS[5]) + hand.waits(1)) == ["host-1:5000"]
+    hand.happens(Disconnected(0, "refused", "host-1:5000"))
+    assert not dials(hand.hear(BLOCKS[6]) + hand.waits(3))
+
+
 def test_a_call_stays_open_during_a_download_and_the_peer_gets_no_datagram():
     hand = with_known_peer(BLOCKS[:5])
     hand.hear(BLOCKS[-1])

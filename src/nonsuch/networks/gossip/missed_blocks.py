@@ -127,7 +127,8 @@ class GapWatcher:
             self._gap = self._gap or _Gap(None)
             self._extend_gap(entry.block, peer, 1)
             return
-        own, third_party = peer.number == LOCAL, is_fresh and not peer.state.repeats
+        own = peer.number == LOCAL
+        third_party = is_fresh and not (peer.state.repeats or peer.state.takes_requests)
         begins = entry.height == 0 and len(self._tree) == 1 and (own or not self._tree.orphans)
         # While the miner listens, the sender may be a node of our kind that was away too.
         if begins or self._is_gap_closed() or (third_party and not self.is_listening):

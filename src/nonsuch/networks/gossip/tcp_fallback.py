@@ -98,6 +98,11 @@ class _ConfiguredPeer(msgspec.Struct, eq=False):
         """Whether its datagrams have ceased to come."""
         return self.peer.is_silent(now, SILENT_SECONDS)
 
+    def may_be_called(self, now: float) -> bool:
+        """Calls that have failed during its silence say nothing about a peer that is back."""
+        is_back = self.call_at < math.inf and self.was_silent and not self.is_silent(now)
+        return is_back or now >= self.call_at
+
     def needs_call(self, now: float) -> bool:
         """Whether one of the three reasons holds."""
         return self.is_wanted or not self.peer.state.repeats or self.is_silent(now)
@@ -231,7 +236,7 @@ class PeerConnections:
         """
         now, entries = self._core.now, self._configured.values()
         count = sum(entry.call_at == math.inf for entry in entries)
-        due = [entry for entry in entries if now >= entry.call_at and entry.needs_call(now)]
+        due = [entry for entry in entries if entry.may_be_called(now) and entry.needs_call(now)]
         for entry in sorted(due, key=lambda entry: (not entry.is_wanted, entry.call_at)):
             if count < CALLS_MAX + entry.is_wanted * SYNC_CALLS_MAX:
                 count += 1
