@@ -203,6 +203,9 @@ def test_a_gossip_miner_s_own_block_wins_a_tie(file):
 def test_a_gossip_block_may_come_before_its_parent_but_the_parent_must_come(file):
     genesis, missed, tip = hand.chain(3)
     assert file.write(GOSSIP, announced(genesis, tip)).broken(GOSSIP_TARGET) == (None, "parent")
+    longer = hand.chain(3, genesis.id, b"longer")
+    file.write(GOSSIP, announced(genesis, *longer, tip))
+    assert file.broken(GOSSIP_TARGET) == (None, "parent"), "also on a side branch"
     file.write(GOSSIP, announced(genesis, tip, missed))
     assert file.valid(GOSSIP_TARGET) == (2, tip.id, 3 * tip.work, 0)
 

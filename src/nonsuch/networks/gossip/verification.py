@@ -1,8 +1,8 @@
 """Checks a gossip miner's store: as a restart does, and also the sizes, which the wire checks.
 
 A block may come before its parent, since a miner can adopt a branch without its beginning
-(`missed_blocks.py`). But in the end the best chain must reach a genesis: otherwise a store from
-which blocks were removed would pass.
+(`missed_blocks.py`). But in the end each branch must reach a genesis: otherwise a store from which
+blocks were removed would pass.
 """
 
 from __future__ import annotations
@@ -35,9 +35,9 @@ class _VerifyingMiner(Miner):
         tree, tip = self.tree, self.tree.tip
         if tip is None:
             return ValidChain()
-        if tree.lowest:
+        if detached := [first.block for first in tree.geneses if first.height]:
             reason = "its parent is missing; the miner may have missed blocks of third-party miners"
-            return self._broken_rule(tree.best(tree.lowest).block, WrongParent.rule, reason)
+            return self._broken_rule(detached[0], WrongParent.rule, reason)
         return ValidChain(tip.height, tip.block.id.hex(), tip.chainwork, len(tree) - tip.height - 1)
 
     def _broken_rule(self, block: GossipBlock, rule: str, reason: str) -> BrokenRule:
