@@ -476,9 +476,11 @@ def test_a_client_searches_again_after_a_restart_and_with_a_new_scheduler(cluste
         assert search() == 227
 
 
-def test_a_search_ends_if_its_client_is_closed(cluster):
+@pytest.mark.parametrize("has_worker", [True, False])
+def test_a_search_ends_if_its_client_is_closed(cluster, has_worker):
     cluster.scheduler()
-    cluster.worker()
+    if has_worker:  # Without one, no piece is in flight.
+        cluster.worker()
     with client_of(cluster) as client, pytest.raises(LocalError, match="not connected"):
         solve("closed", ENDLESS, engine=client, progress=lambda _: client.close(), timeout=30)
 

@@ -132,6 +132,8 @@ class DaskEngine:
 
     def slots(self) -> int:
         """The threads of the usable workers, at most `SLOTS_MAX`; the rest stay idle."""
+        if self._resilient.is_given_up:
+            return 1  # The next piece raises the reason. Without a slot, a search would wait.
         return min(self._cluster_size().threads, SLOTS_MAX)
 
     def workers(self) -> int:

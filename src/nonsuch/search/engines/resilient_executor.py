@@ -78,6 +78,11 @@ class ResilientExecutor(Executor):
         self.executor: Executor | None = make()
         """The current executor; None while a new one is made, and after `shutdown`."""
 
+    @property
+    def is_given_up(self) -> bool:
+        """Whether `submit` raises `LocalError` from now on."""
+        return self._failure is not None
+
     def submit[**P, T](self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         """Have `fn(*args, **kwargs)` called, if necessary more than once.
 
