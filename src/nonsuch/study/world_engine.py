@@ -18,7 +18,7 @@ from nonsuch.errors import LocalError
 from nonsuch.networks.gossip.messages import NONCE_SIZE, ROOT, Announcement, GossipBlock
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.settings import GossipSettings
-from nonsuch.node import Connected, Core, Effect, Event, Send, Started
+from nonsuch.node import Connected, Core, Effect, Event, Received, Send, Started
 from nonsuch.sim.sealed import Fault, SealedWorld
 from nonsuch.study.block_schedule import Find, stream
 from nonsuch.study.blocks import Blocks
@@ -101,7 +101,8 @@ def play(
 class _SimulatedAttacker(StrategicMiner):
     """Node `me`. It sends only what its strategy sends, as in the block-level engine.
 
-    All miners share the `register`, which so knows the finder of each block.
+    If blocks can be lost, it also asks for those that it lacks. All miners share the `register`,
+    which so knows the finder of each block.
     """
 
     def __init__(
@@ -121,9 +122,18 @@ class _SimulatedAttacker(StrategicMiner):
         self._sends: list[Effect] = []
 
     def handle(self, event: Event, now: float) -> list[Effect]:
-        effects = [effect for effect in super().handle(event, now) if not isinstance(effect, Send)]
+        effects = super().handle(event, now)
+        if not self._must_ask_for_parents(event):
+            effects = [effect for effect in effects if not isinstance(effect, Send)]
         sends, self._sends = self._sends, []
         return effects + sends
+
+    def _must_ask_for_parents(self, event: Event) -> bool:
+        """Whether it has got an orphan. Without faults, the parent is on its way."""
+        if not isinstance(event, Received) or not isinstance(event.message, Announcement):
+            return False
+        is_orphan = GossipBlock.of(event.message, self._work).id in self.tree.orphans
+        return is_orphan and self._settings.echo_seconds < NEVER_SECONDS
 
     def on_started(self, event: Started) -> None:
         super().on_started(event)
