@@ -171,14 +171,14 @@ async def test_steps_lead_from_the_past_into_the_future() -> None:
 async def test_a_full_history_loses_its_oldest_part_and_shows_the_rest_as_it_was(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(history, "HISTORY_BYTES_MAX", 120_000)
+    monkeypatch.setattr(history, "HISTORY_BYTES_MAX", 140_000)
     fleet = await started("race")
     await fleet.replay(None, True, None)
     seen = {}
     for at in range(10, 400, 10):
         fleet.advance(at)
         seen[at] = shown(fleet)
-        assert fleet._history.size <= 120_000
+        assert fleet._history.size <= 140_000
     begin = fleet.feed.picture.about.begin
     assert 10 < begin < 370
     for at in (at for at in seen if at >= begin):

@@ -71,7 +71,8 @@ def test_an_argument_in_another_encoding_is_refused_with_advice(arguments):
 def test_race_send_names_a_line_that_is_not_text_and_sends_the_next():
     closed = free_port()
     answer = _run_process("race", "send", "-", str(closed), stdin=b"Jos\xe9\rnext\r")
-    first, second = answer.errors.splitlines()
+    first, second, third = answer.errors.splitlines()
     assert answer.code == 2
+    assert "no node has entered a race" in third
     assert "line 1 of standard input is not UTF-8 text" in first
     assert f"no node answers at 127.0.0.1:{closed}" in second

@@ -11,7 +11,6 @@ import math
 from collections.abc import Iterator
 from functools import partial
 
-from nonsuch.chain.tree import branch
 from nonsuch.networks.gossip.messages import DATA_BYTES_MAX, NONCE_SIZE, ROOT, GossipBlock, Payload
 from nonsuch.networks.gossip.miner import CHAIN_SUBJECT, Miner
 from nonsuch.networks.gossip.plan import PLAN
@@ -79,5 +78,7 @@ class GossipSplitScenario(SplitScenario):
 
     def best_chain(self, name: str) -> Iterator[tuple[bytes, int]]:
         """See `SplitScenario`."""
-        tip = self.world.core_of(name, Miner).tree.whole_tip()  # All must get the beginning too.
-        return ((entry.block.id, entry.block.datagram_bytes) for entry in branch(tip))
+        entry = self.world.core_of(name, Miner).tree.whole_tip()  # All must get the beginning too.
+        while entry is not None:
+            yield entry.block.id, entry.block.datagram_bytes
+            entry = entry.parent
