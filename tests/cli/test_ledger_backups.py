@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from nonsuch.errors import LocalError
 from nonsuch.networks.race.ledgers import open_ledger
 from tests.needs import lacks
 
@@ -83,3 +84,10 @@ def test_an_edited_entry_is_accepted():
         editor.execute("UPDATE entries SET body = ? WHERE sequence = 4", [b'{"node": "edited"}'])
     assert succeeds(ACCEPT_EDIT)
     assert entry_count() == 500
+
+
+def test_a_database_that_is_named_as_a_json_ledger_gets_its_right_name():
+    with pytest.raises(LocalError, match=r"name it as sqlite:.*ledger\.sqlite$") as raised:
+        open_ledger(str(LEDGER)).read()
+    with closing(open_ledger(str(raised.value).partition("name it as ")[2])) as ledger:
+        assert len(ledger.read()) == 500

@@ -23,6 +23,7 @@ from nonsuch.live.tcp import Network
 from nonsuch.networks.coordinator.wire import HeaderWire
 from nonsuch.networks.pool.messages import Hello, Welcome
 from nonsuch.networks.pool.wire import PoolWire
+from nonsuch.networks.race.wire import KeeperWire
 from nonsuch.node import Connected, Dial, Disconnected, Effect, Event, Received, Send, Started
 from nonsuch.system import sockets
 from tests.live.nodes import HOST, LONG_SECONDS, deaf_socket
@@ -186,6 +187,12 @@ async def test_a_machine_that_refuses_has_no_node_or_one_for_itself() -> None:
         port = int(closed.getsockname()[1])
         why = await failed(port)
     assert why == f"cannot reach {HOST}:{port}: connection refused; check that the node runs"
+
+
+def test_a_race_node_names_its_ledger_server_and_not_itself() -> None:
+    address = Address(HOST, 5010, lambda: KeeperWire(dialled=True))
+    why = service_calls.describe_unreachable(ConnectionRefusedError(), address)
+    assert why.endswith("check that the ledger server runs")
 
 
 async def test_a_server_that_never_ends_its_handshake_has_no_firewall(

@@ -240,9 +240,10 @@ def test_send_names_each_address_without_a_node_and_serves_the_others(network: N
     )
     answer = run_here("race", "send", "hello", str(closed), str(keeper), f"localhost:{node}")
     assert (answer.code, answer.output) == (2, f"localhost:{node}  {RECEIVED.decode()}\n")
-    missing, wrong = answer.errors.splitlines()
+    missing, wrong, advice = answer.errors.splitlines()
     assert f"no node answers at 127.0.0.1:{closed} (connection refused): start the" in missing
     assert f"127.0.0.1:{keeper} is a ledger server, not a node of a race" in wrong
+    assert "a node has accepted the text, so do not send it again" in advice
     started.wait_for("race won")
 
 

@@ -34,6 +34,8 @@ from nonsuch.system.files import open_file, remove, replace, sync, sync_folder
 from nonsuch.system.locks import lock_bytes
 from nonsuch.system.permissions import copy_ownership, create_private
 
+BEGINNING = b"SQLite format 3\0"
+
 OPEN_DATABASES: set[Path] = set()
 """Databases that this process may have open. Do not open them as plain files: when a process closes
 any descriptor of a file, the system drops all its locks on that file, SQLite's included."""

@@ -276,13 +276,15 @@ def describe_unreachable(error: BaseException, address: Address) -> str:
 def _connect_advice(error: BaseException, address: Address) -> str:
     """What to check after an error of the system; empty if nothing is known."""
     no_firewall = f"that no firewall there blocks port {address.port}"
+    # A race node logs this too, and there "the node" would mean the caller.
+    server = "the ledger server" if address.service == service_detection.KEEPER else "the node"
     match error:
         case TimeoutError():
-            return f"check that the node runs, and {no_firewall}"
+            return f"check that {server} runs, and {no_firewall}"
         case ConnectionRefusedError() if is_loopback(address.host):
-            return "check that the node runs"
+            return f"check that {server} runs"
         case ConnectionRefusedError():
-            return "check that the node runs, and that it listens for other machines (--host)"
+            return f"check that {server} runs, and that it listens for other machines (--host)"
         case socket.gaierror():
             return "type the machine's address in place of its name"
         case OSError(errno=errno.EHOSTUNREACH):  # Some firewalls answer this.

@@ -94,7 +94,7 @@ def _read_entries(name: str) -> list[Entry]:
     path = Path(name.removeprefix("sqlite:"))
     if not path.exists():
         raise LocalError(
-            f"there is no ledger {path}: `nonsuch race` creates it when the first node wins"
+            f"there is no ledger {path}: check the name, or wait until a node has won a race"
         )
     with closing(open_ledger(name)) as opened:
         entries = opened.read()

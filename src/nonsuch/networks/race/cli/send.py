@@ -64,6 +64,11 @@ async def _send_to_all(text: str, addresses: Sequence[HostPort]) -> list[int]:
     if ACCEPTED not in replies:
         errors.print("nonsuch: no node has entered a race; the lines above say why")
         codes.append(EXIT_NO)
+    elif any(codes):  # The advice above would otherwise lead to a second entry.
+        errors.print(
+            "nonsuch: a node has accepted the text, so do not send it again: it may get a second"
+            " entry"
+        )
     return codes
 
 

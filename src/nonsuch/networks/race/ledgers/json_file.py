@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from nonsuch.errors import LocalError
+from nonsuch.live import sqlite_files
 from nonsuch.networks.race.ledgers.entries import BLANKS, Entries, Entry, parse_entries
 from nonsuch.networks.race.ledgers.ledger_file import LedgerDamaged, LedgerFile, Stamp
 from nonsuch.system import files
@@ -102,6 +103,8 @@ class JsonLedger(LedgerFile):
 
     def _as_utf_8(self, data: bytes) -> bytes:
         """The ledger in UTF-8 without a byte-order mark, which an editor may have added."""
+        if data.startswith(sqlite_files.BEGINNING):
+            raise LedgerDamaged(f"{self.path} is a SQLite database: name it as sqlite:{self.path}")
         return data if declared_encoding(data) == "utf-8" else self._decode_text(data).encode()
 
     def _decode_text(self, data: bytes) -> str:
