@@ -44,6 +44,11 @@ def test_an_echo_of_a_shorter_branch_does_not_stop_a_download_by_datagrams():
     assert not first_error(scenario("gossip-splits"), [7000002])
 
 
+@pytest.mark.full
+def test_answers_that_wait_for_a_slow_link_are_no_noise():
+    assert not first_error(scenario("peer-splits"), [43])
+
+
 @pytest.mark.parametrize(("network", "seed"), [("gossip-splits", 14), ("peer-splits", 18)])
 def test_a_seed_is_the_same_history_in_another_process(network, seed):
     kind = scenario(network)

@@ -255,10 +255,15 @@ class SplitScenario(FaultScenario[SplitStory]):
     def check_quiet(self) -> float:
         """Count the traffic of each link. Returns the most bytes a second, besides new blocks."""
         world, traffic = self.world, self.world.network.traffic
+        # A slow link may need minutes for what the nodes had sent before they agreed.
+        backlog = world.network.backlog()
+        traffic.clear()
         world.run(world.seconds + SETTLED_SECONDS)
+        backlog -= traffic
         before = min(sum(dict(self.best_chain(name)).values()) for name in self.names)
         traffic.clear()
         world.run(world.seconds + QUIET_SECONDS)
+        traffic = traffic - backlog
         new = max(sum(dict(self.best_chain(name)).values()) for name in self.names) - before
         sent, pair = max(
             (traffic[one, other] + traffic[other, one], f"{one} and {other}")

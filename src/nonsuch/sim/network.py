@@ -106,6 +106,14 @@ class Network:
         """The number of connections, including those that only one end has closed."""
         return len(self._connections)
 
+    def backlog(self) -> Counter[tuple[str, str]]:
+        """The bytes that wait in connections for an access link, by sender and receiver."""
+        waiting = Counter[tuple[str, str]]()
+        for connection in self._connections.values():
+            for end in connection.ends:
+                waiting[end.other.host.name, end.host.name] += len(end.unsent)
+        return waiting
+
     # Machines start and end.
 
     def add(
