@@ -54,7 +54,7 @@ def first_template(pool, template, take=StratumPool._on_template):
             old_block,
             "stopped by a block from ours",
         ),
-        ("gossip-published", 4, GossipSync, "is_in_long_download", has_chain, "does not search"),
+        ("gossip-published", 4, GossipSync, "is_in_long_download", has_chain, "search in its run"),
         (
             "gossip-gaps",
             3,
@@ -63,7 +63,7 @@ def first_template(pool, template, take=StratumPool._on_template):
             nothing,
             "stopped by a block from ours",
         ),
-        ("gossip-gaps", 5, GapWatcher, "is_listening", property(has_chain), "does not search"),
+        ("gossip-gaps", 5, GapWatcher, "is_listening", property(has_chain), "search in its run"),
         ("peer", 0, Peer, "_on_client_message", nothing, "has no answer"),
         ("peer", 0, Mining, "update", nothing, "does not mine"),
         ("peer", 1, Sync, "_start_best_download", nothing, "lacks the blocks"),

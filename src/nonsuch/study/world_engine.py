@@ -132,8 +132,8 @@ class _SimulatedAttacker(StrategicMiner):
         """Whether it has got an orphan. Without faults, the parent is on its way."""
         if not isinstance(event, Received) or not isinstance(event.message, Announcement):
             return False
-        is_orphan = GossipBlock.of(event.message, self._work).id in self.tree.orphans
-        return is_orphan and self._settings.echo_seconds < NEVER_SECONDS
+        has_faults = self._settings.echo_seconds < NEVER_SECONDS
+        return has_faults and GossipBlock.of(event.message, self._work).id in self.tree.orphans
 
     def on_started(self, event: Started) -> None:
         super().on_started(event)
