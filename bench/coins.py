@@ -31,12 +31,12 @@ import nonsuch
 from nonsuch.live.journal import Journal
 from nonsuch.networks.peer import messages, records
 from nonsuch.networks.peer.block import Template
-from nonsuch.networks.peer.chain_parameters import REWARD
+from nonsuch.networks.peer.blockchain.chain_parameters import REWARD
 from nonsuch.networks.peer.coins.keys import SIGNATURE_BYTES, Wallet
 from nonsuch.networks.peer.coins.payment import COINBASE, Transfer
 from nonsuch.networks.peer.coins.rule import VERSION
+from nonsuch.networks.peer.server.shared_state import new_ledger
 from nonsuch.networks.peer.settings import PeerSettings
-from nonsuch.networks.peer.shared_state import new_ledger
 from nonsuch.networks.peer.wire import PeerWire
 from nonsuch.node import Persist
 from nonsuch.work.target import Target

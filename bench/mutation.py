@@ -59,7 +59,8 @@ AREAS = {
     "race": Area("networks/race", "ledger races ledger_requests ledger_position", "networks/race"),
     "peer": Area(
         "networks/peer",
-        "original consensus_rules chain_state ledger committed_rule",
+        "original blockchain/consensus_rules blockchain/chain_state blockchain/ledger"
+        " blockchain/committed_rule",
         "networks/peer",
     ),
     "coins": Area(

@@ -60,17 +60,17 @@ from nonsuch.networks.gossip.tcp_fallback import (
     SYNC_CALLS_MAX,
 )
 from nonsuch.networks.gossip.wire import DATAGRAM_BYTES_MAX
-from nonsuch.networks.peer.chain_state import WAITING_BYTES_MAX
+from nonsuch.networks.peer.blockchain.chain_state import WAITING_BYTES_MAX
+from nonsuch.networks.peer.blockchain.ledger import ASIDE_BLOCKS_MAX
 from nonsuch.networks.peer.coins.held_payments import HELD_MAX
 from nonsuch.networks.peer.dialects.messages import BLOCKS_MAX as DIALECT_BLOCKS_MAX
 from nonsuch.networks.peer.dialects.messages import REQUEST_BYTES_MAX as DIALECT_BYTES_MAX
-from nonsuch.networks.peer.discovery import ADDRESSES_KNOWN_MAX, PEERS_WANTED, RENEW_SECONDS
-from nonsuch.networks.peer.ledger import ASIDE_BLOCKS_MAX
 from nonsuch.networks.peer.messages import BLOCKS_MAX, HEADERS_MAX, TRANSACTIONS_MAX
-from nonsuch.networks.peer.mining import TEMPLATES_MAX
+from nonsuch.networks.peer.server.discovery import ADDRESSES_KNOWN_MAX, PEERS_WANTED, RENEW_SECONDS
+from nonsuch.networks.peer.server.mining import TEMPLATES_MAX
+from nonsuch.networks.peer.server.shared_state import QUESTIONS_RATE, TRANSACTIONS_RATE
+from nonsuch.networks.peer.server.sync import DOWNLOADS_MAX, PLAN_BLOCKS_MAX
 from nonsuch.networks.peer.settings import NEIGHBOURS_MAX, PeerSettings
-from nonsuch.networks.peer.shared_state import QUESTIONS_RATE, TRANSACTIONS_RATE
-from nonsuch.networks.peer.sync import DOWNLOADS_MAX, PLAN_BLOCKS_MAX
 from nonsuch.networks.peer.wire import CLIENT_BYTES_MAX
 from nonsuch.networks.peer.wire import FRAME_BYTES_MAX as PEER_FRAME_BYTES_MAX
 from nonsuch.networks.pool.liteminer.gob import DATA_BYTES_MAX as LITEMINER_BYTES_MAX

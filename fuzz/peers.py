@@ -18,10 +18,10 @@ from random import Random
 from fuzz.mutation import mutated_streams, run
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, HEADER_BYTES, BlockForm, Transaction
+from nonsuch.networks.peer.blockchain.consensus_rules import WrongTransaction
 from nonsuch.networks.peer.coins import rule
 from nonsuch.networks.peer.coins.payment import COINBASE, FIELDS, payment_text
 from nonsuch.networks.peer.coins.payment_output import payment_fields
-from nonsuch.networks.peer.consensus_rules import WrongTransaction
 from nonsuch.networks.peer.messages import (
     Account,
     AnnounceBlock,

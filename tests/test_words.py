@@ -15,7 +15,7 @@ RELEASED = {
     "fleets/base.py": {"tell"},
     "networks/bitcoin/stratum2/link.py": {"told"},
     "networks/contest/scenarios/contest.py": {"told"},
-    "networks/peer/discovery.py": {"told"},
+    "networks/peer/server/discovery.py": {"told"},
     "registry.py": {"place"},
     "scenarios/base.py": {"told"},
     "sim/machine.py": {"tell_capacity"},

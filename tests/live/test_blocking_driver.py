@@ -12,7 +12,8 @@ import pytest
 from nonsuch import PeerClient, PeerUnavailable
 from nonsuch.live.sockets import connections, outgoing, service_calls
 from nonsuch.live.tcp import Address
-from nonsuch.networks.peer import client, messages
+from nonsuch.networks.peer import messages
+from nonsuch.networks.peer.clients import client
 from nonsuch.networks.peer.submitting.connections import client_wire
 from nonsuch.protocols.frames import framed
 from nonsuch.system import sockets, timers

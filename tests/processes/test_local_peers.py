@@ -27,7 +27,7 @@ from nonsuch import (
     Wallet,
 )
 from nonsuch.chain.validation import merkle_root
-from nonsuch.networks.peer import client_session
+from nonsuch.networks.peer.clients import client_session
 from nonsuch.work.target import Target
 from tests import controls
 from tests.cli.conftest import run_here

@@ -13,7 +13,7 @@ import psutil
 import pytest
 
 from nonsuch import LocalError, PeerClient, PeerUnavailable
-from nonsuch.networks.peer import client
+from nonsuch.networks.peer.clients import client
 from nonsuch.networks.peer.submitting import connections, turns
 from tests.networks.peer.coins import ALICE, BOB, FUNDED, pay
 from tests.ports import free_port

@@ -12,9 +12,9 @@ from nonsuch.networks.gossip.missed_blocks import GapWatcher
 from nonsuch.networks.gossip.sync import Sync as GossipSync
 from nonsuch.networks.gossip.third_party import ThirdPartyMiners
 from nonsuch.networks.peer.dialects.peer import DialectPeer
-from nonsuch.networks.peer.mining import Mining
 from nonsuch.networks.peer.peer import Peer
-from nonsuch.networks.peer.sync import Sync
+from nonsuch.networks.peer.server.mining import Mining
+from nonsuch.networks.peer.server.sync import Sync
 from nonsuch.scenarios.base import Broken
 
 

@@ -8,26 +8,26 @@ import textwrap
 
 import pytest
 
-from nonsuch.networks.peer.client_requests import ClientRequests
-from nonsuch.networks.peer.client_session import ClientSession
-from nonsuch.networks.peer.clock_skew import ClockSkew
+from nonsuch.networks.peer.blockchain.ledger import Ledger
+from nonsuch.networks.peer.clients.client_session import ClientSession
 from nonsuch.networks.peer.coins import rule
 from nonsuch.networks.peer.coins.held_payments import HeldPayments
 from nonsuch.networks.peer.coins.holding import CoinHolding
 from nonsuch.networks.peer.coins.lookups import Lookups
 from nonsuch.networks.peer.coins.mempool import CoinMempool
 from nonsuch.networks.peer.coins.peer_rule import CoinRule
-from nonsuch.networks.peer.health import Health
-from nonsuch.networks.peer.ledger import Ledger
 from nonsuch.networks.peer.messages import PaymentStatus
-from nonsuch.networks.peer.mining import Mining
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.plan import PLAN
 from nonsuch.networks.peer.records import CHAIN_SUBJECT, BlockKept, BlocksSetAside
 from nonsuch.networks.peer.scenarios import judge, users
 from nonsuch.networks.peer.scenarios.coins import BLOCK_SECONDS, CoinScenario
 from nonsuch.networks.peer.scenarios.peer import FORK, ONE_MACHINE
-from nonsuch.networks.peer.sync import Sync
+from nonsuch.networks.peer.server.client_requests import ClientRequests
+from nonsuch.networks.peer.server.clock_skew import ClockSkew
+from nonsuch.networks.peer.server.health import Health
+from nonsuch.networks.peer.server.mining import Mining
+from nonsuch.networks.peer.server.sync import Sync
 from nonsuch.networks.peer.wire import PeerWire
 from nonsuch.scenarios.base import play_run
 from nonsuch.scenarios.every_step import PAIRS

@@ -7,14 +7,14 @@ import sys
 import pytest
 
 from nonsuch.chain import validation
-from nonsuch.networks.peer.client_requests import ClientRequests
-from nonsuch.networks.peer.committed_rule import CommittedRule
-from nonsuch.networks.peer.ledger import Ledger
+from nonsuch.networks.peer.blockchain.committed_rule import CommittedRule
+from nonsuch.networks.peer.blockchain.ledger import Ledger
 from nonsuch.networks.peer.messages import SubmitTransaction
 from nonsuch.networks.peer.scenarios.cheats import CHEATS
 from nonsuch.networks.peer.scenarios.peer import PeerScenario
-from nonsuch.networks.peer.shared_state import SharedState
-from nonsuch.networks.peer.sync import Sync
+from nonsuch.networks.peer.server.client_requests import ClientRequests
+from nonsuch.networks.peer.server.shared_state import SharedState
+from nonsuch.networks.peer.server.sync import Sync
 from nonsuch.scenarios.every_step import PAIRS, play_case
 from tests.scenarios.histories import hashes_elsewhere
 from tests.scenarios.seeds import assert_seeds_pass, first_error, first_step_error
@@ -100,7 +100,7 @@ def test_a_peer_that_takes_a_repeated_payment_for_the_first_is_found(monkeypatch
 
 def test_a_peer_that_waits_for_a_liar_for_ever_is_found(monkeypatch) -> None:
     monkeypatch.setattr(Sync, "_on_timeout", nothing)
-    monkeypatch.setattr("nonsuch.networks.peer.sync.RIVAL_WAITS", (10**6,))
+    monkeypatch.setattr("nonsuch.networks.peer.server.sync.RIVAL_WAITS", (10**6,))
     assert "lacks the blocks" in first_error(PeerScenario, seeds_with("boasts"))
 
 

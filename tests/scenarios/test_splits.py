@@ -10,9 +10,9 @@ from nonsuch.cli.commands.simulate import scenario
 from nonsuch.networks.gossip import propagation
 from nonsuch.networks.gossip import sync as gossip_sync
 from nonsuch.networks.peer import messages
-from nonsuch.networks.peer import sync as peer_sync
-from nonsuch.networks.peer.discovery import Discovery
-from nonsuch.networks.peer.shared_state import SharedState
+from nonsuch.networks.peer.server import sync as peer_sync
+from nonsuch.networks.peer.server.discovery import Discovery
+from nonsuch.networks.peer.server.shared_state import SharedState
 from tests.scenarios.histories import hashes_elsewhere
 from tests.scenarios.seeds import assert_seeds_pass, first_error
 

@@ -12,8 +12,8 @@ from nonsuch.networks.peer.coins import rule
 from nonsuch.networks.peer.coins.keys import Wallet
 from nonsuch.networks.peer.coins.payment import COINBASE, Transfer
 from nonsuch.networks.peer.peer import Peer
+from nonsuch.networks.peer.server.shared_state import new_ledger
 from nonsuch.networks.peer.settings import PeerSettings
-from nonsuch.networks.peer.shared_state import new_ledger
 from nonsuch.node import LOCAL, Cancel, Received, Send, Started, Tick
 from nonsuch.work.target import Target
 from tests.networks.bench import Bench

@@ -29,7 +29,7 @@ from nonsuch.networks.peer.block import (
     read_body,
     target_of_bits,
 )
-from nonsuch.networks.peer.consensus_rules import (
+from nonsuch.networks.peer.blockchain.consensus_rules import (
     TIMESTAMP_MAX,
     WrongCount,
     WrongTransaction,

@@ -7,7 +7,7 @@ import pytest
 
 from nonsuch.chain.verification import StoredChain
 from nonsuch.networks.peer import facts, messages, records, verification
-from nonsuch.networks.peer.shared_state import new_ledger
+from nonsuch.networks.peer.server.shared_state import new_ledger
 from nonsuch.node import LOCAL, Clock, Received
 from tests.networks.peer import coins
 from tests.networks.peer.blocks import make_blocks
@@ -144,7 +144,7 @@ def test_a_block_from_the_future_is_found_below_any_number_of_others():
 
 
 def test_blocks_stay_in_the_chain_if_too_many_are_ahead(monkeypatch):
-    monkeypatch.setattr("nonsuch.networks.peer.ledger.ASIDE_BLOCKS_MAX", 2)
+    monkeypatch.setattr("nonsuch.networks.peer.blockchain.ledger.ASIDE_BLOCKS_MAX", 2)
     net = Pair(True, blocks_at(True, -3, -2, -1))
     net.set_clocks(SLOW)
     net.waits(12)

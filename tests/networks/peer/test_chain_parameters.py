@@ -12,8 +12,8 @@ from nonsuch.chain.validation import WrongTarget
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer import messages
 from nonsuch.networks.peer.block import BranchEnd, Header, target_of_bits
+from nonsuch.networks.peer.server.shared_state import new_ledger
 from nonsuch.networks.peer.settings import PeerSettings
-from nonsuch.networks.peer.shared_state import new_ledger
 from tests.networks.peer.coins import EASIEST, MINER, Chain, Desk, settings
 from tests.networks.peer.pair import Net
 from tests.networks.peer.test_coin_sync import sent

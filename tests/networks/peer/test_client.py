@@ -8,9 +8,9 @@ import pytest
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer import facts, messages
-from nonsuch.networks.peer.client import Answer, NextRequest, PeerClient, Request
+from nonsuch.networks.peer.clients.client import Answer, NextRequest, PeerClient, Request
 from nonsuch.networks.peer.dialects import messages as dialect
-from nonsuch.networks.peer.shared_state import PeerSession
+from nonsuch.networks.peer.server.shared_state import PeerSession
 from nonsuch.node import (
     LOCAL,
     Close,

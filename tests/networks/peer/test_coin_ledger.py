@@ -12,12 +12,12 @@ from nonsuch.chain.facts import BlockContent
 from nonsuch.errors import RecordsRefused
 from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.block import Block, Header, key_of, target_of_bits
-from nonsuch.networks.peer.chain_state import TransactionConfirmed
+from nonsuch.networks.peer.blockchain.chain_state import TransactionConfirmed
 from nonsuch.networks.peer.coins import rule
 from nonsuch.networks.peer.coins.accounts import Accounts
 from nonsuch.networks.peer.coins.keys import Wallet, short_address
+from nonsuch.networks.peer.server.shared_state import QUESTIONS_BURST, new_ledger
 from nonsuch.networks.peer.settings import WATCHED_MAX
-from nonsuch.networks.peer.shared_state import QUESTIONS_BURST, new_ledger
 from nonsuch.node import LOCAL, Clock, Connected, Received, Tick
 from tests.networks.peer.coins import (
     ALICE,

@@ -17,8 +17,8 @@ from nonsuch.errors import LocalError
 from nonsuch.networks.peer.block import Block, BranchEnd, Template, Transaction, target_of_bits
 from nonsuch.networks.peer.coins import keys, rule
 from nonsuch.networks.peer.coins.payment import COINBASE, FIELDS, Transfer, payment_text
+from nonsuch.networks.peer.server.shared_state import new_ledger
 from nonsuch.networks.peer.settings import PeerSettings
-from nonsuch.networks.peer.shared_state import new_ledger
 from tests.networks.peer import coin_verifier
 from tests.networks.peer.coins import (
     ALICE,

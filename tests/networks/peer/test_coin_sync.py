@@ -5,7 +5,8 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from nonsuch.networks.peer import facts, messages, sync
+from nonsuch.networks.peer import facts, messages
+from nonsuch.networks.peer.server import sync
 from nonsuch.node import LOCAL, Clock, Disconnected, Received, Send
 from tests.networks.peer.coins import (
     ALICE,

@@ -6,8 +6,9 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from nonsuch.networks.peer import facts, messages, shared_state, sync
-from nonsuch.networks.peer.ledger import Ledger
+from nonsuch.networks.peer import facts, messages
+from nonsuch.networks.peer.blockchain.ledger import Ledger
+from nonsuch.networks.peer.server import shared_state, sync
 from nonsuch.node import LOCAL, Connected, Received, Send
 from tests.networks.peer.coins import ALICE, BOB, CAROL, FUNDED, pay, settings
 from tests.networks.peer.pair import UNIX, Net

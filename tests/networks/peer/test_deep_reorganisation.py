@@ -3,8 +3,8 @@
 import pytest
 
 from nonsuch.chain.tree import BlockTree, Invalid, Reorged, SideBranch
+from nonsuch.networks.peer.server.shared_state import new_ledger
 from nonsuch.networks.peer.settings import PeerSettings
-from nonsuch.networks.peer.shared_state import new_ledger
 from nonsuch.work.target import Target
 from tests.networks.peer.blocks import make_blocks
 from tests.networks.peer.pair import UNIX

@@ -45,8 +45,8 @@ from nonsuch.networks.peer.dialects.pickle import PickleClientWire, PickleServer
 from nonsuch.networks.peer.dialects.text import TextClientWire, TextServerWire
 from nonsuch.networks.peer.original import current_hash, genesis
 from nonsuch.networks.peer.original_chain import OriginalChain
+from nonsuch.networks.peer.server.shared_state import PeerSession
 from nonsuch.networks.peer.settings import PeerSettings
-from nonsuch.networks.peer.shared_state import PeerSession
 from nonsuch.node import (
     LOCAL,
     Cancel,
@@ -281,7 +281,7 @@ def test_a_caller_has_the_time_to_read_a_long_chain_on_a_slow_line() -> None:
 
 def test_what_a_client_asks_too_fast_is_refused_in_its_place(monkeypatch) -> None:
     monkeypatch.setattr(
-        "nonsuch.networks.peer.shared_state.Budget",
+        "nonsuch.networks.peer.server.shared_state.Budget",
         lambda rate, burst: Budget(min(rate, 20), 200) if burst <= 10_000 else Budget(rate, burst),
     )
     desk = Desk()

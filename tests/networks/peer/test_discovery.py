@@ -9,8 +9,9 @@ from functools import partial
 import msgspec
 import pytest
 
-from nonsuch.networks.peer import discovery, facts, messages, records
+from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.peer import Peer
+from nonsuch.networks.peer.server import discovery
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.wire import PeerWire
 from nonsuch.node import Connected, Dial, Disconnected, Persist, Received, Send, Started, Tick

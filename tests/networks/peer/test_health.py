@@ -10,11 +10,11 @@ from nonsuch.chain.facts import PoolSearching, WaitingForPool
 from nonsuch.errors import TransactionFailed
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.cli.requests import format_answer
-from nonsuch.networks.peer.client_session import failure_advice
+from nonsuch.networks.peer.clients.client_session import failure_advice
 from nonsuch.networks.peer.coins.payment import Transfer
-from nonsuch.networks.peer.health import ALONE, AWAITS_HEADERS, COMPARING
 from nonsuch.networks.peer.peer import Peer
-from nonsuch.networks.peer.propagation import work_bytes
+from nonsuch.networks.peer.server.health import ALONE, AWAITS_HEADERS, COMPARING
+from nonsuch.networks.peer.server.propagation import work_bytes
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import LOCAL, Clock, Connected, Disconnected, Received, Receiving, Stopping, Tick
 from nonsuch.sim.world import World

@@ -10,13 +10,14 @@ import pytest
 
 from nonsuch import Wallet
 from nonsuch.errors import LocalError, TransactionFailed
-from nonsuch.networks.peer import client_session, facts, messages, records
+from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.block import key_of
-from nonsuch.networks.peer.client_session import ClientSession
+from nonsuch.networks.peer.clients import client_session
+from nonsuch.networks.peer.clients.client_session import ClientSession
+from nonsuch.networks.peer.clients.long_ids import long_id, read_id
 from nonsuch.networks.peer.coins import accounts, held_payments
 from nonsuch.networks.peer.coins.payment import Payment, Transfer
 from nonsuch.networks.peer.coins.payment_output import state_text
-from nonsuch.networks.peer.long_ids import long_id, read_id
 from nonsuch.node import LOCAL, Received
 from tests.networks.peer.coins import ALICE, BOB, CAROL, FUNDED, Chain, Desk, pay, settings
 from tests.networks.peer.pair import Net

@@ -7,7 +7,7 @@ import random
 from nonsuch.networks.peer import messages
 from nonsuch.networks.peer.block import Block, Template, Transaction, target_of_bits
 from nonsuch.networks.peer.peer import Peer
-from nonsuch.networks.peer.propagation import work_bytes
+from nonsuch.networks.peer.server.propagation import work_bytes
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import Clock, Connected, Effect, Event, Persist, Received, Send, Started
 from nonsuch.work.target import Target

@@ -27,13 +27,13 @@ from nonsuch.chain.validation import (
 )
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, Block, Transaction, genesis_block
-from nonsuch.networks.peer.chain_state import TransactionConfirmed
-from nonsuch.networks.peer.committed_rule import TransactionTooNew
-from nonsuch.networks.peer.consensus_rules import WrongTransaction
-from nonsuch.networks.peer.ledger import Ledger
+from nonsuch.networks.peer.blockchain.chain_state import TransactionConfirmed
+from nonsuch.networks.peer.blockchain.committed_rule import TransactionTooNew
+from nonsuch.networks.peer.blockchain.consensus_rules import WrongTransaction
+from nonsuch.networks.peer.blockchain.ledger import Ledger
 from nonsuch.networks.peer.records import BlockKept, TransactionPooled
+from nonsuch.networks.peer.server.shared_state import new_ledger
 from nonsuch.networks.peer.settings import PeerSettings
-from nonsuch.networks.peer.shared_state import new_ledger
 from nonsuch.work.target import Target
 from tests.networks.peer.blocks import make_blocks
 

@@ -20,10 +20,10 @@ from nonsuch.live.journal import Journal
 from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.block import Block, BlockForm, Header, Transaction, target_of_bits
 from nonsuch.networks.peer.cli.requests import format_answer
-from nonsuch.networks.peer.client_requests import TOO_FAST, is_local
-from nonsuch.networks.peer.join_options import parameters_of
 from nonsuch.networks.peer.peer import Peer
-from nonsuch.networks.peer.propagation import work_bytes
+from nonsuch.networks.peer.server.client_requests import TOO_FAST, is_local
+from nonsuch.networks.peer.server.join_options import parameters_of
+from nonsuch.networks.peer.server.propagation import work_bytes
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.statistics import NeighbourStatistics, PeerStatistics
 from nonsuch.networks.peer.wire import PeerWire
@@ -654,7 +654,7 @@ def test_a_client_may_send_a_thousand_transactions_at_once_and_still_ask() -> No
 
 def test_what_a_client_asks_too_fast_is_refused_in_its_place(monkeypatch) -> None:
     monkeypatch.setattr(
-        "nonsuch.networks.peer.shared_state.Budget", lambda rate, _: Budget(rate, 200)
+        "nonsuch.networks.peer.server.shared_state.Budget", lambda rate, _: Budget(rate, 200)
     )
     desk = Desk()
     client = desk.joined("client")

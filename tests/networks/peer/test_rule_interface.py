@@ -9,18 +9,19 @@ from pathlib import Path
 import pytest
 
 import nonsuch.networks.peer
+from nonsuch.networks.peer.blockchain.committed_rule import CommittedRule
+from nonsuch.networks.peer.blockchain.ledger import Ledger
+from nonsuch.networks.peer.blockchain.rule_interface import Rule, Terms
 from nonsuch.networks.peer.coins.peer_rule import CoinRule
-from nonsuch.networks.peer.committed_rule import CommittedRule
-from nonsuch.networks.peer.ledger import Ledger
-from nonsuch.networks.peer.rule_interface import Rule, Terms
 
 FOLDER = Path(nonsuch.networks.peer.__file__).parent
 
 CORE = [
-    *("peer", "sync", "propagation", "mining", "client_requests", "health", "statistics"),
-    *("clock_skew", "discovery", "id_conflicts", "ledger", "chain_state", "rule_interface"),
+    *("peer", "statistics", "server/sync", "server/propagation", "server/mining", "server/health"),
+    *("server/client_requests", "server/clock_skew", "server/discovery", "server/id_conflicts"),
+    *("blockchain/ledger", "blockchain/chain_state", "blockchain/rule_interface"),
 ]
-RULES = [FOLDER / "committed_rule.py", *sorted(FOLDER.glob("coins/*.py"))]
+RULES = [FOLDER / "blockchain/committed_rule.py", *sorted(FOLDER.glob("coins/*.py"))]
 
 NAMES_A_RULE = re.compile(r"\b(coins|committed_rule|CoinRule|CommittedRule|COIN_RULE|RULE)\b")
 
@@ -53,7 +54,7 @@ def test_the_core_does_not_ask_which_rule_runs(name):
 
 
 def test_one_line_chooses_the_rule():
-    lines = (FOLDER / "shared_state.py").read_text(encoding="utf-8").splitlines()
+    lines = (FOLDER / "server/shared_state.py").read_text(encoding="utf-8").splitlines()
     (choice,) = (one for one in lines if NAMES_A_RULE.search(one) and " import " not in one)
     assert "return Ledger(" in choice
 
@@ -83,7 +84,7 @@ def test_a_rule_has_only_the_methods_of_the_interface(rule):
         "if self.settings.coins: pass",
         "isinstance(ledger.rule, CoinRule)",
         "from nonsuch.networks.peer.coins import lookups",
-        "from nonsuch.networks.peer import committed_rule",
+        "from nonsuch.networks.peer.blockchain import committed_rule",
         "hello.rule == messages.COIN_RULE",
         "ledger.terms.name == 'coin'",
     ],

@@ -8,11 +8,12 @@ from functools import cache, partial
 
 import pytest
 
-from nonsuch.networks.peer import facts, messages, sync
+from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import CONTENT_CHARACTERS_MAX, Block, Transaction, genesis_block
-from nonsuch.networks.peer.client import PeerClient
+from nonsuch.networks.peer.clients.client import PeerClient
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.records import CHAIN_SUBJECT, BlockKept
+from nonsuch.networks.peer.server import sync
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.wire import PeerWire
 from nonsuch.node import LOCAL, Received, Receiving, Send

@@ -3,11 +3,11 @@
 There are three rules. Read first:
 
 1. `original.py`: the assignment's rule, which a peer follows with `--dialect text` or `pickle`.
-2. `consensus_rules.py`: the committed rule, our default: what makes a block valid.
+2. `blockchain/consensus_rules.py`: the committed rule, our default: what makes a block valid.
 3. `coins/rule.py`: the coin rule, with signed payments, which a peer follows with `--coins`.
 
-`dialects/peer.py` is the core for the first rule, and `peer.py` for the others. `rule_interface.py`
-lists all that differs between these two.
+`dialects/peer.py` is the core for the first rule, and `peer.py` for the others.
+`blockchain/rule_interface.py` lists all that differs between these two.
 """
 
 from nonsuch.registry import Command, Network

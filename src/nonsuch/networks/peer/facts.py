@@ -93,7 +93,7 @@ class ClocksAgree(reporting.Fact, frozen=True):
 
 
 class HealthWarning(reporting.Fact, frozen=True):
-    """The peer's answers may mislead, or it cannot do its work; see `health.py`."""
+    """The peer's answers may mislead, or it cannot do its work; see `server/health.py`."""
 
     advice: str
 

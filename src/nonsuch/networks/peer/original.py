@@ -5,7 +5,7 @@ two zero digits. It does not depend on the block that contains it. From the gene
 proofs are 5, 33, 155, 389, 227, 81, 196, 375, 301, 82, 363, 24, 387, 183, and then 100 again, on
 every chain and without end. So anyone can write any history without work. A block's `current_hash`
 does not help: it is a hash of joined texts, and needs no search. Our own peers use the rule in
-`consensus_rules.py`, whose proofs do commit to the block.
+`blockchain/consensus_rules.py`, whose proofs do commit to the block.
 
 **Blocks.** When five transactions wait, a peer makes a block of them with the next proof. In
 `pickle`, but not in `text`, equal payments differ by time (`dialects/transaction_identity.py`).

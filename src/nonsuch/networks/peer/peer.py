@@ -7,11 +7,11 @@
                      ▲                                    │
                      └────── what a reorg takes out ──────┘
 
-This file receives the events of the core, and hands them to the parts: `propagation.py` passes on
-what is new, `sync.py` fetches what is missing, `mining.py` makes blocks, and `ledger.py` is the
-chain itself, without any messages. `client_requests.py` answers clients; `clock_skew.py` and
-`id_conflicts.py` find mistakes that people must correct, `health.py` says when answers may mislead,
-and `discovery.py` finds other peers. This peer follows any `Rule` (`rule_interface.py`): the
+This file receives the events of the core, and hands them to the parts in `server/`:
+`propagation.py` passes on what is new, `sync.py` fetches what is missing, and `mining.py` makes
+blocks. `client_requests.py` answers clients; `clock_skew.py` and `id_conflicts.py` find mistakes
+that people must correct, `health.py` says when answers may mislead, and `discovery.py` finds other
+peers. `blockchain/` has the chain itself, without any messages. This peer follows any `Rule`: the
 committed rule, as drawn above, or the coin rule. `dialects/peer.py` follows the assignment's
 original rule (`original.py`).
 
@@ -28,18 +28,23 @@ import msgspec
 from nonsuch.chain.facts import PoolSearching, WaitingForPool
 from nonsuch.core import Unexpected
 from nonsuch.networks.peer import facts, messages
-from nonsuch.networks.peer.client_requests import TOO_FAST, ClientRequests, is_local, refusal_of
-from nonsuch.networks.peer.clock_skew import ClockSkew
-from nonsuch.networks.peer.discovery import Discovery
-from nonsuch.networks.peer.health import Health
-from nonsuch.networks.peer.id_conflicts import IdConflicts
-from nonsuch.networks.peer.join_options import explain_refusal, objection_to, parameters_of
-from nonsuch.networks.peer.mining import Mining
-from nonsuch.networks.peer.propagation import Propagation
+from nonsuch.networks.peer.server.client_requests import (
+    TOO_FAST,
+    ClientRequests,
+    is_local,
+    refusal_of,
+)
+from nonsuch.networks.peer.server.clock_skew import ClockSkew
+from nonsuch.networks.peer.server.discovery import Discovery
+from nonsuch.networks.peer.server.health import Health
+from nonsuch.networks.peer.server.id_conflicts import IdConflicts
+from nonsuch.networks.peer.server.join_options import explain_refusal, objection_to, parameters_of
+from nonsuch.networks.peer.server.mining import Mining
+from nonsuch.networks.peer.server.propagation import Propagation
+from nonsuch.networks.peer.server.shared_state import REFUSAL_COST, PeerSession, SharedState
+from nonsuch.networks.peer.server.sync import Sync
 from nonsuch.networks.peer.settings import PeerSettings
-from nonsuch.networks.peer.shared_state import REFUSAL_COST, PeerSession, SharedState
 from nonsuch.networks.peer.statistics import PeerStatistics, Standing
-from nonsuch.networks.peer.sync import Sync
 from nonsuch.node import LOCAL, Emit, Finish, Searched, Started, Stopping
 from nonsuch.text.addresses import HostPort
 

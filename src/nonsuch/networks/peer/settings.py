@@ -6,7 +6,7 @@ from typing import Annotated, get_args
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer.block import SHORT_BLOCK_BYTES
-from nonsuch.networks.peer.chain_parameters import REWARD, ChainParameters, Retarget
+from nonsuch.networks.peer.blockchain.chain_parameters import REWARD, ChainParameters, Retarget
 from nonsuch.settings import COUNT, SECONDS, Setting, Settings
 from nonsuch.work.target import Target
 

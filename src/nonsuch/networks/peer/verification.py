@@ -14,8 +14,8 @@ from nonsuch.networks.peer.dialects import ledger as dialect_records
 from nonsuch.networks.peer.original import GENESIS_HASHES, GENESIS_INDEX
 from nonsuch.networks.peer.original_chain import OriginalChain
 from nonsuch.networks.peer.records import BlocksSetAside, ChainRecord, decode_record
+from nonsuch.networks.peer.server.shared_state import new_ledger
 from nonsuch.networks.peer.settings import PeerSettings
-from nonsuch.networks.peer.shared_state import new_ledger
 from nonsuch.text.formatting import plural
 from nonsuch.work.presets import PEER_TARGET
 

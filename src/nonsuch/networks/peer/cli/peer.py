@@ -31,11 +31,11 @@ from nonsuch.live.sockets.interfaces import own_addresses
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.peer import messages, records
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, BlockForm, Header
-from nonsuch.networks.peer.chain_parameters import Retarget
+from nonsuch.networks.peer.blockchain.chain_parameters import Retarget
 from nonsuch.networks.peer.cli import requests
 from nonsuch.networks.peer.cli.neighbours import read_neighbours
 from nonsuch.networks.peer.cli.wallet import read_key
-from nonsuch.networks.peer.client import Answer, PeerClient, Request
+from nonsuch.networks.peer.clients.client import Answer, PeerClient, Request
 from nonsuch.networks.peer.coins.keys import address_of
 from nonsuch.networks.peer.coins.payment_output import payment_fields
 from nonsuch.networks.peer.dialects import ledger as dialect_records
@@ -44,8 +44,8 @@ from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.dialects.pickle import PICKLE, PickleClientWire, PickleServerWire
 from nonsuch.networks.peer.dialects.text import TEXT, TextClientWire, TextServerWire
 from nonsuch.networks.peer.peer import Peer
+from nonsuch.networks.peer.server.shared_state import new_ledger
 from nonsuch.networks.peer.settings import PEER_PORT, PEER_TARGET, PeerSettings
-from nonsuch.networks.peer.shared_state import new_ledger
 from nonsuch.networks.peer.statistics import read_status
 from nonsuch.networks.peer.submitting import new_timestamp, submit_transaction
 from nonsuch.networks.peer.wire import PeerWire

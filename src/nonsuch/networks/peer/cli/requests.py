@@ -28,7 +28,7 @@ from nonsuch.networks.peer.block import (
     BlockForm,
     Header,
 )
-from nonsuch.networks.peer.client import Answer
+from nonsuch.networks.peer.clients.client import Answer
 from nonsuch.networks.peer.coins.payment import payment_text
 from nonsuch.networks.peer.dialects import messages as dialect
 from nonsuch.networks.peer.messages import TEXT_MAX

@@ -1,7 +1,7 @@
 """`nonsuch wallet`: make a wallet, pay, cancel, and ask a peer about balances and payments.
 
-Only signed payments and public keys reach the peer. `client_session.py` decides what to send, and
-when a payment has failed.
+Only signed payments and public keys reach the peer. `clients/client_session.py` decides what to
+send, and when a payment has failed.
 """
 
 from __future__ import annotations
@@ -22,14 +22,14 @@ from nonsuch.cli.access import parse_address, warn_if_others_can_read
 from nonsuch.cli.options import Declared, argument, option
 from nonsuch.cli.terminal import errors, output, print_result, printable, warn
 from nonsuch.errors import LocalError, TransactionFailed
+from nonsuch.networks.peer.blockchain.consensus_rules import text_fault
 from nonsuch.networks.peer.cli.requests import print_wait_reason
-from nonsuch.networks.peer.client_session import POLL_SECONDS, failure_advice
+from nonsuch.networks.peer.clients.client_session import POLL_SECONDS, failure_advice
+from nonsuch.networks.peer.clients.long_ids import Submission, long_id, read_id
 from nonsuch.networks.peer.coins.keys import ADDRESS_PREFIX, Wallet, address_of, read_address
 from nonsuch.networks.peer.coins.payment import COINS_MAX, PAYER, Transfer, payment_text
 from nonsuch.networks.peer.coins.payment_output import payment_fields, state_text
-from nonsuch.networks.peer.consensus_rules import text_fault
 from nonsuch.networks.peer.facts import PeerAwaited
-from nonsuch.networks.peer.long_ids import Submission, long_id, read_id
 from nonsuch.networks.peer.messages import PaymentStatus, SubmitPayment
 from nonsuch.networks.peer.settings import PEER_PORT
 from nonsuch.networks.peer.submitting import RemotePeer, run_call

@@ -13,11 +13,11 @@ from itertools import chain
 
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import AnyTransaction, key_of
+from nonsuch.networks.peer.blockchain.rule_interface import Holding
 from nonsuch.networks.peer.coins.lookups import Lookups
 from nonsuch.networks.peer.coins.mempool import CoinMempool
 from nonsuch.networks.peer.coins.payment import Payment, payment_text
 from nonsuch.networks.peer.records import PaymentDropped, TransactionPooled
-from nonsuch.networks.peer.rule_interface import Holding
 
 
 class CoinHolding(Holding):

@@ -33,8 +33,15 @@ from nonsuch.networks.peer.block import (
     read_body,
     work_of_bits,
 )
-from nonsuch.networks.peer.chain_parameters import ChainParameters
-from nonsuch.networks.peer.chain_state import ChainState
+from nonsuch.networks.peer.blockchain.chain_parameters import ChainParameters
+from nonsuch.networks.peer.blockchain.chain_state import ChainState
+from nonsuch.networks.peer.blockchain.rule_interface import (
+    NEAR_BLOCKS,
+    Idle,
+    Rule,
+    StoredBlock,
+    Terms,
+)
 from nonsuch.networks.peer.coins import rule
 from nonsuch.networks.peer.coins.accounts import Accounts
 from nonsuch.networks.peer.coins.holding import CoinHolding
@@ -43,7 +50,6 @@ from nonsuch.networks.peer.coins.lookups import Lookups
 from nonsuch.networks.peer.coins.mempool import CoinMempool
 from nonsuch.networks.peer.coins.payment import COINBASE, Payment, miner_and_payments, payment_text
 from nonsuch.networks.peer.records import BlockKept
-from nonsuch.networks.peer.rule_interface import NEAR_BLOCKS, Idle, Rule, StoredBlock, Terms
 
 INVALID_MAX = 4096
 """Ids of invalid blocks that are remembered. Each took about the work of a valid block."""

@@ -10,7 +10,7 @@ A block is valid if it passes these functions, the cheap ones first:
 `balance_changes` says what a valid block does. The branch with the most work is the best chain; in
 a tie, the one that a peer has seen first stays. If the smaller hash won, a miner could hide a block
 with a small hash, and publish it later without a risk. The reward, the interval and the easiest
-target are in `chain_parameters.py`.
+target are in `blockchain/chain_parameters.py`.
 """
 
 from __future__ import annotations
@@ -29,19 +29,19 @@ from nonsuch.networks.peer.block import (
     Header,
     target_of_bits,
 )
-from nonsuch.networks.peer.chain_parameters import ChainParameters
+from nonsuch.networks.peer.blockchain.chain_parameters import ChainParameters
+from nonsuch.networks.peer.blockchain.consensus_rules import (
+    WrongTransaction,
+    check_bits,
+    check_version,
+    text_fault,
+)
 from nonsuch.networks.peer.coins.keys import KEY_BYTES, SIGNATURE_BYTES, SMALL_ORDER_KEYS, is_signed
 from nonsuch.networks.peer.coins.payment import (
     COINBASE,
     PAYMENT_BYTES_MIN,
     Payment,
     miner_and_payments,
-)
-from nonsuch.networks.peer.consensus_rules import (
-    WrongTransaction,
-    check_bits,
-    check_version,
-    text_fault,
 )
 from nonsuch.text.formatting import plural
 from nonsuch.work.target import Target

@@ -18,7 +18,7 @@ from nonsuch.networks.peer.dialects.ledger import PROOF_SUBJECT, NextProof
 from nonsuch.networks.peer.dialects.messages import Block
 from nonsuch.networks.peer.dialects.proof_mistakes import explain_proofs
 from nonsuch.networks.peer.original import PROOFS_MAX, proves
-from nonsuch.networks.peer.shared_state import BasePeer, PeerSession
+from nonsuch.networks.peer.server.shared_state import BasePeer, PeerSession
 from nonsuch.node import Cancel, Search, Searched
 from nonsuch.work import presets
 from nonsuch.work.goals import First

@@ -15,7 +15,7 @@ from collections.abc import Callable
 
 from nonsuch.errors import LocalError
 from nonsuch.fleets.base import ControlledFleet
-from nonsuch.networks.peer.chain_parameters import REWARD
+from nonsuch.networks.peer.blockchain.chain_parameters import REWARD
 from nonsuch.networks.peer.coins.keys import KEY_BYTES, Wallet
 from nonsuch.networks.peer.coins.payment import Payment, Transfer
 from nonsuch.networks.peer.messages import Account

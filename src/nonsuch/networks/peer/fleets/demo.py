@@ -11,7 +11,7 @@ from nonsuch.chain.facts import BlockContent
 from nonsuch.errors import LocalError
 from nonsuch.fleets.demo import DemoFleet
 from nonsuch.fleets.processes import Arguments, Ports, at
-from nonsuch.networks.peer.chain_parameters import REWARD
+from nonsuch.networks.peer.blockchain.chain_parameters import REWARD
 from nonsuch.networks.peer.facts import PaymentDropped, TipMoved, TransactionAccepted
 from nonsuch.networks.peer.fleets.processes import CoinProcesses
 from nonsuch.protocols.tokens import UPSTREAM_TOKEN_VARIABLE

@@ -22,7 +22,7 @@ from nonsuch.fleets.program_fleet import START_SECONDS, ProgramFleet, ProgramSet
 from nonsuch.live.log_handlers import log_warning
 from nonsuch.networks.peer import messages
 from nonsuch.networks.peer.block import ID_BYTES
-from nonsuch.networks.peer.client_session import NO_BLOCKS
+from nonsuch.networks.peer.clients.client_session import NO_BLOCKS
 from nonsuch.networks.peer.coins.keys import Wallet, address_of
 from nonsuch.networks.peer.fleets.processes import PeerProcesses
 from nonsuch.networks.peer.plan import PLAN

@@ -9,9 +9,9 @@ from nonsuch.fleets.base import refusals_ignored
 from nonsuch.fleets.random_payments import Payment
 from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.networks.peer.block import MICROSECONDS
+from nonsuch.networks.peer.blockchain.consensus_rules import transaction_fault
 from nonsuch.networks.peer.coins.keys import KEY_BYTES, Wallet
 from nonsuch.networks.peer.coins.peer_rule import CoinRule
-from nonsuch.networks.peer.consensus_rules import transaction_fault
 from nonsuch.networks.peer.fleets.coins import (
     EASIEST_FACTOR,
     GIFT,

@@ -18,11 +18,11 @@ from functools import partial
 
 from nonsuch.networks.peer import messages
 from nonsuch.networks.peer.block import Block, Template
+from nonsuch.networks.peer.blockchain.ledger import Ledger
 from nonsuch.networks.peer.coins import rule
 from nonsuch.networks.peer.coins.keys import KEY_BYTES, Wallet
 from nonsuch.networks.peer.coins.payment import COINS_MAX, Transfer, miner_and_payments
 from nonsuch.networks.peer.coins.peer_rule import CoinRule
-from nonsuch.networks.peer.ledger import Ledger
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.scenarios.cheats import PeerCheat
 from nonsuch.node import Effect, Send

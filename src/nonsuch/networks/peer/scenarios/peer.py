@@ -32,8 +32,8 @@ import msgspec
 
 from nonsuch.networks.peer import block, facts, messages, records
 from nonsuch.networks.peer.block import MICROSECONDS, AnyTransaction, BlockForm, Transaction
-from nonsuch.networks.peer.client import PeerClient
-from nonsuch.networks.peer.ledger import Ledger
+from nonsuch.networks.peer.blockchain.ledger import Ledger
+from nonsuch.networks.peer.clients.client import PeerClient
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.plan import PLAN
 from nonsuch.networks.peer.records import CHAIN_SUBJECT, BlockKept, PaymentDropped
@@ -43,9 +43,9 @@ from nonsuch.networks.peer.scenarios.judge import Ask, Judge, hash_of, require
 from nonsuch.networks.peer.scenarios.mining_client import MiningClient, mined_header
 from nonsuch.networks.peer.scenarios.tips import TipHistory
 from nonsuch.networks.peer.scenarios.visitors import HASTY_PEER, TWIN, VISITORS, Visits
+from nonsuch.networks.peer.server.sync import WINDOW_BLOCKS
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.statistics import read_status
-from nonsuch.networks.peer.sync import WINDOW_BLOCKS
 from nonsuch.networks.peer.wire import PeerWire
 from nonsuch.node import LOCAL, Connected, Core, Effect, Received
 from nonsuch.scenarios.base import WATCH_SECONDS, BaseStory, Broken, random_clock

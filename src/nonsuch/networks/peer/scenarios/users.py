@@ -21,11 +21,11 @@ from nonsuch.core import Caller, Link
 from nonsuch.errors import TransactionFailed
 from nonsuch.networks.peer import messages
 from nonsuch.networks.peer.block import key_of
-from nonsuch.networks.peer.client_session import ClientSession
+from nonsuch.networks.peer.clients.client_session import ClientSession
+from nonsuch.networks.peer.clients.long_ids import long_id, read_id
 from nonsuch.networks.peer.coins.keys import Wallet
 from nonsuch.networks.peer.coins.payment import Transfer
 from nonsuch.networks.peer.coins.payment_output import state_text
-from nonsuch.networks.peer.long_ids import long_id, read_id
 from nonsuch.networks.peer.scenarios.judge import require
 from nonsuch.node import Connected, Started
 

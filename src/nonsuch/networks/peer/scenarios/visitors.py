@@ -11,9 +11,11 @@ from __future__ import annotations
 from typing import cast
 
 from nonsuch import node
-from nonsuch.networks.peer import client, messages, shared_state
+from nonsuch.networks.peer import messages
+from nonsuch.networks.peer.clients import client
 from nonsuch.networks.peer.dialects import messages as dialect
 from nonsuch.networks.peer.scenarios.judge import require
+from nonsuch.networks.peer.server import shared_state
 from nonsuch.scenarios.cores import PeriodicClient, RawBytesWire
 from nonsuch.sim.connection import Wires
 from nonsuch.sim.world import World

@@ -19,7 +19,7 @@ from time import monotonic
 
 from nonsuch.live.blocking_driver import BlockingNode
 from nonsuch.live.tcp import Address
-from nonsuch.networks.peer.client import Answer, NextRequest, PeerClient
+from nonsuch.networks.peer.clients.client import Answer, NextRequest, PeerClient
 from nonsuch.networks.peer.submitting import turns
 from nonsuch.networks.peer.wire import PeerWire
 from nonsuch.node import LOCAL, Event, Received, Started

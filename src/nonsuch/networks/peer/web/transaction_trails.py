@@ -1,8 +1,8 @@
 """The way of one transaction through the peers: which mempools and which chains have it.
 
 Peers report a transaction when it arrives, the blocks that join their chains, and their tips. The
-rest follows from the rule of `ledger.py`: a peer that has had a transaction keeps it either in its
-chain or in its mempool, unless it reports that it has dropped a payment.
+rest follows from the rule of `blockchain/ledger.py`: a peer that has had a transaction keeps it
+either in its chain or in its mempool, unless it reports that it has dropped a payment.
 """
 
 from __future__ import annotations

@@ -18,7 +18,7 @@ from nonsuch.chain.facts import BlockContent
 from nonsuch.chain.mempool import TransactionRefused
 from nonsuch.chain.tree import Entry, branch
 from nonsuch.chain.validation import AHEAD_SECONDS_MAX
-from nonsuch.networks.peer import consensus_rules, facts, messages
+from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import (
     BLOCK_TRANSACTIONS,
     MICROSECONDS,
@@ -31,10 +31,11 @@ from nonsuch.networks.peer.block import (
     key_of,
     read_body,
 )
-from nonsuch.networks.peer.chain_parameters import ChainParameters
-from nonsuch.networks.peer.chain_state import TransactionConfirmed
+from nonsuch.networks.peer.blockchain import consensus_rules
+from nonsuch.networks.peer.blockchain.chain_parameters import ChainParameters
+from nonsuch.networks.peer.blockchain.chain_state import TransactionConfirmed
+from nonsuch.networks.peer.blockchain.rule_interface import Idle, Rule, StoredBlock, Terms
 from nonsuch.networks.peer.records import BlockKept, unpack_keys
-from nonsuch.networks.peer.rule_interface import Idle, Rule, StoredBlock, Terms
 
 
 class TransactionTooNew(TransactionRefused):

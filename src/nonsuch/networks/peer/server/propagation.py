@@ -29,10 +29,14 @@ from nonsuch.chain.tree import Change, Extended, Invalid, Reorged, SideBranch, b
 from nonsuch.chain.validation import TimestampTooNew
 from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.block import AnyTransaction, Block
-from nonsuch.networks.peer.chain_state import TransactionHeld
-from nonsuch.networks.peer.clock_skew import ClockSkew
-from nonsuch.networks.peer.consensus_rules import WrongTransaction
-from nonsuch.networks.peer.shared_state import HEARTBEAT_SECONDS_MIN, PeerSession, SharedState
+from nonsuch.networks.peer.blockchain.chain_state import TransactionHeld
+from nonsuch.networks.peer.blockchain.consensus_rules import WrongTransaction
+from nonsuch.networks.peer.server.clock_skew import ClockSkew
+from nonsuch.networks.peer.server.shared_state import (
+    HEARTBEAT_SECONDS_MIN,
+    PeerSession,
+    SharedState,
+)
 from nonsuch.node import LOCAL, Emit
 
 RETURN_SECONDS = 1.0

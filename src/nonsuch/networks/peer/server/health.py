@@ -15,13 +15,13 @@ import math
 from collections.abc import Iterable
 
 from nonsuch.networks.peer import facts, records
-from nonsuch.networks.peer.clock_skew import IF_SLOW, ClockSkew, format_span
-from nonsuch.networks.peer.discovery import Discovery
-from nonsuch.networks.peer.propagation import Propagation
-from nonsuch.networks.peer.rule_interface import NEAR_BLOCKS
-from nonsuch.networks.peer.shared_state import QUIET_SECONDS_MAX, PeerSession, SharedState
+from nonsuch.networks.peer.blockchain.rule_interface import NEAR_BLOCKS
+from nonsuch.networks.peer.server.clock_skew import IF_SLOW, ClockSkew, format_span
+from nonsuch.networks.peer.server.discovery import Discovery
+from nonsuch.networks.peer.server.propagation import Propagation
+from nonsuch.networks.peer.server.shared_state import QUIET_SECONDS_MAX, PeerSession, SharedState
+from nonsuch.networks.peer.server.sync import Sync
 from nonsuch.networks.peer.statistics import topic_of
-from nonsuch.networks.peer.sync import Sync
 from nonsuch.text.formatting import plural
 
 REVIEW_SECONDS = 2.0

@@ -1,8 +1,8 @@
 """All that differs between two kinds of peer: the `Terms` and the methods of a `Rule`.
 
 `committed_rule.py` has the default rule, and `coins/peer_rule.py` the coin rule. Only `new_ledger`
-in `shared_state.py` chooses between them. The ledger and the other parts of a peer call what this
-file lists, and a rule uses the public members of `ChainState`. `unix` is always Unix time.
+in `server/shared_state.py` chooses between them. The ledger and the other parts of a peer call what
+this file lists, and a rule uses the public members of `ChainState`. `unix` is always Unix time.
 
 The original rule (`original.py`) has no headers and no tree, so it has a core of its own:
 `dialects/peer.py`.
@@ -20,8 +20,8 @@ from nonsuch.chain.facts import BlockContent
 from nonsuch.chain.tree import Entry
 from nonsuch.networks.peer import messages
 from nonsuch.networks.peer.block import AnyTransaction, Block, BranchEnd, Header, Template
-from nonsuch.networks.peer.chain_parameters import ChainParameters
-from nonsuch.networks.peer.chain_state import ChainState
+from nonsuch.networks.peer.blockchain.chain_parameters import ChainParameters
+from nonsuch.networks.peer.blockchain.chain_state import ChainState
 from nonsuch.networks.peer.records import BlockKept
 
 NEAR_BLOCKS = 6

@@ -20,9 +20,9 @@ from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import LocalError, shown
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, NONCE_COUNT, Template, target_of_bits
-from nonsuch.networks.peer.propagation import Propagation
-from nonsuch.networks.peer.shared_state import SharedState
-from nonsuch.networks.peer.sync import Sync
+from nonsuch.networks.peer.server.propagation import Propagation
+from nonsuch.networks.peer.server.shared_state import SharedState
+from nonsuch.networks.peer.server.sync import Sync
 from nonsuch.node import Cancel, Search, Searched
 from nonsuch.work.goals import First
 

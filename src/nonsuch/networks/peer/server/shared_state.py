@@ -30,10 +30,10 @@ from nonsuch.basics.token_buckets import Budget, Reports
 from nonsuch.core import Link, Server
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, Header
+from nonsuch.networks.peer.blockchain.committed_rule import CommittedRule
+from nonsuch.networks.peer.blockchain.ledger import Ledger
 from nonsuch.networks.peer.coins.peer_rule import CoinRule
-from nonsuch.networks.peer.committed_rule import CommittedRule
 from nonsuch.networks.peer.dialects import messages as dialect
-from nonsuch.networks.peer.ledger import Ledger
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.statistics import NeighbourStatistics, PeerStatistics, Standing
 from nonsuch.node import Connected

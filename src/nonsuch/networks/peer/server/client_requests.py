@@ -15,13 +15,13 @@ import msgspec
 from nonsuch.chain.mempool import TransactionKnown, TransactionRefused
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import MICROSECONDS, AnyTransaction, Block, Transaction
-from nonsuch.networks.peer.chain_state import TransactionConfirmed, TransactionHeld
-from nonsuch.networks.peer.clock_skew import ClockSkew
-from nonsuch.networks.peer.consensus_rules import WrongTransaction
-from nonsuch.networks.peer.health import Health
-from nonsuch.networks.peer.mining import Mining
-from nonsuch.networks.peer.propagation import Propagation
-from nonsuch.networks.peer.shared_state import (
+from nonsuch.networks.peer.blockchain.chain_state import TransactionConfirmed, TransactionHeld
+from nonsuch.networks.peer.blockchain.consensus_rules import WrongTransaction
+from nonsuch.networks.peer.server.clock_skew import ClockSkew
+from nonsuch.networks.peer.server.health import Health
+from nonsuch.networks.peer.server.mining import Mining
+from nonsuch.networks.peer.server.propagation import Propagation
+from nonsuch.networks.peer.server.shared_state import (
     QUESTIONS_BURST,
     QUESTIONS_RATE,
     TRANSACTIONS_RATE,

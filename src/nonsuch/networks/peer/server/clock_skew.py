@@ -26,7 +26,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from nonsuch.basics.token_buckets import REPORT_AGAIN_SECONDS, REPORTS_BURST, REPORTS_RATE, Budget
 from nonsuch.chain.validation import AHEAD_SECONDS_MAX
 from nonsuch.networks.peer import facts, records
-from nonsuch.networks.peer.shared_state import PeerSession, SharedState
+from nonsuch.networks.peer.server.shared_state import PeerSession, SharedState
 from nonsuch.text.addresses import host_of, is_loopback
 from nonsuch.text.formatting import plural
 

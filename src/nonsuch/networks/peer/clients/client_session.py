@@ -17,6 +17,8 @@ import msgspec
 
 from nonsuch.errors import LocalError, TransactionFailed
 from nonsuch.networks.peer import messages
+from nonsuch.networks.peer.blockchain.consensus_rules import WrongTransaction
+from nonsuch.networks.peer.clients.long_ids import Submission
 from nonsuch.networks.peer.coins.keys import Wallet
 from nonsuch.networks.peer.coins.payment import PAYMENT_BYTES_MIN, Payment, Transfer
 from nonsuch.networks.peer.coins.payment_output import state_text
@@ -26,8 +28,6 @@ from nonsuch.networks.peer.coins.rule import (
     check_signature,
     read_payment,
 )
-from nonsuch.networks.peer.consensus_rules import WrongTransaction
-from nonsuch.networks.peer.long_ids import Submission
 from nonsuch.networks.peer.messages import Account, PaymentStatus, SubmitPayment, Verdict
 from nonsuch.networks.peer.statistics import topic_of
 

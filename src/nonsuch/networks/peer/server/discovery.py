@@ -23,7 +23,7 @@ from collections.abc import Callable, Collection, Iterable
 import msgspec
 
 from nonsuch.networks.peer import facts, messages, records
-from nonsuch.networks.peer.shared_state import Neighbour, PeerSession, SharedState
+from nonsuch.networks.peer.server.shared_state import Neighbour, PeerSession, SharedState
 from nonsuch.node import Backoff, Disconnected
 from nonsuch.text.addresses import ANY_ADDRESS, PORT_MAX, HostPort, host_of, is_loopback
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 import re
 
 from nonsuch.networks.peer import messages
-from nonsuch.networks.peer.consensus_rules import WITHOUT_COINS
-from nonsuch.networks.peer.rule_interface import Terms
+from nonsuch.networks.peer.blockchain.consensus_rules import WITHOUT_COINS
+from nonsuch.networks.peer.blockchain.rule_interface import Terms
 from nonsuch.networks.peer.settings import PeerSettings
 
 _SAFE_NAME = r"\w[\w .,:+@/()-]{0,63}"

@@ -20,7 +20,7 @@ from nonsuch.chain.tree import BlockTree, Entry
 from nonsuch.errors import RecordsRefused
 from nonsuch.networks.peer import messages
 from nonsuch.networks.peer.block import AnyTransaction, Block, Header, key_of, keys_of, size_of
-from nonsuch.networks.peer.consensus_rules import WrongTransaction
+from nonsuch.networks.peer.blockchain.consensus_rules import WrongTransaction
 from nonsuch.networks.peer.records import PaymentDropped, TransactionPooled
 from nonsuch.networks.peer.settings import PeerSettings
 

@@ -53,10 +53,10 @@ from nonsuch.networks.peer.block import (
     Header,
     work_of_bits,
 )
-from nonsuch.networks.peer.clock_skew import ClockSkew
-from nonsuch.networks.peer.propagation import Propagation
-from nonsuch.networks.peer.rule_interface import NEAR_BLOCKS
-from nonsuch.networks.peer.shared_state import Claim, FutureBranch, PeerSession, SharedState
+from nonsuch.networks.peer.blockchain.rule_interface import NEAR_BLOCKS
+from nonsuch.networks.peer.server.clock_skew import ClockSkew
+from nonsuch.networks.peer.server.propagation import Propagation
+from nonsuch.networks.peer.server.shared_state import Claim, FutureBranch, PeerSession, SharedState
 
 WINDOW_BLOCKS = 2 * messages.BLOCKS_MAX
 """Blocks requested at once: two messages, so that one is checked while the next arrives."""

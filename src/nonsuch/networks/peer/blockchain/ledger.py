@@ -28,10 +28,10 @@ from nonsuch.networks.peer.block import (
     read_header,
     target_of_bits,
 )
-from nonsuch.networks.peer.chain_state import ChainState
-from nonsuch.networks.peer.consensus_rules import WrongTransaction
+from nonsuch.networks.peer.blockchain.chain_state import ChainState
+from nonsuch.networks.peer.blockchain.consensus_rules import WrongTransaction
+from nonsuch.networks.peer.blockchain.rule_interface import Rule
 from nonsuch.networks.peer.records import BlockKept, BlocksSetAside, ChainRecord
-from nonsuch.networks.peer.rule_interface import Rule
 from nonsuch.networks.peer.settings import PeerSettings
 
 CORRECTED_SECONDS = 60.0

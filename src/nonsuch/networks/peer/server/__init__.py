@@ -1,0 +1,1 @@
+"""The parts of the peer's core (`peer.py`): its connections, downloads, mining and health."""
