@@ -48,7 +48,7 @@ from nonsuch.search.measure import (
     midstate_loop,
     serial_part,
 )
-from nonsuch.text.formatting import format_rate
+from nonsuch.support.text.formatting import format_rate
 from nonsuch.work.hashes import MissingHash
 
 Rates = Mapping[str, Sequence[float]]

@@ -46,7 +46,7 @@ from nonsuch.search.generators.shaext import shaext_module
 from nonsuch.search.generators.trace import Layout
 from nonsuch.search.measure import CASES, Case, hashlib_loop, midstate_loop, search_rate
 from nonsuch.search.searcher import Searcher
-from nonsuch.system import processors
+from nonsuch.support.system import processors
 from nonsuch.work import presets
 from nonsuch.work.puzzle import Puzzle
 

@@ -33,7 +33,7 @@ from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Effect, Event, Received, Send
 from nonsuch.sim.world import World
 from nonsuch.study.plots.graph import MARKERS
-from nonsuch.text import svg
+from nonsuch.support.text import svg
 from nonsuch.work.presets import plain
 from nonsuch.work.target import Target
 

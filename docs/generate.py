@@ -38,7 +38,7 @@ from nonsuch.cli.click_parameters import shown_default
 from nonsuch.cli.commands import app
 from nonsuch.cli.parameter_types import Parameter
 from nonsuch.settings import declared_settings
-from nonsuch.text.program_name import program
+from nonsuch.support.text.program_name import program
 from nonsuch.web.actions import ACTIONS
 from nonsuch.web.openapi import description
 

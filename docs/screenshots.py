@@ -33,7 +33,7 @@ from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address
 from nonsuch.networks.contest.player import ContestPlayer
 from nonsuch.networks.contest.wire import PlayerWire
-from nonsuch.text.program_name import PROGRAM_VARIABLE
+from nonsuch.support.text.program_name import PROGRAM_VARIABLE
 
 PICTURES = Path(__file__).parent / "pictures"
 WIDTH, HEIGHT = 1366, 768

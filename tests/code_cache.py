@@ -7,7 +7,7 @@ are not kept: one that was measured on a busy machine would choose the back ends
 import contextlib
 import shutil
 
-from nonsuch.system.permissions import ensure_private_folder
+from nonsuch.support.system.permissions import ensure_private_folder
 
 
 @contextlib.contextmanager

@@ -45,7 +45,7 @@ if sys.platform == "win32":
 
     def pytest_asyncio_loop_factories():
         """Nodes do not run in Python's usual loop for Windows, which cannot watch a socket."""
-        from nonsuch.system.event_loop import new_loop
+        from nonsuch.support.system.event_loop import new_loop
 
         return {"asyncio": new_loop}
 

@@ -87,7 +87,9 @@ def pytest_load_initial_conftests(early_config: pytest.Config, args: list[str]) 
 def _process_count() -> int:
     """One more than there are processors, since many tests wait."""
     usable = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
-    given = os.environ.get("SLURM_CPUS_PER_TASK", "")  # As in nonsuch/system/resource_limits.py.
+    given = os.environ.get(
+        "SLURM_CPUS_PER_TASK", ""
+    )  # As in nonsuch/support/system/resource_limits.py.
     usable = min(usable or 1, int(given)) if given.isdecimal() else usable
     return min((usable or 1) + 1, PROCESSES_MAX)
 

@@ -14,7 +14,13 @@ from nonsuch.live.sockets.interfaces import look_up
 from nonsuch.live.sockets.outgoing import resolve_tcp
 from nonsuch.networks.bitcoin.bitcoind import rpc_client
 from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
-from nonsuch.text.addresses import is_number, own_host, parse_host_port, parse_url, validate_host
+from nonsuch.support.text.addresses import (
+    is_number,
+    own_host,
+    parse_host_port,
+    parse_url,
+    validate_host,
+)
 
 NUMBERS = [
     *("8332", "0", "0x7f000001", "0X1F", "10.1", "192.168.1", "127.1", "1.2.3.4.5", "010.0.0.1"),

@@ -57,4 +57,4 @@ def test_each_imported_package_is_declared():
     ],
 )
 def test_each_form_of_import_is_found(source):
-    assert foreign_modules("nonsuch.text.rows", source) == {"yaml"}
+    assert foreign_modules("nonsuch.support.text.rows", source) == {"yaml"}

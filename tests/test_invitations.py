@@ -11,8 +11,8 @@ from nonsuch import LocalError
 from nonsuch.cli.access import Access
 from nonsuch.networks.pool.cli.address_argument import split_jobs, split_submit
 from nonsuch.networks.pool.cli.options import LOCAL_POOL
-from nonsuch.text.addresses import HostPort
-from nonsuch.text.invitations import PoolInvitation, read_address
+from nonsuch.support.text.addresses import HostPort
+from nonsuch.support.text.invitations import PoolInvitation, read_address
 from tests.cli.conftest import run_here
 
 KEY = "qxzv2w7m"

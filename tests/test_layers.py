@@ -186,7 +186,9 @@ def forbidden(module: str, home: str, name: str) -> str:
 
 def forbidden_ours(module: str, home: str, name: str) -> str:
     area = area_of(name)
-    if module == "nonsuch.work.ranges" and not name.startswith("nonsuch.basics.plain_numbers."):
+    if module == "nonsuch.work.ranges" and not name.startswith(
+        "nonsuch.support.basics.plain_numbers."
+    ):
         return "work/ranges.py imports nothing of ours but the conversion of numbers"
     ours, theirs = owner_of(module), owner_of(name)
     knows = home in (FACADE, "solving", "faces", "samples") or (home, theirs) == ("play", "study")

@@ -25,7 +25,7 @@ import pytest
 import nonsuch
 from nonsuch.cli.commands import app
 from nonsuch.cli.commands.files import SAMPLES
-from nonsuch.system import quoting
+from nonsuch.support.system import quoting
 from tests.cli.conftest import run_here
 from tests.test_readme import ROOT, TYPED, Command, blocks, stable
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from nonsuch.basics.person_names import ABSENT_MAX, NAME_CHARACTERS_MAX, PersonNames
+from nonsuch.support.basics.person_names import ABSENT_MAX, NAME_CHARACTERS_MAX, PersonNames
 
 
 def test_equal_names_are_numbered_in_the_order_in_which_their_miners_come() -> None:

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from nonsuch.cli.commands import app
-from nonsuch.text.program_name import (
+from nonsuch.support.text.program_name import (
     PROGRAM_VARIABLE,
     as_typed,
     program,

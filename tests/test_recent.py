@@ -5,7 +5,7 @@ import pickle
 
 import pytest
 
-from nonsuch.basics.bounded_dict import BoundedDict
+from nonsuch.support.basics.bounded_dict import BoundedDict
 
 
 def test_the_oldest_entry_makes_room_for_a_new_one():

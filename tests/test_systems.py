@@ -1,4 +1,4 @@
-"""Only `nonsuch.system` asks which system runs, or calls what differs between systems.
+"""Only `nonsuch.support.system` asks which system runs, or calls what differs between systems.
 
 `mypy --platform win32` finds the names that Windows lacks. This test also finds those that exist
 there and do something else.

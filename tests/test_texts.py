@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from nonsuch import LocalError
-from nonsuch.text.encodings import declared_encoding, decode_text, read_text
+from nonsuch.support.text.encodings import declared_encoding, decode_text, read_text
 
 TEXT = "Grüße\nzweite Zeile\n"
 

@@ -12,7 +12,7 @@ from nonsuch.networks.pool.submitting.job import Job, Ticket
 from nonsuch.networks.pool.submitting.session import ClientSession, Patience
 from nonsuch.search.arguments import question_from
 from nonsuch.search.engines.background_loop import run_beside
-from nonsuch.system import interruptible_waits
+from nonsuch.support.system import interruptible_waits
 
 STEPS = range(60)
 """More calls and returns than one short wait has."""

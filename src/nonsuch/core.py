@@ -31,9 +31,9 @@ from functools import partial
 import msgspec
 
 from nonsuch import node
-from nonsuch.basics.token_buckets import ErrorBudget
 from nonsuch.errors import RemoteError, RemoteProtocolError
 from nonsuch.reporting import Fact
+from nonsuch.support.basics.token_buckets import ErrorBudget
 
 __all__ = [
     "BaseCore",

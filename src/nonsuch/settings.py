@@ -16,7 +16,7 @@ from typing import Annotated, NamedTuple, get_args, get_origin, get_type_hints
 import msgspec
 
 from nonsuch.errors import LocalError, check_text
-from nonsuch.text.quantities import check_bounds
+from nonsuch.support.text.quantities import check_bounds
 
 
 class Setting(NamedTuple):

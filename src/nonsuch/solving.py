@@ -13,7 +13,6 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING, Protocol, Unpack, overload
 
-from nonsuch.basics.plain_numbers import whole_number
 from nonsuch.errors import LocalError, NoProof, options_to_arguments, shown
 from nonsuch.search.arguments import OptionsBesideUpto, QuestionOptions, question_from
 from nonsuch.search.halt import Halt, SearchStopped, SearchTimeout
@@ -27,7 +26,8 @@ from nonsuch.search.solver import (
     opened_workers,
     seconds_until,
 )
-from nonsuch.system import forks  # noqa: F401  # A fork must wait for the imports of a first call.
+from nonsuch.support.basics.plain_numbers import whole_number
+from nonsuch.support.system import forks  # noqa: F401  # A fork must wait for the imports of a first call.
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Proof, Puzzle, as_bytes
 from nonsuch.work.questions import Question
@@ -301,7 +301,7 @@ def _read_message(
     if file is None and not is_hex:
         return subject, template
     from nonsuch.search.message_input import MESSAGE_BYTES_MAX, hex_message, text_message
-    from nonsuch.text.encodings import decode_text, read_bytes
+    from nonsuch.support.text.encodings import decode_text, read_bytes
 
     if is_hex and (is_binary or template is not None):
         raise LocalError(f"use hex or {'binary' if is_binary else 'template'}, not both")

@@ -11,7 +11,7 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from nonsuch import Simulation, registry
-from nonsuch.text import svg
+from nonsuch.support.text import svg
 from tests.browser.conftest import DRAWN, Visit, with_statistics
 from tests.browser.pictures import STARTED, chain, node, pool
 from tests.browser.stage import Stage

@@ -19,7 +19,7 @@ from nonsuch import Target, first, presets
 from nonsuch.chain.tree import BlockTree
 from nonsuch.cli.commands import run
 from nonsuch.networks.gossip.messages import ROOT, GossipBlock
-from nonsuch.text.program_name import PROGRAM_VARIABLE
+from nonsuch.support.text.program_name import PROGRAM_VARIABLE
 from nonsuch.web.api import Dashboard
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet

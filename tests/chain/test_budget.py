@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from nonsuch.basics.token_buckets import (
+from nonsuch.support.basics.token_buckets import (
     REPORT_AGAIN_SECONDS,
     REPORTS_BURST,
     Budget,

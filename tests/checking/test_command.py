@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from nonsuch.system import quoting
+from nonsuch.support.system import quoting
 from tests.checking.checks import NONSUCH, python
 from tests.cli.conftest import run_here
 

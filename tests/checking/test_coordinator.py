@@ -25,7 +25,7 @@ from nonsuch.networks.coordinator.check.history_player import AgentsPlayer, _for
 from nonsuch.networks.coordinator.check.model import misses_a_header
 from nonsuch.networks.coordinator.header import STOCK_TARGET, Header
 from nonsuch.search.shortcuts import first
-from nonsuch.system.sockets import closed_socket_flags
+from nonsuch.support.system.sockets import closed_socket_flags
 from tests.checking.checks import CROWD, NONSUCH, all_checked, assert_named, checked, python, told
 from tests.ports import free_port
 

@@ -14,7 +14,7 @@ import pytest
 
 from nonsuch.checking.marking import safe_copy
 from nonsuch.checking.marking.archives import Unreadable
-from nonsuch.system.files import remove_foreign_folder
+from nonsuch.support.system.files import remove_foreign_folder
 from tests.checking.course_systems import zipped
 from tests.checking.test_downloads import MINER, chosen, handed_in, in_copies
 

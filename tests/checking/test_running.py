@@ -21,7 +21,7 @@ from nonsuch.checking.results import details
 from nonsuch.checking.runner import CheckOrder, check
 from nonsuch.checking.trial import Setup, Trial
 from nonsuch.cli.commands.check import role_named
-from nonsuch.system.sockets import reset_at_close
+from nonsuch.support.system.sockets import reset_at_close
 from tests.checking.checks import CROWD, assert_named, python
 from tests.checking.echoes import Echo, Fixed
 from tests.needs import IPV6
@@ -108,7 +108,7 @@ async def test_a_program_that_has_ended_is_calm_also_on_a_busy_machine(monkeypat
     monkeypatch.setattr(psutil, "cpu_times", lambda: times()._replace(idle=0))
     if sys.platform == "linux":  # Only other systems must guess whether a program wants to run.
         monkeypatch.setattr(
-            "nonsuch.system.process_activity.sys", SimpleNamespace(platform="darwin")
+            "nonsuch.support.system.process_activity.sys", SimpleNamespace(platform="darwin")
         )
     assert verdicts(await check(order("crashes", role=Ending))) == [("calms", "right", 1)]
 

@@ -6,7 +6,7 @@ from nonsuch.cli.access import without_key
 from nonsuch.cli.dashboards import Aliases
 from nonsuch.cli.parameter_types import Parameter
 from nonsuch.errors import LocalError
-from nonsuch.text.addresses import parse_url
+from nonsuch.support.text.addresses import parse_url
 from tests.ports import free_ports
 
 

@@ -28,7 +28,7 @@ from nonsuch.networks.contest.namechain_wire import NameChainWire
 from nonsuch.networks.contest.records import decode_record, encode_record
 from nonsuch.networks.contest.student_matching import Person
 from nonsuch.node import Persist
-from nonsuch.text.csv_files import as_text, from_text
+from nonsuch.support.text.csv_files import as_text, from_text
 from tests.networks.bench import Disk
 from tests.networks.contest.room import EASY, Room, found
 

@@ -16,7 +16,7 @@ from nonsuch.cli.parameter_types import fill_optional_values
 from nonsuch.live.tcp import Address
 from nonsuch.networks.pool.web.browser_miners import PoolMining
 from nonsuch.networks.pool.wire import PoolWire
-from nonsuch.system import quoting
+from nonsuch.support.system import quoting
 from nonsuch.web.access_settings import Access
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet

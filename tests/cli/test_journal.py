@@ -20,7 +20,7 @@ from nonsuch.networks.pool import records
 from nonsuch.networks.pool.records import Life, decode_record, encode_record
 from nonsuch.networks.race import records as race
 from nonsuch.node import Persist
-from nonsuch.system import quoting
+from nonsuch.support.system import quoting
 from tests.live.test_databases import killed
 
 

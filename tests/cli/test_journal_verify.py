@@ -24,7 +24,7 @@ from nonsuch.networks.peer.dialects import ledger as dialects
 from nonsuch.networks.peer.original_chain import OriginalChain
 from nonsuch.networks.peer.records import BlockKept, encode_record
 from nonsuch.node import Persist
-from nonsuch.text import progress_bars
+from nonsuch.support.text import progress_bars
 from nonsuch.work.target import Target
 from tests.networks.gossip import hand
 from tests.networks.peer.blocks import make_blocks

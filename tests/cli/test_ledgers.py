@@ -45,7 +45,7 @@ from nonsuch.networks.race.node import RaceNode
 from nonsuch.networks.race.records import decode_record, encode_record
 from nonsuch.networks.race.settings import RaceSettings
 from nonsuch.node import Connected, Effect, Event, Received
-from nonsuch.system.locks import try_lock
+from nonsuch.support.system.locks import try_lock
 from tests.cli.conftest import Run
 from tests.live.test_ledgers import powerless
 

@@ -11,7 +11,7 @@ import pytest
 
 from nonsuch import LocalError
 from nonsuch.cli.input_lines import LINE_BYTES_MAX, read_lines, read_texts
-from nonsuch.text import encodings
+from nonsuch.support.text import encodings
 
 
 async def all_lines(descriptor: int) -> list[bytes]:

@@ -12,10 +12,10 @@ import pytest
 
 import nonsuch
 from nonsuch import LocalError
-from nonsuch.basics.numerals import numeral
 from nonsuch.cli.commands import app
 from nonsuch.networks.bitcoin.difficulty import read_difficulty
-from nonsuch.text.quantities import parse_decimal, parse_number, parse_quantity
+from nonsuch.support.basics.numerals import numeral
+from nonsuch.support.text.quantities import parse_decimal, parse_number, parse_quantity
 from tests.numerals import CASES, TABLE
 
 READ_BY_THE_COMMAND = {

@@ -6,7 +6,7 @@ import pytest
 
 import nonsuch
 from nonsuch import First, LocalError, Puzzle, Target
-from nonsuch.basics import once_log
+from nonsuch.support.basics import once_log
 
 EASY = Target.from_zero_digits(2)
 

@@ -374,7 +374,9 @@ def test_another_error_of_the_system_is_not_blamed_on_the_output(tmp_path: Path)
     command = ["sh", "-c", 'rmdir "$PWD" && exec "$0" -m nonsuch study own.py', sys.executable]
     process = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
     assert process.returncode == 2
-    assert process.stderr.startswith("nonsuch: error of the operating system in nonsuch.text.")
+    assert process.stderr.startswith(
+        "nonsuch: error of the operating system in nonsuch.support.text."
+    )
     assert process.stderr.endswith(": No such file or directory\n")
 
 

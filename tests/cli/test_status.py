@@ -22,7 +22,7 @@ from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import JobStatistics, PoolStatistics
 from nonsuch.networks.pool.submitting.requests import parse_page
 from nonsuch.node import Connected, Received, Started
-from nonsuch.text.formatting import format_age
+from nonsuch.support.text.formatting import format_age
 from tests.networks.pool.table import Table
 
 PLACE = HostPort("127.0.0.1", 7000)

@@ -15,8 +15,8 @@ import pytest
 from nonsuch import LocalError
 from nonsuch.class_lists.identity import Identity
 from nonsuch.networks.contest.cli.students import Chosen, facts_of, read_people
-from nonsuch.text import csv_files
-from nonsuch.text.csv_files import as_text, from_text, read_table, table_bytes
+from nonsuch.support.text import csv_files
+from nonsuch.support.text.csv_files import as_text, from_text, read_table, table_bytes
 from tests.cli.test_students import kept, written
 
 LISTS = Path(__file__).parents[1] / "data" / "lists"

@@ -13,7 +13,7 @@ from nonsuch import LocalError
 from nonsuch.class_lists.class_list import read_list
 from nonsuch.class_lists.table_layout import layout_of
 from nonsuch.networks.contest.cli.students import read_people
-from nonsuch.text.csv_files import readings_of
+from nonsuch.support.text.csv_files import readings_of
 from tests.cli.test_student_lists import FORMS, LISTS, TWO, sample
 from tests.cli.test_students import written
 

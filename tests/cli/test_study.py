@@ -206,7 +206,7 @@ def test_a_study_is_served_while_it_grows_and_afterwards(tmp_path):
 IMPATIENT = """
 import signal, sys
 from nonsuch.cli import main
-from nonsuch.system.console import prepare_streams
+from nonsuch.support.system.console import prepare_streams
 prepare_streams()
 write = sys.stdout.write
 def press(text):

@@ -18,8 +18,8 @@ from nonsuch.study.cli import output as studyoutput
 from nonsuch.study.code_hash import code_hash
 from nonsuch.study.loading import find_experiment
 from nonsuch.study.reports.latex import tex_text
-from nonsuch.system import quoting
-from nonsuch.text.rows import Table
+from nonsuch.support.system import quoting
+from nonsuch.support.text.rows import Table
 from tests.cli.test_study import COIN
 
 QUICK = "--precision", "0.05", "--processes", "1"

@@ -38,11 +38,11 @@ from nonsuch.networks.pool.facts import (
 )
 from nonsuch.networks.pool.messages import Hello, Watch
 from nonsuch.search.progress import describe_search
-from nonsuch.system import quoting
-from nonsuch.text import formatting
-from nonsuch.text.progress_bars import command_bar
-from nonsuch.text.rows import align_columns
-from nonsuch.text.streams import Stream
+from nonsuch.support.system import quoting
+from nonsuch.support.text import formatting
+from nonsuch.support.text.progress_bars import command_bar
+from nonsuch.support.text.rows import align_columns
+from nonsuch.support.text.streams import Stream
 from nonsuch.work.questions import Subject
 from tests.rates import RATES
 

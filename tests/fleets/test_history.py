@@ -16,7 +16,7 @@ from nonsuch import registry
 from nonsuch.errors import LocalError
 from nonsuch.fleets import history
 from nonsuch.fleets.simulated import SimulatedFleet
-from nonsuch.text.user_scripts import MODULE
+from nonsuch.support.text.user_scripts import MODULE
 from nonsuch.web import timeline
 from nonsuch.web.actions import PAUSED, InThePast, perform
 from nonsuch.web.fleet import Unsupported

@@ -11,7 +11,7 @@ import nonsuch
 from nonsuch import registry
 from nonsuch.errors import LocalError
 from nonsuch.fleets.simulated import SimulatedFleet
-from nonsuch.text.user_scripts import MODULE
+from nonsuch.support.text.user_scripts import MODULE
 
 SAMPLE = (Path(nonsuch.__file__).parent / "samples" / "quiet.py").read_text(encoding="utf-8")
 

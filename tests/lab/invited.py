@@ -18,8 +18,8 @@ import pytest
 
 from nonsuch.live.pool_credentials import PoolCredentials
 from nonsuch.protocols.tokens import key_of
-from nonsuch.text.addresses import HostPort
-from nonsuch.text.invitations import PoolInvitation
+from nonsuch.support.text.addresses import HostPort
+from nonsuch.support.text.invitations import PoolInvitation
 from tests.lab.machines import Lab, Machine, why_unavailable
 from tests.needs import lacks
 from tests.processes import conftest

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from nonsuch.cli.commands.files import SAMPLES
-from nonsuch.system.priority import NICENESS
+from nonsuch.support.system.priority import NICENESS
 from tests.cli.conftest import run_here
 from tests.lab.test_pool import READ, TOKEN
 from tests.needs import lacks

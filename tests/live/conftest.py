@@ -13,7 +13,7 @@ import pytest
 
 from nonsuch.live import driver, tcp, udp
 from nonsuch.live.sockets import handshakes, service_calls
-from nonsuch.system.event_loop import new_loop
+from nonsuch.support.system.event_loop import new_loop
 from tests.live.datagrams import LINUX
 from tests.live.nodes import LONG_SECONDS, Watched
 

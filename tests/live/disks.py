@@ -9,7 +9,7 @@ import os
 import re
 import sys
 
-from nonsuch.system.quoting import quote
+from nonsuch.support.system.quoting import quote
 from tests.windows.model_files import access_list
 
 IS_ROOT = sys.platform != "win32" and os.geteuid() == 0

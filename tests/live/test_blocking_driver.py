@@ -16,9 +16,9 @@ from nonsuch.networks.peer import messages
 from nonsuch.networks.peer.clients import client
 from nonsuch.networks.peer.submitting.connections import client_wire
 from nonsuch.protocols.frames import framed
-from nonsuch.system import sockets, timers
-from nonsuch.system.clock import Stopwatch
-from nonsuch.system.timers import TimeLimit
+from nonsuch.support.system import sockets, timers
+from nonsuch.support.system.clock import Stopwatch
+from nonsuch.support.system.timers import TimeLimit
 from tests.live.nodes import HOST, LONG_SECONDS, deaf_socket
 
 ACCEPTED = framed(messages.Verdict(True))

@@ -25,7 +25,7 @@ from nonsuch.networks.pool.messages import Hello, Welcome
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.networks.race.wire import KeeperWire
 from nonsuch.node import Connected, Dial, Disconnected, Effect, Event, Received, Send, Started
-from nonsuch.system import sockets
+from nonsuch.support.system import sockets
 from tests.live.nodes import HOST, LONG_SECONDS, deaf_socket
 
 TOKEN = "a secret"  # not a real one

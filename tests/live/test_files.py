@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.system import durable_files
-from nonsuch.system import files as system_files
-from nonsuch.system.durable_files import write_common, write_private
-from nonsuch.system.files import sync, sync_folder
+from nonsuch.support.system import durable_files
+from nonsuch.support.system import files as system_files
+from nonsuch.support.system.durable_files import write_common, write_private
+from nonsuch.support.system.files import sync, sync_folder
 from tests.live.disks import IS_ROOT, no_room, on_sync
 
 

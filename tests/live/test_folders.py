@@ -14,8 +14,8 @@ import pytest
 from nonsuch.errors import LocalError
 from nonsuch.live import data_folders
 from nonsuch.live.data_folders import LOCK, kept_folder, remove_abandoned, temporary_folder
-from nonsuch.system.files import ensure_folder
-from nonsuch.system.permissions import ensure_private_folder
+from nonsuch.support.system.files import ensure_folder
+from nonsuch.support.system.permissions import ensure_private_folder
 
 
 @pytest.fixture

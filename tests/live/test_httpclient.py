@@ -9,7 +9,7 @@ import pytest
 
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.live.httpclient import HttpClient, HttpReply
-from nonsuch.text.addresses import parse_url
+from nonsuch.support.text.addresses import parse_url
 
 PORTS = {"http": 80, "https": 443}
 

@@ -22,7 +22,7 @@ from nonsuch.live.journal import Journal, JournalWithoutLocks
 from nonsuch.live.journal import file as journalfile
 from nonsuch.live.journal.lines import FORMAT, JournalEntry, header_line
 from nonsuch.node import Persist
-from nonsuch.system.locks import NO_LOCKS
+from nonsuch.support.system.locks import NO_LOCKS
 from tests.live.disks import IS_ROOT, FullDisk, exactly, move_advice, on_sync
 
 

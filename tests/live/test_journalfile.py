@@ -19,7 +19,7 @@ from nonsuch.live.journal import file as journalfile
 from nonsuch.live.journal.backups import back_up, mend
 from nonsuch.live.journal.file import JournalChanged
 from nonsuch.node import Persist
-from nonsuch.system.locks import open_locked
+from nonsuch.support.system.locks import open_locked
 from tests.live.disks import exactly, on_sync
 
 

@@ -32,8 +32,8 @@ from nonsuch.networks.race.ledgers.entries import Entry
 from nonsuch.networks.race.ledgers.json_file import JsonLedger
 from nonsuch.networks.race.ledgers.ledger_file import LedgerDamaged, LedgerFile
 from nonsuch.networks.race.ledgers.sqlite_file import SqliteLedger
-from nonsuch.system.files import retry_while_in_use
-from nonsuch.system.locks import NO_LOCKS, holder_lookup_tool, try_lock
+from nonsuch.support.system.files import retry_while_in_use
+from nonsuch.support.system.locks import NO_LOCKS, holder_lookup_tool, try_lock
 from tests.live.disks import IS_ROOT, exactly, is_private, no_room, on_sync
 
 KINDS: dict[str, Callable[[Path], LedgerFile]] = {"json": JsonLedger, "sqlite": SqliteLedger}

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.system.locks import NO_LOCKS, has_locks, try_lock_file
+from nonsuch.support.system.locks import NO_LOCKS, has_locks, try_lock_file
 
 SHIM = Path(__file__).with_name("no_locks.c")
 

@@ -19,7 +19,7 @@ from nonsuch.live.sockets.outgoing import connect_to
 from nonsuch.live.sockets.proxies import Proxies
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.node import Connected, Dial, Started
-from nonsuch.text.addresses import own_host
+from nonsuch.support.text.addresses import own_host
 from nonsuch.web.listener import listen
 from tests.live.nodes import HOST, Lines, Scripted, node_of, running
 from tests.live.test_relays import echo

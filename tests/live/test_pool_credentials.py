@@ -13,7 +13,7 @@ import pytest
 from nonsuch.errors import LocalError
 from nonsuch.live.pool_credentials import PoolCredentials
 from nonsuch.networks.pool.cli import inviting
-from nonsuch.text.invitations import read_invitation
+from nonsuch.support.text.invitations import read_invitation
 from tests.live.disks import on_sync
 from tests.live.test_power_cuts import Killed, Machine
 

@@ -21,8 +21,8 @@ from nonsuch.networks.bitcoin.bitcoind.block_store import BlockStore
 from nonsuch.networks.race.ledgers.json_file import JsonLedger
 from nonsuch.networks.race.ledgers.sqlite_file import SqliteLedger
 from nonsuch.node import Persist
-from nonsuch.system.durable_files import write_common, write_private, write_private_once
-from nonsuch.system.files import sync_folder
+from nonsuch.support.system.durable_files import write_common, write_private, write_private_once
+from nonsuch.support.system.files import sync_folder
 from nonsuch.web.recording import Recorder
 from tests.live import test_earlier as earlier
 from tests.live.disks import on_sync

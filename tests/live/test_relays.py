@@ -15,7 +15,7 @@ import pytest
 
 from nonsuch.live.sockets import proxies as relays_module
 from nonsuch.live.sockets.proxies import Proxies
-from nonsuch.system.sockets import held_port
+from nonsuch.support.system.sockets import held_port
 
 SECONDS = 20.0
 """For what happens at once."""

@@ -37,7 +37,7 @@ from nonsuch.node import (
     Started,
     Stopping,
 )
-from nonsuch.system.sockets import bound_socket
+from nonsuch.support.system.sockets import bound_socket
 from tests.live.datagrams import (
     LINUX,
     Words,

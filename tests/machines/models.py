@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import pytest
 
-from nonsuch.system.resource_limits import SLURM_VARIABLE, processor_quota
+from nonsuch.support.system.resource_limits import SLURM_VARIABLE, processor_quota
 from tests.processes import ready
 
 MODEL = Path(__file__).parent / "model"

@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.posix, pytest.mark.slow]
 
 LIMITS = "import resource; print(*resource.getrlimit(resource.RLIMIT_NOFILE))"
 CHILD = f"import subprocess, sys; subprocess.run([sys.executable, '-c', {LIMITS!r}])"
-RAISES = "from nonsuch.system.open_files import open_files_max; open_files_max(400)"
+RAISES = "from nonsuch.support.system.open_files import open_files_max; open_files_max(400)"
 
 
 @pytest.fixture
@@ -86,7 +86,7 @@ def test_eight_peers_get_their_marks(on, tmp_path: Path, limit, pace: str) -> No
 
 WORKERS = """
 import sys
-from nonsuch.subprocesses.executor import WorkerPool
+from nonsuch.support.subprocesses.executor import WorkerPool
 pool = WorkerPool(int(sys.argv[1]))
 pool.wait_until_ready()
 files = [open(sys.executable, "rb") for _ in range(32)]

@@ -10,9 +10,9 @@ from functools import partial
 import pytest
 
 from nonsuch.checking.runner import CheckOrder, check
-from nonsuch.system import interruptible_waits
-from nonsuch.system.clock import Stopwatch
-from nonsuch.system.timers import Timer, timeout
+from nonsuch.support.system import interruptible_waits
+from nonsuch.support.system.clock import Stopwatch
+from nonsuch.support.system.timers import Timer, timeout
 from tests.checking.checks import python
 from tests.checking.echoes import Echo
 from tests.test_layers import MODULES, PACKAGE
@@ -117,7 +117,7 @@ def _has_limit_of_asyncio(source: str) -> bool:
 
 
 def test_no_limit_of_asyncio_judges_another_process():
-    """Use `nonsuch.system.timers.timeout`, or add the file to `OWN_WAITS`."""
+    """Use `nonsuch.support.system.timers.timeout`, or add the file to `OWN_WAITS`."""
     sources = {each.relative_to(PACKAGE).as_posix(): each.read_text("utf-8") for each in MODULES}
     found = {
         name

@@ -9,7 +9,7 @@ from nonsuch.cli.commands import up
 from nonsuch.fleets.processes import NODES_MAX
 from nonsuch.search import machine
 from nonsuch.search.scanner_choice import threads_or_default
-from nonsuch.system.resource_limits import SLURM_VARIABLE, processor_count
+from nonsuch.support.system.resource_limits import SLURM_VARIABLE, processor_count
 from tests.machines.models import LIMITING_VARIABLES, NO_QUOTA, Machine, python
 from tests.test_readme import ROOT
 

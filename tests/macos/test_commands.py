@@ -15,7 +15,7 @@ from urllib.request import urlopen
 import pytest
 
 import dev
-from nonsuch.system.sockets import reserve_port
+from nonsuch.support.system.sockets import reserve_port
 from tests import controls
 from tests.macos.conftest import MODEL
 from tests.needs import IPV6
@@ -73,7 +73,7 @@ def test_the_first_command_runs_a_pool(typed) -> None:
 def test_a_network_of_the_model_sees_the_ports_that_other_tests_have_reserved() -> None:
     """Both begin their search for a port at 7270, and listen only later."""
     port = free_port()
-    code = f"from nonsuch.system.sockets import reserve_port; reserve_port('127.0.0.1', {port})"
+    code = f"from nonsuch.support.system.sockets import reserve_port; reserve_port('127.0.0.1', {port})"
     with reserve_port("127.0.0.1", port):
         done = subprocess.run([sys.executable, "-c", code], capture_output=True, check=False)
     assert b"already in use" in done.stderr

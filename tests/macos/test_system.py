@@ -15,10 +15,10 @@ import pytest
 from nonsuch import Target
 from nonsuch.fleets.localhost import LocalHost
 from nonsuch.live.sockets.listeners import open_server
-from nonsuch.system import sockets
-from nonsuch.system.priority import NICENESS, low_priority
-from nonsuch.system.process_activity import Activity
-from nonsuch.text.program_name import PROGRAM_VARIABLE, program, program_elsewhere
+from nonsuch.support.system import sockets
+from nonsuch.support.system.priority import NICENESS, low_priority
+from nonsuch.support.system.process_activity import Activity
+from nonsuch.support.text.program_name import PROGRAM_VARIABLE, program, program_elsewhere
 from nonsuch.web.listener import listen
 from tests.needs import IPV6
 from tests.ports import free_port

@@ -11,9 +11,9 @@ import sys
 import pytest
 
 from nonsuch import LocalError
-from nonsuch.text import svg
-from nonsuch.text.drawing import Drawing
-from nonsuch.text.rows import Rows
+from nonsuch.support.text import svg
+from nonsuch.support.text.drawing import Drawing
+from nonsuch.support.text.rows import Rows
 from tests.study import coin
 
 SHAPES = Drawing(

@@ -18,7 +18,7 @@ import nonsuch
 from nonsuch import LocalError, Simulation, registry
 from nonsuch.fleets import notebook
 from nonsuch.study import theory
-from nonsuch.system.signals import install_handler
+from nonsuch.support.system.signals import install_handler
 from nonsuch.web.pictures import chain
 from nonsuch.web.pictures.tree_svg import BOX_HEIGHT, BOX_WIDTH, tree_svg
 from nonsuch.web.rows import Block, Node

@@ -7,7 +7,7 @@ import signal
 
 import pytest
 
-from nonsuch.text.addresses import PORT_MAX
+from nonsuch.support.text.addresses import PORT_MAX
 from tests import controls
 from tests.cli.conftest import run_here
 from tests.ports import free_port, taken

@@ -8,14 +8,14 @@ from pathlib import Path
 import psutil
 import pytest
 
-from nonsuch.system.priority import NICENESS
+from nonsuch.support.system.priority import NICENESS
 from tests.cli.conftest import run_here
 from tests.processes.conftest import exact
 
 SESSION = """
 import ctypes, fcntl, os, sys, termios
 from pathlib import Path
-from nonsuch.system.priority import low_priority
+from nonsuch.support.system.priority import low_priority
 
 if sys.argv[1] in ("foreground", "background"):
     fcntl.ioctl(os.openpty()[1], termios.TIOCSCTTY, 0)

@@ -23,7 +23,7 @@ from nonsuch.networks.peer.cli import wallet as wallet_commands
 from nonsuch.networks.peer.submitting import RemotePeer, run_call
 from nonsuch.networks.peer.wallet_files import create_wallet
 from nonsuch.node import Persist
-from nonsuch.text.addresses import HostPort
+from nonsuch.support.text.addresses import HostPort
 from tests.cli.conftest import run_here
 from tests.networks.peer import coin_verifier
 from tests.networks.peer.coins import ALICE, BOB, CAROL, EASIEST, FUNDED, Chain, pay

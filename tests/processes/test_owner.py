@@ -13,8 +13,8 @@ import pytest
 import nonsuch
 from nonsuch.live import owner_token
 from nonsuch.networks.pool.cli import inviting
-from nonsuch.system.durable_files import state_folder
-from nonsuch.system.permissions import hiding_commands
+from nonsuch.support.system.durable_files import state_folder
+from nonsuch.support.system.permissions import hiding_commands
 from tests.cli.conftest import run_here
 from tests.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS, state_in

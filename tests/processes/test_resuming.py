@@ -14,7 +14,7 @@ import nonsuch
 from nonsuch.cli.commands import solve
 from nonsuch.live.checkpoints import read_search
 from nonsuch.search import checkpointing
-from nonsuch.system import quoting
+from nonsuch.support.system import quoting
 from tests.cli.conftest import run_here
 from tests.controls import kill_all
 from tests.needs import lacks

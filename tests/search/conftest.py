@@ -11,7 +11,7 @@ import pytest
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search import backends, gpus
 from nonsuch.search.gpu import process as gpuprocess
-from nonsuch.subprocesses import worker
+from nonsuch.support.subprocesses import worker
 from tests.threads import finish_loading
 
 

@@ -15,7 +15,7 @@ import pytest
 
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.generators import jit
-from nonsuch.system import processors
+from nonsuch.support.system import processors
 from tests.needs import lacks
 from tests.search.crossing import cross_compile
 

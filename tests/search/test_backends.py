@@ -32,7 +32,7 @@ from nonsuch.search.generators import jit
 from nonsuch.search.generators.lanes import lanes_module
 from nonsuch.search.generators.shaext import shaext_module
 from nonsuch.search.generators.trace import Layout
-from nonsuch.system import processors
+from nonsuch.support.system import processors
 from tests.search.crossing import cross_assembly, cross_compile
 from tests.threads import finish_loading
 

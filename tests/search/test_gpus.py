@@ -33,7 +33,6 @@ from nonsuch import (
     Target,
     presets,
 )
-from nonsuch.basics import once_log
 from nonsuch.cli.commands import run
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.code_loader import CodeLoader
@@ -45,6 +44,7 @@ from nonsuch.search.gpu.buffers import JobSize
 from nonsuch.search.gpu.process import DriverFailed
 from nonsuch.search.gpus import Gpu, Gpus, GpuScanner, choose_adapters, chosen_adapters, gpus_of
 from nonsuch.search.searcher import Searcher, search
+from nonsuch.support.basics import once_log
 from nonsuch.work.goals import Goal
 from tests.needs import lacks
 from tests.search import forms

@@ -20,8 +20,8 @@ from nonsuch.search.engines.local import ProcessEngine, ThreadSearches
 from nonsuch.search.halt import Halt
 from nonsuch.search.machine import default_threads
 from nonsuch.search.searcher import Searcher
-from nonsuch.subprocesses.refused_threads import refusal_error
-from nonsuch.system.resource_limits import memory_limit, processor_quota
+from nonsuch.support.subprocesses.refused_threads import refusal_error
+from nonsuch.support.system.resource_limits import memory_limit, processor_quota
 from nonsuch.work.goals import First, Lowest
 from nonsuch.work.target import Target
 

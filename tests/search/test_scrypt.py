@@ -14,7 +14,6 @@ from pathlib import Path
 import pytest
 
 from nonsuch import Alphabet, First, Halt, Hex, Lowest, Mask, Puzzle, Raw, Shares, Target, search
-from nonsuch.basics import once_log
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search import machine, scanner_choice, searcher
 from nonsuch.search.code_loader import CodeLoader
@@ -29,7 +28,8 @@ from nonsuch.search.scrypt import (
     scrypt_code,
     tables_for,
 )
-from nonsuch.system.memory_pages import Pages
+from nonsuch.support.basics import once_log
+from nonsuch.support.system.memory_pages import Pages
 from nonsuch.work.hashes import hash_function
 from tests.threads import finish_loading
 

@@ -28,12 +28,12 @@ from nonsuch import (
     search,
     solve,
 )
-from nonsuch.basics import once_log
 from nonsuch.search import code_loader, scanner_choice
 from nonsuch.search.backends import NO_FEATURES
 from nonsuch.search.generators import layout
 from nonsuch.search.scanner_choice import SHORT_NONCES
 from nonsuch.search.searcher import Searcher
+from nonsuch.support.basics import once_log
 from nonsuch.work.goals import Goal
 from tests.search.conftest import VECTORS
 from tests.threads import finish_loading

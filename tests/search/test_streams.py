@@ -11,7 +11,7 @@ from nonsuch.search.generators.layout import Field, word_of
 from nonsuch.search.generators.trace import Layout
 from nonsuch.search.halt import Halt
 from nonsuch.search.scanners import NO_LIMIT, KernelScanner
-from nonsuch.system import processors
+from nonsuch.support.system import processors
 from tests.search.crossing import cross_compile
 
 LIMIT = 2**29

@@ -11,11 +11,11 @@ import runpy
 
 import pytest
 
-from nonsuch.basics.confidence_intervals import NORMAL_95
 from nonsuch.study.experiments import EXPERIMENTS
 from nonsuch.study.loading import find_experiment
 from nonsuch.study.parameter_values import Given, points_of
 from nonsuch.study.statistics import Estimate, distance
+from nonsuch.support.basics.confidence_intervals import NORMAL_95
 from tests.test_readme import ROOT
 
 PAGES = ROOT / "docs" / "study"

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.text.program_name import PROGRAM_VARIABLE
+from nonsuch.support.text.program_name import PROGRAM_VARIABLE
 from nonsuch.web.access_settings import Access
 from nonsuch.web.static import PAGE
 from tests.web.served import served

@@ -8,7 +8,6 @@ import msgspec
 import pytest
 
 from nonsuch import Simulation
-from nonsuch.basics.confidence_intervals import wilson_interval
 from nonsuch.networks.coordinator import facts as coordinator
 from nonsuch.networks.coordinator.web import rows as coordinator_rows
 from nonsuch.networks.gossip import facts as gossip
@@ -23,6 +22,7 @@ from nonsuch.networks.race.ledger import Entry
 from nonsuch.networks.race.web import rows as race_rows
 from nonsuch.networks.race.web.picture import LANES_MAX
 from nonsuch.node import Connected, Effect, Emit, Event, Received, Send, Started
+from nonsuch.support.basics.confidence_intervals import wilson_interval
 from nonsuch.web import fleet, node_reports, rows
 from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.picture import Picture

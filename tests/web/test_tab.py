@@ -11,7 +11,7 @@ import pytest
 
 from nonsuch.play.tab import Tab
 from nonsuch.study.experiments import EXPERIMENTS
-from nonsuch.text.user_scripts import MODULE
+from nonsuch.support.text.user_scripts import MODULE
 
 COIN = """
 from nonsuch.study import Experiment, Measure, Parameter, Ratio, Run

@@ -23,7 +23,7 @@ import time
 import pytest
 
 import dev
-from nonsuch.system.sockets import reserve_port
+from nonsuch.support.system.sockets import reserve_port
 from tests.windows import wine
 
 MIXED = "tests/windows/test_mixed.py"

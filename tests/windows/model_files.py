@@ -18,8 +18,8 @@ import sys
 from functools import partial
 from pathlib import Path
 
-from nonsuch.system import files, win32
-from nonsuch.system.clock import Stopwatch
+from nonsuch.support.system import files, win32
+from nonsuch.support.system.clock import Stopwatch
 
 if sys.platform == "win32":
     import _winapi

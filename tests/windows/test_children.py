@@ -9,7 +9,7 @@ import psutil
 import pytest
 
 from nonsuch.live.child_processes import LINE_BYTES_MAX, Child
-from nonsuch.system.event_loop import run_in_loop
+from nonsuch.support.system.event_loop import run_in_loop
 from tests.live.test_children import LONG_SECONDS, PYTHON, Family, wait_until
 from tests.windows import consoles
 
@@ -133,7 +133,7 @@ def test_no_child_outlives_a_parent_that_is_killed():
 def test_no_child_outlives_a_parent_that_is_killed_while_it_starts_the_child():
     code = """
 import os, sys
-from nonsuch.system import job_objects, processes
+from nonsuch.support.system import job_objects, processes
 group = processes.Group(processes.Lifeline())
 job_objects.JobObject.adopt = lambda _, number: (print(number, flush=True), input(), os._exit(7))
 group.start([sys.executable])

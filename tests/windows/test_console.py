@@ -11,14 +11,14 @@ import sys
 
 import pytest
 
-from nonsuch.system.console import ansi_encoding
+from nonsuch.support.system.console import ansi_encoding
 from tests.cli.conftest import run_here
 from tests.windows import consoles
 
 pytestmark = pytest.mark.skipif(sys.platform != "win32", reason="needs Windows, or dev.py windows")
 
 PIPES = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
-STREAMS = "import sys; from nonsuch.system.console import *; prepare_streams()\n"
+STREAMS = "import sys; from nonsuch.support.system.console import *; prepare_streams()\n"
 
 # The program types into its own console, as a keyboard does, and prints the lines that it reads.
 TYPING = r"""

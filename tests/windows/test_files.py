@@ -27,15 +27,15 @@ from nonsuch.networks.contest.student_matching import Person
 from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.node import Persist
 from nonsuch.search.cache import CACHE_VARIABLE, read_cache, write_cache
-from nonsuch.system import access_lists, files
-from nonsuch.system.durable_files import (
+from nonsuch.support.system import access_lists, files
+from nonsuch.support.system.durable_files import (
     write_common,
     write_private,
     write_private_once,
     write_result,
 )
-from nonsuch.system.locks import lock_bytes
-from nonsuch.system.permissions import ensure_private_folder
+from nonsuch.support.system.locks import lock_bytes
+from nonsuch.support.system.permissions import ensure_private_folder
 from tests.cli.test_contest_marks import journal_of
 from tests.live.disks import is_private
 from tests.networks.contest.room import Room

@@ -21,7 +21,7 @@ from nonsuch.search.halt import Halt
 from nonsuch.search.measure import Case, code_name
 from nonsuch.search.scanners import KernelScanner
 from nonsuch.search.searcher import Searcher
-from nonsuch.system import processors
+from nonsuch.support.system import processors
 
 pytestmark = pytest.mark.skipif(
     sys.platform != "win32" or processors.architecture() != "x86_64",

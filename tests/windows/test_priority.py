@@ -11,7 +11,7 @@ PROGRAM = """
 import ctypes, os, psutil
 from concurrent.futures import ThreadPoolExecutor
 from nonsuch.search.engines.local import ProcessEngine
-from nonsuch.system.priority import low_priority
+from nonsuch.support.system.priority import low_priority
 
 def of_thread():
     return ctypes.windll.kernel32.GetThreadPriority(ctypes.c_void_p(-2))

@@ -13,9 +13,14 @@ from pathlib import Path
 import pytest
 
 from nonsuch.networks.bitcoin.bitcoind.consensus import Consensus
-from nonsuch.system import quoting
-from nonsuch.system.programs import find_program, startable
-from nonsuch.text.program_name import PROGRAM_VARIABLE, program, program_elsewhere, python_elsewhere
+from nonsuch.support.system import quoting
+from nonsuch.support.system.programs import find_program, startable
+from nonsuch.support.text.program_name import (
+    PROGRAM_VARIABLE,
+    program,
+    program_elsewhere,
+    python_elsewhere,
+)
 
 pytestmark = pytest.mark.skipif(sys.platform != "win32", reason="needs Windows, or dev.py windows")
 
@@ -101,7 +106,7 @@ def test_hints_begin_with_the_alias_of_the_store(tmp_path: Path, monkeypatch) ->
 def test_hints_begin_with_py_if_it_has_started_python(tmp_path: Path, prelude: str) -> None:
     """A copy of cmd with the name py.exe is the parent, as the launcher is."""
     shutil.copyfile(os.environ["COMSPEC"], tmp_path / "py.exe")
-    script = f"{prelude}\nfrom nonsuch.text.program_name import *; print(program())"
+    script = f"{prelude}\nfrom nonsuch.support.text.program_name import *; print(program())"
     (tmp_path / "dev.py").write_text(script)
     (tmp_path / "3.bat").write_text(f'@"{sys.executable}" %*')
     typed = quoting.join_posix([sys.executable, "dev.py", "run"])

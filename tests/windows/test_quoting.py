@@ -10,8 +10,8 @@ import sys
 
 import pytest
 
-from nonsuch.system import quoting
-from nonsuch.system.quoting import command_windows, join_windows, split_windows
+from nonsuch.support.system import quoting
+from nonsuch.support.system.quoting import command_windows, join_windows, split_windows
 from tests.windows.model_shells import c_arguments, through_cmd, through_powershell_5
 
 USUAL = [

@@ -21,8 +21,8 @@ from nonsuch.networks.pool.messages import Beat, Hello, Welcome
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.wire import PoolWire
-from nonsuch.system import sockets
-from nonsuch.system.event_loop import run_in_loop
+from nonsuch.support.system import sockets
+from nonsuch.support.system.event_loop import run_in_loop
 from nonsuch.web.listener import listen
 from tests.live.datagrams import Words
 from tests.ports import free_port

@@ -16,8 +16,8 @@ from concurrent.futures import Future
 import psutil
 import pytest
 
-from nonsuch.subprocesses.executor import WorkerPool
-from nonsuch.system.interruptible_waits import result_of
+from nonsuch.support.subprocesses.executor import WorkerPool
+from nonsuch.support.system.interruptible_waits import result_of
 from tests import controls
 from tests.windows import consoles
 

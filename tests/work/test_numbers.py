@@ -16,7 +16,6 @@ import pytest
 
 import nonsuch
 from nonsuch import Hex, LocalError, Lowest, Proof, Puzzle, RangeSet, Raw, Target, presets, study
-from nonsuch.basics.token_buckets import Budget
 from nonsuch.chain.index import CandidateIndex
 from nonsuch.chain.mempool import Mempool
 from nonsuch.chain.retarget import Asert, Periodic
@@ -27,6 +26,7 @@ from nonsuch.networks.pool.client import request_of
 from nonsuch.sim.network import Conditions
 from nonsuch.sim.world import World
 from nonsuch.study import Network, theory
+from nonsuch.support.basics.token_buckets import Budget
 from nonsuch.work.questions import Subject
 
 KINDS = [

@@ -1,5 +1,5 @@
 """The public name of the token buckets, which are in `basics/token_buckets.py`."""
 
-from nonsuch.basics.token_buckets import Budget, ErrorBudget, Reports
+from nonsuch.support.basics.token_buckets import Budget, ErrorBudget, Reports
 
 __all__ = ["Budget", "ErrorBudget", "Reports"]

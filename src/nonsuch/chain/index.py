@@ -19,8 +19,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from nonsuch.basics.plain_numbers import whole_number
 from nonsuch.errors import LocalError
+from nonsuch.support.basics.plain_numbers import whole_number
 
 __all__ = ["BUCKETS", "KEY_BYTES", "NUMBER_MAX", "CandidateIndex", "Candidates"]
 

@@ -16,8 +16,8 @@ from collections.abc import Hashable, Iterable, Iterator
 from itertools import islice
 from typing import ClassVar, NamedTuple
 
-from nonsuch.basics.plain_numbers import whole_number
 from nonsuch.errors import RemoteError, shown
+from nonsuch.support.basics.plain_numbers import whole_number
 
 __all__ = ["Mempool", "MempoolFull", "TransactionKnown", "TransactionRefused"]
 

@@ -18,8 +18,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from nonsuch.basics.plain_numbers import plain_number, whole_number
 from nonsuch.chain.block import Block
+from nonsuch.support.basics.plain_numbers import plain_number, whole_number
 
 __all__ = ["ORPHAN_LIMITS", "Awaiting", "Orphan", "OrphanLimits", "OrphanPool"]
 

@@ -20,8 +20,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Protocol
 
-from nonsuch.basics.plain_numbers import make_whole, whole_number
 from nonsuch.errors import LocalError
+from nonsuch.support.basics.plain_numbers import make_whole, whole_number
 from nonsuch.work.target import Target
 
 __all__ = ["Ancestor", "Asert", "Fixed", "Periodic", "Retarget"]

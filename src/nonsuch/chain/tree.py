@@ -31,12 +31,12 @@ from collections.abc import Callable, Iterator, Sequence
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import BoundedDict
-from nonsuch.basics.plain_numbers import plain_number, whole_number
 from nonsuch.chain.block import Block
 from nonsuch.chain.orphans import ORPHAN_LIMITS, OrphanLimits, OrphanPool
 from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import LocalError, shown
+from nonsuch.support.basics.bounded_dict import BoundedDict
+from nonsuch.support.basics.plain_numbers import plain_number, whole_number
 
 __all__ = [
     "EVICTED_MAX",

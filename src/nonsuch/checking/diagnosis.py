@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from nonsuch.checking.program import Program
-from nonsuch.system.processes import describe_exit
+from nonsuch.support.system.processes import describe_exit
 
 COMMAND_NOT_FOUND = 127
 """The exit code of a shell, and of `env`."""

@@ -7,7 +7,7 @@ from xml.etree import ElementTree
 import msgspec
 
 from nonsuch.checking.results import CheckReport, Result, Verdict, details, summary
-from nonsuch.text.encodings import escape_controls
+from nonsuch.support.text.encodings import escape_controls
 
 _UNDECIDED = "Steps that cannot tell have no points yet. Submit again, or ask your lecturer."
 

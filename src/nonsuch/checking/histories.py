@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from nonsuch.checking.results import Advice, Finding, Wrong
 from nonsuch.checking.trial import Trial
-from nonsuch.system.timers import Timer
+from nonsuch.support.system.timers import Timer
 
 History = tuple[object, ...]
 """Events. The `str` of each is a sentence for the program's author."""

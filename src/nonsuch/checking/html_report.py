@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 
 from nonsuch.checking import results
 from nonsuch.checking.results import PROGRAM, CheckReport, LoggedMessage, Result, summary
-from nonsuch.text.rows import escape_markup
+from nonsuch.support.text.rows import escape_markup
 
 _BEGINNING = """<!doctype html>
 <html lang="en">

@@ -13,7 +13,7 @@ from typing import cast
 from nonsuch.checking.results import PROGRAM, CannotTell, LoggedMessage, Wrong
 from nonsuch.checking.shared_resources import shared_resources
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.system.sockets import reset_at_close
+from nonsuch.support.system.sockets import reset_at_close
 
 LOGGED_MAX = 60
 """The log of a step keeps this many of its first messages, and as many of its last."""

@@ -28,11 +28,11 @@ import psutil
 from nonsuch.checking.links import Log
 from nonsuch.checking.resource_limits import ResourceLimits
 from nonsuch.live.child_processes import OUTPUT_VARIABLES
-from nonsuch.subprocesses.interpreters import command_of, environment
-from nonsuch.system import process_activity
-from nonsuch.system.process_activity import GONE, Activity, addresses_of, kill, variable_of
-from nonsuch.system.processes import Group, kill_children_at_exit
-from nonsuch.system.programs import startable
+from nonsuch.support.subprocesses.interpreters import command_of, environment
+from nonsuch.support.system import process_activity
+from nonsuch.support.system.process_activity import GONE, Activity, addresses_of, kill, variable_of
+from nonsuch.support.system.processes import Group, kill_children_at_exit
+from nonsuch.support.system.programs import startable
 
 MARK_VARIABLE = "NONSUCH_CHECK"
 

@@ -18,7 +18,7 @@ from pathlib import Path
 import psutil
 
 from nonsuch.checking.shared_resources import shared_resources
-from nonsuch.system.process_activity import memory_bytes, open_paths
+from nonsuch.support.system.process_activity import memory_bytes, open_paths
 
 MIB = 2**20
 

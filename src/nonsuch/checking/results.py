@@ -8,7 +8,7 @@ from typing import ClassVar
 
 import msgspec
 
-from nonsuch.text.formatting import plural
+from nonsuch.support.text.formatting import plural
 
 PROGRAM = "your program"
 """The name of the checked program in messages and diagrams."""

@@ -30,8 +30,8 @@ from nonsuch.checking.roles import Role, Step
 from nonsuch.checking.shared_resources import shared_resources
 from nonsuch.checking.trial import Setup, Trial, placeholders_in
 from nonsuch.errors import LocalError
-from nonsuch.system import quoting
-from nonsuch.system.timers import Timer, timeout
+from nonsuch.support.system import quoting
+from nonsuch.support.system.timers import Timer, timeout
 from nonsuch.work.target import TARGET_MAX, Target
 
 SECONDS_MAX = 540.0

@@ -14,7 +14,12 @@ import functools
 import os
 from collections.abc import AsyncIterator
 
-from nonsuch.system.open_files import OPEN_FILES_MODEST, files_advice, files_left, open_files_max
+from nonsuch.support.system.open_files import (
+    OPEN_FILES_MODEST,
+    files_advice,
+    files_left,
+    open_files_max,
+)
 
 STEP_FILES = 32
 """The open files of an average step. Each step of a correct peer has about 25."""

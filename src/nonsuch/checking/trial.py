@@ -20,8 +20,8 @@ from nonsuch.checking.results import PROGRAM, CannotTell, Wrong
 from nonsuch.checking.shared_resources import shared_resources
 from nonsuch.live.data_folders import temporary_folder
 from nonsuch.live.sockets.listeners import retry_until_free
-from nonsuch.system import sockets
-from nonsuch.system.sockets import REUSE, bound_socket, port_taken_advice, taken_ports
+from nonsuch.support.system import sockets
+from nonsuch.support.system.sockets import REUSE, bound_socket, port_taken_advice, taken_ports
 from nonsuch.work.target import Target
 
 HOST, HOST_IPV6 = "127.0.0.1", "::1"

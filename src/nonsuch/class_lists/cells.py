@@ -7,7 +7,7 @@ import unicodedata
 from collections.abc import Callable, Iterable
 
 from nonsuch.class_lists.headers import phrases, words_of
-from nonsuch.text.csv_files import COMPARED_CHARACTERS_MAX, fold_name
+from nonsuch.support.text.csv_files import COMPARED_CHARACTERS_MAX, fold_name
 
 WORD_CHARACTERS_MAX = 24
 

@@ -30,7 +30,7 @@ from nonsuch.class_lists.cells import (
 from nonsuch.class_lists.headers import IDS, NAMES, Kind, header_of, phrases
 from nonsuch.class_lists.table_layout import NUMBER_DIGITS_MIN
 from nonsuch.errors import LocalError
-from nonsuch.text.csv_files import CsvTable, fold_name
+from nonsuch.support.text.csv_files import CsvTable, fold_name
 
 NONE = "none"
 """The value of an option for "no column"."""

@@ -11,7 +11,7 @@ from nonsuch.class_lists.class_list import ClassList
 from nonsuch.class_lists.columns import PARTICIPANT
 from nonsuch.class_lists.headers import phrases, words_of
 from nonsuch.class_lists.rows import ListRow
-from nonsuch.text.csv_files import fold_name
+from nonsuch.support.text.csv_files import fold_name
 
 END_OF_LINE = "End-of-Line Indicator"
 """The last column of Brightspace."""

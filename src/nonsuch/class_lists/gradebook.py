@@ -11,14 +11,14 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from nonsuch.basics.numerals import real_numeral
 from nonsuch.class_lists.class_list import ClassList
 from nonsuch.class_lists.course_systems import END_OF_LINE, NUMBER, System, system_of, worksheet_of
 from nonsuch.class_lists.rows import ListRow
 from nonsuch.errors import LocalError
-from nonsuch.text.csv_files import fold_name, table_bytes
-from nonsuch.text.formatting import plural
-from nonsuch.text.rows import escape_markup
+from nonsuch.support.basics.numerals import real_numeral
+from nonsuch.support.text.csv_files import fold_name, table_bytes
+from nonsuch.support.text.formatting import plural
+from nonsuch.support.text.rows import escape_markup
 
 GRADEBOOK = "gradebook.csv"
 

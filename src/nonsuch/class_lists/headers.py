@@ -7,7 +7,7 @@ from enum import Enum, auto
 from functools import lru_cache
 from typing import NamedTuple
 
-from nonsuch.text.csv_files import COMPARED_CHARACTERS_MAX, fold_name
+from nonsuch.support.text.csv_files import COMPARED_CHARACTERS_MAX, fold_name
 
 CODE = "code"
 SHOWN_AS = "shown as"

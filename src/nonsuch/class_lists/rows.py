@@ -22,7 +22,7 @@ from nonsuch.class_lists.identity import NAME_CHARACTERS_MAX, Identity
 from nonsuch.class_lists.matching import Matcher, surest
 from nonsuch.class_lists.table_layout import LeftOut
 from nonsuch.errors import LocalError
-from nonsuch.text.csv_files import COMPARED_CHARACTERS_MAX, CsvTable, fold_name
+from nonsuch.support.text.csv_files import COMPARED_CHARACTERS_MAX, CsvTable, fold_name
 
 STUDENTS_MAX = 2000
 CODE_CHARACTERS_MAX = 32

@@ -11,8 +11,8 @@ from typing import NamedTuple
 from nonsuch.class_lists.cells import cleaned, digits_in, is_name, is_whole_name, mail_in, mostly
 from nonsuch.class_lists.headers import NAMES, Kind, exact_kind, header_of
 from nonsuch.errors import LocalError
-from nonsuch.text import csv_files
-from nonsuch.text.csv_files import CsvTable, Reading, Row
+from nonsuch.support.text import csv_files
+from nonsuch.support.text.csv_files import CsvTable, Reading, Row
 
 LINES_MAX = 20_000
 """Ten for each student of the largest class: a report of attendance has one for each visit."""

@@ -14,7 +14,7 @@ from xml.parsers import expat
 from zipfile import ZipFile, ZipInfo
 
 from nonsuch.errors import LocalError
-from nonsuch.text.csv_files import CELLS_MAX, ROW_NUMBER_MAX, too_large_error
+from nonsuch.support.text.csv_files import CELLS_MAX, ROW_NUMBER_MAX, too_large_error
 
 PARTS_MAX = 2**16
 """Files in a workbook. Each sheet, chart and picture has a few."""

@@ -21,9 +21,9 @@ from openpyxl.worksheet._read_only import ReadOnlyWorksheet
 
 from nonsuch.class_lists.workbook_parts import UNPACKED_BYTES_MAX, WorkbookArchive
 from nonsuch.errors import LocalError
-from nonsuch.text import csv_files
-from nonsuch.text.csv_files import HEADER_ROWS_MAX, Row
-from nonsuch.text.encodings import read_bytes
+from nonsuch.support.text import csv_files
+from nonsuch.support.text.csv_files import HEADER_ROWS_MAX, Row
+from nonsuch.support.text.encodings import read_bytes
 
 SHEETS_MAX = 100
 """The table is in one of the first sheets."""

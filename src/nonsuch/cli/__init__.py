@@ -8,7 +8,7 @@ import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from nonsuch.system.signals import forget_interrupt, install_handler
+from nonsuch.support.system.signals import forget_interrupt, install_handler
 
 __all__ = ["EXIT_BAD_INPUT", "EXIT_NO", "EXIT_SIGNAL", "importing", "main"]
 

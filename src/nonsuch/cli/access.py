@@ -18,11 +18,11 @@ from nonsuch.live.tcp import Address, Wire, reason_of
 from nonsuch.protocols import service_detection
 from nonsuch.protocols.tokens import TOKEN_VARIABLE as TOKEN_VARIABLE
 from nonsuch.protocols.tokens import strip_token
-from nonsuch.system import quoting
-from nonsuch.system.durable_files import first_bytes
-from nonsuch.system.permissions import hiding_commands
-from nonsuch.text import invitations
-from nonsuch.text.addresses import (
+from nonsuch.support.system import quoting
+from nonsuch.support.system.durable_files import first_bytes
+from nonsuch.support.system.permissions import hiding_commands
+from nonsuch.support.text import invitations
+from nonsuch.support.text.addresses import (
     MINING_PAGE,
     THIS_MACHINE,
     HostPort,
@@ -30,7 +30,7 @@ from nonsuch.text.addresses import (
     parse_host_port,
     refuse_url_list,
 )
-from nonsuch.text.encodings import ansi_guess, decode_text
+from nonsuch.support.text.encodings import ansi_guess, decode_text
 
 POOL_PORT = service_detection.POOL.port
 """The default port of a pool."""

@@ -16,8 +16,13 @@ from nonsuch.cli import EXIT_NO
 from nonsuch.cli.puzzle_options import PuzzleTask
 from nonsuch.cli.terminal import errors, output, print_json, printable_json, warn
 from nonsuch.search.proof_series import Series
-from nonsuch.text import formatting
-from nonsuch.text.formatting import format_count, format_duration, format_hashes, format_rate
+from nonsuch.support.text import formatting
+from nonsuch.support.text.formatting import (
+    format_count,
+    format_duration,
+    format_hashes,
+    format_rate,
+)
 
 _ONLY_RANK = (
     "a search compares only the first 64 digits of a hash, and the other digits of this one miss"

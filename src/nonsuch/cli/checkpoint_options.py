@@ -19,10 +19,10 @@ from nonsuch import LocalError
 from nonsuch.cli.puzzle_options import PuzzleTask, TargetOptions, TypedQuestion
 from nonsuch.cli.terminal import errors, printable
 from nonsuch.live.checkpoints import Checkpoint, Command, SavedSearch, key_of, read_search
-from nonsuch.system import quoting
-from nonsuch.system.durable_files import state_folder
-from nonsuch.text.formatting import format_duration, plural
-from nonsuch.text.program_name import option_of, program
+from nonsuch.support.system import quoting
+from nonsuch.support.system.durable_files import state_folder
+from nonsuch.support.text.formatting import format_duration, plural
+from nonsuch.support.text.program_name import option_of, program
 from nonsuch.work.presets import preset_named
 from nonsuch.work.questions import TEMPLATE, Subject
 

@@ -13,7 +13,7 @@ from nonsuch.cli import usage_hints
 from nonsuch.cli.click_parameters import click_parameter
 from nonsuch.cli.options import is_typed
 from nonsuch.cli.parameter_types import parameters_of
-from nonsuch.text.invitations import has_invitation, read_address
+from nonsuch.support.text.invitations import has_invitation, read_address
 
 
 class FunctionCommand(click.Command):

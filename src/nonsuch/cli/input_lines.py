@@ -19,8 +19,8 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import suppress
 
 from nonsuch import LocalError
-from nonsuch.system.console import input_chunks
-from nonsuch.text import encodings
+from nonsuch.support.system.console import input_chunks
+from nonsuch.support.text import encodings
 
 _log = logging.getLogger("nonsuch")
 

@@ -11,9 +11,9 @@ from nonsuch.cli.terminal import warn
 from nonsuch.errors import as_local_error, shown
 from nonsuch.search.message_input import MESSAGE_BYTES_MAX, hex_message, text_message
 from nonsuch.search.target_options import Wording, parse_target
-from nonsuch.text.encodings import decode_text
-from nonsuch.text.program_name import option_of
-from nonsuch.text.quantities import check_bounds, parse_number
+from nonsuch.support.text.encodings import decode_text
+from nonsuch.support.text.program_name import option_of
+from nonsuch.support.text.quantities import check_bounds, parse_number
 from nonsuch.work.hashcash_mail import is_mail
 from nonsuch.work.puzzle import DIGEST_DIGITS
 
@@ -48,7 +48,7 @@ def check_threads(threads: object) -> None:
 
 def check_processes(processes: int | None) -> None:
     """Raise `LocalError` for a number of processes that would only need memory."""
-    from nonsuch.system.resource_limits import installed_processors
+    from nonsuch.support.system.resource_limits import installed_processors
 
     most = PROCESSES_PER_PROCESSOR_MAX * installed_processors()
     check_bounds(processes or 1, "--processes", 1, most)

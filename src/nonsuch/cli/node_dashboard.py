@@ -28,8 +28,8 @@ from nonsuch.cli.logs import Logger
 from nonsuch.cli.terminal import errors, printable
 from nonsuch.live.driver import Node
 from nonsuch.reporting import Fact
-from nonsuch.text.addresses import PORT_MAX, THIS_MACHINE, HostPort, is_loopback, own_host
-from nonsuch.text.quantities import check_bounds, parse_number
+from nonsuch.support.text.addresses import PORT_MAX, THIS_MACHINE, HostPort, is_loopback, own_host
+from nonsuch.support.text.quantities import check_bounds, parse_number
 from nonsuch.web.fleet import Fleet, ProcessStarted
 from nonsuch.web.observations import observed_fact
 from nonsuch.web.rows import About

@@ -10,9 +10,9 @@ import re
 from dataclasses import replace
 
 from nonsuch import Alphabet, Decimal, Hex, LocalError, Mask, Proof, Puzzle
-from nonsuch.basics.numerals import whole_numeral
 from nonsuch.cli.inputs import parse_nonce
-from nonsuch.system.quoting import quote
+from nonsuch.support.basics.numerals import whole_numeral
+from nonsuch.support.system.quoting import quote
 from nonsuch.work.nonce import WIDTH_MAX, TextEncoding
 from nonsuch.work.questions import TEMPLATE, Question
 

@@ -14,7 +14,7 @@ from nonsuch.cli.inputs import FLAGS, parse_nonce, read_message
 from nonsuch.cli.terminal import printable, printable_json, warn
 from nonsuch.search.target_options import TargetOptions as TargetOptions
 from nonsuch.search.target_options import hex_digits
-from nonsuch.text.formatting import format_characters
+from nonsuch.support.text.formatting import format_characters
 from nonsuch.work import bitcoin_header
 from nonsuch.work.hashes import hash_function
 from nonsuch.work.presets import preset_named

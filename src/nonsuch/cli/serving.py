@@ -39,11 +39,11 @@ from nonsuch.live.tcp import Address, Listener, reason_of
 from nonsuch.node import LOCAL, Clock, Core, Received
 from nonsuch.protocols.tokens import UPSTREAM_TOKEN_VARIABLE
 from nonsuch.reporting import Measured
-from nonsuch.system.durable_files import state_folder
-from nonsuch.system.open_files import files_advice, open_files_max
-from nonsuch.system.quoting import join
+from nonsuch.support.system.durable_files import state_folder
+from nonsuch.support.system.open_files import files_advice, open_files_max
+from nonsuch.support.system.quoting import join
+from nonsuch.support.text.addresses import HostPort
 from nonsuch.tally import COUNT_VARIABLE
-from nonsuch.text.addresses import HostPort
 
 if TYPE_CHECKING:
     from nonsuch.cli.node_dashboard import NodeDashboard

@@ -10,11 +10,11 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from nonsuch.system.console import has_few_symbols, is_in_background, may_be_recoded
-from nonsuch.text.encodings import escape_controls, json_escapes
-from nonsuch.text.encodings import printable as printable
-from nonsuch.text.streams import errors as errors
-from nonsuch.text.streams import output as output
+from nonsuch.support.system.console import has_few_symbols, is_in_background, may_be_recoded
+from nonsuch.support.text.encodings import escape_controls, json_escapes
+from nonsuch.support.text.encodings import printable as printable
+from nonsuch.support.text.streams import errors as errors
+from nonsuch.support.text.streams import output as output
 
 if TYPE_CHECKING:
     from rich.console import RenderableType

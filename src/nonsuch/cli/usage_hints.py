@@ -10,8 +10,8 @@ import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 
 from nonsuch import LocalError
-from nonsuch.basics.numerals import whole_numeral
-from nonsuch.text.program_name import option_of
+from nonsuch.support.basics.numerals import whole_numeral
+from nonsuch.support.text.program_name import option_of
 from nonsuch.work.hashes import hash_function
 from nonsuch.work.presets import PRESETS
 

@@ -24,7 +24,7 @@ from nonsuch.errors import LocalError
 from nonsuch.fleets.message_counts import REPORT_SECONDS, MessageCounter
 from nonsuch.fleets.random_payments import SENDER, Payment
 from nonsuch.scenarios.plans import Member, MemberFactory, Plan
-from nonsuch.text.formatting import plural
+from nonsuch.support.text.formatting import plural
 from nonsuch.web import fleet
 from nonsuch.web.fleet import Fleet, UnknownNode, Unsupported
 from nonsuch.web.observations import Observation, observed_fact

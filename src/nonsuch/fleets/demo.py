@@ -13,7 +13,7 @@ import msgspec
 
 from nonsuch.errors import LocalError
 from nonsuch.fleets.processes import Demonstrated, ProcessFleet
-from nonsuch.system.timers import timeout
+from nonsuch.support.system.timers import timeout
 from nonsuch.web.fleet import ProcessEnded
 from nonsuch.web.observations import Observation, event_name
 

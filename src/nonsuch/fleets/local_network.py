@@ -14,15 +14,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Generic, Literal, TypeVar
 
-from nonsuch.basics.plain_numbers import whole_number_within
 from nonsuch.errors import LocalError
 from nonsuch.fleets.base import NodeStatus
 from nonsuch.fleets.localhost import LocalHost
 from nonsuch.fleets.program_fleet import START_SECONDS, ProgramFleet, ProgramSetup
 from nonsuch.live.data_folders import kept_folder, temporary_folder
 from nonsuch.search.engines.background_loop import BackgroundLoop
-from nonsuch.system.interruptible_waits import result_of
-from nonsuch.text.addresses import PORT_MAX
+from nonsuch.support.basics.plain_numbers import whole_number_within
+from nonsuch.support.system.interruptible_waits import result_of
+from nonsuch.support.text.addresses import PORT_MAX
 
 ProcessState = Literal["running", "frozen", "dead"]
 

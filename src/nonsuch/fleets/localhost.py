@@ -14,15 +14,15 @@ from zlib import crc32
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import KernelUnavailable, LocalError, as_local_error
 from nonsuch.fleets.message_counts import MessageCounter
 from nonsuch.live.sockets.proxies import Proxies
 from nonsuch.search.machine import default_threads
-from nonsuch.system.durable_files import first_bytes, write_common, write_private
-from nonsuch.system.open_files import OPEN_FILES_MODEST, open_files_max
-from nonsuch.system.sockets import held_port, reserve_port
-from nonsuch.text.addresses import PORT_MAX
+from nonsuch.support.basics.bounded_dict import BoundedDict
+from nonsuch.support.system.durable_files import first_bytes, write_common, write_private
+from nonsuch.support.system.open_files import OPEN_FILES_MODEST, open_files_max
+from nonsuch.support.system.sockets import held_port, reserve_port
+from nonsuch.support.text.addresses import PORT_MAX
 from nonsuch.web.fleet import Unsupported
 from nonsuch.work.target import Target
 

@@ -17,14 +17,14 @@ from typing import NoReturn, cast
 
 import msgspec
 
-from nonsuch.basics.plain_numbers import plain_number, whole_number, whole_number_within
 from nonsuch.errors import LocalError, shown, validate_text
 from nonsuch.fleets.simulated import NODES_MAX, SimulatedFleet
-from nonsuch.system.signals import interrupt_postponed
+from nonsuch.support.basics.plain_numbers import plain_number, whole_number, whole_number_within
+from nonsuch.support.system.signals import interrupt_postponed
+from nonsuch.support.text.drawing import Drawing
+from nonsuch.support.text.formatting import format_duration
+from nonsuch.support.text.rows import Rows, escape_markup
 from nonsuch.tally import HashesCounted
-from nonsuch.text.drawing import Drawing
-from nonsuch.text.formatting import format_duration
-from nonsuch.text.rows import Rows, escape_markup
 from nonsuch.web.actions import NAME_CHARACTERS_MAX, UPTO_MAX
 from nonsuch.web.fleet import SENDER, CoinOrder
 from nonsuch.web.observations import Observation, event_name

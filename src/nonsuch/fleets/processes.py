@@ -29,11 +29,11 @@ from nonsuch.live.driver import Node
 from nonsuch.protocols.tokens import OFFER_VARIABLE, TOKEN_VARIABLE
 from nonsuch.reporting import Fact
 from nonsuch.scenarios.plans import Member, MemberFactory, Plan
-from nonsuch.subprocesses.interpreters import command_of
-from nonsuch.system.processes import describe_exit
-from nonsuch.system.timers import timeout
+from nonsuch.support.subprocesses.interpreters import command_of
+from nonsuch.support.system.processes import describe_exit
+from nonsuch.support.system.timers import timeout
+from nonsuch.support.text.program_name import program
 from nonsuch.tally import COUNT_VARIABLE, HashesCounted
-from nonsuch.text.program_name import program
 from nonsuch.web.observations import LINE, Observation, event_name, observed_line
 from nonsuch.web.rows import About
 

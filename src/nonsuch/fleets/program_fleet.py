@@ -18,8 +18,8 @@ from nonsuch.fleets.localhost import HOST, LocalHost
 from nonsuch.fleets.processes import ERROR_PREFIX, ProcessFleet
 from nonsuch.live.log_handlers import log_warning
 from nonsuch.protocols.tokens import random_token
-from nonsuch.system.processes import describe_exit
-from nonsuch.system.timers import timeout
+from nonsuch.support.system.processes import describe_exit
+from nonsuch.support.system.timers import timeout
 
 if TYPE_CHECKING:
     from nonsuch.web.server import RunningDashboard

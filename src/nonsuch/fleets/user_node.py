@@ -11,7 +11,7 @@ from pathlib import Path
 
 from nonsuch.errors import LocalError
 from nonsuch.node import Core, Effect, Event
-from nonsuch.text.user_scripts import describe_mistake, load_script
+from nonsuch.support.text.user_scripts import describe_mistake, load_script
 
 
 class UserNode:

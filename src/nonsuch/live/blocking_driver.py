@@ -25,8 +25,8 @@ from nonsuch.live.sockets import connections, service_calls
 from nonsuch.live.sockets.outgoing import ANSWER_BYTES, Address, connect_blocking
 from nonsuch.live.sockets.service_calls import OtherService, describe_unreachable
 from nonsuch.protocols import service_detection
-from nonsuch.system.sockets import hang_up, keep_alive, ready_sockets
-from nonsuch.system.timers import TimeLimit
+from nonsuch.support.system.sockets import hang_up, keep_alive, ready_sockets
+from nonsuch.support.system.timers import TimeLimit
 
 
 class BlockingNode[C: node.Core]:

@@ -28,9 +28,9 @@ from nonsuch.live.journal.file import write_new
 from nonsuch.live.journal.lines import BEGINNING, Damaged, Reader, Unreadable
 from nonsuch.node import Persist
 from nonsuch.search.proof_series import SavedProgress, Series
-from nonsuch.system.files import remove
-from nonsuch.system.locks import claimed, open_locked
-from nonsuch.system.quoting import quote
+from nonsuch.support.system.files import remove
+from nonsuch.support.system.locks import claimed, open_locked
+from nonsuch.support.system.quoting import quote
 from nonsuch.work.puzzle import Proof
 from nonsuch.work.questions import Question
 from nonsuch.work.templates import form_of

@@ -19,11 +19,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from nonsuch.errors import LocalError, as_local_error
-from nonsuch.system import permissions
-from nonsuch.system.durable_files import discard, draft_path
-from nonsuch.system.files import open_file, remove_folder, replace
-from nonsuch.system.forks import close_unshared, keep_from_forks
-from nonsuch.system.locks import try_lock, try_lock_file
+from nonsuch.support.system import permissions
+from nonsuch.support.system.durable_files import discard, draft_path
+from nonsuch.support.system.files import open_file, remove_folder, replace
+from nonsuch.support.system.forks import close_unshared, keep_from_forks
+from nonsuch.support.system.locks import try_lock, try_lock_file
 
 PREFIX = "nonsuch-"
 LOCK = "owner.lock"

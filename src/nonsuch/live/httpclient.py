@@ -22,7 +22,7 @@ import h11
 
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.live.sockets.outgoing import connect_host, resolve_tcp
-from nonsuch.text.addresses import HostPort, Url, is_loopback
+from nonsuch.support.text.addresses import HostPort, Url, is_loopback
 
 READ_BYTES = 2**18
 WRITE_BYTES = 2**16

@@ -24,7 +24,7 @@ from uvicorn.protocols.http.h11_impl import H11Protocol
 from uvicorn.server import ServerState
 
 from nonsuch.live.sockets.listeners import open_server
-from nonsuch.system.timers import Timer
+from nonsuch.support.system.timers import Timer
 
 if TYPE_CHECKING:
     from starlette.types import ASGIApp

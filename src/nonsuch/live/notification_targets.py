@@ -21,10 +21,10 @@ from nonsuch.errors import RemoteProtocolError
 from nonsuch.live.httpclient import USUAL_PORTS, HttpClient, HttpReply
 from nonsuch.live.notifications import SendOutcome
 from nonsuch.live.tcp import reason_of
-from nonsuch.system.processes import Group
-from nonsuch.system.programs import startable
-from nonsuch.system.timers import timeout
-from nonsuch.text.addresses import parse_url
+from nonsuch.support.system.processes import Group
+from nonsuch.support.system.programs import startable
+from nonsuch.support.system.timers import timeout
+from nonsuch.support.text.addresses import parse_url
 
 ANSWER_SECONDS = 20.0
 """How long a receiver may take."""

@@ -16,11 +16,11 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 
 from nonsuch.live.data_folders import PREFIX, temporary_folder
-from nonsuch.system.durable_files import discard, state_folder
-from nonsuch.system.locks import is_locked, try_lock_file
-from nonsuch.system.network_interfaces import loopback_id
-from nonsuch.system.permissions import ensure_private_folder, is_ours
-from nonsuch.system.processes import is_own_process
+from nonsuch.support.system.durable_files import discard, state_folder
+from nonsuch.support.system.locks import is_locked, try_lock_file
+from nonsuch.support.system.network_interfaces import loopback_id
+from nonsuch.support.system.permissions import ensure_private_folder, is_ours
+from nonsuch.support.system.processes import is_own_process
 
 
 def _file_name(host: str, port: int | str, process: int | str) -> str:

@@ -26,11 +26,11 @@ from nonsuch.errors import LocalError, as_local_error
 from nonsuch.live.sockets.pinning import fingerprint_of
 from nonsuch.live.user_identity import own_name
 from nonsuch.protocols.tokens import random_token
-from nonsuch.system.durable_files import state_folder, write_private, write_private_once
-from nonsuch.system.files import remove, sync_folder
-from nonsuch.system.locks import try_lock_file
-from nonsuch.system.permissions import ensure_private_folder
-from nonsuch.text.encodings import read_text
+from nonsuch.support.system.durable_files import state_folder, write_private, write_private_once
+from nonsuch.support.system.files import remove, sync_folder
+from nonsuch.support.system.locks import try_lock_file
+from nonsuch.support.system.permissions import ensure_private_folder
+from nonsuch.support.text.encodings import read_text
 
 FILE_BYTES_MAX = 2**16
 """A certificate and its private key have some 700 bytes."""

@@ -22,11 +22,11 @@ from nonsuch.errors import LocalError
 from nonsuch.live.child_processes import end_with_parent
 from nonsuch.live.driver import Node
 from nonsuch.search.engines.background_loop import run_beside
-from nonsuch.subprocesses.refused_threads import may_start_threads
-from nonsuch.system.event_loop import crowd_loop, new_loop, run_in_loop
-from nonsuch.system.open_files import open_files_max
-from nonsuch.system.signals import ENDING
-from nonsuch.system.timers import timeout
+from nonsuch.support.subprocesses.refused_threads import may_start_threads
+from nonsuch.support.system.event_loop import crowd_loop, new_loop, run_in_loop
+from nonsuch.support.system.open_files import open_files_max
+from nonsuch.support.system.signals import ENDING
+from nonsuch.support.system.timers import timeout
 
 __all__ = ["open_files_max", "run", "run_until_signal"]
 

@@ -30,9 +30,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
-from nonsuch.system.files import open_file, remove, replace, sync, sync_folder
-from nonsuch.system.locks import lock_bytes
-from nonsuch.system.permissions import copy_ownership, create_private
+from nonsuch.support.system.files import open_file, remove, replace, sync, sync_folder
+from nonsuch.support.system.locks import lock_bytes
+from nonsuch.support.system.permissions import copy_ownership, create_private
 
 BEGINNING = b"SQLite format 3\0"
 

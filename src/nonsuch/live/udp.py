@@ -43,7 +43,13 @@ from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.live.sockets.interfaces import SockAddress, look_up
 from nonsuch.live.tcp import reason_of
 from nonsuch.node import Backoff, Connected, Erred, Event, Received, Wire
-from nonsuch.system.sockets import SHARED, SHARES_PORT, Option, bound_socket, prefer_first_socket
+from nonsuch.support.system.sockets import (
+    SHARED,
+    SHARES_PORT,
+    Option,
+    bound_socket,
+    prefer_first_socket,
+)
 
 _log = logging.getLogger("nonsuch")
 

@@ -11,9 +11,9 @@ import secrets
 import socket
 from contextlib import suppress
 
-from nonsuch.system import durable_files
-from nonsuch.system.durable_files import first_bytes, state_folder
-from nonsuch.system.permissions import ensure_private_folder
+from nonsuch.support.system import durable_files
+from nonsuch.support.system.durable_files import first_bytes, state_folder
+from nonsuch.support.system.permissions import ensure_private_folder
 
 PERSON_BYTES = 16
 PERSON_CHARACTERS_MAX = 2 * PERSON_BYTES

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from nonsuch.errors import LocalError
-from nonsuch.text.quantities import parse_decimal, parse_number
+from nonsuch.support.text.quantities import parse_decimal, parse_number
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet
 

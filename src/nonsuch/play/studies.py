@@ -14,7 +14,7 @@ from nonsuch.study.parameter_values import Given, check_name, points_of
 from nonsuch.study.runner import ANY_PRECISION, FIRST_RUNS, Study
 from nonsuch.study.runs import LocalRunner, PointJob
 from nonsuch.study.web.fleet import StudyFleet
-from nonsuch.text.quantities import parse_number, parse_quantity
+from nonsuch.support.text.quantities import parse_number, parse_quantity
 
 REST_SECONDS = 0.06
 """Pause after each run, in which the page gets the plot and can ask for something."""

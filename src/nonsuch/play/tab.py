@@ -23,7 +23,7 @@ import msgspec
 
 from nonsuch.errors import LocalError
 from nonsuch.play.launcher import Launched, Setting, launch_network
-from nonsuch.text.user_scripts import MODULE, describe_mistake, line_of, loaded_file
+from nonsuch.support.text.user_scripts import MODULE, describe_mistake, line_of, loaded_file
 from nonsuch.web import actions
 from nonsuch.web.feed import FeedClient
 from nonsuch.web.fleet import NotAdmitted

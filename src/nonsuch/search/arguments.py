@@ -12,10 +12,10 @@ import os
 import time
 from typing import TypedDict
 
-from nonsuch.basics.once_log import log_once
-from nonsuch.basics.plain_numbers import whole_number
 from nonsuch.errors import LocalError, shown
 from nonsuch.search.target_options import TargetOptions, Wording
+from nonsuch.support.basics.once_log import log_once
+from nonsuch.support.basics.plain_numbers import whole_number
 from nonsuch.work import hashcash
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Puzzle, as_bytes

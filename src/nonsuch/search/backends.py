@@ -44,9 +44,9 @@ from nonsuch.search.generators.shaext import shaext_module
 from nonsuch.search.generators.trace import Layout
 from nonsuch.search.generators.vector_assembly import LANES
 from nonsuch.search.generators.word_tables import DERIVED_COLUMNS_MAX, Words, aligned_words
-from nonsuch.system import processors
-from nonsuch.system.clock import thread_ns
-from nonsuch.system.forks import free_in_forks
+from nonsuch.support.system import processors
+from nonsuch.support.system.clock import thread_ns
+from nonsuch.support.system.forks import free_in_forks
 
 FEATURES_VARIABLE = "NONSUCH_CPU_FEATURES"
 NO_FEATURES = "none"

@@ -17,9 +17,9 @@ from pathlib import Path
 
 import platformdirs
 
-from nonsuch.basics.once_log import log_once
-from nonsuch.system.files import MOMENT_SECONDS, remove, replace
-from nonsuch.system.permissions import create_private, ensure_private_folder, only_we_write
+from nonsuch.support.basics.once_log import log_once
+from nonsuch.support.system.files import MOMENT_SECONDS, remove, replace
+from nonsuch.support.system.permissions import create_private, ensure_private_folder, only_we_write
 
 CACHE_VARIABLE = "NONSUCH_CACHE"
 """Environment variable: another folder for the cache, or `off`."""

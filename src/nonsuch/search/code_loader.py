@@ -13,7 +13,6 @@ import threading
 from collections.abc import Callable, Hashable
 from functools import partial
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search import backends
 from nonsuch.search.backends import COMPILED_MAX, FEATURES_VARIABLE, Kernel
@@ -22,8 +21,9 @@ from nonsuch.search.generators.hashes.algorithm import Algorithm, State
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.midstates import midstate
 from nonsuch.search.generators.trace import Layout
-from nonsuch.subprocesses.refused_threads import start_if_allowed
-from nonsuch.system.forks import free_in_forks
+from nonsuch.support.basics.bounded_dict import BoundedDict
+from nonsuch.support.subprocesses.refused_threads import start_if_allowed
+from nonsuch.support.system.forks import free_in_forks
 
 CODE_WORTH_NONCES = 150_000
 """What `hashlib` hashes in 0.1 s, and what is worth getting faster code."""

@@ -12,7 +12,7 @@ from nonsuch.work.puzzle import Proof
 from nonsuch.work.ranges import RangeSet
 
 if TYPE_CHECKING:
-    from nonsuch.text.rows import Printer
+    from nonsuch.support.text.rows import Printer
 
 
 @dataclass(frozen=True, slots=True)

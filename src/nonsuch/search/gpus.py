@@ -37,7 +37,7 @@ from nonsuch.search.gpu import buffers, webgpu
 from nonsuch.search.gpu.process import DriverFailed, GpuProcess, ProcessGpu, Program
 from nonsuch.search.halt import Halt
 from nonsuch.search.scanners import Scanner
-from nonsuch.system.forks import after_fork
+from nonsuch.support.system.forks import after_fork
 from nonsuch.work.puzzle import Puzzle
 
 SUFFIX_BYTES_MAX = 500

@@ -20,15 +20,15 @@ from math import inf
 from time import monotonic
 from typing import cast
 
-from nonsuch.basics.once_log import log_once
 from nonsuch.errors import LocalError
 from nonsuch.search.halt import Halt
 from nonsuch.search.scanners import HASHLIB_STEP_NONCES, HashlibScanner, Hits, hits_of
 from nonsuch.search.semaphore import FairSemaphore
-from nonsuch.subprocesses.interpreters import has_python
-from nonsuch.subprocesses.refused_threads import start_if_allowed
-from nonsuch.subprocesses.worker import Worker, WorkerLost
-from nonsuch.system.forks import after_fork
+from nonsuch.support.basics.once_log import log_once
+from nonsuch.support.subprocesses.interpreters import has_python
+from nonsuch.support.subprocesses.refused_threads import start_if_allowed
+from nonsuch.support.subprocesses.worker import Worker, WorkerLost
+from nonsuch.support.system.forks import after_fork
 from nonsuch.work.nonce import NonceEncoding
 from nonsuch.work.puzzle import Puzzle
 

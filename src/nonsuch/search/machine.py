@@ -12,9 +12,9 @@ from collections.abc import Iterator
 from nonsuch.errors import LocalError
 from nonsuch.search.halt import Halt
 from nonsuch.search.semaphore import FairSemaphore
-from nonsuch.system.forks import after_fork
-from nonsuch.system.memory_pages import Pages
-from nonsuch.system.resource_limits import memory_limit, processor_count, processor_quota
+from nonsuch.support.system.forks import after_fork
+from nonsuch.support.system.memory_pages import Pages
+from nonsuch.support.system.resource_limits import memory_limit, processor_count, processor_quota
 from nonsuch.work.hashes import HashFunction
 
 MEMORY_SHARE = 0.5

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import binascii
 
-from nonsuch.basics.hex_digits import joined_digits
 from nonsuch.errors import LocalError
-from nonsuch.text.encodings import ansi_guess, decode_text
+from nonsuch.support.basics.hex_digits import joined_digits
+from nonsuch.support.text.encodings import ansi_guess, decode_text
 
 MESSAGE_BYTES_MAX = 64 * 2**20
 """A larger file is more likely the wrong file than a message."""

@@ -10,8 +10,8 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 
-from nonsuch.text.formatting import format_duration, format_hashes, format_part, format_rate
-from nonsuch.text.progress_bars import BarState, observer_of
+from nonsuch.support.text.formatting import format_duration, format_hashes, format_part, format_rate
+from nonsuch.support.text.progress_bars import BarState, observer_of
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.questions import expected_work
 from nonsuch.work.target import Target

@@ -45,8 +45,8 @@ from nonsuch.search.scanners import (
 )
 from nonsuch.search.scrypt import ScryptScanner, memory_for, scrypt_code, tables_for, tables_pay_off
 from nonsuch.search.segments import Segment, Segments, warn_of_slow_way
-from nonsuch.subprocesses.refused_threads import WORKER_FILES
-from nonsuch.system.open_files import count_with_files
+from nonsuch.support.subprocesses.refused_threads import WORKER_FILES
+from nonsuch.support.system.open_files import count_with_files
 from nonsuch.work.nonce import NONCE_COUNT_MAX
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target

@@ -23,7 +23,7 @@ from nonsuch.search.hash_cost import scaled_nonces
 from nonsuch.search.machine import spare_pages, thread_memory
 from nonsuch.search.scanners import NO_LIMIT, HashlibScanner, Limit
 from nonsuch.search.segments import warn_of_slow_way
-from nonsuch.system.memory_pages import Pages
+from nonsuch.support.system.memory_pages import Pages
 from nonsuch.work.nonce import digits_of, encode_nonces
 from nonsuch.work.puzzle import Puzzle, rank_table
 

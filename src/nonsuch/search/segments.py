@@ -11,7 +11,6 @@ import logging
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from nonsuch.basics.once_log import log_once
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.code_loader import CODE_WORTH_NONCES
 from nonsuch.search.generators.endings import Stems, stems_of
@@ -19,6 +18,7 @@ from nonsuch.search.generators.generic_kernel import GeneralCode
 from nonsuch.search.generators.hashes import algorithm_of
 from nonsuch.search.generators.layout import Field, width_at
 from nonsuch.search.generators.trace import Layout
+from nonsuch.support.basics.once_log import log_once
 from nonsuch.work.puzzle import BLOCK_SIZE, Puzzle
 
 _log = logging.getLogger(__name__)

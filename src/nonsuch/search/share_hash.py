@@ -31,7 +31,7 @@ from nonsuch.search.generators.hashes.sha256 import INITIAL_STATE, SHA256
 from nonsuch.search.generators.llvm_text import vector_of
 from nonsuch.search.generators.shaext import VECTOR, block_code
 from nonsuch.search.generators.vector_ir import block_function, vector_declarations
-from nonsuch.system import processors
+from nonsuch.support.system import processors
 from nonsuch.work.presets import BITCOIN_HEADER_SIZE
 from nonsuch.work.puzzle import BLOCK_SIZE, DIGEST_SIZE, sha256d
 

@@ -21,7 +21,7 @@ from nonsuch.search.halt import Halt
 from nonsuch.search.progress import Progress, search_observer
 from nonsuch.search.proof_series import Series
 from nonsuch.search.tiny_search import has_searcher, tiny_outcome
-from nonsuch.text.progress_bars import Bar
+from nonsuch.support.text.progress_bars import Bar
 from nonsuch.work.goals import Goal
 from nonsuch.work.puzzle import Proof
 from nonsuch.work.questions import Question

@@ -13,10 +13,10 @@ from functools import partial
 from operator import eq, ge, le
 from typing import NamedTuple
 
-from nonsuch.basics.plain_numbers import whole_number
-from nonsuch.basics.word_lists import join_with_and
 from nonsuch.errors import LocalError
-from nonsuch.text.quantities import parse_number
+from nonsuch.support.basics.plain_numbers import whole_number
+from nonsuch.support.basics.word_lists import join_with_and
+from nonsuch.support.text.quantities import parse_number
 from nonsuch.work.puzzle import DIGEST_DIGITS, Puzzle
 from nonsuch.work.questions import Pattern, Question, Subject
 from nonsuch.work.target import ZERO_BITS_MAX, Target, refuse_puzzle_target_pair

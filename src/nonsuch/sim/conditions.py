@@ -13,8 +13,8 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass, fields
 
-from nonsuch.basics.plain_numbers import plain_number
 from nonsuch.errors import LocalError
+from nonsuch.support.basics.plain_numbers import plain_number
 
 __all__ = ["HOSTILE", "LAN", "PERFECT", "SECOND", "TORTURE", "Conditions"]
 

@@ -21,9 +21,9 @@ from itertools import count
 from typing import NamedTuple
 
 from nonsuch import node
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import LocalError
 from nonsuch.node import Core, Effect, Event, Searched
+from nonsuch.support.basics.bounded_dict import BoundedDict
 
 __all__ = ["Fault", "SealedWorld"]
 

@@ -7,8 +7,8 @@ from bisect import bisect_left
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.node import Event
+from nonsuch.support.basics.bounded_dict import BoundedDict
 from nonsuch.work.hashes import FAST_SECONDS
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target

@@ -14,8 +14,8 @@ from itertools import accumulate
 from random import Random
 from typing import NamedTuple
 
-from nonsuch.basics.plain_numbers import takes_numbers
 from nonsuch.errors import LocalError
+from nonsuch.support.basics.plain_numbers import takes_numbers
 
 
 class Find(NamedTuple):

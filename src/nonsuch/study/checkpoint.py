@@ -19,7 +19,7 @@ import msgspec
 from nonsuch.errors import as_local_error
 from nonsuch.study.experiment import Run, Value
 from nonsuch.study.runs import DoneRun, PointJob, RunTask, TimedRun
-from nonsuch.system.files import MOMENT_SECONDS, remove, retry_while_in_use
+from nonsuch.support.system.files import MOMENT_SECONDS, remove, retry_while_in_use
 
 NAME_CHARACTERS_MAX = 40
 

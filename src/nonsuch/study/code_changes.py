@@ -36,7 +36,7 @@ _UNCOMPARED = (
     *("copy.", "copyreg.", "pickle."),  # Libraries add to their tables when they are imported.
     *("nt.", "posix."),  # They hold the environment. `os` has their functions too.
     *("inspect.", "linecache.", "tokenize.", "traceback.", "typing.", "nonsuch.study.workers."),
-    *("nonsuch.subprocesses.", "nonsuch.basics.once_log."),
+    *("nonsuch.support.subprocesses.", "nonsuch.support.basics.once_log."),
 )
 """Modules that hold the state of a process, or that only inspect code or hand out the runs."""
 

@@ -10,8 +10,8 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from typing import Literal, NamedTuple
 
-from nonsuch.basics.plain_numbers import plain_number
 from nonsuch.errors import LocalError
+from nonsuch.support.basics.plain_numbers import plain_number
 
 Value = int | float | str
 

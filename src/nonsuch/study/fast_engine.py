@@ -17,13 +17,13 @@ from heapq import heappop, heappush
 from itertools import accumulate, count
 from types import MappingProxyType
 
-from nonsuch.basics.plain_numbers import takes_numbers
 from nonsuch.errors import LocalError
 from nonsuch.sim.sealed import Fault
 from nonsuch.study.block_schedule import Find, stream
 from nonsuch.study.blocks import Blocks
 from nonsuch.study.network import Network
 from nonsuch.study.strategies import Strategy, View, check_known
+from nonsuch.support.basics.plain_numbers import takes_numbers
 
 _Strategies = Mapping[int, Strategy]
 

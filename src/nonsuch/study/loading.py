@@ -14,7 +14,6 @@ from importlib import import_module
 from itertools import chain, count, islice
 from pathlib import Path
 
-from nonsuch.basics.plain_numbers import whole_number
 from nonsuch.errors import LocalError, shown
 from nonsuch.study.experiment import Experiment, Parameter
 from nonsuch.study.experiments import EXPERIMENTS
@@ -22,7 +21,8 @@ from nonsuch.study.optimal_strategy import best_policy
 from nonsuch.study.parameter_values import VALUES_MAX, Given, check_name
 from nonsuch.study.seeding import global_generator, global_generators, seeded
 from nonsuch.study.strategies import Optimal, Strategy
-from nonsuch.text.user_scripts import MODULE, line_suffix, load_script
+from nonsuch.support.basics.plain_numbers import whole_number
+from nonsuch.support.text.user_scripts import MODULE, line_suffix, load_script
 
 RUN_BLOCKS_MIN, RUN_BLOCKS_MAX = 1_000, 1_000_000
 """In a shorter run, its beginning and its end change the result. A run keeps all its blocks in

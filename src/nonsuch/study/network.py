@@ -13,10 +13,10 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import cached_property
 from heapq import heappop, heappush
 
-from nonsuch.basics.plain_numbers import takes_numbers, whole_number
 from nonsuch.errors import LocalError
 from nonsuch.scenarios.plans import neighbours
 from nonsuch.study.block_schedule import stream
+from nonsuch.support.basics.plain_numbers import takes_numbers, whole_number
 
 NODES_MAX = 100_000
 

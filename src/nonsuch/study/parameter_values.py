@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from nonsuch.errors import LocalError, check_text, shown
 from nonsuch.study.experiment import Experiment, Parameter, Point, Value
-from nonsuch.text.quantities import check_bounds, parse_number, parse_quantity, unit_in
+from nonsuch.support.text.quantities import check_bounds, parse_number, parse_quantity, unit_in
 
 POINTS_MAX = 10_000
 """Ten runs of a second for each of them take a day on one processor."""

@@ -26,7 +26,7 @@ from nonsuch.study.blocks import Blocks
 from nonsuch.study.network import Network, no_link_error
 from nonsuch.study.strategic_miner import BlockNumbers, StrategicMiner
 from nonsuch.study.strategies import Strategy, View
-from nonsuch.text.user_scripts import describe_mistake
+from nonsuch.support.text.user_scripts import describe_mistake
 
 LEAD_BLOCKS_MAX = 100
 """Lead over the public chain at which the miner publishes its hidden branch. With most of the hash

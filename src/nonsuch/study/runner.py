@@ -12,7 +12,6 @@ from collections.abc import Callable, Iterator, Sequence
 from numbers import Real
 from typing import TYPE_CHECKING, NamedTuple, cast
 
-from nonsuch.basics.plain_numbers import plain_number, whole_number
 from nonsuch.errors import LocalError, shown
 from nonsuch.study.code_hash import code_hash
 from nonsuch.study.experiment import Experiment, Run
@@ -22,8 +21,9 @@ from nonsuch.study.reports.results import Results
 from nonsuch.study.runs import LocalRunner, PointJob, RunTask, TimedRun
 from nonsuch.study.strategies import Strategy
 from nonsuch.study.table import Result, best_estimate, check_columns
-from nonsuch.text.formatting import format_duration, plural
-from nonsuch.text.progress_bars import BarState, observer_of
+from nonsuch.support.basics.plain_numbers import plain_number, whole_number
+from nonsuch.support.text.formatting import format_duration, plural
+from nonsuch.support.text.progress_bars import BarState, observer_of
 
 if TYPE_CHECKING:
     from nonsuch.study.checkpoint import Checkpoint

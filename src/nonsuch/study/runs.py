@@ -7,11 +7,11 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
-from nonsuch.basics.plain_numbers import plain_number
 from nonsuch.errors import LocalError
 from nonsuch.study.experiment import Experiment, Luck, Point, Ratio, Run
 from nonsuch.study.seeding import seeded
-from nonsuch.text.user_scripts import Mistake, mistake_of
+from nonsuch.support.basics.plain_numbers import plain_number
+from nonsuch.support.text.user_scripts import Mistake, mistake_of
 
 
 class PointJob(NamedTuple):

@@ -17,7 +17,7 @@ from importlib.machinery import ModuleSpec
 from types import ModuleType
 
 from nonsuch.study.block_schedule import stream
-from nonsuch.system.forks import free_in_forks
+from nonsuch.support.system.forks import free_in_forks
 
 NUMPY = "numpy.random"
 

@@ -9,8 +9,8 @@ import math
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from nonsuch.basics.confidence_intervals import NORMAL_95, wilson_interval
 from nonsuch.study.experiment import Luck, Ratio, Theory
+from nonsuch.support.basics.confidence_intervals import NORMAL_95, wilson_interval
 
 FEW = 10
 """With fewer successes than this, their number says too little about its own spread."""

@@ -11,10 +11,10 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Iterable
 
-from nonsuch.basics.plain_numbers import takes_numbers
 from nonsuch.errors import LocalError, shown
 from nonsuch.study.blocks import Blocks
 from nonsuch.study.optimal_strategy import best_policy
+from nonsuch.support.basics.plain_numbers import takes_numbers
 
 Sender = Callable[[Iterable[int], Iterable[int] | None], None]
 

@@ -12,8 +12,8 @@ from nonsuch.errors import LocalError
 from nonsuch.study.code_hash import program_text
 from nonsuch.study.experiment import Experiment, Measure, Point, Run, Theory, Value
 from nonsuch.study.statistics import Estimate, corrected, distance, estimate
-from nonsuch.text.rows import columns_of
-from nonsuch.text.user_scripts import describe_mistake
+from nonsuch.support.text.rows import columns_of
+from nonsuch.support.text.user_scripts import describe_mistake
 from nonsuch.version import __version__
 
 ESTIMATES = ("value", "low", "high", "corrected", "corrected_low", "corrected_high")

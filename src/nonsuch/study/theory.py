@@ -11,8 +11,8 @@ from collections.abc import Callable
 from functools import lru_cache
 from itertools import accumulate, count, takewhile
 
-from nonsuch.basics.plain_numbers import takes_numbers
 from nonsuch.study.optimal_strategy import best_policy, lead_lengths
+from nonsuch.support.basics.plain_numbers import takes_numbers
 
 NEGLIGIBLE = 1e-30
 """A sum of chances ends at this one."""

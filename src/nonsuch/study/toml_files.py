@@ -17,7 +17,7 @@ from nonsuch.errors import LocalError
 from nonsuch.study.experiment import Experiment
 from nonsuch.study.loading import find_experiment
 from nonsuch.study.parameter_values import Given, check_name
-from nonsuch.text.encodings import ansi_guess, read_text
+from nonsuch.support.text.encodings import ansi_guess, read_text
 
 FILE_BYTES_MAX = 2**20
 """A larger file is not a statement of a study."""

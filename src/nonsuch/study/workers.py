@@ -35,10 +35,10 @@ from nonsuch.study.code_changes import Member, ModuleDigests, changes_to, state_
 from nonsuch.study.object_graph import CACHED, globals_in, is_importable, parts_of
 from nonsuch.study.runs import DoneRun, LocalRunner, NextTask, Outcome, PointJob, RunTask
 from nonsuch.study.seeding import AfterImport, global_generator, global_generators
-from nonsuch.subprocesses.executor import WorkerPool, result_of_seed
-from nonsuch.subprocesses.worker import send_note
-from nonsuch.system.interruptible_waits import POLL_SECONDS, result_of
-from nonsuch.text.user_scripts import MODULE, load_file, loaded_file
+from nonsuch.support.subprocesses.executor import WorkerPool, result_of_seed
+from nonsuch.support.subprocesses.worker import send_note
+from nonsuch.support.system.interruptible_waits import POLL_SECONDS, result_of
+from nonsuch.support.text.user_scripts import MODULE, load_file, loaded_file
 
 PRINTED_CHARACTERS_MAX = 2**16
 """A worker sends what a run has printed when the run ends, or when it has collected this much."""

@@ -38,7 +38,7 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, JSONResponse, Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from nonsuch.system.timers import timeout
+from nonsuch.support.system.timers import timeout
 from nonsuch.web.access_settings import CONTROL, Access, host_name
 
 BODY_BYTES_MAX = 512 * 1024

@@ -16,7 +16,7 @@ from msgspec.structs import force_setattr
 from nonsuch.errors import LocalError
 from nonsuch.live.sockets.interfaces import own_name_advice
 from nonsuch.protocols import tokens
-from nonsuch.text.addresses import ANY_ADDRESS, is_loopback
+from nonsuch.support.text.addresses import ANY_ADDRESS, is_loopback
 
 DASHBOARD_PORT = 8000
 """The dashboard's default port. If it is taken, the next free one is used."""

@@ -16,8 +16,8 @@ from typing import Annotated, Any, Literal, NamedTuple
 import msgspec
 from msgspec import Meta
 
-from nonsuch.basics.word_lists import join_with_and
 from nonsuch.errors import LocalError, UnknownJob, check_text, shown
+from nonsuch.support.basics.word_lists import join_with_and
 from nonsuch.web.feed import TooManyClients
 from nonsuch.web.fleet import (
     SENDER,

@@ -16,7 +16,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from nonsuch.errors import LocalError
-from nonsuch.text.addresses import MINING_PAGE, is_loopback
+from nonsuch.support.text.addresses import MINING_PAGE, is_loopback
 from nonsuch.web.access_settings import Access, host_name
 from nonsuch.web.fleet import Unsupported
 from nonsuch.web.mining.routes import NO_POOL

@@ -9,9 +9,9 @@ from __future__ import annotations
 from pathlib import Path
 from typing import NamedTuple
 
-from nonsuch.basics.person_names import SENDER as SENDER
 from nonsuch.errors import LocalError
 from nonsuch.reporting import Fact
+from nonsuch.support.basics.person_names import SENDER as SENDER
 from nonsuch.web.rows import About, Direction
 
 

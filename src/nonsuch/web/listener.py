@@ -7,8 +7,8 @@ import socket
 
 from nonsuch.errors import LocalError
 from nonsuch.live.sockets.listeners import bind_to_all
-from nonsuch.system.sockets import REUSE, bound_socket
-from nonsuch.text.addresses import PORT_MAX
+from nonsuch.support.system.sockets import REUSE, bound_socket
+from nonsuch.support.text.addresses import PORT_MAX
 
 PORTS_TRIED_MAX = 50
 """Ports to try after one that is taken."""

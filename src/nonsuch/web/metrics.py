@@ -22,7 +22,7 @@ from starlette.routing import Mount, Route
 from nonsuch.errors import LocalError
 from nonsuch.live.httpserver import HttpServer
 from nonsuch.reporting import Counter, Gauge, Measured
-from nonsuch.text.encodings import escape_controls
+from nonsuch.support.text.encodings import escape_controls
 
 if TYPE_CHECKING:
     from nonsuch.web.feed import Feed

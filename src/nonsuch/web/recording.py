@@ -35,10 +35,10 @@ import msgspec
 
 from nonsuch import registry
 from nonsuch.errors import LocalError, as_local_error
-from nonsuch.system.durable_files import discard
-from nonsuch.system.files import sync, sync_folder
-from nonsuch.system.permissions import create_private, ensure_private_folder
-from nonsuch.text.encodings import declared_encoding
+from nonsuch.support.system.durable_files import discard
+from nonsuch.support.system.files import sync, sync_folder
+from nonsuch.support.system.permissions import create_private, ensure_private_folder
+from nonsuch.support.text.encodings import declared_encoding
 from nonsuch.web.observations import FACT_CHARACTERS_MAX, Observation
 
 FORMAT = "nonsuch recording"

@@ -15,9 +15,9 @@ from contextlib import suppress
 from itertools import islice
 from typing import NamedTuple
 
-from nonsuch.basics.hex_digits import joined_digits
-from nonsuch.basics.plain_numbers import plain_number
 from nonsuch.errors import LocalError
+from nonsuch.support.basics.hex_digits import joined_digits
+from nonsuch.support.basics.plain_numbers import plain_number
 from nonsuch.work.json_messages import parse_json
 from nonsuch.work.puzzle import DIGEST_SIZE, as_bytes, sha256d
 from nonsuch.work.target import Target

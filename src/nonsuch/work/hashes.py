@@ -17,8 +17,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
-from nonsuch.basics.numerals import whole_numeral
 from nonsuch.errors import LocalError, install_advice
+from nonsuch.support.basics.numerals import whole_numeral
 
 NAME_CHARACTERS_MAX = 400
 """Room for all parameters and the longest salt."""

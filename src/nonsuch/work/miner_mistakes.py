@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from nonsuch.basics.word_lists import join_with_and
+from nonsuch.support.basics.word_lists import join_with_and
 from nonsuch.work.hashes import TWICE
 from nonsuch.work.nonce import Decimal, Raw
 from nonsuch.work.puzzle import Puzzle

@@ -20,8 +20,8 @@ from dataclasses import dataclass
 from itertools import accumulate, islice, product, repeat
 from typing import Literal, Protocol, TypeGuard
 
-from nonsuch.basics.plain_numbers import make_whole, whole_number
 from nonsuch.errors import LocalError, shown
+from nonsuch.support.basics.plain_numbers import make_whole, whole_number
 from nonsuch.work.pickles import added_field
 
 NONCE_COUNT_MAX = 2**64

@@ -13,8 +13,8 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
-from nonsuch.basics.plain_numbers import plain_number
 from nonsuch.errors import LocalError
+from nonsuch.support.basics.plain_numbers import plain_number
 from nonsuch.work.json_messages import parse_json
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.target import ZERO_BITS_MAX, Target

@@ -13,8 +13,8 @@ from contextlib import suppress
 from itertools import combinations
 from typing import NamedTuple
 
-from nonsuch.basics.word_lists import join_with_and
 from nonsuch.errors import LocalError
+from nonsuch.support.basics.word_lists import join_with_and
 from nonsuch.work import bitcoin_header
 from nonsuch.work.miner_mistakes import Attempt, Mistake, rules_out_luck
 from nonsuch.work.presets import PRESETS

@@ -25,7 +25,7 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator
 
-from nonsuch.basics.plain_numbers import whole_number
+from nonsuch.support.basics.plain_numbers import whole_number
 
 
 class RangeSet:

@@ -11,7 +11,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from nonsuch.basics import bech32
 from nonsuch.chain.validation import InsufficientWork, InvalidBlock, TimestampTooNew
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer.block import Block, BranchEnd, Template, Transaction, target_of_bits
@@ -19,6 +18,7 @@ from nonsuch.networks.peer.coins import keys, rule
 from nonsuch.networks.peer.coins.payment import COINBASE, FIELDS, Transfer, payment_text
 from nonsuch.networks.peer.server.shared_state import new_ledger
 from nonsuch.networks.peer.settings import PeerSettings
+from nonsuch.support.basics import bech32
 from tests.networks.peer import coin_verifier
 from tests.networks.peer.coins import (
     ALICE,

@@ -6,10 +6,10 @@ import itertools
 import pytest
 from msgspec.structs import replace
 
-from nonsuch.basics.token_buckets import REPORTS_BURST
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.dialects import proof_mistakes
 from nonsuch.networks.peer.dialects.messages import HeartbeatAnswer, Reward, UpdateProof
+from nonsuch.support.basics.token_buckets import REPORTS_BURST
 from tests.networks.peer.test_dialect_peer import Desk, chain, sent, told
 
 

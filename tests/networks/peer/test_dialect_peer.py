@@ -14,7 +14,6 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from nonsuch.basics.token_buckets import Budget
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
@@ -68,6 +67,7 @@ from nonsuch.node import (
 )
 from nonsuch.sim.network import LAN, Wires
 from nonsuch.sim.world import World
+from nonsuch.support.basics.token_buckets import Budget
 from nonsuch.work.presets import peer as original_puzzle
 from tests.networks.bench import Bench
 

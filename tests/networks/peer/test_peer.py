@@ -13,7 +13,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from nonsuch.basics.token_buckets import Budget
 from nonsuch.chain.tree import Invalid
 from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.live.journal import Journal
@@ -46,6 +45,7 @@ from nonsuch.node import (
     Started,
     Stopping,
 )
+from nonsuch.support.basics.token_buckets import Budget
 from nonsuch.work.nonce import Raw
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target

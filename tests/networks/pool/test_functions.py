@@ -42,7 +42,7 @@ from nonsuch.node import Connected, Received, Search, Started
 from nonsuch.scenarios.base import play_seed
 from nonsuch.scenarios.cores import TamperingCore
 from nonsuch.sim.world import World
-from nonsuch.text.addresses import HostPort
+from nonsuch.support.text.addresses import HostPort
 from nonsuch.work.hashes import hash_function
 from tests.networks.pool.table import (
     FORM,

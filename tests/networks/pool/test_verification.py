@@ -22,7 +22,7 @@ from nonsuch.networks.pool.submitting.verification import (
     verify_answer,
 )
 from nonsuch.protocols.frames import framed
-from nonsuch.text.addresses import HostPort
+from nonsuch.support.text.addresses import HostPort
 from nonsuch.work.questions import Subject
 from tests.cli.conftest import run_here
 from tests.networks.pool.table import PUZZLE, hits, lowest, rank, submit

@@ -32,7 +32,7 @@ from nonsuch.class_lists.identity import Identity
 from nonsuch.class_lists.matching import Matcher, surest
 from nonsuch.class_lists.rows import ListRow
 from nonsuch.class_lists.table_layout import NUMBER_DIGITS_MIN
-from nonsuch.text.encodings import read_text
+from nonsuch.support.text.encodings import read_text
 
 METADATA_BYTES_MAX = 2**28
 """The file has the output of each attempt of each student."""

@@ -15,7 +15,7 @@ from nonsuch.checking.marking.safe_copy import Copier, NoRoom, Room, as_copy_err
 from nonsuch.checking.marking.submission_names import label_of
 from nonsuch.class_lists.rows import STUDENTS_MAX
 from nonsuch.errors import LocalError, as_local_error
-from nonsuch.system.files import remove_foreign_folder
+from nonsuch.support.system.files import remove_foreign_folder
 
 METADATA = "submission_metadata.yml"
 """Gradescope's file with the students of each folder."""

@@ -22,8 +22,8 @@ from pathlib import Path
 from nonsuch.checking.marking import safe_copy
 from nonsuch.checking.marking.safe_copy import ARCHIVE, LITTER, valid_name
 from nonsuch.checking.results import CheckReport
-from nonsuch.system.programs import candidate_files, has_folder
-from nonsuch.text.csv_files import fold_name
+from nonsuch.support.system.programs import candidate_files, has_folder
+from nonsuch.support.text.csv_files import fold_name
 
 UNPACKED = ".unpacked"
 """The folder with the files of `hw.zip` is `hw.zip.unpacked`."""

@@ -23,8 +23,8 @@ from nonsuch.class_lists.class_list import ClassList
 from nonsuch.class_lists.course_systems import worksheet_of
 from nonsuch.class_lists.gradebook import Grade
 from nonsuch.class_lists.rows import ListRow
-from nonsuch.system import quoting
-from nonsuch.text.csv_files import SEPARATORS
+from nonsuch.support.system import quoting
+from nonsuch.support.text.csv_files import SEPARATORS
 
 MISSING, SEVERAL, NOT_CHECKED = "no submission", "several submissions", "not checked"
 """The verdicts of rows without a report."""

@@ -17,7 +17,7 @@ from typing import IO, NamedTuple
 
 from nonsuch.checking.marking.archives import Member, Unreadable, entries_of
 from nonsuch.errors import LocalError
-from nonsuch.system.programs import try_make_executable
+from nonsuch.support.system.programs import try_make_executable
 
 
 class CopyLimits(NamedTuple):

@@ -24,8 +24,13 @@ from nonsuch.class_lists.class_list import ClassList
 from nonsuch.class_lists.course_systems import System
 from nonsuch.class_lists.rows import STUDENTS_MAX
 from nonsuch.errors import LocalError, as_local_error
-from nonsuch.system.files import remove_foreign_folder
-from nonsuch.system.programs import HOW_EXECUTABLE, find_program, has_folder, try_make_executable
+from nonsuch.support.system.files import remove_foreign_folder
+from nonsuch.support.system.programs import (
+    HOW_EXECUTABLE,
+    find_program,
+    has_folder,
+    try_make_executable,
+)
 
 _INDEX = "index.html"
 """Brightspace's page with the comments of the students."""

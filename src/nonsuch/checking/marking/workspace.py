@@ -29,7 +29,7 @@ from nonsuch.checking.marking.submissions import (
     pick_program,
 )
 from nonsuch.errors import as_local_error
-from nonsuch.system.programs import forbids_programs
+from nonsuch.support.system.programs import forbids_programs
 
 OWN_LEVELS = 8
 """Folders above a copy that belong to it alone."""

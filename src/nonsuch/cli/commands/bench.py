@@ -10,8 +10,8 @@ from nonsuch.cli import options
 from nonsuch.cli.options import option
 from nonsuch.cli.terminal import live_line, output, print_result
 from nonsuch.search.measure import CASES, Case, Comparison, compare
-from nonsuch.text.formatting import format_rate
-from nonsuch.text.rows import align_columns
+from nonsuch.support.text.formatting import format_rate
+from nonsuch.support.text.rows import align_columns
 
 SECONDS_MAX = 3600.0
 ROUNDS_MAX = 1000

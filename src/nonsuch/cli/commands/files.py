@@ -13,10 +13,10 @@ from nonsuch import LocalError
 from nonsuch.cli.options import argument, flag, option
 from nonsuch.cli.terminal import output, printable
 from nonsuch.errors import as_local_error
-from nonsuch.system import programs, quoting
-from nonsuch.system.durable_files import has_content, write_common
-from nonsuch.text.program_name import program
-from nonsuch.text.rows import align_columns
+from nonsuch.support.system import programs, quoting
+from nonsuch.support.system.durable_files import has_content, write_common
+from nonsuch.support.text.program_name import program
+from nonsuch.support.text.rows import align_columns
 
 
 class Sample(NamedTuple):

@@ -18,8 +18,8 @@ from nonsuch.search.gpu.webgpu import Adapter
 from nonsuch.search.gpus import NO_ADAPTER, gpus_of, gpus_serve, list_adapters
 from nonsuch.search.machine import default_threads
 from nonsuch.search.measure import CASES, Case, Comparison, compare, search_rate
-from nonsuch.system import processors
-from nonsuch.text.formatting import format_rate
+from nonsuch.support.system import processors
+from nonsuch.support.text.formatting import format_rate
 from nonsuch.work.hashes import TWICE, hash_names
 
 GPU_SECONDS = 0.2

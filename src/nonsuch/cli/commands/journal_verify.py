@@ -23,9 +23,9 @@ from nonsuch.errors import LocalError
 from nonsuch.live.journal import DECODING_ERRORS
 from nonsuch.live.journal.backups import Contents, open_records
 from nonsuch.live.journal.rules import GUESSED, rule_options
-from nonsuch.text.formatting import format_hashes, plural
-from nonsuch.text.program_name import option_of
-from nonsuch.text.progress_bars import BarState, command_bar
+from nonsuch.support.text.formatting import format_hashes, plural
+from nonsuch.support.text.program_name import option_of
+from nonsuch.support.text.progress_bars import BarState, command_bar
 
 
 def verify_journal(

@@ -23,9 +23,9 @@ from nonsuch.scenarios.every_step import PAIRS, play_case, shrink, step_faults
 from nonsuch.scenarios.faults import FaultScenario
 from nonsuch.scenarios.reports import Report
 from nonsuch.search.machine import default_threads
-from nonsuch.subprocesses.executor import WorkerPool, result_of_seed
-from nonsuch.text.formatting import format_count, format_duration, plural
-from nonsuch.text.program_name import as_typed
+from nonsuch.support.subprocesses.executor import WorkerPool, result_of_seed
+from nonsuch.support.text.formatting import format_count, format_duration, plural
+from nonsuch.support.text.program_name import as_typed
 
 EXIT_BROKEN = 1
 SEEDS_USUAL = 100

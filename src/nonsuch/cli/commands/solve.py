@@ -20,9 +20,9 @@ from nonsuch.search.checkpointing import Checkpointer, Store
 from nonsuch.search.progress import describe_search
 from nonsuch.search.proof_series import Series
 from nonsuch.search.solver import Solver, deadline_after, opened_workers
-from nonsuch.system.signals import catch_end_signals, catch_hangups
-from nonsuch.text.formatting import plural
-from nonsuch.text.progress_bars import command_bar
+from nonsuch.support.system.signals import catch_end_signals, catch_hangups
+from nonsuch.support.text.formatting import plural
+from nonsuch.support.text.progress_bars import command_bar
 
 OFF = "off"
 

@@ -33,12 +33,12 @@ from nonsuch.errors import as_local_error
 from nonsuch.live.data_folders import temporary_folder
 from nonsuch.live.run import run_until_signal
 from nonsuch.search.machine import default_threads
-from nonsuch.system.durable_files import write_common, write_result
-from nonsuch.system.files import MOMENT_SECONDS, InUse, is_in_use
-from nonsuch.system.open_files import count_with_files, files_advice
-from nonsuch.text.csv_files import table_bytes
-from nonsuch.text.formatting import plural
-from nonsuch.text.rows import align_columns
+from nonsuch.support.system.durable_files import write_common, write_result
+from nonsuch.support.system.files import MOMENT_SECONDS, InUse, is_in_use
+from nonsuch.support.system.open_files import count_with_files, files_advice
+from nonsuch.support.text.csv_files import table_bytes
+from nonsuch.support.text.formatting import plural
+from nonsuch.support.text.rows import align_columns
 
 TABLE = "marks.csv"
 REPORTS = "reports"

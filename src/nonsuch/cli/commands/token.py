@@ -10,7 +10,7 @@ from nonsuch.cli.options import argument
 from nonsuch.cli.terminal import output, printable
 from nonsuch.errors import as_local_error
 from nonsuch.protocols.tokens import random_token
-from nonsuch.system.durable_files import write_private_once
+from nonsuch.support.system.durable_files import write_private_once
 
 
 def token(file: Annotated[Path, argument("FILE", "File for the token")]) -> int:

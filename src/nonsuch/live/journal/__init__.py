@@ -25,10 +25,10 @@ from nonsuch.live.journal.file import JournalChanged, JournalFile, fault_text, r
 from nonsuch.live.journal.lines import Damaged, JournalEntry, Reader, Unreadable
 from nonsuch.live.sqlite_files import free_name, put_aside, wal_path
 from nonsuch.node import Persist
-from nonsuch.system.files import remove, replace, sync, sync_folder
-from nonsuch.system.locks import NO_LOCKS, claimed, open_locked
-from nonsuch.system.permissions import ensure_private_folder
-from nonsuch.system.quoting import quote
+from nonsuch.support.system.files import remove, replace, sync, sync_folder
+from nonsuch.support.system.locks import NO_LOCKS, claimed, open_locked
+from nonsuch.support.system.permissions import ensure_private_folder
+from nonsuch.support.system.quoting import quote
 
 CHECK_SECONDS = 0.25
 """Time between two checks that a journal's path still names its file, if nothing is written."""

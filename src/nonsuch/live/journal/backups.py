@@ -19,9 +19,9 @@ from nonsuch.live.journal.file import entries_of, replacing, write_new
 from nonsuch.live.journal.lines import Damaged, JournalEntry, Reader, Unreadable
 from nonsuch.live.journal.rules import rules_beside
 from nonsuch.live.sqlite_files import lock_if_unused, put_aside, remove_logs
-from nonsuch.system.files import retry_while_in_use, sync_folder
-from nonsuch.system.locks import claimed, open_locked
-from nonsuch.system.permissions import ensure_private_folder
+from nonsuch.support.system.files import retry_while_in_use, sync_folder
+from nonsuch.support.system.locks import claimed, open_locked
+from nonsuch.support.system.permissions import ensure_private_folder
 
 
 class Contents(NamedTuple):

@@ -35,11 +35,11 @@ from nonsuch.live.journal.lines import (
     head_lines,
 )
 from nonsuch.live.sqlite_files import put_aside, remove_logs
-from nonsuch.system.clock import Stopwatch
-from nonsuch.system.durable_files import Version, discard, version_at, version_of
-from nonsuch.system.files import read_at, remove, sync, sync_folder
-from nonsuch.system.locks import KEEPS_OTHERS_OUT, open_locked, replace_locked
-from nonsuch.system.permissions import copy_ownership, ensure_private_folder
+from nonsuch.support.system.clock import Stopwatch
+from nonsuch.support.system.durable_files import Version, discard, version_at, version_of
+from nonsuch.support.system.files import read_at, remove, sync, sync_folder
+from nonsuch.support.system.locks import KEEPS_OTHERS_OUT, open_locked, replace_locked
+from nonsuch.support.system.permissions import copy_ownership, ensure_private_folder
 
 REWRITE_BYTES_MIN = 2**22
 """A shorter file is not written anew, however many of its records were replaced."""

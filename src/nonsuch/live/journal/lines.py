@@ -37,7 +37,7 @@ from zlib import crc32
 import msgspec
 
 from nonsuch.errors import LocalError
-from nonsuch.text.encodings import declared_encoding
+from nonsuch.support.text.encodings import declared_encoding
 
 FORMAT = 3
 BEGINNING = b"nonsuch journal "

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from nonsuch.errors import LocalError
 from nonsuch.live.journal.lines import FIRST_LINE_BYTES_MAX, read_head
-from nonsuch.text.encodings import read_text
+from nonsuch.support.text.encodings import read_text
 
 GUESSED = "probably "
 """Begins rules that were not recorded with the chain, but only fit it."""

@@ -31,8 +31,8 @@ from nonsuch.live import sqlite_files
 from nonsuch.live.data_folders import temporary_folder
 from nonsuch.live.journal.lines import Damaged, JournalEntry, Unreadable, json_string
 from nonsuch.live.sqlite_files import BEGINNING, read_wal_header, wal_frames, wal_path
-from nonsuch.system.files import open_file, remove, retry_while_in_use, sync
-from nonsuch.system.permissions import create_private
+from nonsuch.support.system.files import open_file, remove, retry_while_in_use, sync
+from nonsuch.support.system.permissions import create_private
 
 APPLICATION_ID = 0x6E6F6E73  # "nons"
 FORMAT_MAX = 2

@@ -29,9 +29,9 @@ from typing import cast
 from nonsuch.live.sockets.connections import DIAL_SECONDS, peer_address
 from nonsuch.live.sockets.tls_connections import TlsConnection
 from nonsuch.protocols.service_detection import TLS_ALERT
-from nonsuch.system.clock import Stopwatch
-from nonsuch.system.open_files import files_limit
-from nonsuch.text.addresses import host_of
+from nonsuch.support.system.clock import Stopwatch
+from nonsuch.support.system.open_files import files_limit
+from nonsuch.support.text.addresses import host_of
 
 PENDING_MAX = 2**14
 """Clients that may wait for the end of their TLS handshakes, with about 3 KiB each. They get at

@@ -23,8 +23,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from nonsuch.search.engines.background_loop import call_in_thread
-from nonsuch.system.network_interfaces import interfaces
-from nonsuch.text.addresses import ANY_ADDRESS, is_loopback, is_number
+from nonsuch.support.system.network_interfaces import interfaces
+from nonsuch.support.text.addresses import ANY_ADDRESS, is_loopback, is_number
 
 ELSEWHERE = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}
 """Addresses that no machine has (RFC 5737, RFC 3849), to ask for the route to other machines."""

@@ -24,9 +24,9 @@ from nonsuch.live.sockets.handshakes import Handshakes, PendingTls
 from nonsuch.live.sockets.outgoing import validate_port
 from nonsuch.live.sockets.tls_connections import TlsConnection
 from nonsuch.node import Wire
-from nonsuch.system import sockets
-from nonsuch.system.sockets import REUSE, bound_socket, error_text
-from nonsuch.text.addresses import HostPort, is_loopback, unmap_ipv4
+from nonsuch.support.system import sockets
+from nonsuch.support.system.sockets import REUSE, bound_socket, error_text
+from nonsuch.support.text.addresses import HostPort, is_loopback, unmap_ipv4
 
 BACKLOG = 4096
 """Connections that the system keeps until they are accepted: thousands may come at once."""

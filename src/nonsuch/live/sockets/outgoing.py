@@ -29,10 +29,10 @@ from nonsuch.live.sockets.pinning import FingerprintCheck, WrongFingerprint
 from nonsuch.node import Wire
 from nonsuch.protocols.service_detection import HTTP_PROBE, Service, service_of
 from nonsuch.search.engines.background_loop import call_in_thread, start_call
-from nonsuch.system.interruptible_waits import Latch
-from nonsuch.system.sockets import NO_DELAY, begin_connection, connect_error, ready_sockets
-from nonsuch.system.timers import TimeLimit
-from nonsuch.text.addresses import PORT_MAX, HostPort, is_number, own_host
+from nonsuch.support.system.interruptible_waits import Latch
+from nonsuch.support.system.sockets import NO_DELAY, begin_connection, connect_error, ready_sockets
+from nonsuch.support.system.timers import TimeLimit
+from nonsuch.support.text.addresses import PORT_MAX, HostPort, is_number, own_host
 
 ATTEMPT_SECONDS = 0.25
 """How long one address may take before the next one is tried as well: RFC 8305, section 5."""

@@ -25,7 +25,7 @@ from collections.abc import Callable, Iterable
 
 from nonsuch.errors import LocalError
 from nonsuch.live.tcp import reason_of
-from nonsuch.system.sockets import NO_DELAY, held_port, listener_beside, reset_at_close
+from nonsuch.support.system.sockets import NO_DELAY, held_port, listener_beside, reset_at_close
 
 HOST = "127.0.0.1"
 """Proxies are for one machine."""

@@ -29,10 +29,10 @@ from nonsuch.live.sockets.tls_probe import Unconfirmed, confirm_plaintext, needs
 from nonsuch.node import Disconnected, Event, Wire
 from nonsuch.protocols import service_detection
 from nonsuch.protocols.tokens import SendsToken
-from nonsuch.system.locks import is_locked
-from nonsuch.system.timers import timeout
-from nonsuch.text.addresses import is_loopback
-from nonsuch.text.invitations import read_invitation
+from nonsuch.support.system.locks import is_locked
+from nonsuch.support.system.timers import timeout
+from nonsuch.support.text.addresses import is_loopback
+from nonsuch.support.text.invitations import read_invitation
 
 SILENT_SECONDS = 3.0
 """How long a server may be silent before it is asked what it is."""

@@ -16,7 +16,7 @@ from nonsuch.node import Wire
 from nonsuch.protocols.frames import framed
 from nonsuch.protocols.service_detection import KEEPER, POOL
 from nonsuch.protocols.tls_probe import Plaintext, Probe
-from nonsuch.text.addresses import is_loopback
+from nonsuch.support.text.addresses import is_loopback
 
 
 class Unconfirmed(Exception):

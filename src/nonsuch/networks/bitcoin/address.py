@@ -21,9 +21,9 @@ from functools import lru_cache
 
 import msgspec
 
-from nonsuch.basics import bech32
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin.base58 import from_base58check, to_base58check
+from nonsuch.support.basics import bech32
 
 _TEST_CHAINS = ("test", "testnet4", "signet")
 

@@ -13,7 +13,7 @@ from decimal import Decimal
 from fractions import Fraction
 from functools import lru_cache
 
-from nonsuch.basics.numerals import real_numeral
+from nonsuch.support.basics.numerals import real_numeral
 from nonsuch.work.target import DIFFICULTY_ONE, TARGET_MAX, Target
 
 HASHES = 2**32

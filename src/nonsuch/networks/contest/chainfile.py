@@ -19,7 +19,7 @@ from nonsuch.errors import LocalError
 from nonsuch.networks.contest.blocks import Refusal
 from nonsuch.networks.contest.marks import START, TASKS, Results
 from nonsuch.networks.contest.records import FIRST_RULES, Answer
-from nonsuch.text.csv_files import as_text
+from nonsuch.support.text.csv_files import as_text
 
 COLUMNS = ("round", "task", "name", "bits", "block bits", "time", "text")
 """The columns that each file has. Files of the first rules lack those of `_LATER`."""

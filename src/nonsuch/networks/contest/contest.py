@@ -17,8 +17,6 @@ from collections.abc import Iterable
 from functools import partial
 
 from nonsuch import core
-from nonsuch.basics.bounded_dict import BoundedDict
-from nonsuch.basics.token_buckets import Budget
 from nonsuch.core import Server
 from nonsuch.networks.contest import controls, facts, messages, records
 from nonsuch.networks.contest.blocks import Refusal, split
@@ -34,7 +32,9 @@ from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.networks.contest.statistics import ContestStatistics
 from nonsuch.networks.contest.student_matching import Person
 from nonsuch.node import Connected, Started
-from nonsuch.text.addresses import host_of
+from nonsuch.support.basics.bounded_dict import BoundedDict
+from nonsuch.support.basics.token_buckets import Budget
+from nonsuch.support.text.addresses import host_of
 
 SLOW_SECONDS = 1.0
 """How long an answer to lines beyond the limit may wait."""

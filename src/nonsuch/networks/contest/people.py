@@ -15,8 +15,6 @@ from typing import NamedTuple
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import BoundedDict
-from nonsuch.basics.token_buckets import Budget
 from nonsuch.class_lists.cells import word_of
 from nonsuch.class_lists.identity import NAME_CHARACTERS_MAX
 from nonsuch.networks.contest import facts, student_matching
@@ -25,6 +23,8 @@ from nonsuch.networks.contest.records import Enrolled
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.networks.contest.student_matching import Person
 from nonsuch.networks.contest.wire import shown
+from nonsuch.support.basics.bounded_dict import BoundedDict
+from nonsuch.support.basics.token_buckets import Budget
 
 ADDRESSES_MAX = 4096
 """Addresses whose wrong codes are remembered."""

@@ -5,13 +5,13 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping
 
-from nonsuch.basics.confidence_intervals import NORMAL_95
 from nonsuch.networks.contest.judge import Judge
 from nonsuch.networks.contest.lesson import Lesson
 from nonsuch.networks.contest.marks import ATTACK, TASKS, points_text, ranking, ranks
 from nonsuch.networks.contest.messages import Standings
 from nonsuch.networks.contest.people import People, Player
 from nonsuch.networks.contest.statistics import ContestStatistics, PersonStatistics, Presence
+from nonsuch.support.basics.confidence_intervals import NORMAL_95
 
 BLOCKS_SHOWN = 10
 """Blocks that clients of NameChain get."""

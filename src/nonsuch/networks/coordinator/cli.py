@@ -30,9 +30,9 @@ from nonsuch.networks.coordinator.settings import AgentSettings, CoordinatorSett
 from nonsuch.networks.coordinator.statistics import CoordinatorStatistics
 from nonsuch.networks.coordinator.wire import HeaderWire
 from nonsuch.protocols import service_detection
-from nonsuch.text.addresses import HostPort, host_of, own_host
-from nonsuch.text.formatting import format_count, format_duration, format_rate, plural
-from nonsuch.text.rows import align_columns
+from nonsuch.support.text.addresses import HostPort, host_of, own_host
+from nonsuch.support.text.formatting import format_count, format_duration, format_rate, plural
+from nonsuch.support.text.rows import align_columns
 from nonsuch.web.node_reports import NodeSeen, NodesSeen
 from nonsuch.web.observations import event_name, observed_line
 

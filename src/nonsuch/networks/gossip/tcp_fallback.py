@@ -30,7 +30,6 @@ import math
 
 import msgspec
 
-from nonsuch.basics.token_buckets import REPORTS_BURST, REPORTS_RATE, Budget
 from nonsuch.errors import LocalError
 from nonsuch.networks.gossip import facts
 from nonsuch.networks.gossip.messages import Hello
@@ -41,7 +40,8 @@ from nonsuch.networks.gossip.sync import Sync
 from nonsuch.networks.gossip.wire import GossipLines
 from nonsuch.node import Backoff, Connected, Dial, Disconnected
 from nonsuch.reporting import Fact
-from nonsuch.text.addresses import host_of
+from nonsuch.support.basics.token_buckets import REPORTS_BURST, REPORTS_RATE, Budget
+from nonsuch.support.text.addresses import host_of
 
 PEERS_MAX = 1024
 """Most peers that a miner can be given."""

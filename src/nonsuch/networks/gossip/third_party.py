@@ -26,12 +26,12 @@ from collections import deque
 from collections.abc import Callable
 from typing import NamedTuple
 
-from nonsuch.basics.token_buckets import Budget
 from nonsuch.chain.tree import Entry, branch
 from nonsuch.networks.gossip.messages import GossipBlock
 from nonsuch.networks.gossip.peers import Peer, State
 from nonsuch.networks.gossip.propagation import Propagation, fork_height
 from nonsuch.node import DEADLINE_SECONDS_MAX, LOCAL
+from nonsuch.support.basics.token_buckets import Budget
 
 REMINDED_EVERY, REMINDED_BLOCKS = 4, 64
 """Old blocks go before a block of ours if the chain has grown by four since the last time. At most

@@ -28,10 +28,10 @@ from typing import Annotated, NamedTuple
 import msgspec
 from msgspec import Meta
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.chain.tree import Entry
 from nonsuch.chain.validation import InvalidBlock, check_root, merkle_root
 from nonsuch.errors import LocalError
+from nonsuch.support.basics.bounded_dict import BoundedDict
 from nonsuch.work.nonce import Raw
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target

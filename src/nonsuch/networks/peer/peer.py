@@ -46,7 +46,7 @@ from nonsuch.networks.peer.server.sync import Sync
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.statistics import PeerStatistics, Standing
 from nonsuch.node import LOCAL, Emit, Finish, Searched, Started, Stopping
-from nonsuch.text.addresses import HostPort
+from nonsuch.support.text.addresses import HostPort
 
 
 class Peer(SharedState):

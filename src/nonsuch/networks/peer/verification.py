@@ -16,7 +16,7 @@ from nonsuch.networks.peer.original_chain import OriginalChain
 from nonsuch.networks.peer.records import BlocksSetAside, ChainRecord, decode_record
 from nonsuch.networks.peer.server.shared_state import new_ledger
 from nonsuch.networks.peer.settings import PeerSettings
-from nonsuch.text.formatting import plural
+from nonsuch.support.text.formatting import plural
 from nonsuch.work.presets import PEER_TARGET
 
 

@@ -14,8 +14,8 @@ from pathlib import Path
 from nonsuch.errors import LocalError, as_local_error
 from nonsuch.networks.peer.coins import keys
 from nonsuch.networks.peer.coins.keys import KEY_BYTES, load_cryptography
-from nonsuch.system.durable_files import write_private_once
-from nonsuch.text.encodings import read_text
+from nonsuch.support.system.durable_files import write_private_once
+from nonsuch.support.text.encodings import read_text
 
 WALLET_BYTES_MAX = 2**16
 """A wallet has about 200 bytes."""

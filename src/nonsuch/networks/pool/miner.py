@@ -29,7 +29,6 @@ from itertools import islice
 import msgspec
 from msgspec.structs import replace
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.core import PAUSE_SECONDS_MIN, Caller, Unexpected
 from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.networks.pool import facts, heartbeats, messages
@@ -38,6 +37,7 @@ from nonsuch.networks.pool.link import PoolLink
 from nonsuch.networks.pool.liteminer import LITEMINER
 from nonsuch.networks.pool.settings import HashLimits
 from nonsuch.node import Advanced, Cancel, Capacity, Connected, Finish, Search, Searched, Started
+from nonsuch.support.basics.bounded_dict import BoundedDict
 from nonsuch.work.goals import Goal, Lowest, Shares, TrialShares
 from nonsuch.work.hashes import hash_function
 from nonsuch.work.puzzle import Puzzle

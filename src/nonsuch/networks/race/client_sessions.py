@@ -42,7 +42,7 @@ from nonsuch.networks.race.messages import (
     Reply,
 )
 from nonsuch.networks.race.races import Races
-from nonsuch.text.encodings import decode_text
+from nonsuch.support.text.encodings import decode_text
 
 PAUSE_SECONDS = 0.2
 """A transaction is complete if its client pauses this long after a newline, as `echo` sends it."""

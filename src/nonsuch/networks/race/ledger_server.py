@@ -19,7 +19,7 @@ When a node disconnects, the races that it has entered are forgotten. Its claims
 and it gets the result when it sends them again.
 
 **Names.** Two people may call their nodes `anna`. The ledger would take them for one winner, so the
-keeper numbers equal names (`nonsuch.basics.person_names`), and writes these into the claims. All
+keeper numbers equal names (`nonsuch.support.basics.person_names`), and writes these into the claims. All
 nodes of one person with one name have the same name here too.
 """
 
@@ -32,7 +32,6 @@ from typing import Annotated, ClassVar
 import msgspec
 
 from nonsuch import core
-from nonsuch.basics.person_names import PersonNames
 from nonsuch.core import Server, Unexpected
 from nonsuch.errors import RemoteError
 from nonsuch.networks.race import facts, messages
@@ -43,7 +42,8 @@ from nonsuch.node import LOCAL, Connected
 from nonsuch.protocols.tls_probe import Plaintext, Probe
 from nonsuch.protocols.tokens import right_of
 from nonsuch.reporting import Counter, Gauge
-from nonsuch.text.addresses import host_of
+from nonsuch.support.basics.person_names import PersonNames
+from nonsuch.support.text.addresses import host_of
 from nonsuch.work.presets import race
 
 DIAGNOSED_BYTES_MAX = 1024

@@ -10,7 +10,7 @@ from nonsuch.live.run import answered_in_time
 from nonsuch.live.sockets.outgoing import connect_host, resolve_tcp
 from nonsuch.live.tcp import reason_of
 from nonsuch.protocols.service_detection import RACE_NODE, detect_service, wrong_service
-from nonsuch.text.addresses import HostPort
+from nonsuch.support.text.addresses import HostPort
 
 REPLY_BYTES_MAX = 4096
 

@@ -19,14 +19,14 @@ from concurrent.futures import CancelledError, Future, InvalidStateError
 from functools import partial
 
 from nonsuch.errors import LocalError
-from nonsuch.subprocesses.executor import settle
-from nonsuch.subprocesses.refused_threads import refusals_explained
-from nonsuch.system.clock import Stopwatch
-from nonsuch.system.event_loop import new_loop, run_in_loop
-from nonsuch.system.forks import after_fork
-from nonsuch.system.greenlets import has_green_threads
-from nonsuch.system.interruptible_waits import Latch
-from nonsuch.system.signals import blocked
+from nonsuch.support.subprocesses.executor import settle
+from nonsuch.support.subprocesses.refused_threads import refusals_explained
+from nonsuch.support.system.clock import Stopwatch
+from nonsuch.support.system.event_loop import new_loop, run_in_loop
+from nonsuch.support.system.forks import after_fork
+from nonsuch.support.system.greenlets import has_green_threads
+from nonsuch.support.system.interruptible_waits import Latch
+from nonsuch.support.system.signals import blocked
 
 REPORTS_MAX = 64
 """Reports that wait for a slow observer; older ones are dropped."""

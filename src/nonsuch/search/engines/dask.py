@@ -41,13 +41,13 @@ from distributed import CancelledError, Client, KilledWorker
 from distributed import Future as DaskFuture
 from toolz import compose
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import LocalError
 from nonsuch.search.engines import dask_clusters
 from nonsuch.search.engines.background_loop import BackgroundLoop, LoopHandle
 from nonsuch.search.engines.dask_clusters import CLOSE_SECONDS, Connect, Size
 from nonsuch.search.engines.engine import HALTED_MAX, SLOTS_MAX, Piece, halt_here, job_of, perform
 from nonsuch.search.engines.resilient_executor import ResilientExecutor
+from nonsuch.support.basics.bounded_dict import BoundedDict
 from nonsuch.work.goals import Lowest
 from nonsuch.work.puzzle import Puzzle
 

@@ -30,15 +30,15 @@ from distributed import Client, LocalCluster, Security
 from tornado.iostream import SSLIOStream
 from tornado.platform.asyncio import BaseAsyncIOLoop
 
-from nonsuch.basics.once_log import log_once
 from nonsuch.errors import LocalError, install_advice
 from nonsuch.search.engines.background_loop import LoopHandle
 from nonsuch.search.engines.engine import halt_here, prepare_spawning, spawning
 from nonsuch.search.machine import default_threads
-from nonsuch.subprocesses.refused_threads import workers_possible
-from nonsuch.system.timers import timeout
-from nonsuch.system.worker_start import can_serve_forks, ignore_ctrl_c, start_fork_server
-from nonsuch.text.addresses import is_loopback, parse_url
+from nonsuch.support.basics.once_log import log_once
+from nonsuch.support.subprocesses.refused_threads import workers_possible
+from nonsuch.support.system.timers import timeout
+from nonsuch.support.system.worker_start import can_serve_forks, ignore_ctrl_c, start_fork_server
+from nonsuch.support.text.addresses import is_loopback, parse_url
 
 SCHEDULER_PORT = 8786
 """The default port of a Dask scheduler."""

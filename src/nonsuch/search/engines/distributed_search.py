@@ -24,7 +24,6 @@ from concurrent.futures import TimeoutError as NotYet
 from contextlib import suppress
 from time import monotonic
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import LocalError
 from nonsuch.search.engines import engine as engines
 from nonsuch.search.engines.engine import SLOTS_MAX, Answer, Piece, PieceEngine, perform
@@ -36,6 +35,7 @@ from nonsuch.search.progress import Progress
 from nonsuch.search.scrypt import memory_for, tables_for
 from nonsuch.search.searcher import PROGRESS_SECONDS, Searcher
 from nonsuch.search.segments import warn_of_slow_way
+from nonsuch.support.basics.bounded_dict import BoundedDict
 from nonsuch.work.goals import Goal
 from nonsuch.work.nonce import NonceEncoding
 from nonsuch.work.puzzle import Puzzle

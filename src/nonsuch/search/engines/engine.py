@@ -21,15 +21,15 @@ from contextlib import contextmanager, nullcontext, suppress
 from typing import NamedTuple, Protocol, runtime_checkable
 from weakref import WeakValueDictionary
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import LocalError
 from nonsuch.search.halt import Halt
 from nonsuch.search.hash_cost import is_costly
 from nonsuch.search.searcher import run_search
-from nonsuch.subprocesses.interpreters import check_python, safe_path
-from nonsuch.subprocesses.refused_threads import refusals_explained
-from nonsuch.system.forks import free_in_forks
-from nonsuch.system.worker_start import spawned_as_workers, start_tracker
+from nonsuch.support.basics.bounded_dict import BoundedDict
+from nonsuch.support.subprocesses.interpreters import check_python, safe_path
+from nonsuch.support.subprocesses.refused_threads import refusals_explained
+from nonsuch.support.system.forks import free_in_forks
+from nonsuch.support.system.worker_start import spawned_as_workers, start_tracker
 from nonsuch.work.goals import Goal
 from nonsuch.work.puzzle import Puzzle
 

@@ -35,9 +35,9 @@ from nonsuch.errors import LocalError
 from nonsuch.search.engines import engine
 from nonsuch.search.engines.engine import SLOTS_MAX, Answer, Piece, PieceEngine, reason_of
 from nonsuch.search.engines.resilient_executor import ResilientExecutor, process_killer
-from nonsuch.subprocesses.interpreters import has_python
-from nonsuch.subprocesses.refused_threads import start_if_allowed
-from nonsuch.system.greenlets import has_green_pipes
+from nonsuch.support.subprocesses.interpreters import has_python
+from nonsuch.support.subprocesses.refused_threads import start_if_allowed
+from nonsuch.support.system.greenlets import has_green_pipes
 
 CLOSE_SECONDS = 5.0
 """How long an executor may take to end after a halt; one of its processes may be frozen."""

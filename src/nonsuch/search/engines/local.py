@@ -17,7 +17,6 @@ from concurrent import futures
 from concurrent.futures import Executor, Future
 from dataclasses import dataclass, field
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.search.code_loader import load_kernel
 from nonsuch.search.engines.engine import HALTED_MAX, halt_here, job_of
 from nonsuch.search.engines.resilient_executor import LOSSES_MAX
@@ -28,9 +27,10 @@ from nonsuch.search.progress import Progress
 from nonsuch.search.scanner_choice import threads_or_default
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.segments import warn_of_slow_way
-from nonsuch.subprocesses import refused_threads
-from nonsuch.subprocesses.executor import WorkerPool, settle
-from nonsuch.subprocesses.worker import CallReply, Worker, send_note
+from nonsuch.support.basics.bounded_dict import BoundedDict
+from nonsuch.support.subprocesses import refused_threads
+from nonsuch.support.subprocesses.executor import WorkerPool, settle
+from nonsuch.support.subprocesses.worker import CallReply, Worker, send_note
 from nonsuch.work.goals import Goal
 from nonsuch.work.puzzle import Puzzle
 

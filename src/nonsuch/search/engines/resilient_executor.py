@@ -24,7 +24,11 @@ from time import monotonic
 
 from nonsuch.errors import LocalError
 from nonsuch.search.engines.engine import submit_to
-from nonsuch.subprocesses.refused_threads import refusal_error, refuse_in_fork, start_if_allowed
+from nonsuch.support.subprocesses.refused_threads import (
+    refusal_error,
+    refuse_in_fork,
+    start_if_allowed,
+)
 
 LOSSES_MAX = 10
 """An executor is given up after more losses in a row than this, and so is a call."""

@@ -53,7 +53,7 @@ from nonsuch.search.generators.vector_ir import (
     vector_attributes,
     vector_declarations,
 )
-from nonsuch.system import processors
+from nonsuch.support.system import processors
 from nonsuch.work.nonce import Alphabet, Hex, Raw, digits_of
 from nonsuch.work.puzzle import Puzzle
 

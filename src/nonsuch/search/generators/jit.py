@@ -17,8 +17,8 @@ from typing import Protocol, cast
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.cache import read_cache, write_cache
 from nonsuch.search.generators.scan_loop import FUNCTION_NAME, ScanJob
-from nonsuch.system import processors
-from nonsuch.system.forks import no_fork
+from nonsuch.support.system import processors
+from nonsuch.support.system.forks import no_fork
 
 OPTIONS = {"opt": 2, **processors.CODE_MODEL}
 """How LLVM compiles the code."""

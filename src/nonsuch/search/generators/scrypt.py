@@ -19,7 +19,7 @@ from nonsuch.search.generators.pbkdf2 import pbkdf2_functions
 from nonsuch.search.generators.scrypt_loop import Batches, scan_function
 from nonsuch.search.generators.vector_ir import vector_attributes
 from nonsuch.search.halt import Halt
-from nonsuch.system.memory_pages import Pages
+from nonsuch.support.system.memory_pages import Pages
 from nonsuch.work.hashes import HashFunction, hash_function
 from nonsuch.work.nonce import Decimal, Digits
 from nonsuch.work.puzzle import DIGEST_SIZE, Puzzle

@@ -16,7 +16,7 @@ from operator import xor
 from nonsuch.search.generators.graph import WORD_SIZE, Graph, Operand, Reference, rotation_of
 from nonsuch.search.generators.hashes.algorithm import Algorithm
 from nonsuch.search.generators.trace import Layout, trace_tail
-from nonsuch.system.forks import after_fork
+from nonsuch.support.system.forks import after_fork
 
 DERIVED_KEPT_BYTES_MAX = 2**26
 """A table of derived words has half a megabyte for decimal digits, and each length of a message

@@ -24,10 +24,10 @@ from typing import TYPE_CHECKING, cast
 from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search.gpu import webgpu
 from nonsuch.search.halt import Halt
-from nonsuch.subprocesses.refused_threads import refusals_explained
-from nonsuch.subprocesses.worker import END_SECONDS, Call, CallReply, Worker
-from nonsuch.system.clock import Stopwatch
-from nonsuch.system.interruptible_waits import read_within
+from nonsuch.support.subprocesses.refused_threads import refusals_explained
+from nonsuch.support.subprocesses.worker import END_SECONDS, Call, CallReply, Worker
+from nonsuch.support.system.clock import Stopwatch
+from nonsuch.support.system.interruptible_waits import read_within
 
 if TYPE_CHECKING:
     import wgpu

@@ -16,8 +16,8 @@ from nonsuch.study.runner import SEED_MAX, SEED_STRIDE
 from nonsuch.study.runs import PointJob
 from nonsuch.study.table import check_columns
 from nonsuch.study.toml_files import StudyFile, is_study_file, read_study_file
-from nonsuch.system import quoting
-from nonsuch.text.program_name import NAME, option_of
+from nonsuch.support.system import quoting
+from nonsuch.support.text.program_name import NAME, option_of
 
 OWN_OPTIONS = (
     *("precision", "seed", "processes", "out", "plot", "json", "verify", "quick", "help"),

@@ -13,8 +13,8 @@ from nonsuch.study.plots.file import svg_text
 from nonsuch.study.plots.graph import across_of, check_lines
 from nonsuch.study.reports.report import TABLE_SUFFIXES, StudyReport
 from nonsuch.study.table import Result, entries_of
-from nonsuch.text.drawing import Drawing, validate_output_path, validate_picture_path
-from nonsuch.text.rows import table_text
+from nonsuch.support.text.drawing import Drawing, validate_output_path, validate_picture_path
+from nonsuch.support.text.rows import table_text
 
 PATIENCE_SECONDS = 1.0
 """If a plot takes longer, a message says why."""

@@ -13,10 +13,10 @@ from nonsuch.study.reports import report
 from nonsuch.study.reports.report import StudyReport, distance_text, titled
 from nonsuch.study.table import Entry, Result, estimate_text, theory_text
 from nonsuch.study.verify import is_wrong
-from nonsuch.text.encodings import escape_controls
-from nonsuch.text.formatting import format_count
-from nonsuch.text.program_name import option_of
-from nonsuch.text.rows import Table, align_columns
+from nonsuch.support.text.encodings import escape_controls
+from nonsuch.support.text.formatting import format_count
+from nonsuch.support.text.program_name import option_of
+from nonsuch.support.text.rows import Table, align_columns
 
 HELP_WIDTH = 78
 OPTION_WIDTH = 22

@@ -10,7 +10,6 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping, Sequence
 
-from nonsuch.basics.numerals import real_numeral
 from nonsuch.errors import LocalError
 from nonsuch.study import theory
 from nonsuch.study.blocks import Blocks
@@ -18,6 +17,7 @@ from nonsuch.study.experiment import Measure, Parameter, Point, Ratio, Run, Theo
 from nonsuch.study.experiments.played import ENGINE, MEAN_INTERVAL, Played, Setup, luck
 from nonsuch.study.experiments.shares import PAID, first_order
 from nonsuch.study.network import Network
+from nonsuch.support.basics.numerals import real_numeral
 
 MINERS_MAX = 100
 """Each is a point of the table. Bitcoin has some twenty pools that find blocks."""

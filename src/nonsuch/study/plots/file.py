@@ -11,8 +11,8 @@ from nonsuch.study.experiment import Parameter, Value
 from nonsuch.study.parameter_values import value_text
 from nonsuch.study.plots import graph
 from nonsuch.study.table import Entry, origins_of
-from nonsuch.text.rows import escape_markup
-from nonsuch.text.svg import AXIS, GRID, LETTER_WIDTH, LIGHT, label, page
+from nonsuch.support.text.rows import escape_markup
+from nonsuch.support.text.svg import AXIS, GRID, LETTER_WIDTH, LIGHT, label, page
 
 WIDTH = 640
 PANEL_HEIGHT = 300

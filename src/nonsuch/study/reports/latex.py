@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from html.entities import html5
 
-from nonsuch.text.encodings import escape_controls
-from nonsuch.text.rows import Table, has_words
+from nonsuch.support.text.encodings import escape_controls
+from nonsuch.support.text.rows import Table, has_words
 
 _GREEK = (
     *("alpha", "beta", "gamma", "delta", "epsilon", "zeta", "eta", "theta", "iota", "kappa"),

@@ -21,8 +21,13 @@ from nonsuch.study.plots import graph
 from nonsuch.study.plots.file import svg_text
 from nonsuch.study.reports.report import TABLE_SUFFIXES, StudyReport, results_table
 from nonsuch.study.table import Cell, Entry, Result, entries_of, origins_of, row_of
-from nonsuch.text.drawing import SUFFIXES, Drawing, validate_output_path, validate_picture_path
-from nonsuch.text.rows import Rows, Table, table_html
+from nonsuch.support.text.drawing import (
+    SUFFIXES,
+    Drawing,
+    validate_output_path,
+    validate_picture_path,
+)
+from nonsuch.support.text.rows import Rows, Table, table_html
 
 
 class _Known(dict[str, Entry]):

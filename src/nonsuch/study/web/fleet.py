@@ -27,9 +27,9 @@ from nonsuch.study.toml_files import is_study_file
 from nonsuch.study.web import rows
 from nonsuch.study.web.picture import BlockSent, BlockWithheld, HistoryBegun, StudyDrawn
 from nonsuch.study.web.plot import StudyPlot
-from nonsuch.system import quoting
-from nonsuch.text.program_name import option_of, program
-from nonsuch.text.user_scripts import describe_mistake
+from nonsuch.support.system import quoting
+from nonsuch.support.text.program_name import option_of, program
+from nonsuch.support.text.user_scripts import describe_mistake
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet
 from nonsuch.web.observations import Observation, observed_fact

@@ -22,7 +22,7 @@ from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address
 from nonsuch.node import LOCAL, Capacity, Core, Received
-from nonsuch.system.clock import Stopwatch
+from nonsuch.support.system.clock import Stopwatch
 from nonsuch.web.feed import Feed, FeedClient, TooManyClients, as_event
 from nonsuch.web.fleet import UnknownNode
 from nonsuch.web.mining.engine import TabEngine

@@ -20,10 +20,10 @@ from collections import Counter
 from collections.abc import Sequence
 from itertools import islice
 
-from nonsuch.basics.bounded_dict import BoundedDict
-from nonsuch.basics.word_lists import join_with_and
 from nonsuch.chain.facts import BlockAccepted, BlockContent, BlockMined, Reorganised, Restored
-from nonsuch.text.formatting import plural
+from nonsuch.support.basics.bounded_dict import BoundedDict
+from nonsuch.support.basics.word_lists import join_with_and
+from nonsuch.support.text.formatting import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import NODES_MAX, Board, Part
 from nonsuch.web.pictures.event_sentences import NAMED_MAX

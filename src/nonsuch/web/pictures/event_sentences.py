@@ -24,9 +24,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import BoundedDict
-from nonsuch.basics.word_lists import join_with_and
-from nonsuch.text.formatting import plural
+from nonsuch.support.basics.bounded_dict import BoundedDict
+from nonsuch.support.basics.word_lists import join_with_and
+from nonsuch.support.text.formatting import plural
 from nonsuch.web.rows import Kind, Told, Weight
 from nonsuch.web.tables import Table
 

@@ -11,8 +11,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import count
 
 from nonsuch.errors import LocalError
-from nonsuch.text import svg
-from nonsuch.text.formatting import plural
+from nonsuch.support.text import svg
+from nonsuch.support.text.formatting import plural
 from nonsuch.web.rows import GONE, Block, Node
 
 LINE_HEIGHTS = 12

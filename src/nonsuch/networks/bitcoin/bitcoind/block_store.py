@@ -18,8 +18,8 @@ from nonsuch.errors import LocalError, as_local_error
 from nonsuch.live.journal import Journal, JournalDamaged
 from nonsuch.live.journal.lines import has_header
 from nonsuch.node import Persist
-from nonsuch.system.files import ensure_folder, read_at, sync, write_at
-from nonsuch.system.locks import try_lock_file
+from nonsuch.support.system.files import ensure_folder, read_at, sync, write_at
+from nonsuch.support.system.locks import try_lock_file
 
 POOL_JOURNAL = "pool.journal"
 """The journal of a pool that serves this chain is in the same folder."""

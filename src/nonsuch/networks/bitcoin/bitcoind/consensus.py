@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 
 from nonsuch.errors import LocalError
 from nonsuch.live.data_folders import remove_abandoned, temporary_folder
-from nonsuch.system.files import ascii_folders
+from nonsuch.support.system.files import ascii_folders
 
 if TYPE_CHECKING:
     import pbk

@@ -20,7 +20,7 @@ from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
 from nonsuch.networks.bitcoin.node_messages import MinedBlock
 from nonsuch.networks.bitcoin.pool.facts import NodeChanged, SpareFailed
 from nonsuch.networks.bitcoin.template import Template
-from nonsuch.system.timers import timeout
+from nonsuch.support.system.timers import timeout
 
 PATIENCE_SECONDS = 10.0
 """How long a node may take for a short answer if there is another one."""

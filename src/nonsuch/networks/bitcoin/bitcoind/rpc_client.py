@@ -40,10 +40,10 @@ from nonsuch.networks.bitcoin.template import (
     unknown_rule_advice,
     with_time_limits,
 )
-from nonsuch.system.durable_files import first_bytes
-from nonsuch.system.timers import restartable_timeout, timeout
-from nonsuch.text.addresses import parse_url
-from nonsuch.text.encodings import decode_text
+from nonsuch.support.system.durable_files import first_bytes
+from nonsuch.support.system.timers import restartable_timeout, timeout
+from nonsuch.support.text.addresses import parse_url
+from nonsuch.support.text.encodings import decode_text
 from nonsuch.work.puzzle import sha256d
 
 CONNECT_SECONDS = 5.0

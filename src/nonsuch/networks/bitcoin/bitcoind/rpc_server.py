@@ -19,8 +19,8 @@ from nonsuch.errors import LocalError, as_local_error
 from nonsuch.live.httpserver import HttpServer
 from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
 from nonsuch.networks.bitcoin.bitcoind.rpc_methods import NO_METHOD, RpcError, RpcMethods
-from nonsuch.system.durable_files import write_private
-from nonsuch.system.permissions import ensure_private_folder
+from nonsuch.support.system.durable_files import write_private
+from nonsuch.support.system.permissions import ensure_private_folder
 
 if TYPE_CHECKING:
     from starlette.types import Receive, Scope, Send

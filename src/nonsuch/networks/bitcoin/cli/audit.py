@@ -20,8 +20,8 @@ from nonsuch.networks.bitcoin.pool import share_audit
 from nonsuch.networks.bitcoin.pool.records import BlockKept, decode_record
 from nonsuch.networks.bitcoin.template import format_btc, test_coins_note
 from nonsuch.protocols import service_detection
-from nonsuch.system.event_loop import run_in_loop
-from nonsuch.text.formatting import format_count
+from nonsuch.support.system.event_loop import run_in_loop
+from nonsuch.support.text.formatting import format_count
 
 PARENT = slice(4, 36)
 """Where a header has the hash of the previous block."""

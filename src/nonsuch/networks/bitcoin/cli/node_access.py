@@ -24,8 +24,8 @@ from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable, NodeWrong
 from nonsuch.networks.bitcoin.bitcoind.readiness import Readiness, check_node
 from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
 from nonsuch.networks.bitcoin.template import format_btc, test_coins_note
-from nonsuch.system.event_loop import run_in_loop
-from nonsuch.text.formatting import format_count
+from nonsuch.support.system.event_loop import run_in_loop
+from nonsuch.support.text.formatting import format_count
 
 PASSWORD_VARIABLE = "NONSUCH_NODE_PASSWORD"  # the name of the variable, not a secret
 

@@ -16,13 +16,13 @@ import re
 
 import msgspec
 
-from nonsuch.basics.word_lists import join_with_and
 from nonsuch.networks.bitcoin.cli.node_access import NodeAwaited
 from nonsuch.networks.bitcoin.difficulty import format_difficulty
 from nonsuch.networks.bitcoin.pool import facts
 from nonsuch.networks.bitcoin.template import format_reward, test_coins_note
 from nonsuch.networks.bitcoin.web.picture import short_worker_name
-from nonsuch.text.formatting import format_count
+from nonsuch.support.basics.word_lists import join_with_and
+from nonsuch.support.text.formatting import format_count
 
 HELD_SECONDS = 60.0
 

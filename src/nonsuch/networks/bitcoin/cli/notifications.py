@@ -20,8 +20,8 @@ from nonsuch.live.notifications import Receiver, Sender
 from nonsuch.networks.bitcoin.cli.notification_texts import Notices
 from nonsuch.networks.bitcoin.pool.facts import NodeReached
 from nonsuch.reporting import Fact
-from nonsuch.system import programs, quoting
-from nonsuch.text.formatting import plural
+from nonsuch.support.system import programs, quoting
+from nonsuch.support.text.formatting import plural
 
 URL_VARIABLE = "NONSUCH_NOTIFY"
 

@@ -36,7 +36,7 @@ from nonsuch.networks.bitcoin.pool.statistics import PoolStatistics
 from nonsuch.node import LOCAL, Received
 from nonsuch.protocols import service_detection
 from nonsuch.search.share_hash import generated_hash
-from nonsuch.text.formatting import format_count, format_rate, plural
+from nonsuch.support.text.formatting import format_count, format_rate, plural
 
 SETTINGS = options.options_of(PoolSettings(chain="regtest"))
 

@@ -31,9 +31,9 @@ from nonsuch.networks.bitcoin.stratum import PoolWire
 from nonsuch.networks.bitcoin.stratum2 import keys
 from nonsuch.networks.bitcoin.stratum2.channels import UNREAD_BYTES_MAX
 from nonsuch.node import Wire
-from nonsuch.system.durable_files import state_folder, write_private_once
-from nonsuch.system.permissions import ensure_private_folder
-from nonsuch.text.addresses import ANY_ADDRESS, THIS_MACHINE, HostPort, is_loopback
+from nonsuch.support.system.durable_files import state_folder, write_private_once
+from nonsuch.support.system.permissions import ensure_private_folder
+from nonsuch.support.text.addresses import ANY_ADDRESS, THIS_MACHINE, HostPort, is_loopback
 
 FILE_NAME = "stratum2.key"
 

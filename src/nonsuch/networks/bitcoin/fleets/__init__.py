@@ -8,7 +8,7 @@ from abc import abstractmethod
 from nonsuch.fleets.base import ControlledFleet
 from nonsuch.networks.bitcoin.address import format_address
 from nonsuch.networks.bitcoin.plan import PLAN
-from nonsuch.text.formatting import plural
+from nonsuch.support.text.formatting import plural
 from nonsuch.web.fleet import Asked
 
 REPLACED_BLOCKS = 3

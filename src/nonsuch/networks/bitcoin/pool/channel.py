@@ -17,12 +17,12 @@ from typing import ClassVar
 import msgspec
 
 from nonsuch import core
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.networks.bitcoin import messages
 from nonsuch.networks.bitcoin.pool.jobs import EXTRANONCE1_BYTES, Work
 from nonsuch.networks.bitcoin.pool.payout import Payee
 from nonsuch.networks.bitcoin.pool.statistics import MinerStatistics
 from nonsuch.networks.bitcoin.pool.vardiff import Vardiff
+from nonsuch.support.basics.bounded_dict import BoundedDict
 from nonsuch.work.target import Target
 
 MINER = "miner"

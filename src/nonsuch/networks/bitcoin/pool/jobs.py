@@ -17,7 +17,6 @@ import random
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.core import BaseCore
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin.block import MiningJob, offered_version
@@ -28,6 +27,7 @@ from nonsuch.networks.bitcoin.pool.reward_split import Split
 from nonsuch.networks.bitcoin.pool.settings import PoolSettings
 from nonsuch.networks.bitcoin.pool.share_window import ShareWindow
 from nonsuch.networks.bitcoin.template import Template
+from nonsuch.support.basics.bounded_dict import BoundedDict
 
 EXTRANONCE1_BYTES = 4
 EXTRANONCE2_BYTES = 8

@@ -13,7 +13,6 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.networks.bitcoin.address import format_address
 from nonsuch.networks.bitcoin.difficulty import HASHES
 from nonsuch.networks.bitcoin.pool.channel import Channel
@@ -31,6 +30,7 @@ from nonsuch.networks.bitcoin.pool.statistics import (
 )
 from nonsuch.networks.bitcoin.pool.work_history import WINDOWS
 from nonsuch.networks.bitcoin.pool.workers import Worker, Workers
+from nonsuch.support.basics.bounded_dict import BoundedDict
 
 WORKERS_SHOWN_MAX = 100
 """Workers in one report: those with the latest shares."""

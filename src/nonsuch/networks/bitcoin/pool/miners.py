@@ -9,7 +9,6 @@ import math
 import random
 from collections.abc import Iterable, Iterator
 
-from nonsuch.basics.token_buckets import Reports
 from nonsuch.core import BaseCore
 from nonsuch.networks.bitcoin.difficulty import pdiff_target
 from nonsuch.networks.bitcoin.messages import Authorize
@@ -19,6 +18,7 @@ from nonsuch.networks.bitcoin.pool.jobs import Jobs, shared_payee_for
 from nonsuch.networks.bitcoin.pool.payout import InvalidAccount, payee_of
 from nonsuch.networks.bitcoin.pool.settings import PoolSettings
 from nonsuch.networks.bitcoin.pool.vardiff import Vardiff
+from nonsuch.support.basics.token_buckets import Reports
 
 ROUND_SECONDS = 5.0
 """How often the pool looks for miners whose difficulty is too high."""

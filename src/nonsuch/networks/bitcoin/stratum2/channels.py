@@ -17,7 +17,6 @@ import math
 from functools import lru_cache, partial
 from typing import ClassVar
 
-from nonsuch.basics.token_buckets import ErrorBudget
 from nonsuch.core import Server, Unexpected
 from nonsuch.networks.bitcoin.block import VERSION_MASK
 from nonsuch.networks.bitcoin.difficulty import DIFFICULTY_MIN, HASHES, bdiff_target
@@ -31,6 +30,7 @@ from nonsuch.networks.bitcoin.pool.settings import PoolSettings
 from nonsuch.networks.bitcoin.pool.vardiff import round_difficulty
 from nonsuch.networks.bitcoin.stratum2 import messages as v2
 from nonsuch.networks.bitcoin.stratum2.messages import NUMBER_MAX, Error, Needs
+from nonsuch.support.basics.token_buckets import ErrorBudget
 from nonsuch.work.puzzle import sha256d
 from nonsuch.work.target import Target
 

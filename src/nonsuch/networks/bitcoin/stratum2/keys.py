@@ -14,7 +14,7 @@ import msgspec
 
 from nonsuch.errors import LocalError, install_advice
 from nonsuch.networks.bitcoin.base58 import from_base58check, to_base58check
-from nonsuch.text.addresses import HostPort
+from nonsuch.support.text.addresses import HostPort
 
 SCHEME = "stratum2+tcp"
 

@@ -16,7 +16,6 @@ from datetime import UTC, datetime
 import msgspec
 
 from nonsuch import core
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin import messages as v1
 from nonsuch.networks.bitcoin.block import VERSION_MASK
@@ -28,6 +27,7 @@ from nonsuch.networks.bitcoin.stratum2 import messages as v2
 from nonsuch.networks.bitcoin.stratum2.keys import PoolAddress, key_text
 from nonsuch.networks.bitcoin.stratum2.messages import NUMBER_MAX, Error
 from nonsuch.node import Connected
+from nonsuch.support.basics.bounded_dict import BoundedDict
 from nonsuch.work.target import TARGET_MAX, Target
 
 FUTURE_JOBS_MAX = 16

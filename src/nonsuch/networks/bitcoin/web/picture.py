@@ -17,7 +17,7 @@ from nonsuch.networks.bitcoin.pool.json_report import SHARED_SHOWN_MAX
 from nonsuch.networks.bitcoin.pool.workers import WEEKS_MAX
 from nonsuch.networks.bitcoin.template import format_reward
 from nonsuch.networks.bitcoin.web import rows
-from nonsuch.text.formatting import format_count, format_rate, plural
+from nonsuch.support.text.formatting import format_count, format_rate, plural
 from nonsuch.web.node_reports import SEEN_MAX, NodeSeen, NodesSeen
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import RATE_SECONDS_MAX, Board, Part, Rates

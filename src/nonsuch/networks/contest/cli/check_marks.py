@@ -26,11 +26,11 @@ from nonsuch.networks.contest.cli.marks_tables import (
 )
 from nonsuch.networks.contest.marks import missing_names
 from nonsuch.networks.contest.records import Answer, Enrolled, Roster, decode_record
-from nonsuch.system.durable_files import discard, write_common
-from nonsuch.system.files import wait_until_free
-from nonsuch.system.locks import claimed, open_locked
-from nonsuch.text.csv_files import read_table_text
-from nonsuch.text.formatting import plural
+from nonsuch.support.system.durable_files import discard, write_common
+from nonsuch.support.system.files import wait_until_free
+from nonsuch.support.system.locks import claimed, open_locked
+from nonsuch.support.text.csv_files import read_table_text
+from nonsuch.support.text.formatting import plural
 
 
 def check(folder: Annotated[Path, argument("FOLDER", "Folder of the contest, from --data")]) -> int:

@@ -26,8 +26,8 @@ from nonsuch.networks.contest.web.lecturer_controls import BUTTONS, control_of, 
 from nonsuch.networks.contest.web.projector import public_facts
 from nonsuch.networks.contest.wire import PlayerWire
 from nonsuch.node import LOCAL, Received
-from nonsuch.system.durable_files import write_private
-from nonsuch.text.addresses import HostPort, own_host
+from nonsuch.support.system.durable_files import write_private
+from nonsuch.support.text.addresses import HostPort, own_host
 from nonsuch.web.fleet import Fleet
 from nonsuch.web.rows import About, Direction
 

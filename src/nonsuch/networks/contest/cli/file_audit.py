@@ -11,7 +11,6 @@ from pathlib import Path
 from typing import NamedTuple
 
 from nonsuch import LocalError
-from nonsuch.basics.numerals import real_numeral
 from nonsuch.class_lists.cells import cleaned
 from nonsuch.networks.contest.chainfile import COLUMNS, answers_of, with_header
 from nonsuch.networks.contest.cli.marks_tables import (
@@ -26,8 +25,15 @@ from nonsuch.networks.contest.cli.marks_tables import (
 )
 from nonsuch.networks.contest.marks import START, TASKS, Marks
 from nonsuch.networks.contest.records import Answer, Roster, Stage
-from nonsuch.text.csv_files import SEPARATORS, fold_name, lines_in, read_table, too_large_error
-from nonsuch.text.encodings import decode_text, read_bytes, read_text
+from nonsuch.support.basics.numerals import real_numeral
+from nonsuch.support.text.csv_files import (
+    SEPARATORS,
+    fold_name,
+    lines_in,
+    read_table,
+    too_large_error,
+)
+from nonsuch.support.text.encodings import decode_text, read_bytes, read_text
 
 CHAIN_BYTES_MAX = 2**28
 """More than all answers that a contest keeps."""

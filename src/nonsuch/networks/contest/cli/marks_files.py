@@ -38,13 +38,13 @@ from nonsuch.networks.contest.cli.marks_tables import (
 )
 from nonsuch.networks.contest.contest import Contest
 from nonsuch.networks.contest.records import Answer, Roster
-from nonsuch.system import durable_files, files
-from nonsuch.system.durable_files import Version, spare_names, version_at, write_common
-from nonsuch.system.files import MOMENT_SECONDS, InUse, retry_while_in_use
-from nonsuch.system.quoting import quote
-from nonsuch.text.csv_files import SEPARATORS
-from nonsuch.text.encodings import read_bytes
-from nonsuch.text.formatting import plural
+from nonsuch.support.system import durable_files, files
+from nonsuch.support.system.durable_files import Version, spare_names, version_at, write_common
+from nonsuch.support.system.files import MOMENT_SECONDS, InUse, retry_while_in_use
+from nonsuch.support.system.quoting import quote
+from nonsuch.support.text.csv_files import SEPARATORS
+from nonsuch.support.text.encodings import read_bytes
+from nonsuch.support.text.formatting import plural
 
 WRITE_SECONDS = 2.0
 """How often the files are brought up to date."""

@@ -15,7 +15,7 @@ from nonsuch.class_lists import gradebook
 from nonsuch.networks.contest.chainfile import header, line_of
 from nonsuch.networks.contest.marks import TASKS, Marks, Results, points_text, ranking
 from nonsuch.networks.contest.records import Answer, Roster, Stage
-from nonsuch.text.csv_files import table_bytes
+from nonsuch.support.text.csv_files import table_bytes
 
 JOURNAL = "contest.journal"
 CHAIN = "chain.txt"

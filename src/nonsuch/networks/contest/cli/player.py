@@ -10,8 +10,8 @@ from nonsuch.networks.contest.player import ContestPlayer
 from nonsuch.networks.contest.records import MINER
 from nonsuch.networks.contest.wire import PlayerWire
 from nonsuch.search.engines.engine import Engine
-from nonsuch.text.addresses import HostPort
-from nonsuch.text.formatting import format_count
+from nonsuch.support.text.addresses import HostPort
+from nonsuch.support.text.formatting import format_count
 
 
 def play_contest(address: HostPort, name: str, log: Logger, engine: Engine) -> int:

@@ -18,11 +18,11 @@ from nonsuch.networks.contest.cli.lists.people import Listed, read_people
 from nonsuch.networks.contest.student_matching import Person
 from nonsuch.protocols import service_detection
 from nonsuch.reporting import Fact
-from nonsuch.system import quoting
-from nonsuch.system.durable_files import write_private
-from nonsuch.text.addresses import HostPort
-from nonsuch.text.program_name import as_typed
-from nonsuch.text.rows import align_columns
+from nonsuch.support.system import quoting
+from nonsuch.support.system.durable_files import write_private
+from nonsuch.support.text.addresses import HostPort
+from nonsuch.support.text.program_name import as_typed
+from nonsuch.support.text.rows import align_columns
 
 __all__ = ["Chosen", "Listed", "read_people"]
 

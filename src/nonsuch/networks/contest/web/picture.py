@@ -17,7 +17,7 @@ from nonsuch.networks.contest.player import ContestLost, ContestReached
 from nonsuch.networks.contest.statistics import ContestStatistics, PersonStatistics
 from nonsuch.networks.contest.web.lecturer_controls import FINISHED, LostSeen, RefusalsSeen
 from nonsuch.networks.contest.web.rows import Attack, ContestTotals, Person, Refusals
-from nonsuch.text.formatting import plural
+from nonsuch.support.text.formatting import plural
 from nonsuch.web.node_reports import BLOCKS_MAX, BlockSeen, ChainSeen
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from enum import StrEnum
 from random import Random
 
-from nonsuch.basics.word_lists import join_with_and
 from nonsuch.networks.coordinator.header import (
     HEADER_BYTES,
     ID_BYTES,
@@ -16,6 +15,7 @@ from nonsuch.networks.coordinator.header import (
     VERSION,
     Header,
 )
+from nonsuch.support.basics.word_lists import join_with_and
 from nonsuch.work.puzzle import sha256d
 from nonsuch.work.target import Target
 

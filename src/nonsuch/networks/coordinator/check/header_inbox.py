@@ -11,7 +11,7 @@ from nonsuch.checking.links import shown
 from nonsuch.checking.trial import COMPUTING_SECONDS, HASH_RATE_MIN
 from nonsuch.networks.coordinator.header import HEADER_BYTES, NONCE_BYTES, Header
 from nonsuch.networks.coordinator.wire import HeaderWire
-from nonsuch.text.formatting import plural
+from nonsuch.support.text.formatting import plural
 
 SEARCH_SECONDS_MAX = 130.0
 """Enough to prove an endless loop with the task's target."""

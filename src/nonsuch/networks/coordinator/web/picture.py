@@ -11,13 +11,13 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import LocalError
 from nonsuch.networks.coordinator import facts
 from nonsuch.networks.coordinator.header import Header
 from nonsuch.networks.coordinator.web.rows import Agent, Round, RoundTotals
-from nonsuch.text.addresses import host_of
-from nonsuch.text.formatting import plural
+from nonsuch.support.basics.bounded_dict import BoundedDict
+from nonsuch.support.text.addresses import host_of
+from nonsuch.support.text.formatting import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
 from nonsuch.web.pictures.event_sentences import general

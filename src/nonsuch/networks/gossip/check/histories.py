@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from random import Random
 
 from nonsuch.networks.gossip.check.prepared_tree import BRANCHES
-from nonsuch.text.formatting import plural
+from nonsuch.support.text.formatting import plural
 
 VALID, OTHER_GENESIS, FLAWED, FALSE_GENESIS = "ABCD", "E", "FGH", "H"
 

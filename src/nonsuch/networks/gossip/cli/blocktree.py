@@ -17,7 +17,7 @@ from rich.text import Text
 from nonsuch.chain.tree import BlockTree, Entry, branch
 from nonsuch.cli.terminal import printable
 from nonsuch.networks.gossip.messages import GossipBlock
-from nonsuch.text.formatting import plural
+from nonsuch.support.text.formatting import plural
 
 COLUMNS_MAX = 6
 """Side branches that are drawn."""

@@ -16,12 +16,12 @@ from pathlib import Path
 from typing import NamedTuple
 
 from nonsuch import LocalError
-from nonsuch.basics.numerals import whole_numeral
 from nonsuch.cli.access import parse_address
 from nonsuch.cli.terminal import warn
 from nonsuch.networks.peer.settings import NEIGHBOURS_MAX, PEER_PORT
-from nonsuch.text.addresses import THIS_MACHINE, HostPort, is_loopback, split_commas
-from nonsuch.text.encodings import ansi_guess, read_text
+from nonsuch.support.basics.numerals import whole_numeral
+from nonsuch.support.text.addresses import THIS_MACHINE, HostPort, is_loopback, split_commas
+from nonsuch.support.text.encodings import ansi_guess, read_text
 
 CONFIG_BYTES_MAX = 2**16
 NUMBER_DIGITS_MAX = 18

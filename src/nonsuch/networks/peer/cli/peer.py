@@ -51,7 +51,7 @@ from nonsuch.networks.peer.submitting import new_timestamp, submit_transaction
 from nonsuch.networks.peer.wire import PeerWire
 from nonsuch.node import FIRST_CONTACT_SECONDS, LOCAL, Received, Wire
 from nonsuch.protocols.tokens import random_token
-from nonsuch.text.addresses import HostPort
+from nonsuch.support.text.addresses import HostPort
 from nonsuch.web.fleet import SENDER, Fleet
 from nonsuch.web.node_reports import NodeSeen, NodesSeen
 from nonsuch.web.rows import About

@@ -16,7 +16,6 @@ from collections.abc import Iterable
 from itertools import zip_longest
 
 from nonsuch import LocalError
-from nonsuch.basics.numerals import whole_numeral
 from nonsuch.cli.terminal import errors, printable
 from nonsuch.errors import RemoteProtocolError, check_text
 from nonsuch.live import tcp
@@ -33,8 +32,9 @@ from nonsuch.networks.peer.coins.payment import payment_text
 from nonsuch.networks.peer.dialects import messages as dialect
 from nonsuch.networks.peer.messages import TEXT_MAX
 from nonsuch.networks.peer.statistics import NeighbourStatistics, PeerStatistics, read_status
-from nonsuch.text.addresses import HostPort
-from nonsuch.text.formatting import format_count, format_duration, plural
+from nonsuch.support.basics.numerals import whole_numeral
+from nonsuch.support.text.addresses import HostPort
+from nonsuch.support.text.formatting import format_count, format_duration, plural
 
 WORDS = "tx SENDER CONTENT · pb [HEIGHT] · hb · gp · up [TEMPLATE] NONCE · cc"
 DIALECT_WORDS = "tx SENDER CONTENT · pb · hb · gp · up NONCE · cc"

@@ -34,9 +34,9 @@ from nonsuch.networks.peer.messages import PaymentStatus, SubmitPayment
 from nonsuch.networks.peer.settings import PEER_PORT
 from nonsuch.networks.peer.submitting import RemotePeer, run_call
 from nonsuch.networks.peer.wallet_files import create_wallet, read_wallet, read_wallet_or_key
-from nonsuch.system.quoting import quote
-from nonsuch.system.signals import catch_end_signals, catch_hangups
-from nonsuch.text.formatting import plural
+from nonsuch.support.system.quoting import quote
+from nonsuch.support.system.signals import catch_end_signals, catch_hangups
+from nonsuch.support.text.formatting import plural
 
 PeerAddress = Annotated[str, option("[HOST:]PORT", "Address of a peer that runs with --coins")]
 PaymentId = Annotated[str, argument("ID", "Id or long id that `wallet pay` has printed")]

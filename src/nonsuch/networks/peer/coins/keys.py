@@ -9,8 +9,8 @@ import functools
 import sys
 from typing import TYPE_CHECKING
 
-from nonsuch.basics import bech32
 from nonsuch.errors import LocalError
+from nonsuch.support.basics import bech32
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import (

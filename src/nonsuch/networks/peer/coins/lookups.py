@@ -21,7 +21,7 @@ from nonsuch.networks.peer.coins.payment import (
 )
 from nonsuch.networks.peer.messages import PaymentStatus
 from nonsuch.networks.peer.settings import WATCHED_MAX
-from nonsuch.text.formatting import plural
+from nonsuch.support.text.formatting import plural
 
 
 class Lookups:

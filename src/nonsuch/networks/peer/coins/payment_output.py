@@ -6,7 +6,7 @@ from nonsuch.networks.peer.block import key_of
 from nonsuch.networks.peer.coins.keys import SIGNATURE_BYTES, address_of
 from nonsuch.networks.peer.coins.payment import COINBASE, PAYMENT_BYTES_MIN, Payment
 from nonsuch.networks.peer.messages import PaymentStatus
-from nonsuch.text.formatting import plural
+from nonsuch.support.text.formatting import plural
 
 
 def payment_fields(data: bytes) -> dict[str, object]:

@@ -18,7 +18,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.chain import validation
 from nonsuch.chain.facts import BlockContent
 from nonsuch.chain.tree import Entry
@@ -50,6 +49,7 @@ from nonsuch.networks.peer.coins.lookups import Lookups
 from nonsuch.networks.peer.coins.mempool import CoinMempool
 from nonsuch.networks.peer.coins.payment import COINBASE, Payment, miner_and_payments, payment_text
 from nonsuch.networks.peer.records import BlockKept
+from nonsuch.support.basics.bounded_dict import BoundedDict
 
 INVALID_MAX = 4096
 """Ids of invalid blocks that are remembered. Each took about the work of a valid block."""

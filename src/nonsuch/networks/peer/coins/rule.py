@@ -43,7 +43,7 @@ from nonsuch.networks.peer.coins.payment import (
     Payment,
     miner_and_payments,
 )
-from nonsuch.text.formatting import plural
+from nonsuch.support.text.formatting import plural
 from nonsuch.work.target import Target
 
 VERSION = 2

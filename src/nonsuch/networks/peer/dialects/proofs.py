@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from nonsuch.basics.token_buckets import Reports
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.dialects.ledger import PROOF_SUBJECT, NextProof
 from nonsuch.networks.peer.dialects.messages import Block
@@ -20,6 +19,7 @@ from nonsuch.networks.peer.dialects.proof_mistakes import explain_proofs
 from nonsuch.networks.peer.original import PROOFS_MAX, proves
 from nonsuch.networks.peer.server.shared_state import BasePeer, PeerSession
 from nonsuch.node import Cancel, Search, Searched
+from nonsuch.support.basics.token_buckets import Reports
 from nonsuch.work import presets
 from nonsuch.work.goals import First
 

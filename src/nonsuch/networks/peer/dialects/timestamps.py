@@ -22,13 +22,13 @@ from __future__ import annotations
 from collections.abc import Container, Iterable
 from datetime import datetime, timedelta, tzinfo
 
-from nonsuch.basics.token_buckets import Reports
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.dialects.messages import Entry
 from nonsuch.networks.peer.dialects.text import TEXT
 from nonsuch.networks.peer.dialects.transaction_identity import key_of, shown_date
 from nonsuch.networks.peer.server.clock_skew import FAR_SECONDS, format_span
 from nonsuch.networks.peer.server.shared_state import BasePeer, PeerSession
+from nonsuch.support.basics.token_buckets import Reports
 
 STEP = timedelta(microseconds=1)
 """The smallest difference between two dates."""

@@ -13,7 +13,6 @@ from dataclasses import replace
 from functools import partial
 from typing import NamedTuple, Protocol, Self, overload, runtime_checkable
 
-from nonsuch.basics.plain_numbers import timeout_seconds, whole_number_within
 from nonsuch.chain.facts import WaitingForPool
 from nonsuch.errors import LocalError, PeerUnavailable, validate_text
 from nonsuch.fleets.local_network import LocalNetwork, LocalNode
@@ -33,8 +32,9 @@ from nonsuch.networks.peer.submitting.client import HEIGHT_MAX, PeerClient, Wait
 from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.protocols.tokens import UPSTREAM_TOKEN_VARIABLE
 from nonsuch.scenarios.plans import Interval, Member
-from nonsuch.system.timers import TimeLimit
-from nonsuch.text.invitations import POOL_VARIABLE, read_address, source_of
+from nonsuch.support.basics.plain_numbers import timeout_seconds, whole_number_within
+from nonsuch.support.system.timers import TimeLimit
+from nonsuch.support.text.invitations import POOL_VARIABLE, read_address, source_of
 from nonsuch.web.observations import Observation, event_name
 from nonsuch.work.target import Target
 

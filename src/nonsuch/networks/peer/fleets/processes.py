@@ -22,7 +22,7 @@ from nonsuch.networks.peer.plan import PLAN
 from nonsuch.networks.peer.submitting import ask_peer, submit, submit_transaction
 from nonsuch.networks.peer.wallet_files import create_wallet, read_wallet
 from nonsuch.scenarios.plans import Member
-from nonsuch.text.program_name import program
+from nonsuch.support.text.program_name import program
 from nonsuch.web.fleet import CoinOrder
 
 

@@ -27,7 +27,7 @@ from nonsuch.networks.peer.server.shared_state import (
     TRANSACTIONS_RATE,
     SharedState,
 )
-from nonsuch.text.addresses import is_loopback
+from nonsuch.support.text.addresses import is_loopback
 
 TOO_FAST = (
     "too many requests: wait a second, and send this request again"

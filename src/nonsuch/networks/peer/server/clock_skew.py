@@ -23,12 +23,17 @@ from __future__ import annotations
 import math
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
-from nonsuch.basics.token_buckets import REPORT_AGAIN_SECONDS, REPORTS_BURST, REPORTS_RATE, Budget
 from nonsuch.chain.validation import AHEAD_SECONDS_MAX
 from nonsuch.networks.peer import facts, records
 from nonsuch.networks.peer.server.shared_state import PeerSession, SharedState
-from nonsuch.text.addresses import host_of, is_loopback
-from nonsuch.text.formatting import plural
+from nonsuch.support.basics.token_buckets import (
+    REPORT_AGAIN_SECONDS,
+    REPORTS_BURST,
+    REPORTS_RATE,
+    Budget,
+)
+from nonsuch.support.text.addresses import host_of, is_loopback
+from nonsuch.support.text.formatting import plural
 
 FAR_SECONDS = AHEAD_SECONDS_MAX / 4
 """Clocks that differ by more are reported. At four times this time, peers refuse each other's

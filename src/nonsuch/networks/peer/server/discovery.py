@@ -25,7 +25,7 @@ import msgspec
 from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.server.shared_state import Neighbour, PeerSession, SharedState
 from nonsuch.node import Backoff, Disconnected
-from nonsuch.text.addresses import ANY_ADDRESS, PORT_MAX, HostPort, host_of, is_loopback
+from nonsuch.support.text.addresses import ANY_ADDRESS, PORT_MAX, HostPort, host_of, is_loopback
 
 PEERS_WANTED = 8
 """Peers that a peer with `--discover` stays connected to. Further ones may call it."""

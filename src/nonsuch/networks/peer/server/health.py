@@ -22,7 +22,7 @@ from nonsuch.networks.peer.server.propagation import Propagation
 from nonsuch.networks.peer.server.shared_state import QUIET_SECONDS_MAX, PeerSession, SharedState
 from nonsuch.networks.peer.server.sync import Sync
 from nonsuch.networks.peer.statistics import topic_of
-from nonsuch.text.formatting import plural
+from nonsuch.support.text.formatting import plural
 
 REVIEW_SECONDS = 2.0
 """Time between two reviews. The log gets a warning that two reviews in a row have found."""

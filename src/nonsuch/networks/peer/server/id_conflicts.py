@@ -11,9 +11,9 @@ else happens.
 
 from __future__ import annotations
 
-from nonsuch.basics.token_buckets import REPORTS_BURST, REPORTS_RATE, Budget
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.server.shared_state import PeerSession, SharedState
+from nonsuch.support.basics.token_buckets import REPORTS_BURST, REPORTS_RATE, Budget
 
 COMPARED_HEARTBEATS = 2
 """Number of heartbeats before a peer's ID is compared with others: by then each was heard."""

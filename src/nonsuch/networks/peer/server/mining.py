@@ -14,7 +14,6 @@ If the target is easy and fixed, a client can ask for blocks on demand, as in Bi
 
 from __future__ import annotations
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.chain.tree import Extended
 from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import LocalError, shown
@@ -24,6 +23,7 @@ from nonsuch.networks.peer.server.propagation import Propagation
 from nonsuch.networks.peer.server.shared_state import SharedState
 from nonsuch.networks.peer.server.sync import Sync
 from nonsuch.node import Cancel, Search, Searched
+from nonsuch.support.basics.bounded_dict import BoundedDict
 from nonsuch.work.goals import First
 
 TEMPLATES_MAX = 64

@@ -26,7 +26,6 @@ from typing import NamedTuple
 import msgspec
 
 from nonsuch import core
-from nonsuch.basics.token_buckets import Budget, Reports
 from nonsuch.core import Link, Server
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, Header
@@ -37,7 +36,8 @@ from nonsuch.networks.peer.dialects import messages as dialect
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.statistics import NeighbourStatistics, PeerStatistics, Standing
 from nonsuch.node import Connected
-from nonsuch.text.addresses import host_of
+from nonsuch.support.basics.token_buckets import Budget, Reports
+from nonsuch.support.text.addresses import host_of
 
 BLOCKS_RATE, BLOCKS_BURST = 20_000.0, 40_000.0
 """Headers and blocks a second that are sent to one peer: more than any peer can check."""

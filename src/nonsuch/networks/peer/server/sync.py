@@ -39,7 +39,6 @@ from typing import NamedTuple
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.chain.sync import locator_after
 from nonsuch.chain.tree import Duplicate, Extended, Reorged, SideBranch
 from nonsuch.chain.validation import WrongParent, check_parent
@@ -57,6 +56,7 @@ from nonsuch.networks.peer.blockchain.rule_interface import NEAR_BLOCKS
 from nonsuch.networks.peer.server.clock_skew import ClockSkew
 from nonsuch.networks.peer.server.propagation import Propagation
 from nonsuch.networks.peer.server.shared_state import Claim, FutureBranch, PeerSession, SharedState
+from nonsuch.support.basics.bounded_dict import BoundedDict
 
 WINDOW_BLOCKS = 2 * messages.BLOCKS_MAX
 """Blocks requested at once: two messages, so that one is checked while the next arrives."""

@@ -23,10 +23,10 @@ from nonsuch.networks.peer.clients.client import Answer, NextRequest, PeerClient
 from nonsuch.networks.peer.submitting import turns
 from nonsuch.networks.peer.wire import PeerWire
 from nonsuch.node import LOCAL, Event, Received, Started
-from nonsuch.system.clock import LOOK_SECONDS
-from nonsuch.system.forks import after_fork, free_in_forks
-from nonsuch.system.timers import TimeLimit
-from nonsuch.text.addresses import HostPort
+from nonsuch.support.system.clock import LOOK_SECONDS
+from nonsuch.support.system.forks import after_fork, free_in_forks
+from nonsuch.support.system.timers import TimeLimit
+from nonsuch.support.text.addresses import HostPort
 
 IDLE_SECONDS = 5.0
 """How long a connection waits for the next request. A peer has room for only some hundred

@@ -12,8 +12,8 @@ from functools import partial
 from itertools import islice
 
 from nonsuch.live.log_handlers import HANDLER_SECONDS, is_in_handler
-from nonsuch.system.forks import after_fork
-from nonsuch.system.timers import TimeLimit
+from nonsuch.support.system.forks import after_fork
+from nonsuch.support.system.timers import TimeLimit
 
 DELAY_SECONDS_MAX = 30.0
 """The longest time between two calls of `on_delay`. It doubles, because thousands may wait."""

@@ -11,7 +11,6 @@ from collections import defaultdict
 from contextlib import suppress
 from itertools import islice
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.chain.facts import BlockContent
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, FORM_TRANSACTIONS_MAX, PAYMENT_BYTES_MAX
@@ -21,7 +20,8 @@ from nonsuch.networks.peer.plan import VISITOR_WALLETS
 from nonsuch.networks.peer.settings import WATCHED_MAX
 from nonsuch.networks.peer.web.rows import Balances, Mempool, OwnTransaction, PaymentFields
 from nonsuch.networks.peer.web.transaction_trails import MEMPOOL, Trail
-from nonsuch.text.formatting import plural
+from nonsuch.support.basics.bounded_dict import BoundedDict
+from nonsuch.support.text.formatting import plural
 from nonsuch.web.fleet import SENDER
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import NODES_MAX, Board

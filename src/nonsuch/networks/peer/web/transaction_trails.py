@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections import Counter, defaultdict, deque
 from collections.abc import Collection, Iterable, Mapping
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.networks.peer.web.rows import OwnTransaction, TrailState
-from nonsuch.text.formatting import plural
+from nonsuch.support.basics.bounded_dict import BoundedDict
+from nonsuch.support.text.formatting import plural
 from nonsuch.web.pictures.board import NODES_MAX
 from nonsuch.web.pictures.chain import format_names
 from nonsuch.web.rows import Block, Node

@@ -23,9 +23,15 @@ from nonsuch.networks.pool.cli.options import default_pool
 from nonsuch.networks.pool.client import SHORT_JOB_BYTES
 from nonsuch.networks.pool.messages import JobId
 from nonsuch.networks.pool.submitting.requests import JOB_BYTES
-from nonsuch.system import quoting
-from nonsuch.text.invitations import gives_address, has_key, hide_keys, refuse_invitation, source_of
-from nonsuch.text.program_name import program
+from nonsuch.support.system import quoting
+from nonsuch.support.text.invitations import (
+    gives_address,
+    has_key,
+    hide_keys,
+    refuse_invitation,
+    source_of,
+)
+from nonsuch.support.text.program_name import program
 from nonsuch.work.questions import Subject
 
 WORD_CHARACTERS_SHOWN = 40

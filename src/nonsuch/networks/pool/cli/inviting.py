@@ -20,10 +20,10 @@ from nonsuch.live.pool_credentials import PoolCredentials
 from nonsuch.live.sockets.interfaces import OwnIp, host_ips, own_addresses, own_name_advice
 from nonsuch.live.user_identity import own_name
 from nonsuch.protocols.tokens import key_of, random_token
-from nonsuch.system.durable_files import has_content, write_private
-from nonsuch.text.addresses import ANY_ADDRESS, THIS_MACHINE, HostPort, is_loopback
-from nonsuch.text.invitations import PoolInvitation, read_invitation
-from nonsuch.text.program_name import program_elsewhere, python_elsewhere
+from nonsuch.support.system.durable_files import has_content, write_private
+from nonsuch.support.text.addresses import ANY_ADDRESS, THIS_MACHINE, HostPort, is_loopback
+from nonsuch.support.text.invitations import PoolInvitation, read_invitation
+from nonsuch.support.text.program_name import program_elsewhere, python_elsewhere
 
 _USELESS = dict.fromkeys(
     ("token_file", "tls_cert", "tls_key"),

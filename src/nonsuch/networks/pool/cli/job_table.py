@@ -10,8 +10,14 @@ from nonsuch.cli.terminal import printable
 from nonsuch.networks.pool.cli.progress import expected_of, has_end
 from nonsuch.networks.pool.facts import HIGHEST
 from nonsuch.networks.pool.statistics import JobStatistics, job_state
-from nonsuch.text.formatting import format_age, format_characters, format_count, format_part, plural
-from nonsuch.text.rows import align_columns, shorten_to_width, width_of
+from nonsuch.support.text.formatting import (
+    format_age,
+    format_characters,
+    format_count,
+    format_part,
+    plural,
+)
+from nonsuch.support.text.rows import align_columns, shorten_to_width, width_of
 
 JOBS_LISTED_MAX = 50
 """About one screen. A full pool has 50,000 jobs."""

@@ -33,8 +33,8 @@ from nonsuch.protocols import service_detection
 from nonsuch.search.backends import usual_rate
 from nonsuch.search.engines.factory import GPU, THREADS
 from nonsuch.search.machine import mebibytes_possible, thread_memory_limited
-from nonsuch.system.priority import low_priority
-from nonsuch.text.formatting import format_count, format_rate
+from nonsuch.support.system.priority import low_priority
+from nonsuch.support.text.formatting import format_count, format_rate
 
 RATE_SHARDS = 8
 """Number of latest shards from which the displayed rate is computed."""

@@ -6,7 +6,7 @@ from typing import Annotated
 from nonsuch.cli.access import POOL_PORT
 from nonsuch.cli.options import argument, flag, option
 from nonsuch.networks.pool.messages import PRIORITY_MAX
-from nonsuch.text.invitations import POOL_VARIABLE
+from nonsuch.support.text.invitations import POOL_VARIABLE
 
 LOCAL_POOL = f"127.0.0.1:{POOL_PORT}"
 

@@ -9,7 +9,7 @@ from nonsuch.cli.terminal import printable
 from nonsuch.networks.pool.facts import Progressed
 from nonsuch.networks.pool.statistics import JobStatistics
 from nonsuch.search.progress import bar_state
-from nonsuch.text.formatting import (
+from nonsuch.support.text.formatting import (
     format_characters,
     format_duration,
     format_hashes,
@@ -17,7 +17,7 @@ from nonsuch.text.formatting import (
     format_rate,
     plural,
 )
-from nonsuch.text.progress_bars import Bar, BarState, command_bar
+from nonsuch.support.text.progress_bars import Bar, BarState, command_bar
 
 ShowProgress = Callable[[Progressed | None, float], None]
 

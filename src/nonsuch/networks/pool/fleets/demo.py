@@ -13,7 +13,7 @@ from nonsuch.fleets.processes import Arguments, Ports
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.fleets.processes import PoolProcesses
 from nonsuch.scenarios.plans import Member
-from nonsuch.text.formatting import format_duration
+from nonsuch.support.text.formatting import format_duration
 from nonsuch.web.observations import Observation, event_name
 from nonsuch.work.presets import plain
 

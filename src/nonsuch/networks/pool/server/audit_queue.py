@@ -39,7 +39,6 @@ from typing import NamedTuple
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.networks.pool.server.account import Account
 from nonsuch.networks.pool.server.connected_miners import ConnectedMiners
 from nonsuch.networks.pool.server.job import PROOF_PART, Job
@@ -47,6 +46,7 @@ from nonsuch.networks.pool.server.miner_record import KINDS_MAX, MinerRecord, Un
 from nonsuch.networks.pool.server.result_validation import Quota, Scan
 from nonsuch.networks.pool.server.trial import TRIAL_SECONDS
 from nonsuch.networks.pool.settings import PoolSettings
+from nonsuch.support.basics.bounded_dict import BoundedDict
 from nonsuch.work.puzzle import Merit
 from nonsuch.work.shares import SHARES_EXPECTED, expected_shares
 

@@ -3,7 +3,7 @@
 A miner that is silent for too long stays in the list, but its rate and its slots do not count.
 
 **Names.** A miner chooses its own name, and a whole class may choose the same:
-`nonsuch.basics.person_names` numbers them. Facts, statistics and dashboards use these names.
+`nonsuch.support.basics.person_names` numbers them. Facts, statistics and dashboards use these names.
 """
 
 from __future__ import annotations
@@ -15,9 +15,6 @@ from itertools import chain, islice
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import BoundedDict
-from nonsuch.basics.person_names import PersonNames
-from nonsuch.basics.token_buckets import Budget
 from nonsuch.core import Session
 from nonsuch.errors import RemoteError
 from nonsuch.networks.pool import messages
@@ -27,7 +24,10 @@ from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.miner_record import KINDS_MAX, LeaseRecord, MinerRecord, Speed
 from nonsuch.networks.pool.server.trial import TRIAL_SECONDS
 from nonsuch.protocols.tokens import Right
-from nonsuch.text.addresses import host_of
+from nonsuch.support.basics.bounded_dict import BoundedDict
+from nonsuch.support.basics.person_names import PersonNames
+from nonsuch.support.basics.token_buckets import Budget
+from nonsuch.support.text.addresses import host_of
 
 EXPRESS_MINERS_MAX = 64
 """Miners that are considered for a short job at once. The next round considers further ones."""

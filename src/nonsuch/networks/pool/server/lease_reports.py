@@ -12,7 +12,6 @@ from collections import deque
 from collections.abc import Iterable, Mapping
 from itertools import islice
 
-from nonsuch.basics.token_buckets import Budget
 from nonsuch.core import BaseCore
 from nonsuch.errors import LocalError
 from nonsuch.networks.pool import facts
@@ -25,7 +24,8 @@ from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.miner_record import LeaseRecord
 from nonsuch.networks.pool.statistics import JobStatistics
 from nonsuch.reporting import Fact
-from nonsuch.text.encodings import is_utf_8_text
+from nonsuch.support.basics.token_buckets import Budget
+from nonsuch.support.text.encodings import is_utf_8_text
 from nonsuch.work.presets import liteminer, plain
 from nonsuch.work.puzzle import DIGEST_MAX, Puzzle
 from nonsuch.work.target import Target

@@ -13,7 +13,6 @@ from typing import Literal
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.core import SLOWEST_RATE
 from nonsuch.networks.pool.heartbeats import DELAY_SECONDS_MAX
 from nonsuch.networks.pool.messages import Capacity
@@ -21,6 +20,7 @@ from nonsuch.networks.pool.server.account import Account
 from nonsuch.networks.pool.server.job import Job, Shard
 from nonsuch.networks.pool.server.result_validation import Quota
 from nonsuch.networks.pool.server.trial import KINDS_TRIED_MAX, Trial
+from nonsuch.support.basics.bounded_dict import BoundedDict
 from nonsuch.work.shares import Drift
 
 PUZZLE_BYTES_UNREAD_MAX = 2**19

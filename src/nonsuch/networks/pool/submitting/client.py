@@ -15,7 +15,6 @@ from functools import cached_property, partial
 from itertools import islice
 from typing import Self, Unpack, cast, overload
 
-from nonsuch.basics.plain_numbers import timeout_seconds, whole_number
 from nonsuch.errors import LocalError, shown
 from nonsuch.live.log_handlers import HANDLER_SECONDS
 from nonsuch.networks.pool import messages
@@ -27,7 +26,8 @@ from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.protocols import service_detection
 from nonsuch.search.arguments import QuestionOptions, question_from
 from nonsuch.search.engines.background_loop import BackgroundLoop
-from nonsuch.system.interruptible_waits import result_of
+from nonsuch.support.basics.plain_numbers import timeout_seconds, whole_number
+from nonsuch.support.system.interruptible_waits import result_of
 from nonsuch.work.puzzle import Proof, Puzzle
 
 Message = Puzzle | bytes | str

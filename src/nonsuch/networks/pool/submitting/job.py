@@ -14,7 +14,6 @@ from typing import Protocol, cast
 
 from msgspec.structs import replace
 
-from nonsuch.basics.plain_numbers import whole_number_within
 from nonsuch.errors import JobCancelled, LocalError, PoolUnavailable
 from nonsuch.live.log_handlers import is_in_handler
 from nonsuch.networks.pool import messages
@@ -23,7 +22,8 @@ from nonsuch.networks.pool.statistics import JobState, job_state
 from nonsuch.networks.pool.submitting.answer_thread import call_back
 from nonsuch.networks.pool.submitting.requests import new_job_id, validate_name
 from nonsuch.search.progress import Progress, search_observer
-from nonsuch.system.interruptible_waits import Latch
+from nonsuch.support.basics.plain_numbers import whole_number_within
+from nonsuch.support.system.interruptible_waits import Latch
 from nonsuch.work.hashcash import Stamp, unfinished_stamp
 from nonsuch.work.puzzle import Proof
 from nonsuch.work.questions import Question

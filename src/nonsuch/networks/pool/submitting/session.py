@@ -39,9 +39,14 @@ from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import LOCAL, Received
 from nonsuch.protocols import service_detection
 from nonsuch.search.progress import Progress
-from nonsuch.system.interruptible_waits import result_of
-from nonsuch.text.addresses import HostPort, address_text, parse_host_port
-from nonsuch.text.invitations import file_to_follow, read_address, refuse_invitation, shown_address
+from nonsuch.support.system.interruptible_waits import result_of
+from nonsuch.support.text.addresses import HostPort, address_text, parse_host_port
+from nonsuch.support.text.invitations import (
+    file_to_follow,
+    read_address,
+    refuse_invitation,
+    shown_address,
+)
 from nonsuch.work.puzzle import Proof
 
 WITHDRAW_SECONDS = 2.0

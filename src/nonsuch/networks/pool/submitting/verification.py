@@ -13,7 +13,7 @@ from nonsuch.networks.pool.client import answer_fault
 from nonsuch.networks.pool.settings import hash_seconds
 from nonsuch.search.proof_series import Series
 from nonsuch.search.searcher import run_search
-from nonsuch.text.addresses import HostPort
+from nonsuch.support.text.addresses import HostPort
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.questions import Question
 from nonsuch.work.shares import UNSEARCHED_ODDS, expected_lower, expected_shares

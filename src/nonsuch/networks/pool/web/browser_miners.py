@@ -9,11 +9,11 @@ from collections.abc import Sized
 
 from msgspec import structs
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import Hello
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.web.rows import Job
+from nonsuch.support.basics.bounded_dict import BoundedDict
 from nonsuch.web.mining.engine import can_search
 from nonsuch.web.mining.messages import TabState
 from nonsuch.web.mining.tabs import MinerCore, Mining, Tab

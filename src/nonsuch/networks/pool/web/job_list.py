@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from itertools import islice
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.networks.pool.web import rows
 from nonsuch.networks.pool.web.job import DONE_RANGES_MAX, WatchedJob
 from nonsuch.networks.pool.web.shard_map import SPANS_MAX
+from nonsuch.support.basics.bounded_dict import BoundedDict
 from nonsuch.web.tables import Single, Table
 
 OPEN_ROWS_MAX = 300

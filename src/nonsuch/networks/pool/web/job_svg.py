@@ -6,8 +6,8 @@ from collections.abc import Iterator, Sequence
 
 from nonsuch.networks.pool.web.job_text import progress_of, state_of
 from nonsuch.networks.pool.web.rows import Job, Shard
-from nonsuch.text import svg
-from nonsuch.text.formatting import plural
+from nonsuch.support.text import svg
+from nonsuch.support.text.formatting import plural
 from nonsuch.web.rows import Node
 
 WIDTH, LEFT, RIGHT, TOP = 896, 124, 880, 76

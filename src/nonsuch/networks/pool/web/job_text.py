@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from nonsuch.networks.pool.statistics import JobState, job_state
 from nonsuch.networks.pool.web.rows import Job
-from nonsuch.text.formatting import format_hashes, format_part
+from nonsuch.support.text.formatting import format_hashes, format_part
 
 
 def state_of(job: Job) -> JobState:

@@ -11,10 +11,10 @@ from collections.abc import Callable
 import msgspec
 from msgspec.structs import replace
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.web.job import WatchedJob
 from nonsuch.networks.pool.web.job_list import JOBS_GONE_MAX, JOBS_MAX, JobList
+from nonsuch.support.basics.bounded_dict import BoundedDict
 from nonsuch.web.observations import Observation
 
 Take = Callable[[Observation, msgspec.Struct], None]

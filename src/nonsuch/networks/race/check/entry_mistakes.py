@@ -9,11 +9,11 @@ from collections.abc import Sequence
 from statistics import median
 from typing import NamedTuple
 
-from nonsuch.basics.numerals import real_numeral
 from nonsuch.checking import Advice, Wrong
 from nonsuch.checking.links import shown
 from nonsuch.networks.race.ledger import Entry, mistake_in_claim
-from nonsuch.text.formatting import plural
+from nonsuch.support.basics.numerals import real_numeral
+from nonsuch.support.text.formatting import plural
 from nonsuch.work.presets import race
 from nonsuch.work.target import Target
 

@@ -23,7 +23,7 @@ from nonsuch.networks.race.check.transactions import (
     quick_text,
     strict_text,
 )
-from nonsuch.text.encodings import read_text
+from nonsuch.support.text.encodings import read_text
 
 LEDGER = "ledger.json"
 

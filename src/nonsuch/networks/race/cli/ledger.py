@@ -19,10 +19,10 @@ from nonsuch.networks.race.ledger import has_own_hash
 from nonsuch.networks.race.ledger_position import LedgerIndex
 from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.networks.race.ledgers.entries import Entry
-from nonsuch.text.drawing import SUFFIXES, validate_output_path, write_file
-from nonsuch.text.figure_files import encode_figure, new_figure, require_matplotlib
-from nonsuch.text.formatting import plural
-from nonsuch.text.rows import align_columns
+from nonsuch.support.text.drawing import SUFFIXES, validate_output_path, write_file
+from nonsuch.support.text.figure_files import encode_figure, new_figure, require_matplotlib
+from nonsuch.support.text.formatting import plural
+from nonsuch.support.text.rows import align_columns
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure

@@ -28,7 +28,7 @@ from nonsuch.networks.race.ledger_requests import Overfull, ServedLedger, asker_
 from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.networks.race.messages import Asked, Claim, Question
 from nonsuch.node import LOCAL, Received
-from nonsuch.system.durable_files import discard
+from nonsuch.support.system.durable_files import discard
 
 POLL_SECONDS = 0.02
 """Time between two checks for a winner in another process."""

@@ -36,8 +36,8 @@ from nonsuch.networks.race.settings import KeeperSettings, RaceSettings
 from nonsuch.networks.race.wire import KeeperWire, TextWire
 from nonsuch.protocols import service_detection
 from nonsuch.search.engines.factory import THREADS
-from nonsuch.text.addresses import HostPort
-from nonsuch.text.formatting import plural
+from nonsuch.support.text.addresses import HostPort
+from nonsuch.support.text.formatting import plural
 
 KEEPER_PORT = service_detection.KEEPER.port
 

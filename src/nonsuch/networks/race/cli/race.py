@@ -25,7 +25,7 @@ from nonsuch.networks.race.cli.node import (
     LedgerName,
 )
 from nonsuch.networks.race.settings import RACE_NODES, RACE_PORT, RaceSettings
-from nonsuch.text.addresses import PORT_MAX
+from nonsuch.support.text.addresses import PORT_MAX
 from nonsuch.web.observations import LINE, observed_line
 
 NODES_MAX = 16

@@ -17,7 +17,7 @@ from nonsuch.live.run import run_until_signal
 from nonsuch.networks.race.messages import ACCEPTED, TOO_LATE
 from nonsuch.networks.race.settings import RACE_NODES, RACE_PORT
 from nonsuch.networks.race.submitting import send_text
-from nonsuch.text.addresses import HostPort
+from nonsuch.support.text.addresses import HostPort
 
 
 def send(

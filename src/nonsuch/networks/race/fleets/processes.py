@@ -14,7 +14,7 @@ from nonsuch.networks.race.messages import ACCEPTED
 from nonsuch.networks.race.plan import PLAN
 from nonsuch.networks.race.submitting import send_text
 from nonsuch.scenarios.plans import Member, Plan
-from nonsuch.text.addresses import HostPort
+from nonsuch.support.text.addresses import HostPort
 
 DIFFICULTY = 3
 """Six zero digits, which take some seconds. The default would take ten milliseconds."""

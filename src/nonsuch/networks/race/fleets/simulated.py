@@ -22,7 +22,7 @@ from nonsuch.networks.race.settings import KeeperSettings, RaceSettings, race_ta
 from nonsuch.node import Core
 from nonsuch.scenarios.plans import Member
 from nonsuch.sim.world import Told
-from nonsuch.text.formatting import plural
+from nonsuch.support.text.formatting import plural
 
 SIMULATED_DIFFICULTY = 1
 SIMULATED_SECONDS = 4.0

@@ -19,12 +19,12 @@ from nonsuch.errors import LocalError
 from nonsuch.live import sqlite_files
 from nonsuch.networks.race.ledgers.entries import BLANKS, Entries, Entry, parse_entries
 from nonsuch.networks.race.ledgers.ledger_file import LedgerDamaged, LedgerFile, Stamp
-from nonsuch.system import files
-from nonsuch.system.durable_files import Version, discard, version_of
-from nonsuch.system.files import retry_while_in_use, sync_folder
-from nonsuch.system.locks import try_lock_file
-from nonsuch.system.permissions import copy_rights, create
-from nonsuch.text.encodings import declared_encoding, decode_text
+from nonsuch.support.system import files
+from nonsuch.support.system.durable_files import Version, discard, version_of
+from nonsuch.support.system.files import retry_while_in_use, sync_folder
+from nonsuch.support.system.locks import try_lock_file
+from nonsuch.support.system.permissions import copy_rights, create
+from nonsuch.support.text.encodings import declared_encoding, decode_text
 from nonsuch.work.json_messages import CONTAINERS_MAX, has_too_many_signs
 
 INDENT = 4

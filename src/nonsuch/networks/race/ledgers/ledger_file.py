@@ -26,10 +26,10 @@ from typing import ClassVar, NamedTuple
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.race.ledgers.entries import Entries, Entry
-from nonsuch.system.clock import Stopwatch
-from nonsuch.system.durable_files import Version, discard, version_of
-from nonsuch.system.locks import NO_LOCKS, has_locks, holder_lookup_tool
-from nonsuch.system.permissions import create_private, is_ours
+from nonsuch.support.system.clock import Stopwatch
+from nonsuch.support.system.durable_files import Version, discard, version_of
+from nonsuch.support.system.locks import NO_LOCKS, has_locks, holder_lookup_tool
+from nonsuch.support.system.permissions import create_private, is_ours
 
 LOCK_SECONDS = 10.0
 """How long a node waits for the ledger file's lock. A writer holds it for some milliseconds."""

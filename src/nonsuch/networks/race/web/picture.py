@@ -13,12 +13,12 @@ from typing import ClassVar
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.networks.race import facts
 from nonsuch.networks.race.ledger import Entry
 from nonsuch.networks.race.web.rows import Lane, LaneState, Race, RaceTotals
+from nonsuch.support.basics.bounded_dict import BoundedDict
+from nonsuch.support.text.formatting import plural
 from nonsuch.tally import HashesCounted, prefix_key
-from nonsuch.text.formatting import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
 from nonsuch.web.pictures.event_sentences import Again

@@ -24,8 +24,14 @@ from nonsuch.class_lists.columns import GUESSED, Column, Roles, columns_of, role
 from nonsuch.class_lists.headers import CODE, KNOWN_BY, SHOWN_AS, Kind, exact_kind, words_of
 from nonsuch.class_lists.rows import BY_NAME, ListRow, check_codes, entries_of, matcher_of
 from nonsuch.networks.contest.student_matching import validate_ids
-from nonsuch.system.durable_files import has_content, write_private
-from nonsuch.text.csv_files import FILE_BYTES_MAX, fold_name, is_workbook, read_table, table_bytes
+from nonsuch.support.system.durable_files import has_content, write_private
+from nonsuch.support.text.csv_files import (
+    FILE_BYTES_MAX,
+    fold_name,
+    is_workbook,
+    read_table,
+    table_bytes,
+)
 
 CODE_DIGITS = 8
 """Digits are read aloud and typed in the same way in all languages. In a lesson of 90 minutes, ten

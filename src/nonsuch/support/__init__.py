@@ -1,0 +1,1 @@
+"""Parts that know nothing of proof of work: texts, systems and worker processes."""
